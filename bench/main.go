@@ -35,6 +35,8 @@ import (
 	"quorumta/bench/large"
 	"quorumta/bench/limits"
 	"quorumta/bench/netns"
+	"quorumta/bench/refusals"
+	"quorumta/bench/replay"
 	"quorumta/bench/soak"
 )
 
@@ -82,6 +84,10 @@ type searches struct {
 	History historyCmd `cmd:"" help:"Write the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"How soon searches answer beside a large history and new mail."`
 	View    viewCmd    `cmd:"" help:"How soon the pages of the view are there beside a full load."`
+
+	Refusals refusals.Command `cmd:"" help:"What a million refusals cost, and how soon one of them is found."`
+	Replay   replay.Command   `cmd:"" help:"How soon a day of mail is played through another configuration, and what that costs new mail."`
+	Foretold replay.Foretold  `cmd:"" help:"Whether changes of the configuration do what their forecasts say."`
 }
 
 // helpers are processes that other commands start.

@@ -18,7 +18,7 @@ const methodPing = "cluster.ping"
 
 // callJSON calls a method whose request and answer are JSON.
 func (n *Node) callJSON(ctx context.Context, node, method string, request, answer any) error {
-	return jsoncall.Call(n.Call).Ask(ctx, node, method, request, answer)
+	return jsoncall.Call(n.Call).Do(ctx, node, method, request, answer)
 }
 
 // handleOwn installs the handlers of this package.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -27,20 +28,30 @@ func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
 	digests := make([]ShardDigest, len(shards))
 	var asking sync.WaitGroup
 	for i, shard := range shards {
-		asking.Go(func() {
-			digests[i].ID = shard
-			leader := n.Leader(shard)
-			if leader == "" {
-				digests[i].Replicas = []ReplicaDigest{{Node: n.o.Name, Error: "the shard has no leader"}}
-				return
-			}
-			if err := n.callJSON(ctx, leader, digest.MethodCompare, digest.Request{Shard: shard, Deep: deep}, &digests[i]); err != nil {
-				digests[i].Replicas = []ReplicaDigest{{Node: leader, Error: err.Error()}}
-			}
-		})
+		asking.Go(func() { digests[i] = n.compareShard(ctx, digest.Request{Shard: shard, Deep: deep}) })
 	}
 	asking.Wait()
 	return digests, ctx.Err()
+}
+
+// compareShard has the shard's leader compare its replicas. A lead that moves is no
+// fault of theirs, so it tries again for as long as an election may take.
+func (n *Node) compareShard(ctx context.Context, r digest.Request) ShardDigest {
+	const election, pause = 3 * time.Second, 50 * time.Millisecond
+	for end := time.Now().Add(election); ; time.Sleep(pause) {
+		failed := ReplicaDigest{Node: n.o.Name, Error: "the shard has no leader"}
+		if leader := n.Leader(r.Shard); leader != "" {
+			var d ShardDigest
+			err := n.callJSON(ctx, leader, digest.MethodCompare, r, &d)
+			if err == nil {
+				return d
+			}
+			failed = ReplicaDigest{Node: leader, Error: err.Error()}
+		}
+		if ctx.Err() != nil || time.Now().After(end) {
+			return ShardDigest{ID: r.Shard, Replicas: []ReplicaDigest{failed}}
+		}
+	}
 }
 
 // comparedReplicas are this node's replicas as package digest compares them.

@@ -3,10 +3,12 @@ package cluster_test
 import (
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/sim"
 )
 
 // stopped is why the node's replica of shard 1 has stopped.
@@ -116,5 +118,37 @@ func TestADigestWithoutOneReplica(t *testing.T) {
 			w.net.Resume(lost)
 			time.Sleep(3 * time.Second)
 		}
+	})
+}
+
+// A lead that moves is no fault of the replicas: the comparison waits for the next leader.
+func TestADigestWhileTheLeadMoves(t *testing.T) {
+	inWorld(t, 3, 1, func(w *world) {
+		w.put(1, "a=1")
+		old := w.leader(1)
+		next := "n2"
+		if old == next {
+			next = "n3"
+		}
+		for _, name := range w.running() {
+			w.net.Delay(name, func(sim.Sent) time.Duration { return 2 * time.Millisecond })
+		}
+		time.Sleep(3 * time.Second)
+		var all sync.WaitGroup
+		all.Go(func() {
+			if err := w.node(old).Transfer(w.t.Context(), 1, next); err != nil {
+				w.t.Error(err)
+			}
+		})
+		for i := range 20 {
+			all.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond)
+				digests, err := w.node(old).Digest(w.t.Context(), false)
+				if err != nil || len(digests[0].Replicas) != 3 || digests[0].Differs() {
+					w.t.Errorf("comparison %d: %+v, %v", i, digests, err)
+				}
+			})
+		}
+		all.Wait()
 	})
 }

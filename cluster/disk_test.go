@@ -4,13 +4,35 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
+	"quorumta/internal/sim"
 )
+
+// memDisk is a machine's disk. It is the simulation's, whose syncs cost less than those of a vfs.MemFS.
+type memDisk struct {
+	*sim.Disk
+	usage atomic.Pointer[vfs.DiskUsage] // nil: it cannot tell
+}
+
+func newMemDisk() *memDisk { return &memDisk{Disk: sim.NewDisk()} }
+
+// CrashClone is the disk as it is found after a loss of power.
+func (d *memDisk) CrashClone(c vfs.CrashCloneCfg) *memDisk {
+	return &memDisk{Disk: d.PowerLoss(c.UnsyncedDataPercent, c.RNG)}
+}
+
+func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	if usage := d.usage.Load(); usage != nil {
+		return *usage, nil
+	}
+	return vfs.DiskUsage{}, vfs.ErrUnsupported
+}
 
 // hanging is a file system whose writes and syncs wait while it hangs.
 type hanging struct {

@@ -317,7 +317,7 @@ func TestWipedDiskIsRefused(t *testing.T) {
 		w.put(1, "a=1")
 		w.kill("n3")
 		m := w.nodes["n3"]
-		m.fs = vfs.NewCrashableMem()
+		m.fs = newMemDisk()
 		o := w.options(m)
 		o.ClusterID, o.Incarnations = "", nil // init's file was used up at the first start
 		_, err := cluster.Open(o)
@@ -389,7 +389,7 @@ func inShallowWorld(t *testing.T, f func(w *world, free func(name string, bytes 
 	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 1 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		free := func(name string, bytes uint64) {
-			w.nodes[name].fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: bytes})
+			w.nodes[name].fs.usage.Store(&vfs.DiskUsage{AvailBytes: bytes})
 		}
 		for name := range w.nodes {
 			free(name, 5<<20)

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 )
@@ -31,9 +29,9 @@ func (w *world) joinAs(name string, witness bool) {
 		w.names = append(w.names, name)
 	}
 	w.joined++
-	m := &machine{name: name, incarnation: fmt.Sprintf("j%d", w.joined), joins: true, witness: witness, fs: vfs.NewCrashableMem()}
+	m := &machine{name: name, incarnation: fmt.Sprintf("j%d", w.joined), joins: true, witness: witness, fs: newMemDisk()}
 	w.nodes[name] = m
-	if err := w.ask(func(ctx context.Context, node *cluster.Node) error {
+	if err := w.callMember(func(ctx context.Context, node *cluster.Node) error {
 		return node.Join(ctx, control.Member{Name: name, Incarnation: m.incarnation, Address: name + ":7900", Version: "test", Level: newest, Witness: witness})
 	}, name); err != nil {
 		w.t.Fatalf("join %s: %v", name, err)
@@ -41,8 +39,8 @@ func (w *world) joinAs(name string, witness bool) {
 	w.start(name)
 }
 
-// ask calls a member, any but those excepted.
-func (w *world) ask(f func(ctx context.Context, node *cluster.Node) error, except ...string) error {
+// callMember calls a member, any but those excepted.
+func (w *world) callMember(f func(ctx context.Context, node *cluster.Node) error, except ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	for _, name := range w.running() {
@@ -56,7 +54,7 @@ func (w *world) ask(f func(ctx context.Context, node *cluster.Node) error, excep
 // remove has a member leave, and waits until it has.
 func (w *world) remove(name string, force bool) {
 	w.t.Helper()
-	if err := w.ask(func(ctx context.Context, node *cluster.Node) error { return node.Remove(ctx, name, force) }, name); err != nil {
+	if err := w.callMember(func(ctx context.Context, node *cluster.Node) error { return node.Remove(ctx, name, force) }, name); err != nil {
 		w.t.Fatalf("remove %s: %v", name, err)
 	}
 	w.within(5*time.Minute, name+" has left", func() bool {

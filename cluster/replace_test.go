@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 )
@@ -288,7 +286,7 @@ func TestPapersAreChecked(t *testing.T) {
 		w.stop("n3")
 		m := w.nodes["n3"]
 		kept := m.fs
-		m.fs = vfs.NewCrashableMem()
+		m.fs = newMemDisk()
 		o := w.options(m)
 		o.Incarnations, o.ClusterID = nil, ""
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "quorumta cluster join") {

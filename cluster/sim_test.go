@@ -44,7 +44,7 @@ type machine struct {
 	joins       bool
 	witness     bool
 	bare        bool // it has used up what init prepared
-	fs          *vfs.MemFS
+	fs          *memDisk
 	node        *cluster.Node
 	regs        map[cluster.ShardID]*register
 	stop        context.CancelFunc
@@ -70,7 +70,7 @@ func inTunedWorld(t *testing.T, nodes, shards int, tune func(name string, o *clu
 		for i := range nodes {
 			name := fmt.Sprintf("n%d", i+1)
 			w.names = append(w.names, name)
-			w.nodes[name] = &machine{name: name, incarnation: "i" + name, fs: vfs.NewCrashableMem()}
+			w.nodes[name] = &machine{name: name, incarnation: "i" + name, fs: newMemDisk()}
 		}
 		for _, name := range w.names {
 			w.start(name)

@@ -249,3 +249,84 @@ func TestResumedMailIsTried(t *testing.T) {
 		}
 	})
 }
+
+// smartHostAway has mail wait for a smart host that refuses connections, for much longer than the test.
+// The window has room for a hundred of them.
+func smartHostAway(t *testing.T, messages int, away time.Duration) (*house, *remote, []mail.MessageID) {
+	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Window = every(t, 2*time.Hour, 96*time.Hour), 400 })
+	h.rules(func(r *Rules) { r.Router = smart(t, h.world, "smart.example") })
+	there := h.remote("smart.example")
+	there.refuse = true
+	var ids []mail.MessageID
+	for i := range messages {
+		ids = append(ids, h.submit(nil, fmt.Sprintf("old%d@a.example", i)))
+	}
+	time.Sleep(away)
+	return h, there, ids
+}
+
+// TestHeldMailGoesWhenItsHostIsBack: mail that was held while its host came back does not wait for its
+// next attempt once it is released, and does not keep other mail waiting.
+func TestHeldMailGoesWhenItsHostIsBack(t *testing.T) {
+	const many = 6
+	for _, free := range []int{0, many - 1} {
+		t.Run(fmt.Sprint("all but ", free), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h, there, ids := smartHostAway(t, many, 20*time.Minute)
+				held := slices.Delete(ids, free, free+1)
+				act := func(a queue.Act) {
+					for _, id := range held {
+						if err := h.Operate(t.Context(), a, id, "ann", ""); err != nil {
+							t.Fatal(err)
+						}
+					}
+				}
+				expect := func(n int) {
+					t.Helper()
+					time.Sleep(time.Minute)
+					if got := len(there.got()); got != n {
+						t.Fatalf("%d messages have arrived, want %d", got, n)
+					}
+				}
+				act(queue.ActHold)
+				expect(0)
+				there.change(func(r *remote) { r.refuse = false })
+				expect(1)
+				act(queue.ActRelease)
+				expect(many)
+			})
+		})
+	}
+}
+
+// TestMailRightAfterTheReturnGoesFirst: a message that comes when its host is back, but before the
+// relay has noticed that, does not wait behind the backlog.
+func TestMailRightAfterTheReturnGoesFirst(t *testing.T) {
+	for _, away := range []time.Duration{time.Minute, 20 * time.Minute} { // it is due, or it is put off
+		t.Run(away.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testMailAfterTheReturn(t, away) })
+		})
+	}
+}
+
+func testMailAfterTheReturn(t *testing.T, away time.Duration) {
+	const many = 200
+	h, there, _ := smartHostAway(t, many, away)
+	there.change(func(r *remote) {
+		r.refuse = false
+		r.reply = func(line string) string {
+			if strings.HasPrefix(line, "RCPT") {
+				time.Sleep(time.Second)
+			}
+			return ""
+		}
+	})
+	began := time.Now()
+	h.submit(nil, "new@a.example")
+	h.waitFor("the new message", func() bool {
+		return slices.ContainsFunc(there.got(), func(l letter) bool { return strings.Contains(l.to[0], "new@") })
+	})
+	if took, n := time.Since(began), len(there.got()); took > 5*time.Second || n > many/4 {
+		t.Errorf("after %v, when %d had gone", took, n)
+	}
+}

@@ -76,7 +76,9 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			}
 			return d.orderOf(key).Words(key)
 		}
-		trace, _ := t.Trace(ctx, recipient.Request(m, n, fields), &m.Accepted.Envelope)
+		request := recipient.Request(m, n, fields)
+		request.Hosts = d.suspensions.Hosts(m, n)
+		trace, _ := t.Trace(ctx, request, &m.Accepted.Envelope)
 		all = append(all, explain.Traced{Recipient: n, Trace: trace})
 	}
 	return all, true

@@ -23,6 +23,8 @@ const (
 	// readTogether is how many are read at once, flushedTogether how many are on their way
 	// into the log.
 	readTogether, flushedTogether = 500, 16
+	// latestTogether is flushedTogether for new mail, which is in a hurry.
+	latestTogether = 128
 	// flushPause is how long after a flush of a host there is none again: one that
 	// comes and goes must not have its mail moved to and fro.
 	flushPause = 30 * time.Second
@@ -91,6 +93,22 @@ func (d *Deliverer) flushShard(ctx context.Context, q *queue.Office, hosts hostN
 		return flushed, fmt.Errorf("make what waits for %s due: %w", hosts.Any(), err)
 	}
 	return flushed, nil
+}
+
+// flushLatest is flushShard for the latest messages of all shards. What it leaves, flushShard finds.
+func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
+	var group errgroup.Group
+	group.SetLimit(latestTogether)
+	for _, a := range d.failures.latest.all(d.o.Now()) {
+		q, m := d.find(a.id)
+		if m == nil || m.Held || m.Suspended {
+			continue
+		}
+		if waiting := waitingFor(q, m, hosts); len(waiting) > 0 {
+			group.Go(func() error { return d.makeDue(ctx, q, a.id, waiting) })
+		}
+	}
+	_ = group.Wait() // flushShard fails in the same way, and says so
 }
 
 // eachWaiting calls f for the messages of a shard that wait for a time, in the order of their

@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -88,11 +90,20 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 				r.Known, _ = known.New(known.Settings{Providers: []known.Provider{{Name: "yahoo", Connections: 1}}})
 			})
 			r := h.remote(yahoo)
+			carried := map[int]int{} // by connection; one whose first message gets no claim carries none
+			r.reply = func(line string) string {
+				if line == "." {
+					r.change(func(r *remote) { carried[r.connections]++ })
+				}
+				return ""
+			}
 			h.submitTo(60, yahoo)
 			h.waitEmpty()
-			if want := map[int]int{0: 3, 30: 2}[most]; r.connections != want {
-				t.Errorf("%d connections, want %d", r.connections, want)
-			}
+			r.change(func(*remote) {
+				if want := map[int][]int{0: {20, 20, 20}, 30: {30, 30}}[most]; !slices.Equal(slices.Collect(maps.Values(carried)), want) {
+					t.Errorf("connections have carried %v, want %v", carried, want)
+				}
+			})
 		})
 	}
 }

@@ -89,7 +89,7 @@ func (p *preparation) steps(ctx context.Context) (again bool) {
 // routeAll asks the routers about recipients.
 func (d *Deliverer) routeAll(ctx context.Context, office recipient.Opener, m *state.Message, recipients []uint32) sorting.Places {
 	r := d.rules.Load()
-	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Leaving: d.sites.Assign}
+	rules := sorting.Rules{Router: r.Router, TLS: r.TLS, Forwards: r.Outgoing.Forwards(), Vars: r.Vars, Hosts: d.suspensions.Hosts, Leaving: d.sites.Assign}
 	return rules.Sort(ctx, office, m, recipients)
 }
 

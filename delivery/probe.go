@@ -24,6 +24,9 @@ const (
 	probePause = 500 * time.Millisecond
 	// suspendedPause is how soon somebody looks whether an order still has a site's mail wait.
 	suspendedPause = 5 * time.Second
+	// surveyShare is how many times its own duration a survey rests, at least surveyRest.
+	surveyShare = 19
+	surveyRest  = time.Second
 )
 
 // reason is why a cause is looked at again.
@@ -42,7 +45,7 @@ const (
 
 // paces say how soon a cause is looked at again, at first and at most.
 var paces = map[reason][2]time.Duration{
-	hostAway:    {2 * time.Second, 4 * time.Second},
+	hostAway:    {2 * time.Second, 2 * time.Second},
 	hostRefuses: {30 * time.Second, 15 * time.Minute},
 	noRoute:     {2 * time.Second, time.Minute},
 	hostForeign: {time.Minute, time.Hour},
@@ -53,11 +56,27 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
 	if ok {
 		d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
+		d.failures.latest.add(m.Accepted.ID, m.At, d.o.Now())
 	}
 }
 
-// survey finds out what the mail of a shard waits for that this node has begun to lead.
+// survey finds out what the mail of a shard waits for, until ctx ends: when this node has begun to
+// lead it, and when operators have changed which mail may go. A host may have come back while a
+// message was held.
 func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
+	for first := true; ctx.Err() == nil; first = false {
+		began := d.o.Now()
+		d.findCauses(ctx, q, first)
+		pause(ctx, max(surveyRest, surveyShare*d.o.Now().Sub(began)), nil)
+		select {
+		case <-ctx.Done():
+		case <-q.Operated():
+		}
+	}
+}
+
+// findCauses notes what each message waits for. With learn, its host counts as failing.
+func (d *Deliverer) findCauses(ctx context.Context, q *queue.Office, learn bool) {
 	eachWaiting(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]
@@ -66,7 +85,7 @@ func (d *Deliverer) survey(ctx context.Context, q *queue.Office) {
 				continue
 			}
 			d.failures.waiting.Add(cause, waiting.Example{ID: m.Accepted.ID, Recipient: uint32(i)}, false, d.o.Now())
-			if cause.Host != "" {
+			if learn && cause.Host != "" {
 				d.failures.Learn(cause.Host, r.FirstFailed, r.Error, r.Reply)
 			}
 		}
@@ -112,7 +131,7 @@ func pause(ctx context.Context, d time.Duration, stirred <-chan struct{}) {
 func (d *Deliverer) probe(ctx context.Context, due waiting.Due) {
 	q, m := d.find(due.ID)
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
-		d.failures.waiting.Forget(due.Cause)
+		d.failures.waiting.Forget(due)
 		return
 	}
 	all := d.routeAll(ctx, q, m, []uint32{due.Recipient})

@@ -18,6 +18,7 @@ type knownFailures struct {
 	recovered recovered
 	// waiting is what the mail of this node's shards waits for.
 	waiting *waiting.List
+	latest  latest
 }
 
 // recovered are the sites, by the names of their hosts, that have come back and whose
@@ -125,6 +126,7 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 		return
 	}
 	d.sites.Wake(now, d.o.Now())
+	d.flushLatest(ctx, now)
 	for _, q := range d.offices.all() {
 		n, err := d.flushShard(ctx, q, now)
 		if err != nil {

@@ -57,5 +57,5 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 
 func (d *Deliverer) retryHere(hosts map[string]bool) {
 	d.sites.Resume(hosts)
-	d.failures.waiting.Ask(hosts, d.o.Now())
+	d.failures.waiting.CheckNow(hosts, d.o.Now())
 }

@@ -30,7 +30,7 @@ type (
 
 // wireBounce has messages returned, whichever node a command asks.
 func (n *node) wireBounce() {
-	n.cluster.Handle(callBounce, call.Answer(func(ctx context.Context, b bouncing) (bounced, error) {
+	n.cluster.Handle(callBounce, call.HandlerOf(func(ctx context.Context, b bouncing) (bounced, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
 		switch {
 		case errors.Is(err, queue.ErrNotFound):
@@ -53,7 +53,7 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	if leader == "" || leader == n.file.Node {
 		return fmt.Errorf("%w: nobody leads shard %d now, or may deliver", queue.ErrUnavailable, id.Shard())
 	}
-	a, err := call.Ask[bouncing, bounced](ctx, n.cluster.Call, leader, callBounce, bouncing{id, by, why})
+	a, err := call.Do[bouncing, bounced](ctx, n.cluster.Call, leader, callBounce, bouncing{id, by, why})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: ask %s: %w", queue.ErrUnavailable, leader, err)

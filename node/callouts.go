@@ -42,7 +42,7 @@ func (c *callouts) into(s *policy.Sources, accepted func(*policy.Facts) (*policy
 	}
 	s.SenderVerified = c.hops.Sender
 	s.PolicyService = func(ctx context.Context, address string, facts *policy.Facts) (string, error) {
-		return c.services.Ask(ctx, address, policyservice.Attributes(facts))
+		return c.services.Query(ctx, address, policyservice.Attributes(facts))
 	}
 }
 

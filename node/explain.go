@@ -21,11 +21,11 @@ const (
 
 // wireExplain has the commands told why messages wait, whichever node they ask.
 func (n *node) wireExplain() {
-	n.cluster.Handle(callExplain, call.Answer(func(_ context.Context, id mail.MessageID) ([]explain.Waiting, error) {
+	n.cluster.Handle(callExplain, call.HandlerOf(func(_ context.Context, id mail.MessageID) ([]explain.Waiting, error) {
 		all, _ := n.delivery.Explain(id)
 		return all, nil
 	}))
-	n.cluster.Handle(callTrace, call.Answer(func(ctx context.Context, id mail.MessageID) ([]explain.Traced, error) {
+	n.cluster.Handle(callTrace, call.HandlerOf(func(ctx context.Context, id mail.MessageID) ([]explain.Traced, error) {
 		all, _ := n.delivery.Trace(ctx, id)
 		return all, nil
 	}))
@@ -55,7 +55,7 @@ func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within t
 	all, ok := here(ctx, id)
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.file.Node {
 		var err error
-		if all, err = call.Ask[mail.MessageID, []T](ctx, n.cluster.Call, leader, name, id); err != nil {
+		if all, err = call.Do[mail.MessageID, []T](ctx, n.cluster.Call, leader, name, id); err != nil {
 			n.log.DebugContext(ctx, "not told why a message waits", "id", id, "leader", leader, "error", err)
 		}
 	}

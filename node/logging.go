@@ -55,12 +55,12 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 	return l, err
 }
 
-// Tell is what the queue tells of mail; nil where nobody wants to know.
-func (l *nodeLog) Tell() func([]state.Record, []mail.MessageID) {
+// Recorder returns the function that logs mail events; nil if there is no mail log.
+func (l *nodeLog) Recorder() func([]state.Record, []mail.MessageID) {
 	if l.mail == nil {
 		return nil
 	}
-	return l.mail.Tell
+	return l.mail.Add
 }
 
 // Run writes what happens to mail until the context ends.

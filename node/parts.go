@@ -88,6 +88,7 @@ type administration struct {
 	admin   *admin.Server
 	adminTo admin.Options
 	people  *viewing.Rooms
+	records admin.Records
 	// archive is read from by who makes backups.
 	archive *archive.Archive
 }

@@ -76,6 +76,14 @@ type accepting struct {
 	rules    smtp.Stage
 }
 
+// acceptPrograms has a stage do that for the listener that the node has added, if it has.
+func (n *node) acceptPrograms(stage smtp.Stage) smtp.Stage {
+	for _, l := range n.programs {
+		stage = accepting{l.Name, stage}
+	}
+	return stage
+}
+
 // Decide implements smtp.Stage.
 func (a accepting) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
 	if m.Facts.Listener == a.listener {

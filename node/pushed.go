@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/internal/admin"
+	"quorumta/internal/audit"
 	"quorumta/internal/config"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"
@@ -19,6 +21,8 @@ type pushes struct {
 	*rollout.Rollout
 	// again asks the goroutine that reloads to do so, and gets what came of it.
 	again chan chan error
+	// forecasting is held while mail is played for an operator.
+	forecasting sync.Mutex
 }
 
 // offerPushes lets the node take configurations, and push them to others.
@@ -26,8 +30,11 @@ func (n *node) offerPushes() error {
 	n.pushes.again = make(chan chan error)
 	n.pushes.Rollout = rollout.New(rollout.Options{
 		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.readOver, Reload: n.reloadNow, Log: n.log,
+		Now: n.queue.Time, Foretell: n.foretell, TakenBack: n.takenBack,
 	}, n.file.Digest())
-	n.admin.OfferConfigurations(admin.Configurations{Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List})
+	n.admin.OfferConfigurations(admin.Configurations{
+		Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List, Forecast: n.forecast, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
+	})
 	_, err := n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
 		metric.WithDescription("1 while the node runs another configuration than the last that was pushed"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
@@ -39,6 +46,11 @@ func (n *node) offerPushes() error {
 			return nil
 		}))
 	return err
+}
+
+// takenBack puts among the acts of operators that a push has taken itself back.
+func (n *node) takenBack(ctx context.Context, number uint64, why string) {
+	n.admin.Audit(ctx, audit.Act{By: "quorumta", What: "cluster config back", Why: why, Touched: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
 // readOver has a file read over as the command check does.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/verify"
@@ -25,6 +26,21 @@ func ownOf(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	}
 }
 
+// listenerOf is a listener of a file, without its certificates.
+func listenerOf(f *config.File, l *config.Listener) smtp.Listener {
+	x := smtp.Listener{
+		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Proxy: l.Proxy, Logins: l.Logins, Own: ownOf(f, l),
+		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionOf(f, l.Submission),
+	}
+	if r := l.FutureRelease; r != nil {
+		x.Hold, x.HoldFrom = time.Duration(r.Max), r.From
+	}
+	if r := l.DeliverBy; r != nil {
+		x.DeliverByFrom, x.DeliverByLeast = r.From, time.Duration(r.Min)
+	}
+	return x
+}
+
 // receptionOf is what a file says of taking mail.
 func (n *node) receptionOf(f *config.File) (smtp.Policy, error) {
 	p, err := policyOf(f)
@@ -34,9 +50,7 @@ func (n *node) receptionOf(f *config.File) (smtp.Policy, error) {
 	if err = counting.Bound(&p, f, n.counters); err != nil {
 		return p, err
 	}
-	for _, l := range n.programs {
-		p.Rcpt = accepting{l.Name, p.Rcpt}
-	}
+	p.Rcpt = n.acceptPrograms(p.Rcpt)
 	if p.Looks, err = looksOf(f, n.resolver, n.log); err != nil {
 		return p, err
 	}
@@ -52,6 +66,7 @@ func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.L
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
 	}
+	l.Kept = rules.KeptFields(f)
 	wanted := f.Policy.Results
 	if wanted == "" {
 		wanted = "false"

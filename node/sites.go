@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/explain"
+	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
@@ -29,6 +30,7 @@ func (n *node) offerSites() {
 			return string(subject), name, ok
 		},
 		Orders: suspension.Suspensions, Lessons: suspension.Lessons,
+		Reroutes: suspension.Reroutes, CheckHost: route.CheckHost,
 		All: n.sites, WarmUps: n.warmUps, Retry: n.delivery.Retry,
 	})
 }
@@ -53,8 +55,10 @@ func (n *node) sites() []api.Site {
 			x.Share = &s.Share
 		}
 		if !s.Suspended.IsZero() {
-			x.Suspended, x.Why = &api.Time{Time: s.Suspended}, explain.Failure(s.Why.Host, s.Why.Reply)
-			x.Failing = &api.Time{Time: s.Since}
+			x.Suspended = &api.Time{Time: s.Suspended}
+		}
+		if !s.Suspended.IsZero() || !s.Since.IsZero() {
+			x.Failing, x.Why = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
 		}
 		list = append(list, x)
 	}

@@ -33,6 +33,7 @@ import (
 	"quorumta/node/viewing"
 	"quorumta/queue"
 	"quorumta/queue/call"
+	"quorumta/queue/state"
 	"quorumta/queue/unsettled"
 	"quorumta/smtp"
 )
@@ -53,24 +54,30 @@ func (n *node) wire() error {
 		return fmt.Errorf("make the spool: %w", err)
 	}
 	n.queue = queue.New(n.cluster, queue.Options{
-		SubmitWait: time.Duration(n.file.SubmitWait),
-		History:    time.Duration(n.file.Keep.History),
-		SpoolDir:   spool,
-		Unsettled:  filepath.Join(n.file.Data, unsettled.File),
-		IndexDir:   indexOf(n.file),
-		Filter:     rules.Filter(n.env.Load, time.Now),
-		HoldDoubts: n.file.InDoubt == "hold",
-		Level:      n.level,
-		Tell:       n.book.Tell(),
-		Log:        n.log,
-		Tracer:     n.telemetry.Tracer("queue"),
-		Meter:      n.telemetry.Meter("queue"),
+		SubmitWait:  time.Duration(n.file.SubmitWait),
+		History:     time.Duration(n.file.Keep.History),
+		KeepContent: time.Duration(n.file.Keep.Content),
+		SpoolDir:    spool,
+		Unsettled:   filepath.Join(n.file.Data, unsettled.File),
+		IndexDir:    indexOf(n.file),
+		Filter:      rules.Filter(n.env.Load, time.Now),
+		HoldDoubts:  n.file.InDoubt == "hold",
+		Level:       n.level,
+		Tell:        n.book.Recorder(),
+		Folded: func(shard uint16, index uint64, records []state.Record) {
+			n.records.Stats.Folded(shard, index, records)
+			n.pushes.Folded(records)
+		},
+		Log:    n.log,
+		Tracer: n.telemetry.Tracer("queue"),
+		Meter:  n.telemetry.Meter("queue"),
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
 	n.archive = archive.New(n.cluster)
 	n.admin.Offer(n.ca, n.archive.Write)
 	n.admin.Logs(n.log)
 	n.admin.OfferOwn(n.own)
+	n.wireRecords()
 	if err := errors.Join(n.offerPushes(), n.wireCounters()); err != nil {
 		return err
 	}
@@ -87,7 +94,7 @@ func (n *node) wire() error {
 	n.people, err = viewing.New(viewing.Options{
 		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.shown.Server(n.file.View.Certificate), Logins: n.logins.Logins,
 		Ports: n.ports(), Guesses: &n.guesses, Bars: func() access.Bars { return n.bars.Load() },
-		Gather: n.telemetry.Gather, Applications: n.applications.About, Log: n.log,
+		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,
 	})
 	return err
 }
@@ -107,11 +114,11 @@ func (n *node) wireDelivery() error {
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
 		Members:   n.members,
 		Ask: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
-			return call.Ask[struct{}, []netip.AddrPort](ctx, n.cluster.Call, member, callListeners, struct{}{})
+			return call.Do[struct{}, []netip.AddrPort](ctx, n.cluster.Call, member, callListeners, struct{}{})
 		},
 	})
 	failures := n.remember()
-	n.cluster.Handle(callListeners, call.Answer(func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.places.Here() }))
+	n.cluster.Handle(callListeners, call.HandlerOf(func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.places.Here() }))
 	var err error
 	if n.security, err = security.New(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
@@ -165,10 +172,10 @@ func (n *node) remember() *failures.Table {
 			return slices.Collect(maps.Keys(others))
 		},
 		Tell: func(ctx context.Context, member string, b failures.Batch) (failures.Batch, error) {
-			return call.Ask[failures.Batch, failures.Batch](ctx, n.cluster.Call, member, callFailures, b)
+			return call.Do[failures.Batch, failures.Batch](ctx, n.cluster.Call, member, callFailures, b)
 		},
 	})
-	n.cluster.Handle(callFailures, call.Answer(book.Hear))
+	n.cluster.Handle(callFailures, call.HandlerOf(book.Hear))
 	return book
 }
 
@@ -220,6 +227,7 @@ func (n *node) wireSMTP() error {
 		Reverse:    n.resolver.LookupAddr,
 		Pressed:    n.memory.Short,
 		Crowded:    n.files.Crowded,
+		Refused:    n.refused,
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("smtp"),
 		Meter:      n.telemetry.Meter("smtp"),
@@ -231,18 +239,8 @@ func (n *node) wireSMTP() error {
 		return err
 	}
 	for _, l := range slices.Concat(f.Listeners, n.programs) {
-		listener := smtp.Listener{
-			Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Config: n.shown.Listener(&l), Clients: n.shown.Clients, Proxy: l.Proxy,
-			Logins: l.Logins, Own: ownOf(f, &l),
-		}
-		listener.PriorityFrom, listener.Extensions = l.Priority, l.Extensions
-		if r := l.FutureRelease; r != nil {
-			listener.Hold, listener.HoldFrom = time.Duration(r.Max), r.From
-		}
-		if r := l.DeliverBy; r != nil {
-			listener.DeliverByFrom, listener.DeliverByLeast = r.From, time.Duration(r.Min)
-		}
-		listener.Submission = submissionOf(f, l.Submission)
+		listener := listenerOf(f, &l)
+		listener.Config, listener.Clients = n.shown.Listener(&l), n.shown.Clients
 		o.Listeners = append(o.Listeners, listener)
 	}
 	o.Listeners = append(o.Listeners, applications.Listener(f)...)

@@ -146,7 +146,7 @@ func (h *homes) First(ctx context.Context, shard uint16, key event.Key) (mail.Me
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
-	return call.Ask[firstQuestion, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
+	return call.Do[firstQuestion, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
 }
 
 // serve answers while this node leads the shard: others may not have folded all.

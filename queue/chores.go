@@ -25,7 +25,7 @@ func (q *Queue) newWatch() *clock.Watch {
 		Now:    q.o.Now,
 		Others: q.members.Others,
 		Ask: func(ctx context.Context, node string) (time.Time, error) {
-			there, err := call.Ask[struct{}, reading](ctx, q.members.Call, node, callClock, struct{}{})
+			there, err := call.Do[struct{}, reading](ctx, q.members.Call, node, callClock, struct{}{})
 			return time.UnixMilli(there.Milliseconds), err
 		},
 		Observe: func(offset time.Duration) { q.meters.clock.Record(context.Background(), offset.Seconds()) },

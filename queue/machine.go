@@ -41,6 +41,9 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	if s.q.o.Tell != nil && len(records) > 0 {
 		s.notify(e.Term, records)
 	}
+	if s.q.o.Folded != nil && len(records) > 0 {
+		s.q.o.Folded(s.id, e.Index, records)
+	}
 	return outcomes(results)
 }
 
@@ -84,7 +87,7 @@ func record(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
 		if ev.ID != "" {
 			r.ID = ev.ID
 		}
-	case *event.BodyPart, *event.Renewed, *event.Swept, *event.Pruned, *event.Abandoned, *event.Suspended:
+	case *event.BodyPart, *event.Renewed, *event.Swept, *event.Pruned, *event.Discarded, *event.Abandoned, *event.Suspended:
 		return r, false
 	case *event.Noted:
 		return r, ev.By != ""
@@ -124,6 +127,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 func (s *shard) Restored() {
 	s.recent.Forget()
 	s.q.notes.Forget(s.id)
+	s.feed.Skip()
 	if x := s.q.shards.index; x != nil {
 		x.Missed(s.id)
 	}

@@ -33,6 +33,7 @@ func (q *Queue) newOffices() *office.Options {
 		Clock:         q.clock,
 		SubmitWait:    q.o.SubmitWait,
 		History:       q.o.History,
+		KeepContent:   q.keepsContent,
 		UploadTimeout: q.o.UploadTimeout,
 		HoldDoubts:    q.o.HoldDoubts,
 		Counters:      q.meters.offices,

@@ -120,7 +120,7 @@ func TestOutOfOfficeNothingIsClaimedOrSent(t *testing.T) {
 	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, ErrNotInOffice) {
 		t.Errorf("Claim: %v", err)
 	}
-	if k := h.attempts.Ask(c.Key()); k != attempt.Unsent {
+	if k := h.attempts.Query(c.Key()); k != attempt.Unsent {
 		t.Errorf("a refused dot counts as sent: %d", k)
 	}
 }
@@ -144,7 +144,7 @@ func TestTheLastLookRefusesWhatIsStale(t *testing.T) {
 		}
 	}
 	// A new leader was told that nothing was sent.
-	h.attempts.Ask(c.Key())
+	h.attempts.Query(c.Key())
 	if err := o.MaySend(c); !errors.Is(err, ErrStale) {
 		t.Errorf("a revoked attempt: %v", err)
 	}
@@ -406,7 +406,7 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("err = %v", err)
 	}
-	if k := h.attempts.Ask(c.Key()); k != attempt.Lost {
+	if k := h.attempts.Query(c.Key()); k != attempt.Lost {
 		t.Errorf("knowledge %d, want Lost", k)
 	}
 }

@@ -70,6 +70,8 @@ type Options struct {
 	// History is how long ended messages are remembered; less than an hour
 	// counts as one, for ids stay refusable that long.
 	History time.Duration
+	// KeepContent is how long their content is kept, so that they can be sent again; 0: not at all.
+	KeepContent time.Duration
 	// UploadTimeout is after what time an unfinished upload is swept; 0 means
 	// one hour.
 	UploadTimeout time.Duration
@@ -100,6 +102,9 @@ type Options struct {
 	// its heir hears, and may hear what the dead one has heard. It must not wait, and may keep the records,
 	// which others read too.
 	Tell func(records []state.Record, ended []mail.MessageID)
+	// Folded hears of what each entry has recorded in a shard of which this node has a replica; nil:
+	// nobody. After a restart it may hear of entries again. The terms are those of Tell.
+	Folded func(shard uint16, index uint64, records []state.Record)
 	// Log, Tracer and Meter; nil means slog.Default, and none.
 	Log    *slog.Logger
 	Tracer trace.Tracer
@@ -181,6 +186,7 @@ func (q *Queue) newIntake() *intake.Intake {
 		SubmitWait:    q.o.SubmitWait,
 		UploadTimeout: q.o.UploadTimeout,
 		SpoolDir:      q.o.SpoolDir,
+		KeepContent:   q.o.KeepContent > 0,
 		Log:           q.o.Log,
 		Tracer:        q.o.Tracer,
 		Meter:         q.o.Meter,
@@ -248,13 +254,13 @@ func (o Options) withDefaults() Options {
 func (q *Queue) handleCalls() {
 	q.node.Handle(callPropose, q.shards.servePropose)
 	q.node.Handle(office.CallContent, q.serveContent)
-	q.node.Handle(attempt.Method, call.Answer(q.serveAttempts))
-	q.node.Handle(unsettled.Method, call.Answer(q.unsettled.Serve))
-	q.node.Handle(unsettled.MethodAwaited, call.Answer(q.unsettled.ServeAwaited))
-	q.node.Handle(callResume, call.Answer(q.serveResume))
-	q.node.Handle(callClock, call.Answer(q.serveClock))
-	q.node.Handle(callFirst, call.Answer(q.homes.serve))
-	q.node.Handle(callLed, call.Answer(q.serveTold))
+	q.node.Handle(attempt.Method, call.HandlerOf(q.serveAttempts))
+	q.node.Handle(unsettled.Method, call.HandlerOf(q.unsettled.Serve))
+	q.node.Handle(unsettled.MethodAwaited, call.HandlerOf(q.unsettled.ServeAwaited))
+	q.node.Handle(callResume, call.HandlerOf(q.serveResume))
+	q.node.Handle(callClock, call.HandlerOf(q.serveClock))
+	q.node.Handle(callFirst, call.HandlerOf(q.homes.serve))
+	q.node.Handle(callLed, call.HandlerOf(q.serveTold))
 	for _, methods := range []map[string]call.Handler{q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers()} {
 		for method, h := range methods {
 			q.node.Handle(method, h)

@@ -79,7 +79,7 @@ func (q *Queue) resume(ctx context.Context, r resumption) batch.Verdict {
 	}
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
-	a, err := call.Ask[resumption, resumed](ctx, q.members.Call, leader, callResume, r)
+	a, err := call.Do[resumption, resumed](ctx, q.members.Call, leader, callResume, r)
 	if err == nil && a.Result == 0 {
 		err = batch.ErrNoOffice
 	}

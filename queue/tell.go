@@ -98,7 +98,7 @@ type termOf struct {
 func (s *shard) toldBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, askBound)
 	defer cancel()
-	led, err := call.Ask[termOf, bool](ctx, s.q.members.Call, node, callLed, termOf{s.id, term})
+	led, err := call.Do[termOf, bool](ctx, s.q.members.Call, node, callLed, termOf{s.id, term})
 	return led || errors.Is(err, call.ErrNoMethod)
 }
 

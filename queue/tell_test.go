@@ -19,7 +19,7 @@ type listeners struct {
 	told map[mail.MessageID][]string
 }
 
-func (l *listeners) tell(node string, records []state.Record) {
+func (l *listeners) record(node string, records []state.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range records {
@@ -39,7 +39,7 @@ func (l *listeners) of(id mail.MessageID) []string {
 // A message that its leader did not live to apply is told by who takes over.
 func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.tell}).run(t, func(t *testing.T, w *world) {
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
 		_, dead := w.office(1)
 		first := w.submit(dead, 1)
 		time.Sleep(time.Second) // of virtual time: the others have applied it, and know who leads
@@ -70,7 +70,7 @@ func TestTheHeirTellsWhatTheDeadLeaderCannot(t *testing.T) {
 // Where leads move while mail comes in, each message is told once.
 func TestEachMessageIsToldOnceWhileLeadsMove(t *testing.T) {
 	heard := listeners{told: map[mail.MessageID][]string{}}
-	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.tell}).run(t, func(t *testing.T, w *world) {
+	(&world{names: []string{"n1", "n2", "n3"}, shards: 1, tell: heard.record}).run(t, func(t *testing.T, w *world) {
 		var all []mail.MessageID
 		var submitting sync.WaitGroup
 		submitting.Go(func() {

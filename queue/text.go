@@ -20,7 +20,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 		return nil, false, err
 	}
 	if m == nil {
-		return nil, false, fmt.Errorf("%w: %s has ended, and content is kept no longer than that", ErrNotFound, id)
+		return nil, false, fmt.Errorf("%w: %s has ended, and only the content of open messages is shown", ErrNotFound, id)
 	}
 	a := &m.Accepted
 	parts := max(a.Parts, 1)

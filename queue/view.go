@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"quorumta/cluster"
 	"quorumta/internal/mail"
 	"quorumta/queue/feed"
@@ -34,6 +36,14 @@ func (all *shards) Glance(shard uint16, f func(state.Reader)) error {
 	f(v)
 	return nil
 }
+
+// Hosted are the shards of which this node has a replica.
+func (q *Queue) Hosted() []uint16 {
+	return slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.shards.Here(shard) })
+}
+
+// View calls f with this node's replica of a shard as it is now, and fails where it has none.
+func (q *Queue) View(shard uint16, f func(state.Reader)) error { return q.shards.View(shard, f) }
 
 // Past is the history of a message as this node's replica has it; nil where there is none.
 func (q *Queue) Past(id mail.MessageID) []state.Record {

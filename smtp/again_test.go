@@ -41,7 +41,7 @@ func TestSubmittedAgain(t *testing.T) {
 		defer conn.Close()
 		c := &client{t: t, conn: conn}
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		return c.send(content)
 	}
 	for _, x := range []struct {
@@ -86,7 +86,7 @@ func TestSubmittedAgainThroughAMilter(t *testing.T) {
 		t.Helper()
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		return c.send(content)
 	}
 	for _, text := range []string{"hello\r\n", strings.Repeat("hello\r\n", 60_000)} {

@@ -1,8 +1,6 @@
 package smtp
 
 import (
-	"fmt"
-
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/internal/filter"
@@ -42,8 +40,7 @@ func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
 	told, ok := why.(*gosmtp.SMTPError)
 	chain, err := s.chain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
-		reply := mail.Reply{Code: told.Code, Enhanced: fmt.Sprintf("%d.%d.%d", told.EnhancedCode[0], told.EnhancedCode[1], told.EnhancedCode[2]), Text: told.Message}
-		err = chain.Refused(s.conn.Context(), s.shown(s.tx), facts, to, reply)
+		err = chain.Refused(s.conn.Context(), s.shown(s.tx), facts, to, replyOf(told))
 	}
 	if err != nil {
 		s.server.o.Log.Debug("a filter does not hear of a refused recipient", "client", s.client.IP, "error", err)
@@ -72,6 +69,7 @@ func (s *session) Unknown(command string) error {
 	if err != nil || d.Do == "" {
 		return nil
 	}
+	defer func() { s.visit.refusedBy = "" }() // no mail is refused by it
 	return s.refuse(stageFilters, &d, "").SMTPError
 }
 

@@ -23,14 +23,14 @@ func BenchmarkAccept(b *testing.B) {
 			})
 			c := bareSocket(b, h.address())
 			c.hear()
-			c.say("EHLO x\r\n")
+			c.write("EHLO x\r\n")
 			c.hear()
 			content := strings.Repeat(strings.Repeat("x", 72)+"\r\n", size/74) + ".\r\n"
 			b.ReportAllocs()
 			for b.Loop() {
-				c.say("MAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\nDATA\r\n")
+				c.write("MAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\nDATA\r\n")
 				c.hear()
-				c.say(content)
+				c.write(content)
 				c.hear()
 			}
 		})

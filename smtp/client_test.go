@@ -49,10 +49,10 @@ func TestClientName(t *testing.T) {
 			})
 			c := h.dial()
 			c.hear("220")
-			c.ask("EHLO me.example", "250")
-			c.ask("MAIL FROM:<s@corp.example>", "250")
-			c.ask("RCPT TO:<a@there.example>", test.code)
-			c.ask("RCPT TO:<b@there.example>", test.code) // by what is known by then
+			c.command("EHLO me.example", "250")
+			c.command("MAIL FROM:<s@corp.example>", "250")
+			c.command("RCPT TO:<a@there.example>", test.code)
+			c.command("RCPT TO:<b@there.example>", test.code) // by what is known by then
 			if asked.Load() != test.asked {
 				t.Errorf("asked %d times, want %d", asked.Load(), test.asked)
 			}

@@ -40,9 +40,9 @@ func TestConnectionsAreRefused(t *testing.T) {
 			c.gone()
 			continue
 		}
-		c.ask("EHLO x", "250")
-		c.ask("MAIL FROM:<a@example.net>", "250")
-		c.ask("RCPT TO:<b@example.com>", "550 5.7.1 Relaying denied") // a greeting opens no relay
+		c.command("EHLO x", "250")
+		c.command("MAIL FROM:<a@example.net>", "250")
+		c.command("RCPT TO:<b@example.com>", "550 5.7.1 Relaying denied") // a greeting opens no relay
 	}
 	c := met(t, smtp.Decision{}, context.DeadlineExceeded).dial()
 	c.hear("421 4.3.5")
@@ -54,14 +54,14 @@ func TestHastyClientsAreRefused(t *testing.T) {
 	h := met(t, smtp.Decision{Delay: 2 * time.Second}, nil)
 	patient, hasty := h.dial(), h.dial()
 	began := time.Now()
-	hasty.say("EHLO x\r\n")
+	hasty.write("EHLO x\r\n")
 	hasty.hear("554 5.5.0")
 	hasty.gone()
 	patient.hear("220")
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("greeted after %v", took)
 	}
-	patient.ask("EHLO x", "250")
+	patient.command("EHLO x", "250")
 	patient.send("x\r\n")
 }
 
@@ -83,13 +83,13 @@ func TestRecipientsAreLedElsewhere(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, local := range []string{"plain", "old", "seen"} {
-		c.ask("RCPT TO:<"+local+"@example.org>", "250")
+		c.command("RCPT TO:<"+local+"@example.org>", "250")
 	}
-	c.ask("DATA", "354")
-	a := h.accepted(idOf(t, c.ask("x\r\n.", "250 2.0.0 Ok: queued as ")))
+	c.command("DATA", "354")
+	a := h.accepted(idOf(t, c.command("x\r\n.", "250 2.0.0 Ok: queued as ")))
 	var got []string
 	for i, r := range a.Envelope.Recipients {
 		got = append(got, r.Address.Local)
@@ -130,13 +130,13 @@ func TestWhatRulesSayIsRecorded(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, local := range []string{"plain", "marked-1", "gone", "held", "marked-2"} {
-		c.ask("RCPT TO:<"+local+"@example.org>", "250")
+		c.command("RCPT TO:<"+local+"@example.org>", "250")
 	}
-	c.ask("DATA", "354")
-	a := h.accepted(idOf(t, c.ask("x\r\n.", "250 2.0.0 Ok: queued as ")))
+	c.command("DATA", "354")
+	a := h.accepted(idOf(t, c.command("x\r\n.", "250 2.0.0 Ok: queued as ")))
 	if len(a.Envelope.Recipients) != 4 || !slices.Equal(a.Rules, []string{"all", "forget", "look"}) {
 		t.Errorf("%+v by %v", a.Envelope.Recipients, a.Rules)
 	}
@@ -151,17 +151,17 @@ func TestWhatRulesSayIsRecorded(t *testing.T) {
 
 	// Nobody gets it: nothing is stored, and there is no id to name.
 	before := h.count()
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<gone@example.org>", "250")
-	c.ask("DATA", "354")
-	if reply := c.ask(strings.Repeat("x\r\n", 100_000)+".", "250 2.0.0 Ok"); reply != "250 2.0.0 Ok\r\n" || h.count() != before {
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<gone@example.org>", "250")
+	c.command("DATA", "354")
+	if reply := c.command(strings.Repeat("x\r\n", 100_000)+".", "250 2.0.0 Ok"); reply != "250 2.0.0 Ok\r\n" || h.count() != before {
 		t.Errorf("%q, %d messages", reply, h.count())
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=gone@example.org rule=forget") {
 		t.Errorf("the log does not say what was discarded:\n%s", h.log)
 	}
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("QUIT", "221")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("QUIT", "221")
 }
 
 // A client whose mail is discarded is refused what others are, and learns nothing.
@@ -169,12 +169,12 @@ func TestAllMailOfAClientIsDiscarded(t *testing.T) {
 	h := met(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Do: policy.Discard}}, nil)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@elsewhere.example>", "550")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	c.ask("x\r\n.", "250 2.0.0 Ok")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@elsewhere.example>", "550")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	c.command("x\r\n.", "250 2.0.0 Ok")
 	if h.count() != 0 || !strings.Contains(h.log.String(), "rule=trap") {
 		t.Errorf("%d messages, and the log is\n%s", h.count(), h.log)
 	}

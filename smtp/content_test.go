@@ -24,12 +24,12 @@ func about(t testing.TB, env *policy.Env, expr string) *policy.Condition {
 // to sends a message to recipients at example.org, and returns the reply to it.
 func (c *client) to(content, want string, recipients ...string) string {
 	c.t.Helper()
-	c.ask("MAIL FROM:<a@example.net>", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
 	for _, r := range recipients {
-		c.ask("RCPT TO:<"+r+"@example.org>", "250")
+		c.command("RCPT TO:<"+r+"@example.org>", "250")
 	}
-	c.ask("DATA", "354")
-	return c.ask(content+".", want)
+	c.command("DATA", "354")
+	return c.command(content+".", want)
 }
 
 const spam = "From: Eve <eve@example.net>\r\nSubject: viagra\r\n\r\nx\r\n"
@@ -53,7 +53,7 @@ func TestContentIsDecidedForEach(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.to(spam, "550 5.7.1 No spam", "free", "strict", "hold")
 	c.to(spam, "250 2.0.0 Ok", "drop", "drop")
 	if h.count() != 0 {
@@ -102,7 +102,7 @@ func TestContentKnowsWhatWasSet(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	a := h.accepted(idOf(t, c.to("x\r\n", "250", "sale", "other")))
 	var got []string
 	for i, r := range a.Envelope.Recipients {
@@ -127,7 +127,7 @@ func TestLongHeaderIsRefused(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.to(strings.Repeat("X: "+strings.Repeat("x", 900)+"\r\n", 1200)+"\r\nx\r\n", "554 5.6.0", "b")
 }
 
@@ -144,7 +144,7 @@ func TestUnreadableContentPassesNoRule(t *testing.T) {
 		})
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		c.to("Subject: x\r\nno field\r\n\r\nx\r\n", want, "b")
 		c.to("Subject: x\r\n\r\nx\r\n", "250", "b")
 	}

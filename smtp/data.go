@@ -56,7 +56,7 @@ func (s *session) Data(r io.Reader) error {
 	if err := s.rewriteSender(rewrite.EnvelopeFrom); err != nil {
 		return s.refused(t, err)
 	}
-	if err := s.prioritise(t, head); err != nil {
+	if err := s.prioritiseHead(t, head); err != nil {
 		return s.refused(t, err)
 	}
 	id, err := s.store(t, head, r, *buf, &h)
@@ -146,6 +146,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf []byte, h 
 // submit does all that comes between the last octet of a message and its commit, and returns what
 // goes on record beside the content.
 func (s *session) submit(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
+	t.recorded.whole, t.recorded.size = true, t.size
 	// RFC 8689, section 4.1: beside REQUIRETLS the field is ignored.
 	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
 	if err := s.countRest(t); err != nil {
@@ -163,14 +164,14 @@ func (s *session) submit(t *transaction, upload *arrival, h *watch.Header) (queu
 		Envelope: t.envelope,
 		Client:   s.client,
 		HeaderID: cmp.Or(h.MessageID, addedID(edits)),
-		Subject:  h.Subject,
+		Subject:  h.Subject(),
 		Trace:    t.trace.event(),
 		Rules:    t.rules,
 		Release:  t.release,
 		Header:   behind,
 		Above:    above,
 
-		Treatments: t.treated.List, Application: s.visit.app.Said(),
+		Treatments: t.treated.List, Application: s.visit.app.Event(), Inputs: string(s.acceptedInputs(t)),
 	}
 	if submission.Journal, err = s.journal(t, &submission, upload, edits); err != nil {
 		return queue.Submission{}, s.undecided(stageJournal, err)

@@ -30,11 +30,11 @@ func TestDeliverBy(t *testing.T) {
 	h := run("127.0.0.0/8")
 	c := h.dial()
 	c.hear("220")
-	if got := c.ask("EHLO x", "250"); !strings.Contains(got, "DELIVERBY 60") {
+	if got := c.command("EHLO x", "250"); !strings.Contains(got, "DELIVERBY 60") {
 		t.Error(got)
 	}
-	c.ask("MAIL FROM:<a@example.net> BY=59;R", "555 5.5.4")
-	c.ask("MAIL FROM:<a@example.net> BY=59", "501 5.5.4")
+	c.command("MAIL FROM:<a@example.net> BY=59;R", "555 5.5.4")
+	c.command("MAIL FROM:<a@example.net> BY=59", "501 5.5.4")
 	for _, s := range []struct {
 		parameter string
 		want      mail.DeliverBy
@@ -43,10 +43,10 @@ func TestDeliverBy(t *testing.T) {
 		{" BY=-5;N", mail.DeliverBy{At: now.Add(-5 * time.Second)}},
 		{"", mail.DeliverBy{}}, // what one transaction asked for is not said of the next
 	} {
-		c.ask("MAIL FROM:<a@example.net>"+s.parameter, "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
-		id := idOf(t, c.ask("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
+		c.command("MAIL FROM:<a@example.net>"+s.parameter, "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
+		id := idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
 		if got := h.accepted(id).Envelope.DeliverBy; got != s.want {
 			t.Errorf("%s: %+v is on record", s.parameter, got)
 		}
@@ -54,8 +54,8 @@ func TestDeliverBy(t *testing.T) {
 
 	c = run("10.0.0.0/8").dial()
 	c.hear("220")
-	if got := c.ask("EHLO x", "250"); strings.Contains(got, "DELIVERBY") {
+	if got := c.command("EHLO x", "250"); strings.Contains(got, "DELIVERBY") {
 		t.Error(got)
 	}
-	c.ask("MAIL FROM:<a@example.net> BY=60;N", "555 5.5.4")
+	c.command("MAIL FROM:<a@example.net> BY=60;N", "555 5.5.4")
 }

@@ -83,6 +83,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 
 // refuse tells the log of a refusal.
 func (s *session) refuse(name string, d *policy.Decision, to string) *refusedBy {
+	s.visit.refusedBy = d.Rule
 	s.server.o.Log.InfoContext(s.conn.Context(), "refused", "stage", name, "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to, "rule", d.Rule, "reply", d.Reply.String())
 	if d.Limited {
@@ -164,6 +165,7 @@ func complete(name string, d *policy.Decision) error {
 // undecided is what a client is told where a stage cannot tell. That is our fault, and
 // may pass; but a header that is too long stays so, and content that cannot be parsed.
 func (s *session) undecided(name string, err error) *refusedBy {
+	s.visit.failure = err
 	switch {
 	case errors.Is(err, fields.ErrTooLong):
 		return &refusedBy{longHeader.reply(), "content"}

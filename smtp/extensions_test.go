@@ -25,27 +25,27 @@ func TestExtensionsByNet(t *testing.T) {
 	}
 	c := run("127.0.0.0/8")
 	c.hear("220")
-	offered := c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net> RET=HDRS ENVID=1 SMTPUTF8", "250")
-	c.ask("RCPT TO:<b@example.org> NOTIFY=SUCCESS ORCPT=rfc822;c@example.org", "250")
+	offered := c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net> RET=HDRS ENVID=1 SMTPUTF8", "250")
+	c.command("RCPT TO:<b@example.org> NOTIFY=SUCCESS ORCPT=rfc822;c@example.org", "250")
 
 	c = run("10.0.0.0/8")
 	c.hear("220")
-	withheld := c.ask("EHLO x", "250")
+	withheld := c.command("EHLO x", "250")
 	for _, keyword := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
 		if !strings.Contains(offered, keyword) || strings.Contains(withheld, keyword) {
 			t.Errorf("%s: inside\n%s\noutside\n%s", keyword, offered, withheld)
 		}
 	}
 	for _, parameter := range []string{"RET=HDRS", "RET=nonsense", "ENVID=1", "SMTPUTF8"} {
-		c.ask("MAIL FROM:<a@example.net> "+parameter, "555 5.5.4")
+		c.command("MAIL FROM:<a@example.net> "+parameter, "555 5.5.4")
 	}
-	c.ask("MAIL FROM:<a@example.net> SIZE=10 BODY=8BITMIME", "250")
+	c.command("MAIL FROM:<a@example.net> SIZE=10 BODY=8BITMIME", "250")
 	for _, parameter := range []string{"NOTIFY=SUCCESS", "NOTIFY=NEVER", "ORCPT=rfc822;c@example.org"} {
-		c.ask("RCPT TO:<b@example.org> "+parameter, "555 5.5.4")
+		c.command("RCPT TO:<b@example.org> "+parameter, "555 5.5.4")
 	}
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("BDAT 3 LAST\r\nx\r", "500")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("BDAT 3 LAST\r\nx\r", "500")
 }
 
 // TestEightBitIsSeen: content with octets above 127 is on record as such, whatever the
@@ -54,14 +54,14 @@ func TestEightBitIsSeen(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `rcpt.domain == "example.org"`) })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	for content, want := range map[string]bool{
 		"Subject: x\r\n\r\nplain text": false, "\r\n" + strings.Repeat("x", 50) + "ü": true, "Subject: \xfc\r\n\r\nx": true,
 	} {
-		c.ask("MAIL FROM:<a@example.net>", "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
-		id := idOf(t, c.ask(content+"\r\n.", "250 2.0.0 Ok: queued as "))
+		c.command("MAIL FROM:<a@example.net>", "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
+		id := idOf(t, c.command(content+"\r\n.", "250 2.0.0 Ok: queued as "))
 		if got := h.accepted(id).Envelope.EightBit; got != want {
 			t.Errorf("%q: %v", content, got)
 		}

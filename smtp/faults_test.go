@@ -31,26 +31,26 @@ func TestWithoutMajorityMailIsA451(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	began := time.Now()
-	c.ask("MAIL FROM:<a@example.net>", "451 4.3.0")
+	c.command("MAIL FROM:<a@example.net>", "451 4.3.0")
 	if took := time.Since(began); took > 20*time.Second { // submit_wait is 30 s
 		t.Errorf("took %v", took)
 	}
-	c.ask("RCPT TO:<b@example.org>", "503")
-	c.ask("DATA", "503")
-	c.ask("NOOP", "250")
+	c.command("RCPT TO:<b@example.org>", "503")
+	c.command("DATA", "503")
+	c.command("NOOP", "250")
 }
 
 func TestClientCutOffInContent(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	c.say("half a mess")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	c.write("half a mess")
 	if err := c.conn.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -66,14 +66,14 @@ func TestSetPolicy(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
 	h.server.SetPolicy(testPolicy(t, `rcpt.domain == "example.com"`))
-	c.ask("RCPT TO:<b@example.org>", "250") // the transaction goes on as it began
-	c.ask("RSET", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "550 5.7.1")
-	c.ask("RCPT TO:<b@example.com>", "250")
+	c.command("RCPT TO:<b@example.org>", "250") // the transaction goes on as it began
+	c.command("RSET", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "550 5.7.1")
+	c.command("RCPT TO:<b@example.com>", "250")
 }
 
 func TestTraceOfTrustedClientsGoesOn(t *testing.T) {
@@ -86,9 +86,9 @@ func TestTraceOfTrustedClientsGoesOn(t *testing.T) {
 		})
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		id := c.send("traceparent: " + parent + "\r\n\r\nx\r\n")
-		c.ask("QUIT", "221")
+		c.command("QUIT", "221")
 		c.gone()
 		got := h.accepted(id).Trace
 		believed := fmt.Sprintf("%x", got.TraceID) == "0af7651916cd43dd8448eb211c80319c"
@@ -128,7 +128,7 @@ func bareSocket(t testing.TB, address string) socket {
 	return socket{t, fd}
 }
 
-func (s socket) say(text string) {
+func (s socket) write(text string) {
 	s.t.Helper()
 	if _, err := syscall.Write(s.fd, []byte(text)); err != nil {
 		s.t.Fatal(err)

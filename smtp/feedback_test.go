@@ -65,10 +65,10 @@ func bounce(id mail.MessageID, local string) string {
 // back sends a message that is taken.
 func (c *client) back(from, to, content string) {
 	c.t.Helper()
-	c.ask("MAIL FROM:<"+from+">", "250")
-	c.ask("RCPT TO:<"+to+">", "250")
-	c.ask("DATA", "354")
-	c.ask(content+".", "250")
+	c.command("MAIL FROM:<"+from+">", "250")
+	c.command("RCPT TO:<"+to+">", "250")
+	c.command("DATA", "354")
+	c.command(content+".", "250")
 }
 
 func TestOnlyTrueFeedbackCounts(t *testing.T) {

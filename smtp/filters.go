@@ -98,6 +98,7 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 	for name, err := range found.Passed {
 		s.server.o.Log.WarnContext(t.trace.ctx, "filter passed over", "filter", name, "client", s.client.IP, "error", err)
 	}
+	t.keepFindings(found)
 	m.Facts.Content.Filters = map[string]policy.Found{}
 	for name, f := range found.By {
 		m.Facts.Content.Filters[name] = policy.Found{Score: f.Score, Found: f.Found}

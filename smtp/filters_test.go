@@ -75,7 +75,7 @@ func TestFindingsAreFacts(t *testing.T) {
 	h := filtered(t, f, false, `filters.look.score > 2 && filters.look.found == "words"`)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.to("Subject: x\r\n\r\nspam spam spam\r\n", "550", "b")
 	c.to("Subject: x\r\n\r\nspam spam\r\n", "250", "b")
 	c.to("Subject: x\r\n\r\n"+strings.Repeat("a line of a large message\r\n", 20_000)+"spam spam spam\r\n", "550", "b")
@@ -93,7 +93,7 @@ func TestTooLargeForAFilter(t *testing.T) {
 		}}, skip, "")
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		c.to("x\r\n", want, "b")
 	}
 }
@@ -124,7 +124,7 @@ func TestFiltersAreObeyed(t *testing.T) {
 	}}, false, "")
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.to("Subject: reject\r\n\r\nx\r\n", "550 5.7.1 A virus", "b")
 	c.to("Subject: later\r\n\r\nx\r\n", "451 4.7.1", "b")
 	c.to("Subject: drop\r\n\r\nx\r\n", "250 2.0.0 Ok\r\n", "b")
@@ -160,15 +160,15 @@ func TestFiltersThatFail(t *testing.T) {
 		h := filtered(t, f, skip, "")
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
+		c.command("EHLO x", "250")
 		c.to("Subject: x\r\n\r\nx\r\n", want, "b")
 		if !strings.Contains(h.log.String(), "no daemon") || f.open.Load() != 0 {
 			t.Errorf("%d looks are open, and the log is\n%s", f.open.Load(), h.log)
 		}
-		c.ask("MAIL FROM:<a@example.net>", "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
-		c.say(strings.Repeat("a line of a large message\r\n", 20_000))
+		c.command("MAIL FROM:<a@example.net>", "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
+		c.write(strings.Repeat("a line of a large message\r\n", 20_000))
 		_ = c.conn.Close()
 		if err := h.server.Drain(t.Context()); err != nil {
 			t.Fatal(err)

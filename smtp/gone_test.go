@@ -32,16 +32,16 @@ func TestWorkEndsWithTheClient(t *testing.T) {
 			})
 			c := h.dial()
 			c.hear("220")
-			c.ask("EHLO x", "250")
+			c.command("EHLO x", "250")
 			if secure != nil {
-				c.ask("STARTTLS", "220")
+				c.command("STARTTLS", "220")
 				c.conn = tls.Client(c.conn, secure)
-				c.ask("EHLO x", "250")
+				c.command("EHLO x", "250")
 			}
-			c.ask("MAIL FROM:<a@example.net>", "250")
-			c.ask("RCPT TO:<b@example.org>", "250")
-			c.ask("DATA", "354")
-			c.say("x\r\n.\r\n")
+			c.command("MAIL FROM:<a@example.net>", "250")
+			c.command("RCPT TO:<b@example.org>", "250")
+			c.command("DATA", "354")
+			c.write("x\r\n.\r\n")
 			_ = c.conn.Close()
 			for _, err := range <-ended {
 				if !errors.Is(err, wire.ErrGone) {

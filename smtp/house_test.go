@@ -217,8 +217,8 @@ func dial(t testing.TB, address string) *client {
 	return &client{t: t, conn: conn}
 }
 
-// say sends text as it is.
-func (c *client) say(text string) {
+// write sends text as it is.
+func (c *client) write(text string) {
 	c.t.Helper()
 	if _, err := io.WriteString(c.conn, text); err != nil {
 		c.t.Fatal(err)
@@ -269,20 +269,20 @@ func (c *client) gone() {
 	}
 }
 
-// ask sends a line and waits for the reply.
-func (c *client) ask(line, want string) string {
+// command sends a line and waits for the reply.
+func (c *client) command(line, want string) string {
 	c.t.Helper()
-	c.say(line + "\r\n")
+	c.write(line + "\r\n")
 	return c.hear(want)
 }
 
 // send sends a message and returns its id.
 func (c *client) send(content string) mail.MessageID {
 	c.t.Helper()
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	return idOf(c.t, c.ask(content+".", "250 2.0.0 Ok: queued as "))
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	return idOf(c.t, c.command(content+".", "250 2.0.0 Ok: queued as "))
 }
 
 func idOf(t testing.TB, reply string) mail.MessageID {

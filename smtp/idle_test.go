@@ -69,15 +69,15 @@ func idle(t *testing.T, connections int, address string, secure bool) {
 	for range connections {
 		c := dial(t, address)
 		c.hear("220")
-		c.ask("EHLO idle.example", "250")
+		c.command("EHLO idle.example", "250")
 		if secure {
-			c.ask("STARTTLS", "220")
+			c.command("STARTTLS", "220")
 			c.conn = tls.Client(c.conn, &tls.Config{InsecureSkipVerify: true})
-			c.ask("EHLO idle.example", "250")
+			c.command("EHLO idle.example", "250")
 		}
-		c.ask("MAIL FROM:<a@example.net>", "250")
-		c.ask("RCPT TO:<b@elsewhere.example>", "550")
-		c.ask("RSET", "250")
+		c.command("MAIL FROM:<a@example.net>", "250")
+		c.command("RCPT TO:<b@elsewhere.example>", "550")
+		c.command("RSET", "250")
 	}
 	fmt.Println("idle")
 	_, _ = io.Copy(io.Discard, os.Stdin)

@@ -17,11 +17,11 @@ func TestConnect(t *testing.T) {
 	defer conn.Close()
 	c := &client{t: t, conn: conn}
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	if a := h.accepted(c.send("x\r\n")); a.Client.Login != "4294967294" || a.Client.Listener != "mx" {
 		t.Errorf("%+v", a.Client)
 	}
-	c.ask("QUIT", "221")
+	c.command("QUIT", "221")
 	if _, err := h.server.Connect("other", caller.Known{}); err == nil {
 		t.Error("there is no such listener")
 	}

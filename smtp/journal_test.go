@@ -51,7 +51,7 @@ func journaling(t *testing.T, routers smtp.Routers) func(*smtp.Options) {
 func (h *house) greeted() *client {
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	return c
 }
 
@@ -123,12 +123,12 @@ func TestJournalReportsDoNotLoop(t *testing.T) {
 		{"admin@example.org", "archive", false}, {"", "admin", false},
 		{"admin@example.org", "archive bob", true}, {"", "admin bob", true}, {"a@example.net", "admin", true}, {"", "bob", true}, {"a@example.net", "unknown", true},
 	} {
-		c.ask("MAIL FROM:<"+x.from+">", "250")
+		c.command("MAIL FROM:<"+x.from+">", "250")
 		for _, to := range strings.Fields(x.to) {
-			c.ask("RCPT TO:<"+to+"@example.org>", "250")
+			c.command("RCPT TO:<"+to+"@example.org>", "250")
 		}
-		c.ask("DATA", "354")
-		if a := h.accepted(idOf(t, c.ask("X-MS-Journal-Report:\r\n\r\nx\r\n.", "250"))); (a.JournalReport != "") != x.journaled {
+		c.command("DATA", "354")
+		if a := h.accepted(idOf(t, c.command("X-MS-Journal-Report:\r\n\r\nx\r\n.", "250"))); (a.JournalReport != "") != x.journaled {
 			t.Errorf("%+v has the report %q", x, a.JournalReport)
 		}
 	}

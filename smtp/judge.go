@@ -17,11 +17,12 @@ import (
 // judge has those look at the message who are to, once its content is here, and returns how
 // the header is to be changed: first whoever completes it, then filters, then rules.
 func (s *session) judge(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
-	if t.policy.Content == nil && a.Looks == nil && t.vouched == nil && s.submission == nil && s.client.Login == "" {
+	if t.policy.Content == nil && a.Looks == nil && t.vouched == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
 		return nil, nil // nobody looks at it
 	}
 	defer s.attend(t)()
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
+	defer s.keepHeader(t, m)
 	if err := s.completeHeader(m); err != nil {
 		return nil, s.undecided(stageContent, err)
 	}
@@ -131,6 +132,7 @@ func (s *session) settle(t *transaction, d *Decision) error {
 		if d.Do != policy.Discard { // else the log names all
 			for _, gone := range j.Gone {
 				s.discarded(gone.Rcpt, gone.Rule)
+				t.recorded.gone = gone.Rule
 			}
 			t.envelope.Recipients, t.treated.List = j.Letter.Recipients, j.Letter.Treatments
 		}

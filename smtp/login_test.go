@@ -116,10 +116,10 @@ func TestRulesKnowNamesOfAccounts(t *testing.T) {
 	})
 	for name, want := range map[string]string{"ann": "250", "bob": "550"} {
 		c := h.secure(&tls.Config{})
-		c.ask("EHLO x", "250")
-		c.ask(plain(name, "sesame"), "235 2.7.0")
-		c.ask("MAIL FROM:<>", "250")
-		c.ask("RCPT TO:<b@example.org>", want)
+		c.command("EHLO x", "250")
+		c.command(plain(name, "sesame"), "235 2.7.0")
+		c.command("MAIL FROM:<>", "250")
+		c.command("RCPT TO:<b@example.org>", want)
 	}
 }
 
@@ -133,40 +133,40 @@ func TestLoginTakenAway(t *testing.T) {
 		o.Policy.Logins = passing{gone: gone}
 	})
 	c := h.secure(&tls.Config{})
-	c.ask("EHLO x", "250")
-	c.ask(plain("ann@example.net", "sesame"), "235 2.7.0")
-	c.ask("MAIL FROM:<ann@example.net>", "250")
+	c.command("EHLO x", "250")
+	c.command(plain("ann@example.net", "sesame"), "235 2.7.0")
+	c.command("MAIL FROM:<ann@example.net>", "250")
 	gone.Store(true)
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("RSET", "250")
-	c.ask("MAIL FROM:<ann@example.net>", "421 4.7.0")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("RSET", "250")
+	c.command("MAIL FROM:<ann@example.net>", "421 4.7.0")
 }
 
 func TestLoginsMaySendAsThemselves(t *testing.T) {
 	h := withLogins(t, staff{})
 	c := h.secure(&tls.Config{})
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<eve@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "550 5.7.1")
-	c.ask("RSET", "250")
-	c.ask(plain("Ann@Example.net", "sesame"), "235 2.7.0")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<eve@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "550 5.7.1")
+	c.command("RSET", "250")
+	c.command(plain("Ann@Example.net", "sesame"), "235 2.7.0")
 	begin := func() {
-		c.ask("MAIL FROM:<ann@example.net>", "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
+		c.command("MAIL FROM:<ann@example.net>", "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
 	}
 	begin()
-	id := idOf(t, c.ask("From: Ann <ANN@example.net>\r\n\r\nhello\r\n.", "250"))
+	id := idOf(t, c.command("From: Ann <ANN@example.net>\r\n\r\nhello\r\n.", "250"))
 	if a := h.accepted(id); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
 		t.Errorf("%+v", a.Client)
 	}
 	if !strings.Contains(h.log.String(), "login=ann@example.net") {
 		t.Error("the log does not name the login")
 	}
-	c.ask("MAIL FROM:<bob@example.net>", "553 5.7.1")
-	c.ask("MAIL FROM:<bob@away.example>", "451 4.3.5")
-	c.ask("MAIL FROM:<>", "250")
-	c.ask("RSET", "250")
+	c.command("MAIL FROM:<bob@example.net>", "553 5.7.1")
+	c.command("MAIL FROM:<bob@away.example>", "451 4.3.5")
+	c.command("MAIL FROM:<>", "250")
+	c.command("RSET", "250")
 	for header, want := range map[string]string{
 		"From: bob@example.net":                                   "550 5.7.1",
 		"FROM : Ann <ann@example.net>, Bob <bob@example.net>":     "550 5.7.1",
@@ -178,7 +178,7 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 		"From: team: ann@example.net;\r\nReply-To: b@example.net": "250",
 	} {
 		begin()
-		c.ask(header+"\r\n\r\nhello\r\n.", want)
+		c.command(header+"\r\n\r\nhello\r\n.", want)
 	}
 }
 
@@ -187,15 +187,15 @@ func TestSlowLogin(t *testing.T) {
 	slow := staff{make(chan struct{})}
 	h := withLogins(t, slow)
 	waits := h.secure(&tls.Config{})
-	waits.ask("EHLO x", "250")
-	waits.say(plain("slow", "sesame") + "\r\n")
+	waits.command("EHLO x", "250")
+	waits.write(plain("slow", "sesame") + "\r\n")
 	c := h.secure(&tls.Config{})
-	c.ask("EHLO x", "250")
-	c.ask(plain("ann@example.net", "sesame"), "235")
-	c.ask(plain("ann@example.net", "sesame"), "503")
+	c.command("EHLO x", "250")
+	c.command(plain("ann@example.net", "sesame"), "235")
+	c.command(plain("ann@example.net", "sesame"), "503")
 	close(slow.slow)
 	waits.hear("454 4.7.0")
-	waits.ask("NOOP", "250")
+	waits.command("NOOP", "250")
 	if strings.Contains(h.log.String(), "sesame") {
 		t.Error("a password stands in the log")
 	}
@@ -279,20 +279,20 @@ func TestClientCertificates(t *testing.T) {
 				if got := c.conn.(*tls.Conn).ConnectionState().DidResume; got != (resumed == 1) {
 					t.Errorf("resumed: %v", got)
 				}
-				c.ask("EHLO x", "250")
-				c.ask("MAIL FROM:<a@example.net>", "250")
+				c.command("EHLO x", "250")
+				c.command("MAIL FROM:<a@example.net>", "250")
 				if x.want == "" {
-					c.ask("RCPT TO:<laptop.example@example.org>", "550")
+					c.command("RCPT TO:<laptop.example@example.org>", "550")
 					continue
 				}
-				c.ask(`RCPT TO:<"`+x.want+`"@example.org>`, "250")
+				c.command(`RCPT TO:<"`+x.want+`"@example.org>`, "250")
 			}
 		})
 	}
 	c := h.secure(&tls.Config{})
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<laptop.example@example.org>", "550")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<laptop.example@example.org>", "550")
 }
 
 // TestCertificatesAreLogins: a mail program that is told to use its certificate logs in by it.
@@ -303,26 +303,26 @@ func TestCertificatesAreLogins(t *testing.T) {
 	h := withLoginsOver(t, staff{}, config)
 	shown := []tls.Certificate{ours.sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}
 	c := h.secure(&tls.Config{Certificates: shown})
-	if said := c.ask("EHLO x", "250"); !strings.Contains(said, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
+	if said := c.command("EHLO x", "250"); !strings.Contains(said, "AUTH PLAIN LOGIN EXTERNAL\r\n") {
 		t.Error(said)
 	}
-	c.ask("AUTH EXTERNAL "+base64.StdEncoding.EncodeToString([]byte("bob@example.net")), "535")
-	c.ask("AUTH EXTERNAL", "334")
-	c.ask("=", "501") // an empty answer is an empty line
-	c.ask("AUTH EXTERNAL =", "235")
-	c.ask("MAIL FROM:<bob@example.net>", "553")
-	c.ask("MAIL FROM:<ann@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	if a := h.accepted(idOf(t, c.ask("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
+	c.command("AUTH EXTERNAL "+base64.StdEncoding.EncodeToString([]byte("bob@example.net")), "535")
+	c.command("AUTH EXTERNAL", "334")
+	c.command("=", "501") // an empty answer is an empty line
+	c.command("AUTH EXTERNAL =", "235")
+	c.command("MAIL FROM:<bob@example.net>", "553")
+	c.command("MAIL FROM:<ann@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	if a := h.accepted(idOf(t, c.command("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
 		t.Errorf("%+v", a.Client)
 	}
 	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.secure(other)
-		if said := c.ask("EHLO x", "250"); strings.Contains(said, "EXTERNAL") {
+		if said := c.command("EHLO x", "250"); strings.Contains(said, "EXTERNAL") {
 			t.Error(said)
 		}
-		c.ask("AUTH EXTERNAL =", "504")
+		c.command("AUTH EXTERNAL =", "504")
 	}
 }
 
@@ -341,7 +341,7 @@ func TestLocalClientsAreTheirAccounts(t *testing.T) {
 	defer conn.Close()
 	c := &client{t: t, conn: conn}
 	c.hear("220")
-	if offers := c.ask("EHLO x", "250"); strings.Contains(offers, "AUTH") || !strings.Contains(offers, "FUTURERELEASE 3600 ") {
+	if offers := c.command("EHLO x", "250"); strings.Contains(offers, "AUTH") || !strings.Contains(offers, "FUTURERELEASE 3600 ") {
 		t.Errorf("there are passwords, or mail cannot be queued: %s", offers)
 	}
 	me, err := user.Current()
@@ -362,7 +362,7 @@ func TestListenersOfTheirOwn(t *testing.T) {
 	})
 	c := dial(t, h.server.Addresses()[1].String())
 	c.hear("220 mail.example ESMTP ready\r\n")
-	if got := c.ask("EHLO x", "250"); strings.Contains(got, "DSN") || strings.Contains(got, "CHUNKING") || !strings.Contains(got, "SIZE 100\r\n") {
+	if got := c.command("EHLO x", "250"); strings.Contains(got, "DSN") || strings.Contains(got, "CHUNKING") || !strings.Contains(got, "SIZE 100\r\n") {
 		t.Error(got)
 	}
 	other := dial(t, h.server.Addresses()[1].String())
@@ -370,15 +370,15 @@ func TestListenersOfTheirOwn(t *testing.T) {
 	if _, content := h.message(c.send("Subject: x\n\nhello\n\r\n")); !strings.HasSuffix(content, "Subject: x\r\n\r\nhello\r\n\r\n") {
 		t.Errorf("%q", content)
 	}
-	c.ask("MAIL FROM:<a@example.net> SIZE=101", "552")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("RCPT TO:<c@example.org>", "452")
+	c.command("MAIL FROM:<a@example.net> SIZE=101", "552")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("RCPT TO:<c@example.org>", "452")
 	usual := h.dial()
 	usual.hear("220 relay1.example.com ESMTP quorumta\r\n")
-	usual.ask("EHLO x", "250")
-	usual.ask("MAIL FROM:<a@example.net> SIZE=101", "250")
-	usual.ask("RCPT TO:<b@example.org>", "250")
-	usual.ask("DATA", "354")
-	usual.ask("Subject: x\n\nhello\r\n.", "550 5.5.2")
+	usual.command("EHLO x", "250")
+	usual.command("MAIL FROM:<a@example.net> SIZE=101", "250")
+	usual.command("RCPT TO:<b@example.org>", "250")
+	usual.command("DATA", "354")
+	usual.command("Subject: x\n\nhello\r\n.", "550 5.5.2")
 }

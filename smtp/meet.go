@@ -2,6 +2,7 @@ package smtp
 
 import (
 	"context"
+	"time"
 
 	"quorumta/internal/mail"
 	"quorumta/internal/policy"
@@ -12,21 +13,31 @@ import (
 // meet asks the stage for connections how a client is met. What it says of the client's mail
 // holds for all of the connection.
 func (p *port) meet(c *wire.Conn) wire.Greeting {
-	policy := p.server.policy.Load()
-	if policy.Connect == nil {
+	if p.server.policy.Load().Connect == nil {
 		return wire.Greeting{}
 	}
-	v := visitOf(c.Context())
-	s := newSession(p, c, v)
-	// The client is not greeted yet, and waits for that: there is no reply to wait for.
-	s.tx = &transaction{policy: policy, ruled: ruled{delayed: rules.MostDelay, inquiry: s.inquire(policy)}}
-	d, refused := s.runStage(stageConnect, policy.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, visit: v})
+	silence, refused := newSession(p, c, visitOf(c.Context())).greet()
 	if refused != nil {
 		p.server.metrics.Refused(c.Context(), refused.reason)
 		return wire.Greeting{Refuse: refused.SMTPError}
 	}
+	return wire.Greeting{Silence: silence}
+}
+
+// greet has the stage decide about the session's client, and returns for how long that is to wait.
+func (s *session) greet() (time.Duration, *refusedBy) {
+	p, v := s.server.policy.Load(), s.visit
+	if p.Connect == nil {
+		return 0, nil
+	}
+	// The client is not greeted yet, and waits for that: there is no reply to wait for.
+	s.tx = &transaction{policy: p, ruled: ruled{delayed: rules.MostDelay, inquiry: s.inquire(p)}}
+	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, visit: v})
+	if v.inputs = s.tx.inquiry.AddAnswers("", manyAnswers); s.reversed {
+		v.inputs = v.inputs.With(inName, s.client.Name)
+	}
 	v.said, v.vars, v.met = d.Said, d.Vars, d.Decision
-	return wire.Greeting{Silence: d.Delay}
+	return d.Delay, refused
 }
 
 // inquire begins to remember what conditions ask for. Several may have to be asked while the

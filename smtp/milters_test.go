@@ -29,15 +29,15 @@ func steps(t *testing.T) (port, file string) {
 // speak is a session that a milter sees much of.
 func speak(c *client) {
 	c.hear("220")
-	c.ask("EHLO client.example", "250")
-	c.ask("STRANGE one", "50")
-	c.ask("ODD two", "550 5.7.1 An odd command")
-	c.ask("MAIL FROM:<a@example.net> BODY=8BITMIME", "250")
-	c.ask("RCPT TO:<no@them.example>", "5")
-	c.ask("RCPT TO:<yes@them.example>", "250")
-	c.ask("DATA", "354")
-	c.ask("Subject: x\r\nMessage-Id: <1@example.net>\r\nDate: Tue, 22 Dec 2026 05:52:38 +0000\r\nFrom: a@example.net\r\n\r\nx\r\n.", "250")
-	c.ask("QUIT", "221")
+	c.command("EHLO client.example", "250")
+	c.command("STRANGE one", "50")
+	c.command("ODD two", "550 5.7.1 An odd command")
+	c.command("MAIL FROM:<a@example.net> BODY=8BITMIME", "250")
+	c.command("RCPT TO:<no@them.example>", "5")
+	c.command("RCPT TO:<yes@them.example>", "250")
+	c.command("DATA", "354")
+	c.command("Subject: x\r\nMessage-Id: <1@example.net>\r\nDate: Tue, 22 Dec 2026 05:52:38 +0000\r\nFrom: a@example.net\r\n\r\nx\r\n.", "250")
+	c.command("QUIT", "221")
 	c.gone()
 }
 

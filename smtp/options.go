@@ -61,6 +61,8 @@ type Options struct {
 	// Crowded reports of a connection that has just come that the process has too many files
 	// open to serve it: it is turned away with 421 4.3.2. Nil: that never is.
 	Crowded func(net.Conn) bool
+	// Refused is told of each refusal, from any number of goroutines, and must not wait; nil: nobody is.
+	Refused func(Refusal)
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
 	// Log gets what happens; nil means slog.Default.
@@ -124,6 +126,9 @@ type Looks struct {
 	// Routers gives those of the moment, for journal reports; nil: reports name the recipients of
 	// the envelope, and only rules ask for one.
 	Routers func() Routers
+	// Kept are the fields of the header that go on record with a message, by their names in lower case,
+	// and policy.Authors.
+	Kept []string
 }
 
 // PriorityRule says how urgent some messages are.
@@ -153,7 +158,7 @@ type Listener struct {
 	// header is.
 	Proxy string
 	// Hold is for how long clients of the net HoldFrom may have messages held
-	// back (RFC 4865), whole seconds; zero: nobody may.
+	// back (RFC 4865), whole seconds; zero: nobody may. Without a net all clients may.
 	Hold     time.Duration
 	HoldFrom string
 	// PriorityFrom is the net whose clients may say how urgent their messages are
@@ -286,6 +291,9 @@ func (o *Options) complete() error {
 	}
 	if o.Crowded == nil {
 		o.Crowded = func(net.Conn) bool { return false }
+	}
+	if o.Refused == nil {
+		o.Refused = func(Refusal) {}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

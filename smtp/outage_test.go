@@ -44,18 +44,18 @@ func TestTableThatHangs(t *testing.T) {
 	begin := func() *client {
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
-		c.ask("MAIL FROM:<a@example.net>", "250")
+		c.command("EHLO x", "250")
+		c.command("MAIL FROM:<a@example.net>", "250")
 		return c
 	}
 	var waiting []*client
 	for range 5 {
 		c := begin()
-		c.say("RCPT TO:<ann@corp.example>\r\n")
+		c.write("RCPT TO:<ann@corp.example>\r\n")
 		<-table.asked
 		waiting = append(waiting, c)
 	}
-	begin().ask("RCPT TO:<b@example.org>", "250")
+	begin().command("RCPT TO:<b@example.org>", "250")
 	close(table.fail)
 	for _, c := range waiting {
 		c.hear("451 4.3.5")

@@ -37,6 +37,8 @@ type port struct {
 	server   *Server
 	listener net.Listener
 	wire     atomic.Pointer[wire.Options]
+	// transactions numbers those that have a refusal on record.
+	transactions atomic.Uint64
 }
 
 // bind opens the listener and prepares what its connections share.
@@ -46,6 +48,7 @@ func (s *Server) bind(l Listener) (*port, error) {
 		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 	}
 	p := &port{Listener: l, server: s, listener: listener}
+	p.transactions.Store(uint64(time.Now().Unix()%1000) * 1_000_000) // not those of the last run
 	p.limit(s.limits.Load())
 	return p, nil
 }
@@ -69,6 +72,7 @@ func (p *port) limit(l *Limits) {
 		MaxErrors:     l.Errors,
 		Idle:          l.Idle,
 		Observe:       s.metrics.Reply,
+		Refused:       p.refused,
 		Log:           s.o.Log.With("listener", p.Name),
 	}
 	if p.TLS == TLSOffer || p.TLS == TLSRequire {
@@ -130,7 +134,7 @@ func (p *port) short(err error) bool {
 func (p *port) turnAway(conn net.Conn, why error, headerRead bool) {
 	p.server.metrics.Connection(p.Name, resultOf(why))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
-		refuse(conn, why)
+		p.refuse(conn, why)
 		return
 	}
 	if !p.server.partings.room.TryAcquire(1) {
@@ -160,16 +164,17 @@ func (p *port) part(conn net.Conn, why error, headerRead bool) {
 	if p.TLS == TLSImplicit {
 		conn = tls.Server(conn, p.Config)
 	}
-	refuse(conn, why)
+	p.refuse(conn, why)
 }
 
 // refuse tells a client why it is not served: the fault is ours, or it has
 // what it may have (RFC 3463, section 3).
-func refuse(conn net.Conn, why error) {
+func (p *port) refuse(conn net.Conn, why error) {
 	code := gosmtp.EnhancedCode{4, 7, 0}
 	if why == errDraining || why == errPressed || why == errCrowded {
 		code = gosmtp.EnhancedCode{4, 3, 2}
 	}
+	p.turnedAway(conn, code, why)
 	wire.Refuse(conn, code, why.Error(), partingTime)
 }
 
@@ -244,7 +249,7 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 		}
 	}
 	switch {
-	case p.Hold > 0 && env.In(addr, p.HoldFrom):
+	case p.Hold > 0 && (p.HoldFrom == "" || env.In(addr, p.HoldFrom)):
 		o.Hold = p.Hold
 	case p.Hold == 0 && p.listener.Addr().Network() == "unix":
 		o.Hold = queuedByPrograms

@@ -3,17 +3,23 @@ package smtp
 import (
 	"quorumta/internal/mail"
 	fields "quorumta/internal/mail/header"
+	"quorumta/internal/policy"
 )
 
-// prioritise has the operator's rules say how urgent a message is. What the
-// client said holds where no rule does. A rule that fails has the client try
-// again later.
-func (s *session) prioritise(t *transaction, head []byte) error {
+// prioritiseHead is prioritise by the beginning of the content.
+func (s *session) prioritiseHead(t *transaction, head []byte) error {
 	if len(t.policy.Priorities) == 0 || !s.server.o.Store.MayWish() {
 		return nil
 	}
 	facts := s.facts(mail.Address{})
 	facts.Header = func() (map[string]string, error) { return fields.Texts(t.whole(head)), nil }
+	return s.prioritise(t, facts)
+}
+
+// prioritise has the operator's rules say how urgent a message is. What the
+// client said holds where no rule does. A rule that fails has the client try
+// again later.
+func (s *session) prioritise(t *transaction, facts *policy.Facts) error {
 	for _, r := range t.policy.Priorities {
 		holds, err := r.If.Eval(facts)
 		if err != nil {

@@ -52,6 +52,7 @@ func (s *session) bound(ctx context.Context, d policy.Decision, notes []rules.No
 	case d.Do == policy.Discard:
 		t.above = d
 	case d.Do != "":
+		s.visit.refusedBy = d.Rule
 		s.server.metrics.Refused(ctx, "rate")
 		s.server.o.Log.InfoContext(ctx, "refused", "stage", "rates", "client", s.client.IP, "login", s.client.Login,
 			"from", t.envelope.From.String(), "rule", d.Rule, "reply", d.Reply.String())

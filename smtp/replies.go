@@ -71,6 +71,15 @@ func decided(r mail.Reply) *gosmtp.SMTPError {
 	return e
 }
 
+// replyOf is the inverse of decided.
+func replyOf(e *gosmtp.SMTPError) mail.Reply {
+	r := mail.Reply{Code: e.Code, Text: e.Message}
+	if c := e.EnhancedCode; c[0] > 0 {
+		r.Enhanced = fmt.Sprintf("%d.%d.%d", c[0], c[1], c[2])
+	}
+	return r
+}
+
 // queued is success as the session contract allows it to be told.
 func queued(id mail.MessageID) *gosmtp.SMTPError {
 	return &gosmtp.SMTPError{

@@ -28,16 +28,16 @@ func TestReturnPathsComeBack(t *testing.T) {
 	tagged, _ := tagger.Tag(mail.Address{Local: "ann", Domain: "example.org"}, time.Now())
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<>", "250")
-	c.ask("RCPT TO:<"+forwarded.String()+">", "250")
-	c.ask("RCPT TO:<"+tagged.String()+"> ORCPT=rfc822;first@example.org", "250")
-	c.ask("RCPT TO:<"+strings.Replace(forwarded.String(), "joe", "jim", 1)+">", "550 5.7.1")
-	c.ask("RCPT TO:<"+strings.Replace(tagged.String(), "ann", "bob", 1)+">", "550 5.7.1")
-	c.ask("RCPT TO:<ann@example.org>", "550 5.7.1")
-	c.ask("RCPT TO:<joe@elsewhere.example>", "550 5.7.1")
-	c.ask("DATA", "354")
-	e := h.accepted(idOf(t, c.ask("x\r\n.", "250")))
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<>", "250")
+	c.command("RCPT TO:<"+forwarded.String()+">", "250")
+	c.command("RCPT TO:<"+tagged.String()+"> ORCPT=rfc822;first@example.org", "250")
+	c.command("RCPT TO:<"+strings.Replace(forwarded.String(), "joe", "jim", 1)+">", "550 5.7.1")
+	c.command("RCPT TO:<"+strings.Replace(tagged.String(), "ann", "bob", 1)+">", "550 5.7.1")
+	c.command("RCPT TO:<ann@example.org>", "550 5.7.1")
+	c.command("RCPT TO:<joe@elsewhere.example>", "550 5.7.1")
+	c.command("DATA", "354")
+	e := h.accepted(idOf(t, c.command("x\r\n.", "250")))
 	got := e.Envelope.Recipients
 	if len(got) != 2 || got[0].Address.String() != "joe@elsewhere.example" || got[0].Original != "rfc822;"+forwarded.String() ||
 		got[1].Address.String() != "ann@example.org" || got[1].Original != "rfc822;first@example.org" {
@@ -46,7 +46,7 @@ func TestReturnPathsComeBack(t *testing.T) {
 	if rules := strings.Join(e.Rules, " "); !strings.Contains(rules, "srs") {
 		t.Errorf("rules: %s", rules)
 	}
-	c.ask("MAIL FROM:<x@elsewhere.example>", "250")
-	c.ask("RCPT TO:<ann@example.org>", "250")
-	c.ask("RCPT TO:<prvs=1000abcdef=ann@example.org>", "250")
+	c.command("MAIL FROM:<x@elsewhere.example>", "250")
+	c.command("RCPT TO:<ann@example.org>", "250")
+	c.command("RCPT TO:<prvs=1000abcdef=ann@example.org>", "250")
 }

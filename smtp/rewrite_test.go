@@ -34,19 +34,19 @@ func TestRewritesTheEnvelope(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<worse@x.example>", "451 4.3.5")
-	c.ask("RCPT TO:<a@example.org>", "503")
-	c.ask("MAIL FROM:<ann@early.example>", "250")
-	c.ask("RCPT TO:<a@example.org>", "250")
-	c.ask("RCPT TO:<b@early.example>", "250")
-	c.ask("RCPT TO:<c@example.org> ORCPT=rfc822;first@example.org", "250")
-	c.ask("RCPT TO:<d@inside.example>", "550 5.7.1")
-	c.ask("RCPT TO:<a@early.example>", "250") // the first, once more
-	c.ask("RCPT TO:<a@early.example> NOTIFY=SUCCESS", "250")
-	c.ask("RCPT TO:<broken@example.org>", "451 4.3.5")
-	c.ask("DATA", "354")
-	id := idOf(t, c.ask("To: a@example.org\r\n\r\nx\r\n.", "250"))
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<worse@x.example>", "451 4.3.5")
+	c.command("RCPT TO:<a@example.org>", "503")
+	c.command("MAIL FROM:<ann@early.example>", "250")
+	c.command("RCPT TO:<a@example.org>", "250")
+	c.command("RCPT TO:<b@early.example>", "250")
+	c.command("RCPT TO:<c@example.org> ORCPT=rfc822;first@example.org", "250")
+	c.command("RCPT TO:<d@inside.example>", "550 5.7.1")
+	c.command("RCPT TO:<a@early.example>", "250") // the first, once more
+	c.command("RCPT TO:<a@early.example> NOTIFY=SUCCESS", "250")
+	c.command("RCPT TO:<broken@example.org>", "451 4.3.5")
+	c.command("DATA", "354")
+	id := idOf(t, c.command("To: a@example.org\r\n\r\nx\r\n.", "250"))
 	e := h.accepted(id)
 	if from := e.Envelope.From.String(); from != "ann@inside.example" {
 		t.Errorf("from %s", from)
@@ -71,20 +71,20 @@ func TestRewritesTheEnvelope(t *testing.T) {
 			t.Errorf("the log does not say %q", line)
 		}
 	}
-	c.ask("MAIL FROM:<broken@x.example>", "250")
-	c.ask("RCPT TO:<a@example.org>", "250")
-	c.ask("DATA", "354")
-	c.ask("x\r\n.", "451 4.3.5")
-	c.ask("MAIL FROM:<swallowed@x.example>", "250")
-	c.ask("RCPT TO:<a@example.org>", "250")
-	c.ask("DATA", "354")
-	if e := h.accepted(idOf(t, c.ask("x\r\n.", "250"))); !e.Envelope.From.IsNull() {
+	c.command("MAIL FROM:<broken@x.example>", "250")
+	c.command("RCPT TO:<a@example.org>", "250")
+	c.command("DATA", "354")
+	c.command("x\r\n.", "451 4.3.5")
+	c.command("MAIL FROM:<swallowed@x.example>", "250")
+	c.command("RCPT TO:<a@example.org>", "250")
+	c.command("DATA", "354")
+	if e := h.accepted(idOf(t, c.command("x\r\n.", "250"))); !e.Envelope.From.IsNull() {
 		t.Errorf("from %s", e.Envelope.From)
 	}
-	c.ask("MAIL FROM:<>", "250")
-	c.ask("RCPT TO:<postmaster>", "250")
-	c.ask("DATA", "354")
-	if e := h.accepted(idOf(t, c.ask("x\r\n.", "250"))); !e.Envelope.From.IsNull() || e.Envelope.Recipients[0].Address.Domain == "inside.example" {
+	c.command("MAIL FROM:<>", "250")
+	c.command("RCPT TO:<postmaster>", "250")
+	c.command("DATA", "354")
+	if e := h.accepted(idOf(t, c.command("x\r\n.", "250"))); !e.Envelope.From.IsNull() || e.Envelope.Recipients[0].Address.Domain == "inside.example" {
 		t.Errorf("%+v", e.Envelope)
 	}
 }

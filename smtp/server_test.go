@@ -24,13 +24,13 @@ func TestAMessageIsAccepted(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220 relay1.example.com ESMTP")
-	c.ask("EHLO client.example.net", "250-relay1.example.com")
-	c.ask("MAIL FROM:<Alice@example.NET> RET=HDRS ENVID=e+2B1 BODY=8BITMIME SIZE=100", "250")
-	c.ask("RCPT TO:<bob@example.org> NOTIFY=SUCCESS,FAILURE ORCPT=rfc822;Bob+40example.org", "250")
-	c.ask("DATA", "354")
+	c.command("EHLO client.example.net", "250-relay1.example.com")
+	c.command("MAIL FROM:<Alice@example.NET> RET=HDRS ENVID=e+2B1 BODY=8BITMIME SIZE=100", "250")
+	c.command("RCPT TO:<bob@example.org> NOTIFY=SUCCESS,FAILURE ORCPT=rfc822;Bob+40example.org", "250")
+	c.command("DATA", "354")
 	const content = "Message-ID: <1@x>\r\nSubject: =?utf-8?q?a?=\r\n b\r\n\r\nhello\r\n..dots\r\n"
-	id := idOf(t, c.ask(strings.ReplaceAll(content, "\r\n..", "\r\n...")+".", "250 2.0.0 Ok: queued as "))
-	c.ask("QUIT", "221")
+	id := idOf(t, c.command(strings.ReplaceAll(content, "\r\n..", "\r\n...")+".", "250 2.0.0 Ok: queued as "))
+	c.command("QUIT", "221")
 	c.gone()
 
 	_, stored := h.message(id)
@@ -68,14 +68,14 @@ func TestRelayingIsRefused(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.org>", "250 2.1.0")
-	c.ask("RCPT TO:<b@elsewhere.example>", "550 5.7.1")
-	c.ask("RCPT TO:<@example.org:b@elsewhere.example>", "550 5.7.1")
-	c.ask(`RCPT TO:<"b@elsewhere.example"@example.com>`, "550 5.7.1")
-	c.ask("RCPT TO:<b%elsewhere.example@example.com>", "550 5.7.1")
-	c.ask("RCPT TO:<b@>", "501 5.1.3")
-	c.ask("DATA", "554 5.5.1")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.org>", "250 2.1.0")
+	c.command("RCPT TO:<b@elsewhere.example>", "550 5.7.1")
+	c.command("RCPT TO:<@example.org:b@elsewhere.example>", "550 5.7.1")
+	c.command(`RCPT TO:<"b@elsewhere.example"@example.com>`, "550 5.7.1")
+	c.command("RCPT TO:<b%elsewhere.example@example.com>", "550 5.7.1")
+	c.command("RCPT TO:<b@>", "501 5.1.3")
+	c.command("DATA", "554 5.5.1")
 	if h.count() != 0 {
 		t.Error("something was queued")
 	}
@@ -87,29 +87,29 @@ func TestPostmasterIsAlwaysTaken(t *testing.T) {
 	for _, to := range []string{"postmaster", "PostMaster", "postmaster@relay1.example.com"} {
 		c := h.dial()
 		c.hear("220")
-		c.ask("EHLO x", "250")
-		c.ask("MAIL FROM:<>", "250")
-		c.ask("RCPT TO:<"+to+">", "250")
-		c.ask("DATA", "354")
-		id := idOf(t, c.ask("x\r\n.", "250"))
+		c.command("EHLO x", "250")
+		c.command("MAIL FROM:<>", "250")
+		c.command("RCPT TO:<"+to+">", "250")
+		c.command("DATA", "354")
+		id := idOf(t, c.command("x\r\n.", "250"))
 		if got := h.accepted(id).Envelope.Recipients[0].Address; got != owner {
 			t.Errorf("%s goes to %s", to, got)
 		}
 	}
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<>", "250")
-	c.ask("RCPT TO:<postmaster@elsewhere.example>", "550 5.7.1")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<>", "250")
+	c.command("RCPT TO:<postmaster@elsewhere.example>", "550 5.7.1")
 }
 
 func TestPolicyErrorIsA4yz(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `1 / message.size > 0`) })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "451 4.3.5")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "451 4.3.5")
 }
 
 // Whoever was added to a table a moment ago is not refused for good.
@@ -122,28 +122,28 @@ func TestRefusedWhileATableChanges(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("RCPT TO:<b@new.example>", "451 4.3.0")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("RCPT TO:<b@new.example>", "451 4.3.0")
 	changing.Store(false)
-	c.ask("RCPT TO:<b@new.example>", "550 5.7.1")
+	c.command("RCPT TO:<b@new.example>", "550 5.7.1")
 }
 
 func TestLoopIsRefused(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Limits.Received = 3 })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	id := c.send(strings.Repeat("Received: x\r\n", 3) + "\r\nReceived: no\r\n")
 	if id == "" {
 		t.Fatal("no id")
 	}
 	for _, before := range []string{"", "X: " + strings.Repeat("a\r\n ", 20_000) + "\r\n"} {
-		c.ask("MAIL FROM:<a@example.net>", "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
-		c.ask(before+strings.Repeat("Received: x\r\n", 4)+"\r\nx\r\n.", "554 5.4.6")
+		c.command("MAIL FROM:<a@example.net>", "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
+		c.command(before+strings.Repeat("Received: x\r\n", 4)+"\r\nx\r\n.", "554 5.4.6")
 	}
 	if h.count() != 1 {
 		t.Errorf("%d messages", h.count())
@@ -156,7 +156,7 @@ func TestLargeMessageByChunks(t *testing.T) {
 	c.hear("220")
 	line := strings.Repeat("0123456789", 7) + "\r\n"
 	chunk := strings.Repeat(line, 5000)
-	c.say("EHLO x\r\nMAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\n")
+	c.write("EHLO x\r\nMAIL FROM:<a@example.net>\r\nRCPT TO:<b@example.org>\r\n")
 	go func() {
 		for range 10 {
 			fmt.Fprintf(c.conn, "BDAT %d\r\n%s", len(chunk), chunk)
@@ -226,25 +226,25 @@ func TestTLSModes(t *testing.T) {
 
 	c := h.dial()
 	c.hear("220")
-	if !strings.Contains(c.ask("EHLO x", "250"), "STARTTLS") {
+	if !strings.Contains(c.command("EHLO x", "250"), "STARTTLS") {
 		t.Error("STARTTLS is not offered")
 	}
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("STARTTLS now", "501 5.5.4")
-	c.ask("STARTTLS", "220")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("STARTTLS now", "501 5.5.4")
+	c.command("STARTTLS", "220")
 	secured := tls.Client(c.conn, insecure)
 	c.conn = secured
-	c.ask("MAIL FROM:<a@example.net>", "503 5.5.1") // what was said in the clear is forgotten
-	if strings.Contains(c.ask("EHLO x", "250"), "STARTTLS") {
+	c.command("MAIL FROM:<a@example.net>", "503 5.5.1") // what was said in the clear is forgotten
+	if strings.Contains(c.command("EHLO x", "250"), "STARTTLS") {
 		t.Error("STARTTLS is offered under TLS")
 	}
-	c.ask("STARTTLS", "503 5.5.1")
+	c.command("STARTTLS", "503 5.5.1")
 	c.send("x\r\n")
 
 	injected := h.dial()
 	injected.hear("220")
-	injected.ask("EHLO x", "250")
-	injected.say("STARTTLS\r\nEHLO evil\r\n")
+	injected.command("EHLO x", "250")
+	injected.write("STARTTLS\r\nEHLO evil\r\n")
 	injected.hear("521 5.5.1")
 	injected.gone()
 
@@ -255,8 +255,8 @@ func TestTLSModes(t *testing.T) {
 	defer required.Close()
 	c = &client{t: t, conn: required}
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "530 5.7.0")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "530 5.7.0")
 
 	implicit, err := tls.Dial("tcp", addresses[2].String(), insecure)
 	if err != nil {
@@ -265,9 +265,9 @@ func TestTLSModes(t *testing.T) {
 	defer implicit.Close()
 	c = &client{t: t, conn: implicit}
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.send("x\r\n")
-	c.ask("QUIT", "221")
+	c.command("QUIT", "221")
 }
 
 // TestRequireTLS: REQUIRETLS is offered over TLS alone and kept in the envelope;
@@ -279,16 +279,16 @@ func TestRequireTLS(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	if strings.Contains(c.ask("EHLO x", "250"), "REQUIRETLS") {
+	if strings.Contains(c.command("EHLO x", "250"), "REQUIRETLS") {
 		t.Error("REQUIRETLS is offered in the clear")
 	}
-	c.ask("MAIL FROM:<a@example.net> REQUIRETLS", "555 5.5.4")
-	c.ask("STARTTLS", "220")
+	c.command("MAIL FROM:<a@example.net> REQUIRETLS", "555 5.5.4")
+	c.command("STARTTLS", "220")
 	c.conn = tls.Client(c.conn, &tls.Config{InsecureSkipVerify: true})
-	if !strings.Contains(c.ask("EHLO x", "250"), "REQUIRETLS") {
+	if !strings.Contains(c.command("EHLO x", "250"), "REQUIRETLS") {
 		t.Error("REQUIRETLS is not offered over TLS")
 	}
-	c.ask("MAIL FROM:<a@example.net> REQUIRETLS=yes", "501 5.5.4")
+	c.command("MAIL FROM:<a@example.net> REQUIRETLS=yes", "501 5.5.4")
 	for _, m := range []struct {
 		parameter, field   string
 		required, optional bool
@@ -301,10 +301,10 @@ func TestRequireTLS(t *testing.T) {
 		{"", "TLS-Required: Yes\r\n", false, false},
 		{"", "Subject: x\r\n\r\nTLS-Required: No\r\n", false, false},
 	} {
-		c.ask("MAIL FROM:<a@example.net>"+m.parameter, "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
-		a := h.accepted(idOf(t, c.ask(m.field+"\r\nhello\r\n.", "250 2.0.0 Ok: queued as ")))
+		c.command("MAIL FROM:<a@example.net>"+m.parameter, "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
+		a := h.accepted(idOf(t, c.command(m.field+"\r\nhello\r\n.", "250 2.0.0 Ok: queued as ")))
 		if a.Envelope.RequireTLS != m.required || a.Envelope.TLSOptional != m.optional {
 			t.Errorf("%q %q: %+v", m.parameter, m.field, a.Envelope)
 		}
@@ -319,24 +319,24 @@ func TestProxyProtocol(t *testing.T) {
 		}
 	})
 	c := h.dial()
-	c.say("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25\r\n")
+	c.write("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25\r\n")
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	if got := h.accepted(c.send("x\r\n")).Client.IP; got != "198.51.100.7" {
 		t.Errorf("client %s", got)
 	}
 	v2 := h.dial()
-	v2.say("\r\n\r\n\x00\r\nQUIT\n\x21\x21\x00\x24" +
+	v2.write("\r\n\r\n\x00\r\nQUIT\n\x21\x21\x00\x24" +
 		"\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01" +
 		"\x20\x01\x0d\xb8\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x02\x10\xe1\x00\x19")
 	v2.hear("220")
-	v2.ask("EHLO x", "250")
+	v2.command("EHLO x", "250")
 	id := v2.send("x\r\n")
 	if _, stored := h.message(id); h.accepted(id).Client.IP != "2001:db8::1" || !strings.Contains(stored, "from x ([IPv6:2001:db8::1])") {
 		t.Errorf("stored %q", stored)
 	}
 	without := h.dial()
-	without.say("EHLO x\r\n")
+	without.write("EHLO x\r\n")
 	without.gone()
 
 	conn, err := net.Dial("tcp", h.server.Addresses()[1].String())
@@ -346,7 +346,7 @@ func TestProxyProtocol(t *testing.T) {
 	defer conn.Close()
 	c = &client{t: t, conn: conn}
 	c.hear("220")
-	c.ask("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25", "500 5.5.2")
+	c.command("PROXY TCP4 198.51.100.7 127.0.0.1 4321 25", "500 5.5.2")
 }
 
 func TestConnectionLimits(t *testing.T) {
@@ -356,7 +356,7 @@ func TestConnectionLimits(t *testing.T) {
 	})
 	from := func(ip string) *client {
 		c := h.dial()
-		c.say("PROXY TCP6 " + ip + " ::1 4321 25\r\n")
+		c.write("PROXY TCP6 " + ip + " ::1 4321 25\r\n")
 		return c
 	}
 	first := from("2001:db8::1")
@@ -378,7 +378,7 @@ func TestConnectionLimits(t *testing.T) {
 	c = from("2001:db8:0:2::1")
 	c.hear("421 4.7.0 too many connections, try again later")
 	c.gone()
-	first.ask("QUIT", "221")
+	first.command("QUIT", "221")
 	first.gone()
 }
 
@@ -409,7 +409,7 @@ func TestTurnedAwayUnderTLS(t *testing.T) {
 	if took := time.Since(began); took < 2*time.Second {
 		t.Errorf("cut off after %v", took)
 	}
-	first.ask("QUIT", "221")
+	first.command("QUIT", "221")
 }
 
 // TestLittleMemory: who comes while memory is short is turned away, who is
@@ -419,16 +419,16 @@ func TestLittleMemory(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Pressed = pressed.Load })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	pressed.Store(true)
 	late := h.dial()
 	late.hear("421 4.3.2 not enough memory now")
 	late.gone()
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
 	began := time.Now()
-	c.say("x\r\n.\r\n")
+	c.write("x\r\n.\r\n")
 	c.hear("250 2.0.0 Ok: queued as")
 	if took := time.Since(began); took < 250*time.Millisecond {
 		t.Errorf("the content was taken within %v", took)
@@ -447,7 +447,7 @@ func TestFewFiles(t *testing.T) {
 	late := h.dial()
 	late.hear("421 4.3.2 too many connections now")
 	late.gone()
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	crowded.Store(false)
 	h.dial().hear("220")
 }
@@ -460,10 +460,10 @@ func TestLimitsExchanged(t *testing.T) {
 	h.server.SetLimits(smtp.Limits{Message: 1000, Connections: 2})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net> SIZE=1001", "552 5.3.4")
-	old.ask("EHLO x", "250")
-	old.ask("MAIL FROM:<a@example.net> SIZE=1001", "250")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net> SIZE=1001", "552 5.3.4")
+	old.command("EHLO x", "250")
+	old.command("MAIL FROM:<a@example.net> SIZE=1001", "250")
 	h.dial().hear("421 4.7.0 too many connections")
 }
 
@@ -472,16 +472,16 @@ func TestDrain(t *testing.T) {
 	idle, busy := h.dial(), h.dial()
 	idle.hear("220")
 	busy.hear("220")
-	idle.ask("EHLO x", "250")
-	busy.ask("EHLO x", "250")
-	busy.ask("MAIL FROM:<a@example.net>", "250")
+	idle.command("EHLO x", "250")
+	busy.command("EHLO x", "250")
+	busy.command("MAIL FROM:<a@example.net>", "250")
 	drained := make(chan error, 1)
 	go func() { drained <- h.server.Drain(context.Background()) }()
 	idle.hear("421 4.3.2")
 	idle.gone()
-	busy.ask("RCPT TO:<b@example.org>", "250")
-	busy.ask("DATA", "354")
-	busy.say("x\r\n.\r\n")
+	busy.command("RCPT TO:<b@example.org>", "250")
+	busy.command("DATA", "354")
+	busy.write("x\r\n.\r\n")
 	busy.hear("250 2.0.0 Ok: queued as")
 	busy.hear("421 4.3.2")
 	busy.gone()
@@ -501,12 +501,12 @@ func TestDrainCutsOffInTheEnd(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
 	ctx, cancel := context.WithCancel(t.Context())
 	drained := make(chan error, 1)
 	go func() { drained <- h.server.Drain(ctx) }()
-	c.ask("NOOP", "250")
+	c.command("NOOP", "250")
 	cancel()
 	if err := <-drained; err != context.Canceled {
 		t.Errorf("drain: %v", err)

@@ -93,6 +93,18 @@ func newSession(p *port, c *wire.Conn, v *visit) *session {
 
 // Mail implements go-smtp's Session.
 func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
+	err := s.begin(from, opts)
+	if err == nil {
+		err = s.countMessage()
+	}
+	if err != nil {
+		s.tx = nil
+	}
+	return err
+}
+
+// begin begins a transaction, and decides about its sender.
+func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 	if err := s.server.o.Store.Await(s.conn.Context()); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
 		return queueReply(err)
@@ -132,14 +144,7 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	if err == nil {
 		err = s.rewriteSender(rewrite.SMTP)
 	}
-	if err == nil {
-		err = s.countMessage()
-	}
-	if err != nil {
-		s.tx = nil
-		return err
-	}
-	return nil
+	return err
 }
 
 // Rcpt implements go-smtp's Session.
@@ -166,6 +171,8 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 		return err
 	}
 	s.tx.addRule(d.Rule)
+	recorded := &s.tx.recorded
+	recorded.named, recorded.rule, recorded.discarded = append(recorded.named, address), d.Rule, d.Do == policy.Discard
 	if d.Do == policy.Discard {
 		s.discarded(recipient.Address, d.Rule)
 		return nil
@@ -255,7 +262,7 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 		Sender:     s.tx.envelope.From,
 		Rcpt:       rcpt,
 		Size:       s.tx.announced,
-		Recipients: len(s.tx.envelope.Recipients),
+		Recipients: s.tx.recorded.before + len(s.tx.envelope.Recipients),
 	}
 }
 

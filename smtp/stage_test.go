@@ -106,7 +106,7 @@ func TestStageChangesTheHeader(t *testing.T) {
 	h.deliver(receiver)
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	const top = "From: a@example.net\r\nX-Inside: secret\r\nSubject: x\r\n\r\n"
 	long := strings.Repeat(strings.Repeat("x", 70)+"\r\n", 10_000) // three parts in the log
 	for n, body := range []string{"buy viagra\r\n", long + "viagra\r\n", "nothing\r\n"} {
@@ -132,7 +132,7 @@ func TestStageLeavesWhatIsStored(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	const content = "X-Inside: secret\r\nSubject: x\r\n\r\nviagra\r\n"
 	id := c.send(content)
 	_, stored := h.message(id)
@@ -159,7 +159,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	long := strings.Repeat(strings.Repeat("x", 70)+"\r\n", 10_000)
 	for want, d := range map[string]policy.Decision{
 		"550 5.7.1 Spam":                {Rule: "spam", Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Spam"}},
@@ -171,10 +171,10 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	} {
 		do.Store(d)
 		for _, content := range []string{"Subject: x\r\n\r\nspam\r\n", long} {
-			c.ask("MAIL FROM:<a@example.net>", "250")
-			c.ask("RCPT TO:<b@example.org>", "250")
-			c.ask("DATA", "354")
-			c.ask(content+".", want)
+			c.command("MAIL FROM:<a@example.net>", "250")
+			c.command("RCPT TO:<b@example.org>", "250")
+			c.command("DATA", "354")
+			c.command(content+".", want)
 		}
 	}
 	if h.count() != 0 {
@@ -221,7 +221,7 @@ func TestStageThatFails(t *testing.T) {
 			h := open(t, func(o *smtp.Options) { o.Policy.Content, o.Policy.StageTime = x.stage, 50*time.Millisecond })
 			c := h.dial()
 			c.hear("220")
-			c.ask("EHLO x", "250")
+			c.command("EHLO x", "250")
 			content := "Subject: x\r\n\r\nx\r\n"
 			switch name {
 			case "long header":
@@ -229,10 +229,10 @@ func TestStageThatFails(t *testing.T) {
 			case "takes out too much":
 				content = strings.Repeat("X: y\r\n", 1200) + content
 			}
-			c.ask("MAIL FROM:<a@example.net>", "250")
-			c.ask("RCPT TO:<b@example.org>", "250")
-			c.ask("DATA", "354")
-			c.ask(content+".", x.want)
+			c.command("MAIL FROM:<a@example.net>", "250")
+			c.command("RCPT TO:<b@example.org>", "250")
+			c.command("DATA", "354")
+			c.command(content+".", x.want)
 			if h.count() != 0 || !strings.Contains(h.log.String(), x.log) {
 				t.Errorf("%d messages, and the log is\n%s", h.count(), h.log)
 			}
@@ -248,12 +248,12 @@ func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 	h := openAt(t, func() int { return int(level.Load()) }, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.send("Subject: x\r\n\r\nx\r\n")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	c.ask("Subject: x\r\n\r\nviagra\r\n.", "451 4.3.5")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	c.command("Subject: x\r\n\r\nviagra\r\n.", "451 4.3.5")
 	if !strings.Contains(h.log.String(), "the header cannot be changed") || !strings.Contains(h.log.String(), "finish the upgrade") {
 		t.Errorf("the log does not say what to do:\n%s", h.log)
 	}
@@ -284,14 +284,14 @@ func TestStageAboutRecipients(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<a@example.net>", "250")
-	c.ask("RCPT TO:<known@example.org>", "250")
-	c.ask("RCPT TO:<unknown@example.org>", "550 5.1.1 Nobody")
-	c.ask("RCPT TO:<broken@example.org>", "451 4.3.5")
-	c.ask("RCPT TO:<other@example.org>", "550 5.7.1 Relaying denied")
-	c.ask("DATA", "354")
-	if rules := h.accepted(idOf(t, c.ask("x\r\n.", "250"))).Rules; len(rules) != 1 || rules[0] != "known" {
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<a@example.net>", "250")
+	c.command("RCPT TO:<known@example.org>", "250")
+	c.command("RCPT TO:<unknown@example.org>", "550 5.1.1 Nobody")
+	c.command("RCPT TO:<broken@example.org>", "451 4.3.5")
+	c.command("RCPT TO:<other@example.org>", "550 5.7.1 Relaying denied")
+	c.command("DATA", "354")
+	if rules := h.accepted(idOf(t, c.command("x\r\n.", "250"))).Rules; len(rules) != 1 || rules[0] != "known" {
 		t.Error(rules)
 	}
 }

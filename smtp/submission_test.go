@@ -38,14 +38,14 @@ func TestSubmissionCompletes(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO pod-7f", "250")
+	c.command("EHLO pod-7f", "250")
 	for _, body := range []string{"nothing\r\n", "viagra\r\n"} {
-		c.ask("MAIL FROM:<root>", "250")
-		c.ask("RCPT TO:<ann>", "250")
-		c.ask("RCPT TO:<b@example.org>", "250")
-		c.ask("DATA", "354")
+		c.command("MAIL FROM:<root>", "250")
+		c.command("RCPT TO:<ann>", "250")
+		c.command("RCPT TO:<b@example.org>", "250")
+		c.command("DATA", "354")
 		const content = "Received: from web (web [127.0.0.21]) by pod-7f; Mon, 2 Mar 2026 08:00:00 +0000\r\nFrom: Cron <root>\r\nX-Inside: secret\r\nBcc: ann\r\n\r\n"
-		id := idOf(t, c.ask(content+body+".", "250"))
+		id := idOf(t, c.command(content+body+".", "250"))
 		if _, stored := h.message(id); !strings.HasSuffix(stored, content+body) {
 			t.Errorf("stored\n%s", stored)
 		}
@@ -70,8 +70,8 @@ func TestRelayedMailIsNotCompleted(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
-	c.ask("MAIL FROM:<root>", "501 5.1.7")
+	c.command("EHLO x", "250")
+	c.command("MAIL FROM:<root>", "501 5.1.7")
 	id := c.send("From: root\r\nBcc: ann\r\n\r\nx\r\n")
 	if edits := h.accepted(id).Header; len(edits) > 0 {
 		t.Errorf("changed: %+v", edits)

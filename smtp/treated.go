@@ -44,6 +44,7 @@ type ruled struct {
 	archives []mail.Address
 	// returned is the message that a recipient names which is a signed return path of ours.
 	returned mail.MessageID
+	recorded recording
 }
 
 // treatments are what rules have said of all mail of a connection.

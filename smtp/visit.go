@@ -25,6 +25,12 @@ type visit struct {
 	// server is where it has connected to.
 	server  netip.AddrPort
 	filters filter.Visit
+	// refusedBy is the rule whose refusal the client is about to hear.
+	refusedBy string
+	// failure is why rules could not decide, the last time that they could not.
+	failure error
+	// inputs are what rules were told when it began.
+	inputs policy.Inputs
 	// ends are called once the client is gone.
 	ends []func()
 }

@@ -41,10 +41,10 @@ func condition(t testing.TB, env *policy.Env, expr string, groups ...string) *po
 // from is a message whose sender has also written it, and whose header speaks in our name.
 func (c *client) from(sender, want string) string {
 	c.t.Helper()
-	c.ask("MAIL FROM:<"+sender+">", "250")
-	c.ask("RCPT TO:<b@example.org>", "250")
-	c.ask("DATA", "354")
-	return c.ask("Subject: x\r\nAuthentication-Results: mx.example.org; dmarc=pass\r\nFrom: "+sender+"\r\n\r\nHello.\r\n.", want)
+	c.command("MAIL FROM:<"+sender+">", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	return c.command("Subject: x\r\nAuthentication-Results: mx.example.org; dmarc=pass\r\nFrom: "+sender+"\r\n\r\nHello.\r\n.", want)
 }
 
 // Rules decide by who vouches for a message, which then says it once, and nobody else in our
@@ -59,7 +59,7 @@ func TestRulesAskWhoVouches(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	c.from("a@bad.example", "550 5.7.1 Forged")
 	a := h.accepted(idOf(t, c.from("a@good.example", "250")))
 	put, cut := "", 0
@@ -81,7 +81,7 @@ func TestVouchersAreWritten(t *testing.T) {
 	})
 	c := h.dial()
 	c.hear("220")
-	c.ask("EHLO x", "250")
+	c.command("EHLO x", "250")
 	if a := h.accepted(idOf(t, c.from("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Put, "dmarc=fail policy.dmarc=quarantine") {
 		t.Errorf("written: %+v", a.Header)
 	}

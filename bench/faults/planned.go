@@ -8,12 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
-	"quorumta/bench/takeover"
 )
 
 // What administrators do while mail flows.
@@ -83,6 +83,9 @@ func upgrade(ctx context.Context, r *round) error {
 // backWithin is how soon new mail goes to a next hop that is back, whatever waits for it.
 const backWithin = 5 * time.Second
 
+// watchedFor is how long after the return new mail is held to that.
+const watchedFor = 10 * time.Second
+
 // remoteAway has the next hop refuse connections, and come back to what has waited.
 func remoteAway(ctx context.Context, r *round) error { return r.hopAway(ctx, r.o.hold()) }
 
@@ -100,27 +103,44 @@ func (r *round) hopAway(ctx context.Context, away time.Duration) error {
 		return err
 	}
 	back := time.Now()
-	if err := r.wait(ctx, backWithin); err != nil {
+	if err := r.wait(ctx, watchedFor+backWithin); err != nil {
 		return err
 	}
-	first := r.firstNew(back)
-	if first < 0 {
-		return fmt.Errorf("no new mail was delivered within %v after the next hop came back to %d messages", backWithin, waiting.Total)
+	delays := r.delaysOfNew(back)
+	if len(delays) == 0 {
+		return errors.New("no new mail was accepted after the next hop came back")
 	}
-	r.note = fmt.Sprintf("%d messages waited, and the first new one was delivered %.1f s after the next hop came back", waiting.Total, first)
+	slowest := delays[len(delays)-1]
+	r.note = fmt.Sprintf("%d messages waited; of %d new ones after the next hop came back half took %.1f s, the slowest %.1f s",
+		waiting.Total, len(delays), delays[len(delays)/2].Seconds(), slowest.Seconds())
+	if slowest > backWithin {
+		return fmt.Errorf("new mail has to be delivered within %v: %s", backWithin, r.note)
+	}
 	return nil
 }
 
-// firstNew is how long after a moment the first message was delivered that was accepted since, in
-// seconds; negative: none was.
-func (r *round) firstNew(since time.Time) float64 {
+// delaysOfNew are the times from acceptance to delivery of the messages that were accepted within
+// watchedFor after a moment, ascending. What has not arrived counts with the time that it has waited.
+func (r *round) delaysOfNew(since time.Time) []time.Duration {
 	r.mu.Lock()
-	fresh := map[string]load.Record{}
+	accepted := map[string]time.Time{}
 	for _, rec := range r.records {
-		if rec.Class == load.Acknowledged && rec.At.After(since) {
-			fresh[rec.ID] = rec
+		if rec.Class == load.Acknowledged && rec.At.After(since) && rec.At.Sub(since) < watchedFor {
+			accepted[rec.ID] = rec.At
 		}
 	}
 	r.mu.Unlock()
-	return takeover.First(r.trial.Sink, since, func(s sink.Seen) bool { _, ok := fresh[s.ID]; return ok })
+	var delays []time.Duration
+	_ = r.trial.Sink.Each(func(s sink.Seen) error {
+		if at, ok := accepted[s.ID]; ok {
+			delays = append(delays, s.First.Sub(at))
+			delete(accepted, s.ID)
+		}
+		return nil
+	})
+	for _, at := range accepted {
+		delays = append(delays, time.Since(at))
+	}
+	slices.Sort(delays)
+	return delays
 }

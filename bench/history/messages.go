@@ -63,6 +63,11 @@ func (m *messages) one(n int) one {
 	return o
 }
 
+// inputs are what rules were shown of it: its size, its author, and fields of its header.
+func (o *one) inputs() string {
+	return fmt.Sprintf("authors=From: %s%%0D%%0A&h:precedence=&h:subject=:%s&h:x-campaign=:c%d&size=%d", o.from, o.subject, o.number%97, 2000+o.number%997*300)
+}
+
 // One in so many is put off once, or refused.
 const (
 	deferred = 50
@@ -87,9 +92,10 @@ func (m *messages) life(n int) []event.Group {
 		tell(0, &event.Accepted{
 			ID: o.id, Submitter: event.Submitter{Process: by, Seq: uint64(n)}, Subject: o.subject,
 			Client: event.Client{IP: fmt.Sprintf("198.51.100.%d", o.number%40), Helo: fmt.Sprintf("app%d.%s", o.number%40, o.from.Domain),
-				Listener: "relay", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
+				Listener: "mx", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
 			Envelope: mail.Envelope{From: o.from, Recipients: []mail.Recipient{{Address: o.to}}},
 			HeaderID: fmt.Sprintf("<m%d@%s>", o.number, o.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
+			Inputs: o.inputs(),
 		}),
 		tell(0, &event.Claimed{Number: 1, Recipients: all, By: by}),
 	}

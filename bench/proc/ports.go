@@ -21,7 +21,7 @@ const (
 
 // claimed are ports of loopback that no other cluster gets, in this process or another. It does
 // not help to look which ones are free: nodes are killed, and started again. The claim is a socket
-// at the base. It ends with the process, or when nobody refers to it any more.
+// at the base. It ends with Cluster.Close, or with the process.
 type claimed struct {
 	base int
 	held net.Listener
@@ -44,6 +44,14 @@ func claim(nodes int) (*claimed, error) {
 		_ = held.Close()
 	}
 	return nil, errors.New("no free range of ports between 10000 and 30000 on 127.0.0.1")
+}
+
+// Close kills what still runs, and leaves the ports to other clusters: loopback has room for 125.
+func (c *Cluster) Close() {
+	c.Kill()
+	if c.ports != nil {
+		_ = c.ports.held.Close()
+	}
 }
 
 // free reports whether nobody listens behind a base.

@@ -44,8 +44,8 @@ func dial(t *testing.T, s *Sink) (net.Conn, *bufio.Reader) {
 	return nc, bufio.NewReader(nc)
 }
 
-// say sends text and returns the codes of as many replies.
-func say(t *testing.T, nc net.Conn, r *bufio.Reader, text string, replies int) string {
+// exchange sends text and returns the codes of as many replies.
+func exchange(t *testing.T, nc net.Conn, r *bufio.Reader, text string, replies int) string {
 	t.Helper()
 	if _, err := io.WriteString(nc, text); err != nil {
 		t.Fatal(err)
@@ -68,22 +68,22 @@ const pipelined = "MAIL FROM:<a@b.c>\r\nRCPT TO:<r1@x.example>\r\nRCPT TO:<r2@x.
 func TestCopiesAreCounted(t *testing.T) {
 	s := start(t, Options{})
 	nc, r := dial(t, s)
-	if got := say(t, nc, r, "EHLO me\r\n", 2); got != "220 250" {
+	if got := exchange(t, nc, r, "EHLO me\r\n", 2); got != "220 250" {
 		t.Fatal(got)
 	}
 	for range 2 {
-		if got := say(t, nc, r, pipelined, 4); got != "250 250 250 354" {
+		if got := exchange(t, nc, r, pipelined, 4); got != "250 250 250 354" {
 			t.Fatal(got)
 		}
 		// The id below the header, and after a stuffed dot, is none.
-		if got := say(t, nc, r, "Subject: x\r\nx-BENCH-id: run-7\r\n\r\n..\r\nX-Bench-ID: run-8\r\n.\r\n", 1); got != "250" {
+		if got := exchange(t, nc, r, "Subject: x\r\nx-BENCH-id: run-7\r\n\r\n..\r\nX-Bench-ID: run-8\r\n.\r\n", 1); got != "250" {
 			t.Fatal(got)
 		}
 	}
-	if got := say(t, nc, r, "MAIL FROM:<>\r\nRCPT TO:<r1@x.example>\r\nBDAT 25\r\nX-Bench-ID: elsewhere\r\n\r\nBDAT 3 LAST\r\nx\r\n", 4); got != "250 250 250 250" {
+	if got := exchange(t, nc, r, "MAIL FROM:<>\r\nRCPT TO:<r1@x.example>\r\nBDAT 25\r\nX-Bench-ID: elsewhere\r\n\r\nBDAT 3 LAST\r\nx\r\n", 4); got != "250 250 250 250" {
 		t.Fatal(got)
 	}
-	if got := say(t, nc, r, pipelined+"no id\r\n\r\n.\r\n", 5); got != "250 250 250 354 250" {
+	if got := exchange(t, nc, r, pipelined+"no id\r\n\r\n.\r\n", 5); got != "250 250 250 354 250" {
 		t.Fatal(got)
 	}
 	seen := map[string]int{}
@@ -116,7 +116,7 @@ func TestModesAtRunTime(t *testing.T) {
 		}
 	}
 	nc, r := dial(t, s)
-	say(t, nc, r, "EHLO me\r\n", 2)
+	exchange(t, nc, r, "EHLO me\r\n", 2)
 	message := pipelined + "X-Bench-ID: a-1\r\n\r\n.\r\n"
 	for _, c := range []struct{ mode, codes string }{
 		{`{"action":"defer"}`, "250 250 250 354 451"},
@@ -130,7 +130,7 @@ func TestModesAtRunTime(t *testing.T) {
 		if strings.HasSuffix(c.codes, "503") {
 			text = pipelined
 		}
-		if got := say(t, nc, r, text, len(strings.Fields(c.codes))); got != c.codes {
+		if got := exchange(t, nc, r, text, len(strings.Fields(c.codes))); got != c.codes {
 			t.Fatalf("%s: %s", c.mode, got)
 		}
 	}
@@ -141,7 +141,7 @@ func TestModesAtRunTime(t *testing.T) {
 	post(`{"aktion":"defer"}`, http.StatusBadRequest)
 
 	post(`{"action":"close","count":true}`, http.StatusOK)
-	say(t, nc, r, message, 4)
+	exchange(t, nc, r, message, 4)
 	if _, err := r.ReadByte(); err == nil {
 		t.Fatal("an answer though the connection was to be closed")
 	}
@@ -172,7 +172,7 @@ func TestSilentAndRefuse(t *testing.T) {
 		t.Fatal(err)
 	}
 	nc, r := dial(t, s)
-	if got := say(t, nc, r, "NOOP\r\n", 2); got != "220 250" {
+	if got := exchange(t, nc, r, "NOOP\r\n", 2); got != "220 250" {
 		t.Fatal(got)
 	}
 }

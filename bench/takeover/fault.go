@@ -45,15 +45,15 @@ func Of(ctx context.Context, t *trial.Trial, victims ...*proc.Node) (Fault, erro
 // the fault, negative for none. Nodes call themselves by their name and a
 // domain.
 func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
-	return First(s, f.At, func(s sink.Seen) bool {
+	return firstSince(s, f.At, func(s sink.Seen) bool {
 		r, ok := acked[s.ID]
 		return ok && f.Shards[shard(r.QueueID)] && !r.At.After(f.At) && !f.struck(s.Helo)
 	})
 }
 
-// First is how long after a moment the first of the messages arrived that are meant, in seconds;
+// firstSince is how long after a moment the first of the messages arrived that are meant, in seconds;
 // negative: none did.
-func First(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float64 {
+func firstSince(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float64 {
 	first := -1.0
 	_ = s.Each(func(s sink.Seen) error {
 		if after := s.First.Sub(since); after > 0 && (first < 0 || after.Seconds() < first) && meant(s) {

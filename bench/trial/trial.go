@@ -98,7 +98,7 @@ func Start(ctx context.Context, o Options) (*Trial, error) {
 // Close kills the nodes and ends the sink.
 func (t *Trial) Close() {
 	if t.Cluster != nil {
-		t.Cluster.Kill()
+		t.Cluster.Close()
 	}
 	t.cancel()
 	<-t.sunk

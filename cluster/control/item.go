@@ -96,8 +96,8 @@ func (m *Map) foldItem(e Event, index uint64) error {
 	return nil
 }
 
-// Told is the change without what items hold, which may be secret.
-func (c Change) Told() string {
+// Redacted is the change without what items hold, which may be secret.
+func (c Change) Redacted() string {
 	c.Events = slices.Clone(c.Events)
 	for i := range c.Events {
 		c.Events[i].Content = nil

@@ -43,7 +43,7 @@ func TestItems(t *testing.T) {
 		t.Errorf("older members would stop at it: %v", err)
 	}
 	events, _ := m.Keep(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
-	if told := (control.Change{Events: events}).Told(); strings.Contains(told, "c2VjcmV0") || !strings.Contains(told, `"kept"`) {
+	if told := (control.Change{Events: events}).Redacted(); strings.Contains(told, "c2VjcmV0") || !strings.Contains(told, `"kept"`) {
 		t.Errorf("the log has %s", told)
 	}
 }

@@ -116,7 +116,7 @@ func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]c
 		if !folded {
 			continue // decided on a map that is old by now
 		}
-		c.o.Log.Info("the map has changed", "change", decided.Told())
+		c.o.Log.Info("the map has changed", "change", decided.Redacted())
 		if m.Version > 0 {
 			return nil
 		}

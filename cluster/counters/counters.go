@@ -219,7 +219,7 @@ func (c *Counters) questions(node string) *line[op, answer] {
 	return lineTo(c, c.asks, node, func(ctx context.Context, ops []op) (answers []answer, err error) {
 		ctx, cancel := context.WithTimeout(ctx, askTime)
 		defer cancel()
-		err = c.call.Ask(ctx, node, methodCount, ops, &answers)
+		err = c.call.Do(ctx, node, methodCount, ops, &answers)
 		if err == nil && len(answers) != len(ops) {
 			err = errShort
 		}

@@ -81,7 +81,7 @@ func (c *Counters) hand(ctx context.Context, m Member, batch handed) {
 func (c *Counters) give(ctx context.Context, node string, x handed) error {
 	x.From, x.Boot = c.o.Node, c.o.Boot
 	var k known
-	if err := c.call.Ask(ctx, node, methodHand, x, &k); err != nil {
+	if err := c.call.Do(ctx, node, methodHand, x, &k); err != nil {
 		return err
 	}
 	for i := range k.Records {

@@ -54,7 +54,7 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 			}
 			ctx, cancel := context.WithTimeout(ctx, handTime)
 			defer cancel()
-			if err := c.call.Ask(ctx, m.Name, methodList, q, &lists[i]); err != nil {
+			if err := c.call.Do(ctx, m.Name, methodList, q, &lists[i]); err != nil {
 				errs[i] = fmt.Errorf("member %s does not say what it has counted: %w", m.Name, err)
 			}
 		})

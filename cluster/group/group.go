@@ -207,7 +207,9 @@ func (g *Group) serve(ctx context.Context) error {
 	if g.final() {
 		return g.halt
 	}
+	opened := g.logSlowOpening()
 	r, err := g.open()
+	opened()
 	if err != nil {
 		return fmt.Errorf("open shard %d: %w", g.o.Shard, err)
 	}

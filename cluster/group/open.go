@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -36,6 +37,26 @@ func Bootstrap(o Options, servers []raft.Server) error {
 		return fmt.Errorf("bootstrap shard %d: %w", o.Shard, err)
 	}
 	return nil
+}
+
+// slowOpening is after how long the log says that a replica is still being opened.
+const slowOpening = 10 * time.Second
+
+// logSlowOpening says why a replica is not there yet, if that takes long, until done is called. Raft
+// reads all entries behind the last snapshot before it begins.
+func (g *Group) logSlowOpening() (done func()) {
+	began := time.Now()
+	label, _ := g.o.Snapshots.Label()
+	last, _ := g.o.Entries.Tail()
+	slow := time.AfterFunc(slowOpening, func() {
+		g.o.Log.Warn("a replica is still reading its log, and takes no part before its end: leave the node running",
+			"shard", g.o.Shard, "entries", last-min(label, last))
+	})
+	return func() {
+		if !slow.Stop() {
+			g.o.Log.Info("a replica has read its log", "shard", g.o.Shard, "took", time.Since(began).Round(time.Second).String())
+		}
+	}
 }
 
 // prepare brings log, snapshots and state into agreement before Raft sees

@@ -70,7 +70,7 @@ func (r *replica) keepPatience(ctx context.Context) {
 		r.asks.Want(term, pace.Now())
 		for _, id := range r.voters() {
 			if id != r.g.o.Self {
-				r.helpers.Go(func() { r.asks.Ask(ctx, id) })
+				r.helpers.Go(func() { r.asks.Request(ctx, id) })
 			}
 		}
 	}

@@ -33,9 +33,9 @@ func (r *replica) serve(stream raft.StreamLayer) {
 			return r.answerSuccession(ctx, raft.ServerID(from), request)
 		}
 		if patience.Concerns(request) {
-			return nil, r.g.promise.Answer(ctx, follower{r}, request)
+			return nil, r.g.promise.Handle(ctx, follower{r}, request)
 		}
-		return r.agent.Answer(from, request)
+		return r.agent.Handle(from, request)
 	})
 }
 

@@ -71,6 +71,9 @@ func (g *Group) Status() Status {
 // without effects, so both are looked at.
 func (r *replica) applied() uint64 {
 	handed := r.raft.AppliedIndex()
+	if folded, _ := r.g.o.State.Applied(); folded >= handed {
+		return handed // Stats formats some twenty values
+	}
 	pending, _ := strconv.Atoi(r.raft.Stats()["fsm_pending"])
 	if pending == 0 && r.g.fsm.Age() == 0 {
 		return handed

@@ -10,8 +10,8 @@ import (
 // Call runs a method on another node, or on this one.
 type Call func(ctx context.Context, node, method string, request []byte) ([]byte, error)
 
-// Ask calls a method and decodes what it answers.
-func (c Call) Ask(ctx context.Context, node, method string, request, answer any) error {
+// Do calls a method and decodes what it answers.
+func (c Call) Do(ctx context.Context, node, method string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return err

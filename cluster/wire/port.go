@@ -231,18 +231,25 @@ func (p *Port) turnAway(ctx context.Context, conn net.Conn, protocol string, sho
 		}
 	}
 	why := "no member"
-	if p.roster.leaves(control.ReadCertificate(shown).Name) {
+	switch says := control.ReadCertificate(shown); {
+	case p.roster.leaves(says.Name):
 		why = hasLeft
+	case says.Incarnation != "" && !says.Person && time.Since(time.Unix(says.Issued, 0)).Abs() <= farewell:
+		why = isNew
 	}
 	p.refuse(conn, why, fmt.Errorf("certificate %q, issued %v", shown.Subject, shown.NotBefore.UTC()))
 }
 
-// hasLeft is the reason for refusing a node that was a member until a moment ago.
-const hasLeft = "left"
+// The reasons for refusing a node that was a member until a moment ago, and one that has got its
+// certificate a moment ago: it may have joined before this node hears of that.
+const (
+	hasLeft = "left"
+	isNew   = "new"
+)
 
 // refusals are the reasons for which connections are refused, as the metric has them.
 var refusals = []string{
-	"busy", "timeout", "tls", "no member", hasLeft, "bad hello", "bad join", "join",
+	"busy", "timeout", "tls", "no member", hasLeft, isNew, "bad hello", "bad join", "join",
 	foreignCluster.String(), foreignNode.String(), shardClosed.String(),
 }
 
@@ -264,7 +271,7 @@ func (p *Port) refuse(conn net.Conn, why string, err error) {
 	level := slog.LevelWarn
 	if why == shardClosed.String() {
 		level = slog.LevelDebug // it is being reopened
-	} else if why == hasLeft {
+	} else if why == hasLeft || why == isNew {
 		level = slog.LevelInfo
 	}
 	if left, ok := p.notes.take(why, time.Now()); ok {

@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509/pkix"
 	"errors"
 	"net"
 	"testing"
@@ -182,16 +183,25 @@ func openPortCounted(t *testing.T, n *sim.Network, c *tls.Config) (*Port, func()
 
 // A node that was removed calls until it hears of that. It is a stranger only later.
 func TestWhoHasLeftIsNoStranger(t *testing.T) {
+	strangerOnlyLater(t, pkix.Name{CommonName: "a"}, hasLeft)
+}
+
+// So is one that has joined, of which this node has not heard yet.
+func TestWhoHasJoinedIsNoStranger(t *testing.T) {
+	strangerOnlyLater(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, isNew)
+}
+
+func strangerOnlyLater(t *testing.T, subject pkix.Name, first string) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		b, counted := openPortCounted(t, n, ca.config("b"))
 		b.SetMembers(map[string]string{"b": "b:1"})
-		for _, reason := range []string{hasLeft, "no member"} {
+		c := ca.issue(subject, subject.CommonName)
+		for _, reason := range []string{first, "no member"} {
 			raw, err := n.Host("a").Dial(t.Context(), "b:1")
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := ca.config("a")
 			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
 			_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // it is closed
 			synctest.Wait()

@@ -80,7 +80,7 @@ func TestStatusWithoutLeaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Kill)
+	t.Cleanup(c.Close)
 	if err := c.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -89,20 +89,20 @@ func TestCallouts(t *testing.T) {
 	}})
 	for range 2 {
 		d := talk(t, c.Nodes[0].SMTP)
-		d.say("MAIL FROM:<ann@example.net>", 250)
-		if text := d.say("RCPT TO:<bob@example.org>", 550); !strings.Contains(text, "bob@example.org is not there") {
+		d.command("MAIL FROM:<ann@example.net>", 250)
+		if text := d.command("RCPT TO:<bob@example.org>", 550); !strings.Contains(text, "bob@example.org is not there") {
 			t.Error(text)
 		}
-		d.say("RCPT TO:<ann@example.org>", 250)
-		d.say("RSET", 250)
-		d.say("MAIL FROM:<bob@example.net>", 250)
-		if text := d.say("RCPT TO:<ann@example.org>", 550); !strings.Contains(text, "bob@example.net is not there") {
+		d.command("RCPT TO:<ann@example.org>", 250)
+		d.command("RSET", 250)
+		d.command("MAIL FROM:<bob@example.net>", 250)
+		if text := d.command("RCPT TO:<ann@example.org>", 550); !strings.Contains(text, "bob@example.net is not there") {
 			t.Error(text)
 		}
-		d.say("RSET", 250)
-		d.say("EHLO new.example", 250)
-		d.say("MAIL FROM:<>", 250)
-		if text := d.say("RCPT TO:<ann@example.org>", 451); !strings.Contains(text, "Come back") {
+		d.command("RSET", 250)
+		d.command("EHLO new.example", 250)
+		d.command("MAIL FROM:<>", 250)
+		if text := d.command("RCPT TO:<ann@example.org>", 451); !strings.Contains(text, "Come back") {
 			t.Error(text)
 		}
 	}

@@ -90,7 +90,7 @@ func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *
 	}
 	prepare(t, o.Dir)
 	t.Cleanup(func() {
-		c.Kill()
+		c.Close()
 		if t.Failed() {
 			t.Log(tails(o.Dir))
 		}

@@ -67,6 +67,6 @@ func TestContainerExample(t *testing.T) {
 		}
 	}
 	d := talk(t, inside)
-	d.say("MAIL FROM:<till@fair.example>", 250)
-	d.say("RCPT TO:<eve@typo.example>", 550)
+	d.command("MAIL FROM:<till@fair.example>", 250)
+	d.command("RCPT TO:<eve@typo.example>", 550)
 }

@@ -23,7 +23,7 @@ func TestBackThoughItsNodeDied(t *testing.T) {
 	t.Parallel()
 	c := started(t, proc.Options{Nodes: 3, Smarthost: fmt.Sprintf("127.0.0.1:%d", freePort(t)), Edit: keepsTimes})
 	d := offered(t, c.Nodes[0].SMTP, "DELIVERBY 2")
-	d.say("MAIL FROM:<a@example.org> BY=1;R", 555)
+	d.command("MAIL FROM:<a@example.org> BY=1;R", 555)
 	const left = 10 * time.Second
 	began := time.Now()
 	id := d.give("a@example.org", "b@example.net", " BY=10;R", "Subject: soon\r\n\r\nx")

@@ -26,7 +26,7 @@ func talk(t *testing.T, address string) *dialogue {
 	if _, _, err := conn.ReadResponse(220); err != nil {
 		t.Fatal(err)
 	}
-	d.offers = d.say("EHLO client.example", 250)
+	d.offers = d.command("EHLO client.example", 250)
 	return d
 }
 
@@ -41,8 +41,8 @@ func offered(t *testing.T, address, extension string) (d *dialogue) {
 	return d
 }
 
-// say gives a command, and returns the text of the answer, which has the code.
-func (d *dialogue) say(command string, code int) string {
+// command gives a command, and returns the text of the answer, which has the code.
+func (d *dialogue) command(command string, code int) string {
 	d.t.Helper()
 	if err := d.conn.PrintfLine("%s", command); err != nil {
 		d.t.Fatal(err)
@@ -57,9 +57,9 @@ func (d *dialogue) say(command string, code int) string {
 // give hands over a message whose MAIL has parameters, and returns its id.
 func (d *dialogue) give(from, to, parameters, content string) (id string) {
 	d.t.Helper()
-	d.say("MAIL FROM:<"+from+">"+parameters, 250)
-	d.say("RCPT TO:<"+to+">", 250)
-	d.say("DATA", 354)
-	text := d.say(content+"\r\n.", 250)
+	d.command("MAIL FROM:<"+from+">"+parameters, 250)
+	d.command("RCPT TO:<"+to+">", 250)
+	d.command("DATA", 354)
+	text := d.command(content+"\r\n.", 250)
 	return text[strings.LastIndexByte(text, ' ')+1:]
 }

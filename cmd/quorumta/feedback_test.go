@@ -25,7 +25,7 @@ func TestBouncesOfRealServers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Kill)
+	t.Cleanup(c.Close)
 	n, home := c.Nodes[0], new(office)
 	// We are their next hop, too.
 	postfix, exim := smtptest.Postfix(t, n.SMTP), smtptest.Exim(t, n.SMTP)

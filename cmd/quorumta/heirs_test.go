@@ -39,7 +39,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(c.Kill)
+			t.Cleanup(c.Close)
 			need.Reach(t, dir)
 			if edit == nil {
 				if out, err := exec.Command("chown", "-R", user.Username+":", dir).CombinedOutput(); err != nil {

@@ -37,7 +37,7 @@ func TestImported(t *testing.T) {
 						if text, err := os.ReadFile(file); !strings.Contains(string(text), want) {
 							t.Errorf("%v: no %q in\n%s", err, want, text)
 						}
-					} else if got := m.ask(t, strings.Fields(question)); got != want {
+					} else if got := m.query(t, strings.Fields(question)); got != want {
 						t.Errorf("%s: %s, want %s", question, got, want)
 					}
 				}
@@ -119,8 +119,8 @@ func fillDatabase(t *testing.T, path, statements string) {
 	}
 }
 
-// ask asks one question.
-func (m *moved) ask(t *testing.T, words []string) string {
+// query asks one question.
+func (m *moved) query(t *testing.T, words []string) string {
 	t.Helper()
 	if words[0] == "way" {
 		args := []string{"test", "address", words[1], "--config", m.config, "--json"}

@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-var providers = flag.Bool("providers", false, "run the tests of known sites and warm-up that start three nodes")
+var providers = flag.Bool("providers", false, "run the test of warm-up that starts three nodes")
 
 // bigHost is a next hop that counts messages by the address that they come from, and may refuse them
 // as Gmail does.
@@ -58,9 +58,6 @@ func (s bigSession) Data(r io.Reader) error {
 
 // toBigHost starts three nodes for which the host is Gmail's, at big.test.
 func toBigHost(t *testing.T, host *bigHost, more string) *proc.Cluster {
-	if !*providers {
-		t.Skip("needs a quiet machine: run it with -providers")
-	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -125,6 +122,9 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 
 // Three nodes together keep a new address's limit, also after one has died and all were killed.
 func TestWarmUpOutlivesNodes(t *testing.T) {
+	if !*providers {
+		t.Skip("needs a quiet machine: run it with -providers")
+	}
 	t.Parallel()
 	host := &bigHost{from: map[string]int{}}
 	c := toBigHost(t, host, `transports: [{name: smtp, smtp: {pool: '"out"'}}]

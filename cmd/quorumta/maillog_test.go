@@ -227,9 +227,17 @@ func TestEximToolsReadTheLog(t *testing.T) {
 	stats, grep := need.Program(t, "exim4-base", "eximstats"), need.Program(t, "exim4-base", "exigrep", "--version")
 	log, s := mixed(t, "exim", 200)
 	lines := strings.SplitAfter(log, "\n") // the lead of a shard may have moved between them
-	slices.SortStableFunc(lines, func(a, b string) int {
-		return strings.Compare(a[:min(len(a), len(time.DateTime))], b[:min(len(b), len(time.DateTime))])
-	})
+	place := func(line string) string {    // within a second a message's first line comes first, and its last one last
+		second := line[:min(len(line), len(time.DateTime))]
+		switch {
+		case strings.Contains(line, " <= "):
+			return second + " 0"
+		case strings.HasSuffix(line, " Completed\n"):
+			return second + " 2"
+		}
+		return second + " 1"
+	}
+	slices.SortStableFunc(lines, func(a, b string) int { return strings.Compare(place(a), place(b)) })
 	log = strings.Join(lines, "")
 	report := tool(t, log, stats, "-txt")
 	same(t, "eximstats' received", figure(t, report, `Received +\S+ +(\d+)`), s.accepted)

@@ -44,7 +44,7 @@ func TestManual(t *testing.T) {
 		t.Errorf("the page of the configuration: %v", err)
 	}
 	for line, want := range map[string]string{
-		"quorumta qu": "queue", "quorumta queue re": "release retry remove reroute", "quorumta queue list --sen": "--sender",
+		"quorumta qu": "queue", "quorumta queue re": "release retry remove reroute resend", "quorumta queue list --sen": "--sender",
 		"quorumta --ver": "--version", "quorumta cluster upgrade ": "status finish",
 	} {
 		script := `source "$0"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _quorumta; echo ${COMPREPLY[*]}`

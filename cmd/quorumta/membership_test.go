@@ -223,8 +223,8 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	if v := judge(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
 		t.Errorf("after growing and shrinking: %+v", v)
 	}
-	must(t, "cluster", "digest", "--deep", "--config", first.Config)
-	must(t, "cluster", "digest", "--deep", "--config", second.config)
+	alike(t, "--deep", "--config", first.Config)
+	alike(t, "--deep", "--config", second.config)
 }
 
 // A cluster is founded with the replicas that its files say, and keeps as much

@@ -148,8 +148,8 @@ func (m mistake) in(t *testing.T, text string) (changed string, line int) {
 // elsewhere begins words that are said of a line in another file.
 var elsewhere = regexp.MustCompile(`^[a-z.]+:\d+:`)
 
-// told reports whether a line of what was said has the place and the words.
-func (m mistake) told(said, file string, line int) bool {
+// reported reports whether a line of what was said has the place and the words.
+func (m mistake) reported(said, file string, line int) bool {
 	place := fmt.Sprintf("%s:%d:", file, line)
 	if elsewhere.MatchString(m.want) {
 		place = filepath.Dir(file) + "/" + m.want
@@ -189,7 +189,7 @@ func TestMistakes(t *testing.T) {
 		if err := os.WriteFile(n.Config, []byte(changed), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, said, got := command(t, "check", "--config", n.Config); got != status || !m.told(said, n.Config, line) {
+		if _, said, got := command(t, "check", "--config", n.Config); got != status || !m.reported(said, n.Config, line) {
 			t.Errorf("%s: status %d, want %d with line %d: %s\n%s", m.text, got, status, line, m.want, said)
 		}
 	}

@@ -70,7 +70,7 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 		t.Helper()
 		return d.give(strings.ReplaceAll(subject, " ", "-")+"@example.org", "b@example.net", parameter, field+"Subject: "+subject+"\r\n\r\nx")
 	}
-	d.say("MAIL FROM:<a@example.org> MT-PRIORITY=10", 501)
+	d.command("MAIL FROM:<a@example.org> MT-PRIORITY=10", 501)
 	shows := func(id, what string) func(context.Context) bool {
 		return func(context.Context) bool {
 			out, _, _ := command(t, "queue", "show", id, "--config", node.Config)

@@ -18,12 +18,12 @@ func TestProgressOutlivesAllNodes(t *testing.T) {
 		"smtpd_recipient_restrictions = check_recipient_access inline:{{later@them.example = 450 4.2.0 not now}, {no@them.example = 550 5.1.1 unknown}}")
 	c := started(t, proc.Options{Nodes: 3, Smarthost: p.address, Edit: quickRetry})
 	d := talk(t, c.Nodes[0].SMTP)
-	d.say("MAIL FROM:<me@them.example>", 250)
+	d.command("MAIL FROM:<me@them.example>", 250)
 	for _, to := range []string{"a", "b", "no", "later"} {
-		d.say("RCPT TO:<"+to+"@them.example>", 250)
+		d.command("RCPT TO:<"+to+"@them.example>", 250)
 	}
-	d.say("DATA", 354)
-	d.say("Subject: x\r\n\r\nx\r\n.", 250)
+	d.command("DATA", 354)
+	d.command("Subject: x\r\n\r\nx\r\n.", 250)
 	waitFor(t, "all but one to be on record", func(ctx context.Context) bool {
 		lines, err := c.Events(ctx)
 		return err == nil && strings.Count(string(lines), `"event":"delivered"`) == 3 && strings.Contains(string(lines), `"event":"deferred"`)

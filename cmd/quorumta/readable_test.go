@@ -33,6 +33,18 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	if out, errs, status := command(t, "check", "--config", config); status != 0 {
 		t.Errorf("before the first start, which gives away what init wrote: %s%s", out, errs)
 	}
+	// A file elsewhere stays closed after the first start, too.
+	elsewhere := filepath.Join(t.TempDir(), "theirs")
+	need.Reach(t, filepath.Dir(elsewhere))
+	writeSecret(t, elsewhere, "corp.example\n")
+	first, err := os.ReadFile(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeSecret(t, config, strings.ReplaceAll(string(first), "{file: ours}", "{file: "+elsewhere+"}"))
+	mends(t, config, elsewhere)
+	writeSecret(t, config, string(first))
+
 	data := filepath.Join(filepath.Dir(config), "data")
 	if err := errors.Join(os.MkdirAll(data, 0o700), setup.KeepFirstStart(filepath.Dir(config), data)); err != nil { // as the first start does
 		t.Fatal(err)

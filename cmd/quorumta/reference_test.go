@@ -19,6 +19,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/messages/tables"
 	"quorumta/internal/alarm"
 	"quorumta/internal/config/keytable"
 	"quorumta/internal/known"
@@ -37,6 +38,7 @@ func TestReference(t *testing.T) {
 	writeCommands(t, &b)
 	writeMetrics(t, &b)
 	writeAlarms(&b)
+	writeColumns(&b)
 	writeKnownSites(&b)
 	if *update {
 		if err := os.WriteFile(path, []byte(b.String()), 0o644); err != nil {
@@ -194,6 +196,14 @@ func exported(name, unit string, counter bool) string {
 		base += "_total"
 	}
 	return base
+}
+
+func writeColumns(b *strings.Builder) {
+	b.WriteString("\n## Columns of events\n\nOf `events --format`. What says nothing of an event is null. Times are in UTC, in milliseconds. Columns may come, and none changes.\n\n" +
+		"| column | type | |\n| --- | --- | --- |\n")
+	for _, c := range tables.Columns {
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", c.Name, c.Type, c.Means)
+	}
 }
 
 func writeAlarms(b *strings.Builder) {

@@ -29,7 +29,7 @@ func TestReleasedByAnotherNode(t *testing.T) {
 	if !strings.Contains(d.offers, "FUTURERELEASE 86400 ") {
 		t.Fatalf("EHLO: %s", d.offers)
 	}
-	d.say("MAIL FROM:<a@example.org> HOLDFOR=90000", 501)
+	d.command("MAIL FROM:<a@example.org> HOLDFOR=90000", 501)
 	const hold = 8 * time.Second
 	began := time.Now()
 	id := d.give("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")

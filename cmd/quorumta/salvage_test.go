@@ -97,7 +97,7 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Kill)
+	t.Cleanup(c.Close)
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -140,7 +140,24 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	must(t, "queue", "release", "--restored", "--config", c.Nodes[1].Config)
 	must(t, "queue", "retry", "--all", "--config", c.Nodes[1].Config)
 	arrives(t, tr.Sink, int(before)+1+count)
-	must(t, "cluster", "digest", "--deep", "--config", c.Nodes[2].Config)
+	alike(t, "--deep", "--config", c.Nodes[2].Config)
+}
+
+// alike fails unless cluster digest finds all replicas equal. It asks again only while one of them lags:
+// the command gives that three seconds.
+func alike(t *testing.T, flags ...string) {
+	t.Helper()
+	var out, errs string
+	var status int
+	for end := time.Now().Add(patience); time.Now().Before(end); {
+		out, errs, status = command(t, append([]string{"cluster", "digest"}, flags...)...)
+		if !strings.Contains(out, "did not come to the mark") {
+			break
+		}
+	}
+	if status != 0 {
+		t.Fatalf("cluster digest %v: status %d: %s%s", flags, status, errs, out)
+	}
 }
 
 // pushWarning pushes a configuration that differs from the nodes' files.
@@ -226,7 +243,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	tr := queued(t, count)
 	survivor, second := tr.Cluster.Nodes[1], tr.Cluster.Nodes[0]
 	pushWarning(t, survivor.Config)
-	must(t, "cluster", "digest", "--config", survivor.Config) // all have all
+	alike(t, "--config", survivor.Config) // all have all
 	refused(t, 1, "no node may run", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
 	tr.Cluster.Kill()
 	looksOver(t, survivor.Config, count)
@@ -280,7 +297,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	join(t, survivor, filepath.Join(t.TempDir(), "joined"), basePort(t, second)+8)
 	join(t, survivor, filepath.Join(t.TempDir(), "joined"), basePort(t, second)+9)
 	settles(t, survivor.Config, 3, 3, 3)
-	must(t, "cluster", "digest", "--deep", "--config", survivor.Config)
+	alike(t, "--deep", "--config", survivor.Config)
 }
 
 // looksOver: who only looks is told of what the log has beyond the state, too, and

@@ -99,5 +99,5 @@ func TestSatelliteExample(t *testing.T) {
 			return false
 		})
 	})
-	talk(t, address).say("MAIL FROM:<dyer> SIZE=20000001", 552)
+	talk(t, address).command("MAIL FROM:<dyer> SIZE=20000001", 552)
 }

@@ -46,6 +46,7 @@ func keyFiles(n *proc.Node) []string {
 var releases = []release{
 	{"level 6", "compat/testdata/stored.zip", "compat/testdata/stored.txt", false},
 	{"level 7", "compat/testdata/stored-7.zip", "compat/testdata/stored-7.txt", true},
+	{"level 8", "compat/testdata/stored-8.zip", "compat/testdata/stored-8.txt", true},
 }
 
 // eachRelease runs a test for what each release has stored.
@@ -132,7 +133,7 @@ func writeStores(t *testing.T, r release, program string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Kill()
+	defer c.Close()
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err, tails(dir))
 	}
@@ -182,16 +183,16 @@ func giveAll(t *testing.T, c *proc.Cluster) {
 		{"rerouted", "later@x.example"}, {"removed", "later@x.example"}, {"bounced", "later@x.example"},
 	} {
 		d := talk(t, c.Nodes[i%3].SMTP)
-		d.say("MAIL FROM:<me@us.example> RET=HDRS ENVID=e-"+x.subject, 250)
+		d.command("MAIL FROM:<me@us.example> RET=HDRS ENVID=e-"+x.subject, 250)
 		for _, to := range strings.Fields(x.to) {
-			d.say("RCPT TO:<"+to+"> NOTIFY=FAILURE ORCPT=rfc822;"+to, 250)
+			d.command("RCPT TO:<"+to+"> NOTIFY=FAILURE ORCPT=rfc822;"+to, 250)
 		}
-		d.say("DATA", 354)
+		d.command("DATA", 354)
 		text := "x"
 		if x.subject == "great" {
 			text = strings.TrimSuffix(great, "\r\n")
 		}
-		said := d.say("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
+		said := d.command("Subject: "+x.subject+"\r\n\r\n"+text+"\r\n.", 250)
 		ids = append(ids, said[strings.LastIndexByte(said, ' ')+1:])
 	}
 	waitFor(t, "all to have been tried", func(ctx context.Context) bool {
@@ -332,7 +333,7 @@ func atCustoms(t *testing.T, program string, nodes int) (*customs, *proc.Cluster
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Kill)
+	t.Cleanup(c.Close)
 	return hop, c
 }
 

@@ -3,10 +3,11 @@ package main_test
 import (
 	"context"
 	"encoding/json"
-	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,23 +27,12 @@ func buildOld(t *testing.T) string {
 	}
 	dir := t.TempDir()
 	overlay := map[string]map[string]string{"Replace": {}}
-	for i, change := range [][3]string{
-		{"queue/event/kinds.go", fmt.Sprintf("const Newest = %d", event.Newest), "const Newest = 1"},
-		{"cmd/quorumta/console/version.go", "return info.Main.Version", `return "v0.0.1"`},
-	} {
-		path := filepath.Join(root, change[0])
-		text, err := os.ReadFile(path)
-		if err != nil {
+	for name, text := range oldFiles(t, root) {
+		changed := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if !strings.Contains(string(text), change[1]) {
-			t.Fatalf("%s has no %q: tell this test what an older program lacks", change[0], change[1])
-		}
-		changed := filepath.Join(dir, fmt.Sprintf("%d.go", i))
-		if err := os.WriteFile(changed, []byte(strings.ReplaceAll(string(text), change[1], change[2])), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		overlay["Replace"][path] = changed
+		overlay["Replace"][filepath.Join(root, name)] = changed
 	}
 	text, err := json.Marshal(overlay)
 	if err != nil {
@@ -56,6 +46,34 @@ func buildOld(t *testing.T) string {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return old
+}
+
+// oldFiles are the files in which the old program differs, by their paths in the module. Those that read
+// event.Newest are changed and not the constant, or nearly all would be compiled again.
+func oldFiles(t *testing.T, root string) map[string]string {
+	t.Helper()
+	tree, files, newest := os.DirFS(root), map[string]string{}, regexp.MustCompile(`\bevent\.Newest\b`)
+	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
+		// The queue reads it only as the default of an option that every node sets.
+		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == "queue/queue.go" {
+			return err
+		}
+		text, err := fs.ReadFile(tree, name)
+		if newest.Match(text) {
+			files[name] = newest.ReplaceAllString(string(text), "min(event.Newest, 1)")
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const version, today = "cmd/quorumta/console/version.go", "return info.Main.Version"
+	text, err := fs.ReadFile(tree, version)
+	if !strings.Contains(string(text), today) {
+		t.Fatalf("%s has no %q (%v): show this test where the program gets its version", version, today, err)
+	}
+	files[version] = strings.ReplaceAll(string(text), today, `return "v0.0.1"`)
+	return files
 }
 
 // upgrade is what "cluster upgrade status --json" says.

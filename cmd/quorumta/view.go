@@ -20,7 +20,7 @@ func (*viewCmd) Help() string {
 
 // Run prints a link.
 func (c *viewCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).View, func(l *api.ViewLink) error {
+	return console.Query(ctx, &c.Target, s, (*api.Client).View, func(l *api.ViewLink) error {
 		_, err := fmt.Fprintln(s.Out, l.URL)
 		return err
 	})

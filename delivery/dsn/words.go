@@ -1,8 +1,9 @@
 package dsn
 
 import (
-	"mime"
 	"strings"
+
+	"quorumta/internal/mail/encoded"
 )
 
 // words are what a template may use. All texts are clean: one line each, without
@@ -87,11 +88,7 @@ func (r *report) postmaster() string {
 
 // decoded is a header field's text without the encoding of RFC 2047.
 func decoded(field string) string {
-	text, err := new(mime.WordDecoder).DecodeHeader(field)
-	if err != nil {
-		text = field
-	}
-	return clean(text, false, 256)
+	return clean(encoded.Words(field), false, 256)
 }
 
 // wrap breaks a clean text at spaces.

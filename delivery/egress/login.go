@@ -27,6 +27,10 @@ type Login struct {
 	Mechanisms []string
 	// Over is how sure it must be whom we talk to.
 	Over Trust
+	// Optional has mail go without the login where the server offers none, or Over forbids it.
+	Optional bool
+	// PerHost has the logins of its transport chosen for each host, with that one alone in the facts.
+	PerHost bool
 	// Texts are User and a password where they are said by expressions or in the
 	// configuration itself; nil: they are not.
 	Texts *Texts

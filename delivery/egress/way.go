@@ -1,9 +1,11 @@
 package egress
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,8 +67,10 @@ type Way struct {
 	From4, From6 netip.Addr
 	// Pooled is the pool's address that they are of; nil without a pool.
 	Pooled *Address
-	// Login is who logs in; nil: nobody.
+	// Login is who logs in, at the first host that has a login; nil: nobody.
 	Login *Login
+	// byHost has the logins where they are not the same at all hosts.
+	byHost map[string]*Login
 }
 
 // ErrNoAddress: the node has no address of a pool, or not the one asked for.
@@ -93,26 +97,72 @@ func (s *Settings) Way(f *policy.Facts, id mail.MessageID, c Choice) (*Way, erro
 		w.Name = helo
 		w.Key += " helo=" + helo
 	}
-	for i := range s.Logins {
-		l := &s.Logins[i]
-		takes, err := l.If.Eval(f)
+	if err := s.logins(w, f); err != nil {
+		return nil, fmt.Errorf("auth: %w", err)
+	}
+	return w, nil
+}
+
+// logins finds who logs in at the hosts of the facts. Where that is the same at all of them, the
+// key does not name the hosts, so that a site stays one while they change.
+func (s *Settings) logins(w *Way, f *policy.Facts) (err error) {
+	var key string
+	if len(f.Hosts) < 2 || !slices.ContainsFunc(s.Logins, func(l Login) bool { return l.PerHost }) {
+		w.Login, key, err = s.login(f)
+		w.Key += key
+		return err
+	}
+	byHost, named, alike := map[string]*Login{}, "", true
+	for i, host := range slices.Sorted(slices.Values(f.Hosts)) {
+		alone := *f
+		alone.Hosts = []string{host}
+		l, own, err := s.login(&alone)
 		if err != nil {
-			return nil, fmt.Errorf("auth: %w", err)
+			return err
+		}
+		alike, key = alike && (i == 0 || own == key), own
+		if l != nil {
+			byHost[host], named = l, named+own+" at "+host
+		}
+	}
+	for _, host := range f.Hosts {
+		w.Login = cmp.Or(w.Login, byHost[host])
+	}
+	if !alike {
+		w.byHost, key = byHost, named
+	}
+	w.Key += key
+	return nil
+}
+
+// login is the first one whose condition holds, and its part of a way's key; nil where nobody logs in.
+func (s *Settings) login(f *policy.Facts) (*Login, string, error) {
+	for i := range s.Logins {
+		takes, err := s.Logins[i].If.Eval(f)
+		if err != nil {
+			return nil, "", err
 		}
 		if !takes {
 			continue
 		}
-		l, apart, err := l.resolve(f)
-		if err != nil {
-			return nil, fmt.Errorf("auth: %w", err)
+		l, apart, err := s.Logins[i].resolve(f)
+		if err != nil || l == nil {
+			return nil, "", err
 		}
-		if l != nil {
-			w.Login = l
-			w.Key += fmt.Sprintf(" auth=%d:%s%s", i, l.User, apart)
-		}
-		break
+		return l, fmt.Sprintf(" auth=%d:%s%s", i, l.User, apart), nil
 	}
-	return w, nil
+	return nil, "", nil
+}
+
+// LoginAt is who logs in at a host; nil: nobody. The way may be nil.
+func (w *Way) LoginAt(host string) *Login {
+	switch {
+	case w == nil:
+		return nil
+	case w.byHost != nil:
+		return w.byHost[host]
+	}
+	return w.Login
 }
 
 // from finds the addresses to send from.

@@ -19,6 +19,8 @@ type preview struct {
 	// listed are the members, and followed the addresses that a router has named.
 	listed   map[string]bool
 	followed map[[2]string]bool
+	// end, unless nil, is told of each address that is not expanded, and no member is listed.
+	end func(Request, Decision)
 }
 
 // Journals reports whether a router names an archive.
@@ -31,7 +33,7 @@ func (t *Table) Journals() bool {
 // archives are named by the routers on the way; one may stand there several times. Hosts are looked
 // up only where that decides which router takes the mail. An error means that nobody can tell now.
 func (t *Table) Preview(ctx context.Context, f *policy.Facts) (members, archives []mail.Address, err error) {
-	p := &preview{listed: map[string]bool{}, followed: map[[2]string]bool{}}
+	p := &preview{listed: map[string]bool{}}
 	if err := p.follow(ctx, t, Request{Facts: f}); err != nil {
 		return nil, nil, err
 	}
@@ -46,6 +48,9 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	w := walk{Table: t, Request: q, preview: p}
 	d := w.route(ctx)
 	switch {
+	case p.end != nil && (d.Kind != Expand || len(d.Into) == 0):
+		p.end(q, d)
+		return nil
 	case d.Kind == Defer:
 		return fmt.Errorf("<%s>: %s", q.Facts.Rcpt, d.Reply)
 	case len(p.followed) > maxPreviewed:
@@ -55,10 +60,13 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		return nil
 	}
 	ancestors := append([]Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)
+	if p.followed == nil {
+		p.followed = map[[2]string]bool{}
+	}
 	for _, c := range d.Into {
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // a command or a file is delivered to under the address of its alias
-			p.list(c.Address)
+			p.item(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
 			continue
 		}
 		if p.followed[key] && !c.Self && c.Address.Key() != q.Facts.Rcpt.Key() {
@@ -74,6 +82,15 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 		}
 	}
 	return nil
+}
+
+// item notes a command or a file that an alias names.
+func (p *preview) item(ctx context.Context, t *Table, q Request, alias mail.Address) {
+	if p.end == nil {
+		p.list(alias)
+		return
+	}
+	p.end(q, (&walk{Table: t, Request: q, preview: p}).route(ctx))
 }
 
 func (p *preview) list(a mail.Address) {

@@ -41,8 +41,8 @@ func condition(t *testing.T, expr string) *policy.Condition {
 	return c
 }
 
-// told draws what a router has said, and who comes in a recipient's place.
-func told(d Decision) string {
+// formatDecision draws what a router has said, and who comes in a recipient's place.
+func formatDecision(d Decision) string {
 	if d.Kind != Expand {
 		out := describe(d)
 		if d.Kind == Deliver && d.Target.Transport != "smtp" {
@@ -142,7 +142,7 @@ both: /dev/null, u
 		"self@corp.example":                "aliases into self@corp.example, other@corp.example",
 		"x@far.example":                    "local lmtp",
 	} {
-		got := strings.ReplaceAll(told(table.Route(t.Context(), Request{Facts: facts(rcpt)})), dir, "DIR")
+		got := strings.ReplaceAll(formatDecision(table.Route(t.Context(), Request{Facts: facts(rcpt)})), dir, "DIR")
 		if got != want && !(strings.HasSuffix(want, ": ") && strings.HasPrefix(got, want)) {
 			t.Errorf("%s:\n got %s\nwant %s", rcpt, got, want)
 		}
@@ -151,7 +151,7 @@ both: /dev/null, u
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if got := told(table.Route(t.Context(), Request{Facts: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
+	if got := formatDecision(table.Route(t.Context(), Request{Facts: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
 		t.Errorf("%s: %s", where, got)
 	}
 }
@@ -173,7 +173,7 @@ func TestRedirectData(t *testing.T) {
 			Name: "r", Affix: Affix{Suffixes: []string{"+*"}}, Redirect: &Redirect{Data: text(t, expr), Qualify: "q.example"},
 		}
 		d := table(t, r, Router{Name: "next", Accept: "lmtp"}).Route(t.Context(), Request{Facts: facts("info+a@old.example")})
-		if got := told(d); got != want && !(strings.HasSuffix(want, "4.3.5") && strings.HasPrefix(got, want)) {
+		if got := formatDecision(d); got != want && !(strings.HasSuffix(want, "4.3.5") && strings.HasPrefix(got, want)) {
 			t.Errorf("%s: got %s; want %s", expr, got, want)
 		}
 	}
@@ -187,7 +187,7 @@ func TestRedirectByKey(t *testing.T) {
 	r := Router{Name: "r", Redirect: &Redirect{Files: []string{path}, Key: text(t, `rcpt.domain + "/" + client.login`)}}
 	all := table(t, r, Router{Name: "next", Accept: "lmtp"})
 	for rcpt, want := range map[string]string{"info@corp.example": "r into r@far.example", "info@far.example": "next lmtp"} {
-		if got := told(all.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
+		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
 			t.Errorf("%s: %s", rcpt, got)
 		}
 	}
@@ -200,14 +200,14 @@ func TestCopy(t *testing.T) {
 		Router{Name: "journal", If: condition(t, `rcpt.domain in lists.ours`), Redirect: &Redirect{Data: text(t, `"journal@archive.example"`), Unseen: true}},
 		Router{Name: "none", Redirect: &Redirect{Data: text(t, `":blackhole:"`), Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
-	if got := told(all.Route(t.Context(), Request{Facts: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
 		t.Errorf("got %s", got)
 	}
 	self := []Ancestor{{Address: mail.Address{Local: "X", Domain: "corp.example"}, Router: "journal"}}
-	if got := told(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
+	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
 		t.Errorf("itself: %s", got)
 	}
-	if got := told(all.Route(t.Context(), Request{Facts: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
 		t.Errorf("another: %s", got)
 	}
 }
@@ -222,10 +222,10 @@ func TestUnseen(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 	by := []Ancestor{{Address: d.Into[0].Address, Router: d.Router}}
-	if got := told(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: d.Into[0].Item, Ancestors: by})); got != "vault files" {
+	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: d.Into[0].Item, Ancestors: by})); got != "vault files" {
 		t.Errorf("the router itself: %s", got)
 	}
-	if got := told(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: by})); got != "local lmtp" {
+	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: by})); got != "local lmtp" {
 		t.Errorf("those that follow: %s", got)
 	}
 }
@@ -240,13 +240,13 @@ func TestFlow(t *testing.T) {
 	for local, want := range map[string]string{
 		"n": "last fail 550 5.1.1 no such address: last does not know it", "b": "last fail 550 5.1.1 no such address: last does not know it", "z": "after lmtp", "a": "alias into b@corp.example",
 	} {
-		if got := told(all.Route(t.Context(), Request{Facts: facts(local + "@corp.example")})); got != want {
+		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(local + "@corp.example")})); got != want {
 			t.Errorf("%s: %s", local, got)
 		}
 	}
 	child := Request{Facts: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true}
 	d := all.Route(t.Context(), child)
-	if got := told(d); got != "after lmtp" || len(d.Steps) != 1 {
+	if got := formatDecision(d); got != "after lmtp" || len(d.Steps) != 1 {
 		t.Errorf("after a redirect: %s, %v", got, d.Steps)
 	}
 	deep := child
@@ -300,7 +300,7 @@ func TestItemsGoByTheirTransports(t *testing.T) {
 		{"gone", "|cat", " defer 451 4.3.5", ""},
 	} {
 		d := all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: test.item, Ancestors: by(test.router)})
-		if got := told(d); !strings.HasPrefix(got, test.want) || d.Handling.Data != test.data {
+		if got := formatDecision(d); !strings.HasPrefix(got, test.want) || d.Handling.Data != test.data {
 			t.Errorf("%+v: got %s, %q", test, got, d.Handling.Data)
 		}
 	}

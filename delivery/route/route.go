@@ -173,3 +173,9 @@ func (d Decision) bogus(domain string, err error) Decision {
 func failed(router string, code int, enhanced, text string) Decision {
 	return Decision{Kind: Fail, Router: router, Reply: mail.Reply{Code: code, Enhanced: enhanced, Text: text}}
 }
+
+// CheckHost says what is wrong with a host that an operator names for mail.
+func CheckHost(host string) error {
+	_, err := New(Options{Routers: []Router{{Name: "rerouted", Hosts: [][]string{{host}}}}})
+	return err
+}

@@ -51,6 +51,9 @@ type Options struct {
 	Changing func(since time.Time) bool
 	// Files are those that redirects look addresses up in; nil: none was read.
 	Files *aliases.Files
+	// Assume, unless nil, stands in for the DNS: no host is looked up, and a router that has some takes the
+	// recipient. An error defers it.
+	Assume func(Assumption) error
 }
 
 // Router is one row of the table; exactly one of Hosts, MX, Accept, Redirect and
@@ -114,6 +117,9 @@ type Table struct {
 	routers  []router
 	filter   *router
 	index    map[string]int
+	assume   func(Assumption) error
+	// described are the hosts of the routers for people, where they are assumed.
+	described map[*router]string
 }
 
 // router is a Router whose hosts have been read.
@@ -132,7 +138,7 @@ type router struct {
 func New(o Options) (*Table, error) {
 	t := &Table{
 		hostname: canonical(o.Hostname), resolver: o.Resolver, own: o.Own, random: o.Random, files: o.Files,
-		index: map[string]int{},
+		index: map[string]int{}, assume: o.Assume, described: map[*router]string{},
 	}
 	if t.files == nil {
 		t.files = &aliases.Files{Now: time.Now}
@@ -164,6 +170,9 @@ func New(o Options) (*Table, error) {
 			faults = append(faults, fmt.Errorf("router %s: %w", o.Filter.Name, err))
 		}
 		t.filter = &filter
+	}
+	for i := 0; t.assume != nil && i < len(t.routers); i++ {
+		t.described[&t.routers[i]] = t.routers[i].describe()
 	}
 	return t, errors.Join(append(faults, t.link())...)
 }

@@ -165,6 +165,8 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Facts) Decis
 		return Decision{Kind: Deliver, Router: r.Name, Target: local(r.Accept)}
 	case r.Redirect != nil:
 		return w.redirect(ctx, r, facts)
+	case w.assume != nil:
+		return w.assumed(r, facts.Rcpt)
 	case w.preview != nil && !r.Find.mayPass():
 		return Decision{Kind: Deliver, Router: r.Name} // whatever the DNS says, no other router is asked
 	case len(r.waysOut) > 0:

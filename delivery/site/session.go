@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 
+	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
@@ -138,8 +139,8 @@ func (t *talk) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
 		conn.Quit(ctx)
 		return nil, refused(t.host, lack)
 	}
-	if way != nil && way.Login != nil {
-		if failure := t.login(ctx, conn); failure != nil {
+	if l := way.LoginAt(t.host.Name); l != nil {
+		if failure := t.login(ctx, conn, l); failure != nil {
 			return nil, failure
 		}
 	}
@@ -164,10 +165,14 @@ func (t *talk) peer(conn *smtpc.Conn) transport.Peer {
 
 // login logs in. That it does not work says nothing of a message: the site
 // waits, and who looks after it is told why.
-func (t *talk) login(ctx context.Context, conn *smtpc.Conn) *Failure {
-	l, h := t.target.Way.Login, t.host
+func (t *talk) login(ctx context.Context, conn *smtpc.Conn, l *egress.Login) *Failure {
+	h := t.host
 	secret := conn.TLS() != nil && conn.TLS().Version >= tls.VersionTLS12
-	err := l.May(secret, secret && t.rule.Authentic())
+	// The rule of an optional login lets mail go to anybody, so the certificate is looked at here.
+	err := l.May(secret, secret && (t.rule.Authentic() || l.Optional && t.rule.Verify(conn.TLS(), t.secret.RootCAs) == nil))
+	if l.Optional && (err != nil || len(conn.Extensions().Auth) == 0) {
+		return nil
+	}
 	if err == nil {
 		who, unreadable := l.Credentials()
 		if unreadable == nil {

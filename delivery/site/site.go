@@ -136,6 +136,8 @@ func New(o Options) *Set {
 
 // Transport is how mail goes that names it.
 type Transport struct {
+	// Verifies has Takes ask Local, whose connections are LMTP sessions then.
+	Verifies bool
 	// Local opens what carries messages; nil where mail goes to the target's
 	// hosts.
 	Local transport.Opener
@@ -360,10 +362,14 @@ func (s *Site) Reached() bool {
 }
 
 // Back is since when the site has been well, as far as is known: the first connection after
-// one that failed, or when this process began. What is older is a backlog.
+// one that failed, or when this process began. What is older is a backlog. While the site is away
+// it is the second that has just begun.
 func (s *Site) Back() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.missed {
+		return s.set.o.Now().Truncate(time.Second)
+	}
 	return s.back
 }
 
@@ -395,6 +401,9 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.failures++
 	s.limit, s.reached = s.set.o.Initial, false
+	if s.Match(f.Reply).Do != known.FewerConnections {
+		s.refused = 0 // what it refused beside open connections was the beginning of this outage
+	}
 	return true
 }
 

@@ -323,6 +323,28 @@ func TestOneTooMany(t *testing.T) {
 	})
 }
 
+// A host that goes down refuses new connections while old ones are still open. When it is back, it gets as
+// many as before.
+func TestOutageIsNoLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
+		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)))
+		conn, _ := s.Connect(t.Context(), nil)
+		s.Refused(Failure{Kind: event.ErrorRefused})
+		conn.Leave(t.Context())
+		s.Refused(Failure{Kind: event.ErrorRefused})
+		time.Sleep(10 * time.Minute)
+		conn, _ = s.Connect(t.Context(), nil)
+		defer conn.Leave(t.Context())
+		for range 100 {
+			s.Worked()
+		}
+		if limit := s.Status().Limit; limit != 20 {
+			t.Errorf("%d connections", limit)
+		}
+	})
+}
+
 func TestGrowth(t *testing.T) {
 	for named, want := range map[bool]int{false: 20, true: 60} {
 		where := target(route.TLSOff, host("a", "192.0.2.1", 0))

@@ -20,13 +20,12 @@ type Status struct {
 	Rules  []string
 	Shared bool
 	Share  float64
-	// Suspended is until when it rests, zero if it does not, and Why.
+	// Suspended is until when it rests, zero if it does not.
 	Suspended time.Time
-	Why       Failure
-	// Since is when it began to fail, zero if it does not.
+	// Since is when it began to fail, zero if it does not, and Why.
 	Since time.Time
-	// Used are the rules, and what is used of them.
-	Used []Used
+	Why   Failure
+	Used  []Used
 }
 
 // Used is how much this node uses of what a rule allows a site, or the address
@@ -61,7 +60,10 @@ func (s *Site) Status() Status {
 	x := Status{Key: s.key, Place: PlaceOf(s.target, Origin{}).Key, Hosts: names(s.target.Hosts), Connections: s.active, Limit: s.limit}
 	x.Provider = s.Provider()
 	if until := s.restsLocked(); s.set.o.Now().Before(until) {
-		x.Suspended, x.Why, x.Since = until, s.last, s.since
+		x.Suspended = until
+	}
+	if !x.Suspended.IsZero() || s.failures > 0 {
+		x.Why, x.Since = s.last, s.since
 	}
 	if l := s.allow.Load(); l != nil {
 		for _, a := range *l {

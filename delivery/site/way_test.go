@@ -2,6 +2,7 @@ package site
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/pem"
@@ -120,14 +121,21 @@ func TestLogins(t *testing.T) {
 		answer string
 		want   string // in the failure; "" where it works
 		asked  bool
+		// optional is the login's; host is the name that the server is reached by, if not its own.
+		optional bool
+		host     string
 	}{
-		"verified":        {mode: route.TLSVerify, answer: "235 in", asked: true},
-		"unverified":      {mode: route.TLSRequire, want: "was not verified"},
-		"unverified, but": {mode: route.TLSRequire, over: egress.OverTLS, answer: "235 in", asked: true},
-		"in the clear":    {mode: route.TLSOff, over: egress.OverTLS, want: "is in the clear"},
-		"clear, but":      {mode: route.TLSOff, over: egress.OverClear, answer: "235 in", asked: true},
-		"refused":         {mode: route.TLSVerify, answer: "535 5.7.8 no such AG1lAGdlaGVpbQ==", want: "login as me: no such …", asked: true},
-		"unreadable":      {mode: route.TLSVerify, file: "/nonexistent", want: "no such file"},
+		"optional":             {mode: route.TLSTry, optional: true, answer: "235 in", asked: true},
+		"optional, a stranger": {mode: route.TLSTry, optional: true, host: "other.example"},
+		"optional, clear":      {mode: route.TLSOff, optional: true, over: egress.OverTLS},
+		"optional, refused":    {mode: route.TLSTry, optional: true, answer: "535 5.7.8 no", want: "login as me: no", asked: true},
+		"verified":             {mode: route.TLSVerify, answer: "235 in", asked: true},
+		"unverified":           {mode: route.TLSRequire, want: "was not verified"},
+		"unverified, but":      {mode: route.TLSRequire, over: egress.OverTLS, answer: "235 in", asked: true},
+		"in the clear":         {mode: route.TLSOff, over: egress.OverTLS, want: "is in the clear"},
+		"clear, but":           {mode: route.TLSOff, over: egress.OverClear, answer: "235 in", asked: true},
+		"refused":              {mode: route.TLSVerify, answer: "535 5.7.8 no such AG1lAGdlaGVpbQ==", want: "login as me: no such …", asked: true},
+		"unreadable":           {mode: route.TLSVerify, file: "/nonexistent", want: "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			said := make(chan string, 16)
@@ -141,9 +149,9 @@ func TestLogins(t *testing.T) {
 			if c.file != "" {
 				file = c.file
 			}
-			h := host("them.example", "192.0.2.1", 0)
+			h := host(cmp.Or(c.host, "them.example"), "192.0.2.1", 0)
 			h.Port = port
-			s := by(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, Over: c.over}}}, target(c.mode, h))
+			s := by(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, Over: c.over, Optional: c.optional}}}, target(c.mode, h))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.want == "" {
 				if failure != nil {
@@ -287,5 +295,36 @@ func TestConnectFailures(t *testing.T) {
 	_, failure := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0))).Connect(t.Context(), nil)
 	if failure == nil || failure.Kind != event.ErrorRefused {
 		t.Errorf("%+v", failure)
+	}
+}
+
+// TestLoginPerHost: the password of a host that is away does not go to the next one.
+func TestLoginPerHost(t *testing.T) {
+	env, err := policy.NewEnv(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for owner, want := range map[string]bool{"first.example": false, "second.example": true} {
+		when, err := env.Condition(`"` + owner + `" in site.hosts`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		said := make(chan string, 16)
+		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil, "192.0.2.2": asks(nil, said, "235 in")}}
+		set := New(Options{SMTP: smtpc.Options{Hostname: "us.example"}, Dial: n.dial})
+		login := egress.Login{If: when, User: "me", PasswordFile: secretFile(t, "geheim\n"), Over: egress.OverClear, PerHost: true}
+		to := target(route.TLSOff, host("first.example", "192.0.2.1", 0), host("second.example", "192.0.2.2", 1))
+		conn, failure := by(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)
+		if failure != nil {
+			t.Fatalf("%+v", failure)
+		}
+		conn.Leave(t.Context())
+		got := false
+		for len(said) > 0 {
+			got = strings.HasPrefix(<-said, "AUTH") || got
+		}
+		if got != want {
+			t.Errorf("the login is for %s, and second.example gets it: %v", owner, got)
+		}
 	}
 }

@@ -86,7 +86,7 @@ func (l *login) respond(challenge string) (mail.Reply, []string, error) {
 	decoded, err := base64.StdEncoding.DecodeString(challenge)
 	var answer []byte
 	if err == nil {
-		answer, err = l.Answer(decoded)
+		answer, err = l.Respond(decoded)
 	}
 	if err != nil {
 		_, _ = l.c.command("*", l.c.o.Timeouts.Hello)

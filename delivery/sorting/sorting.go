@@ -66,6 +66,8 @@ type Rules struct {
 	// transport. Otherwise recipients go together that differ in these alone; nil: they
 	// always do.
 	Vars func(transport string) bool
+	// Hosts are those that an operator has named for a recipient; nil: only those of the message count.
+	Hosts func(m *state.Message, n uint32) []string
 	// Leaving adds to a target how a recipient's mail leaves for it; an error says
 	// that it cannot leave now.
 	Leaving func(ctx context.Context, t route.Target, f *policy.Facts, id mail.MessageID) (route.Target, error)
@@ -83,6 +85,9 @@ func (r *Rules) Sort(ctx context.Context, office recipient.Opener, m *state.Mess
 	fields := recipient.Header(office, &m.Accepted)
 	for _, n := range recipients {
 		q := recipient.Request(m, n, fields)
+		if r.Hosts != nil {
+			q.Hosts = r.Hosts(m, n)
+		}
 		decision := r.leaving(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
 		handling := m.Handling(n).And(decision.Handling)
 		switch decision.Kind {

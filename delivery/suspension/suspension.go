@@ -27,6 +27,8 @@ var Subjects = []Subject{OfSite, OfSender, OfDomain, OfLogin}
 const (
 	Suspensions = "suspend/"
 	Lessons     = "learnt/"
+	// Reroutes have a domain behind them, and hosts as their value, with blanks between.
+	Reroutes = "reroute/"
 )
 
 // Key is the key of the note that suspends.
@@ -127,6 +129,8 @@ type table struct {
 	about map[Subject]map[string]time.Time
 	// lessons are those about a site.
 	lessons map[string][]Lesson
+	// reroutes are the notes by the domains whose mail goes to other hosts.
+	reroutes map[string]Note
 }
 
 // List is the orders that are known; safe for concurrent use. While there are
@@ -142,7 +146,7 @@ type List struct {
 // Set replaces all orders by those in the notes, and says when the first of them
 // ends; the zero time: none does.
 func (b *List) Set(notes []Note) (ends time.Time) {
-	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}}
+	o := &table{about: map[Subject]map[string]time.Time{}, lessons: map[string][]Lesson{}, reroutes: map[string]Note{}}
 	for _, n := range notes {
 		switch s, name, ok := Parse(n.Key); {
 		case ok:
@@ -157,6 +161,8 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 			}
 			l.Until = n.Until
 			o.lessons[l.Site] = append(o.lessons[l.Site], l)
+		case strings.HasPrefix(n.Key, Reroutes):
+			o.reroutes[strings.TrimPrefix(n.Key, Reroutes)] = n
 		default:
 			continue
 		}
@@ -164,7 +170,7 @@ func (b *List) Set(notes []Note) (ends time.Time) {
 			ends = n.Until
 		}
 	}
-	if len(o.about) == 0 && len(o.lessons) == 0 {
+	if len(o.about)+len(o.lessons)+len(o.reroutes) == 0 {
 		o = nil
 	}
 	b.now.Store(o)
@@ -275,4 +281,16 @@ func (b *List) Lessons(key string, now time.Time) []Lesson {
 		}
 	}
 	return list
+}
+
+// Hosts are those by which an operator wants the mail of a domain to go; nil: the routers say.
+func (b *List) Hosts(domain string, now time.Time) []string {
+	o := b.now.Load()
+	if o == nil || len(o.reroutes) == 0 {
+		return nil
+	}
+	if n, ok := o.reroutes[mail.Fold(domain)]; ok && (n.Until.IsZero() || now.Before(n.Until)) {
+		return strings.Fields(n.Value)
+	}
+	return nil
 }

@@ -87,7 +87,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		changed := w.o.Notes.NotesChanged()
 		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(began) > patience
 		var notes []Note
-		for _, prefix := range []string{Suspensions, Lessons} {
+		for _, prefix := range []string{Suspensions, Lessons, Reroutes} {
 			w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
 				notes = append(notes, Note{Key: key, Value: value, Until: until})
 			})
@@ -155,6 +155,15 @@ func (w *Watcher) Free(m *state.Message, recipients []uint32) []uint32 {
 	return slices.DeleteFunc(slices.Clone(recipients), func(n uint32) bool {
 		return w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now) != ""
 	})
+}
+
+// Hosts are those by which an operator wants a recipient's mail to go: that of the message, or else that
+// of its domain. nil: the routers say. A command or a file of an alias has no domain.
+func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
+	if r := &m.Recipients[n]; len(m.Hosts) == 0 && r.Item == "" && !w.known.None() {
+		return w.known.Hosts(r.Address.Domain, w.o.Now())
+	}
+	return m.Hosts
 }
 
 // Waits reports whether the mail of a site is to wait by an order.

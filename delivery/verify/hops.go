@@ -116,7 +116,7 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Facts) (bool, error) {
 
 // verify asks the host that the routers have decided on.
 func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (bool, error) {
-	if d.Kind != route.Deliver || len(d.Target.Hosts) == 0 {
+	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
 		return d.Kind != route.Fail, nil
 	}
 	target, err := h.o.Sites.Leaving(d.Target, f, "")

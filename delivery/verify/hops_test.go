@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
+	"quorumta/delivery/transport/lmtp"
 	"quorumta/internal/mail"
 	"quorumta/internal/policy"
 )
@@ -251,5 +253,34 @@ func TestHopsForget(t *testing.T) {
 	}
 	if len(h.known) > mostKnown || len(h.known) < mostKnown*8/10 {
 		t.Errorf("%d are remembered", len(h.known))
+	}
+}
+
+// TestSocket: an LMTP server at a socket is asked where its transport says so.
+func TestSocket(t *testing.T) {
+	folder, err := os.MkdirTemp("", "lmtp") // the path of a socket is short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = os.RemoveAll(folder) }()
+	l, err := net.Listen("unix", folder+"/s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = l.Close() }()
+	go func() {
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
+			go new(host).serve(c, false)
+		}
+	}()
+	for _, verifies := range []bool{false, true} {
+		h := hops(t, &host{})
+		server := lmtp.New(lmtp.Options{Socket: folder + "/s", SMTP: smtpc.Options{Hostname: "relay.example"}})
+		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, Verifies: verifies}})
+		for local, want := range map[string]bool{"ann": true, "nobody": !verifies} {
+			if got, err := h.Recipient(t.Context(), &policy.Facts{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
+				t.Errorf("verifies %v, %s: %v, %v", verifies, local, got, err)
+			}
+		}
 	}
 }

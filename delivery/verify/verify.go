@@ -34,6 +34,10 @@ func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route
 	}
 	asked := false // the message, which is not here
 	f := *facts
+	if f.Vars.Get(policy.FilterVar) != "" { // a filter takes everybody: the routers behind it know who is there
+		f.Vars = f.Vars.With(policy.FilterVar, "")
+	}
+	f.Field = nil
 	f.Header = func() (map[string]string, error) {
 		asked = true
 		return map[string]string{}, nil

@@ -153,11 +153,13 @@ func (l *List) Later(d Due, after time.Duration, now time.Time) {
 // Gone notes that a cause is gone.
 func (l *List) Gone(c Cause, now time.Time) { l.end(c, func(x *cause) { x.gone = now }) }
 
-// Forget notes that the example waits no more.
-func (l *List) Forget(c Cause) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.causes, c)
+// Forget notes that the example waits no more. The cause stays if it has got another one meanwhile.
+func (l *List) Forget(d Due) {
+	l.end(d.Cause, func(x *cause) {
+		if x.Example == d.Example {
+			delete(l.causes, d.Cause)
+		}
+	})
 }
 
 func (l *List) end(c Cause, change func(*cause)) {
@@ -170,8 +172,8 @@ func (l *List) end(c Cause, change func(*cause)) {
 	}
 }
 
-// Ask has somebody look at hosts at once, by their names in lower case.
-func (l *List) Ask(hosts map[string]bool, now time.Time) {
+// CheckNow makes the checks of these hosts due at once. Their names are in lower case.
+func (l *List) CheckNow(hosts map[string]bool, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for host := range hosts {

@@ -29,7 +29,7 @@ func TestList(t *testing.T) {
 	l.Still(host, time.Second, 4*time.Second, now)
 	now = now.Add(time.Second)
 	look(0)
-	l.Ask(map[string]bool{"mx.example": true}, now)
+	l.CheckNow(map[string]bool{"mx.example": true}, now)
 	if got := l.Take(10, now); len(got) != 1 || !got[0].Asked || got[0].Example != x {
 		t.Fatalf("%+v", got)
 	}
@@ -41,7 +41,9 @@ func TestList(t *testing.T) {
 	look(0)
 	now = now.Add(time.Second)
 	look(1)
-	l.Forget(host)
+	l.Forget(Due{Cause: host, Example: Example{ID: "another"}})
+	look(1)
+	l.Forget(Due{Cause: host, Example: x})
 	now = now.Add(time.Hour)
 	look(0)
 }

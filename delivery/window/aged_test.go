@@ -74,14 +74,18 @@ func testBacklog(t *testing.T, many int, backlog string) {
 	}
 	d.shut = false
 	connect()
-	for i := range 3 {
+	for i := range 10 {
 		add(fmt.Sprint("new", i), time.Now())
 	}
 	first := ""
-	for range 7 {
+	for range 12 {
 		first += string(l.Next(l.lanes["away"], 0).ID) + " "
 	}
-	if first != "new0 old0 new1 old1 new2 old2 old3 " {
+	want := "new0 new1 new2 new3 new4 new5 new6 old0 new7 new8 new9 old1 "
+	if backlog == "since the last look" { // it may have come after the host's return
+		want = "new0 old0 new1 old1 new2 old2 new3 old3 new4 old4 new5 old5 "
+	}
+	if first != want {
 		t.Errorf("%s", first)
 	}
 }

@@ -102,7 +102,7 @@ func (w *worker) carryOut(t task) (connected bool) {
 		t.attempt.began = w.o.Now()
 	}
 	defer t.span.End()
-	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back()); wait > 0 {
+	if wait := yieldTime(w.o.Queue.Strain(), t.attempt.Message.At, w.lane.Site.Back().Add(-window.Unnoticed)); wait > 0 {
 		w.pause(wait)
 	}
 	return w.try(trace.ContextWithSpan(w.work, t.span), t.attempt, t.job)

@@ -33,6 +33,7 @@ type chronicle struct {
 	senders map[mail.MessageID]mail.Address
 	send    func(*api.Event) error
 	later   happened
+	refused refusalEvents
 	// told are the newest records that were told, so that following does not repeat them.
 	told map[string]bool
 	// began is when following began, and caughtUp when the history had been told.
@@ -48,6 +49,9 @@ func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.Even
 	c := &chronicle{
 		server: s, ask: ask, send: send, told: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
 		book: addressBook{queue: s.queue, known: map[mail.MessageID][]string{}},
+	}
+	if c.refused = s.refusalEvents(ask, send); ask.Refused {
+		return c.refused.alone(ctx, ask.Follow)
 	}
 	var follow follower
 	if ask.Follow {
@@ -70,6 +74,9 @@ func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.Even
 		records, err := follow.next(ctx)
 		if err != nil {
 			return coded(err)
+		}
+		if err := c.refused.news(ctx); err != nil && ctx.Err() == nil {
+			return err
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -109,13 +116,13 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 			return err
 		}
 		for _, history := range histories {
-			for _, r := range history {
-				c.pushed++
-				heap.Push(&c.later, happening{r, c.pushed})
-			}
+			c.push(ctx, history)
 		}
 	}
 	if err := c.until(ctx, time.Time{}); err != nil {
+		return err
+	}
+	if err := c.refused.until(ctx, time.Time{}); err != nil {
 		return err
 	}
 	if len(missing) > 0 {
@@ -124,14 +131,25 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 	return nil
 }
 
+// push has the records of a history wait for their turn. Each takes the recipients along: the address book
+// holds fewer messages than a backlog has, and would ask for each of them again.
+func (c *chronicle) push(ctx context.Context, history []state.Record) {
+	if len(history) == 0 || c.ask.Sender != "" && !c.sentBy(ctx, history[0]) {
+		return
+	}
+	to, all := recipients(history[:1]), recipients(history)
+	for _, r := range history {
+		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
+			to = all
+		}
+		c.pushed++
+		heap.Push(&c.later, happening{r, to, c.pushed})
+	}
+}
+
 // messages lists those that may have such events, the oldest first.
 func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
-	var q words.Query
-	for kind, text := range map[words.Kind]string{words.To: c.ask.Recipient, words.From: c.ask.Sender} {
-		if text != "" {
-			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: folded(text)})
-		}
-	}
+	q := addressed(c.ask)
 	if c.ask.Since != nil {
 		q.Touched = c.ask.Since.Time
 	}
@@ -158,6 +176,16 @@ func (c *chronicle) messages(ctx context.Context) (ids []mail.MessageID, missing
 	}
 }
 
+// addressed is a search for the sender and the recipient that a request names.
+func addressed(ask *api.EventsRequest) (q words.Query) {
+	for kind, text := range map[words.Kind]string{words.To: ask.Recipient, words.From: ask.Sender} {
+		if text != "" {
+			q.Terms = append(q.Terms, words.Term{Kind: kind, Text: folded(text)})
+		}
+	}
+	return q
+}
+
 // folded is an address or a domain as it is compared; "<>" is the null sender.
 func folded(text string) string {
 	if text == "<>" {
@@ -169,15 +197,17 @@ func folded(text string) string {
 // until tells what waits and is older than a time; zero: all.
 func (c *chronicle) until(ctx context.Context, end time.Time) error {
 	for len(c.later) > 0 && (end.IsZero() || c.later[0].At.Before(end)) {
-		r := heap.Pop(&c.later).(happening).Record
+		r := heap.Pop(&c.later).(happening)
 		if since := c.ask.Since; since != nil && r.At.Before(since.Time) || c.ask.Until != nil && !r.At.Before(c.ask.Until.Time) {
-			c.book.of(ctx, r) // who the recipients are
 			continue
 		}
-		if c.ask.Follow && r.At.After(c.began.Add(-skew)) {
-			c.told[recordName(r)] = true
+		if err := c.refused.until(ctx, r.At); err != nil {
+			return err
 		}
-		if err := c.sendRecord(ctx, r); err != nil {
+		if c.ask.Follow && r.At.After(c.began.Add(-skew)) {
+			c.told[recordName(r.Record)] = true
+		}
+		if err := c.sendEvents(r.Record, r.to); err != nil {
 			return err
 		}
 	}
@@ -189,12 +219,16 @@ func recordName(r state.Record) string {
 	return fmt.Sprint(r.ID, r.At.UnixMilli(), r.Event.Kind(), r.Event)
 }
 
-// sendRecord sends the events of a record that were asked for.
+// sendRecord sends the events of a record that is followed.
 func (c *chronicle) sendRecord(ctx context.Context, r state.Record) error {
 	if c.ask.Sender != "" && !c.sentBy(ctx, r) {
 		return nil
 	}
-	to := c.book.of(ctx, r)
+	return c.sendEvents(r, c.book.of(ctx, r))
+}
+
+// sendEvents sends those of a record that were asked for. to are the recipients of its message.
+func (c *chronicle) sendEvents(r state.Record, to []string) error {
 	for _, e := range flatten(r, to) {
 		if c.ask.Recipient != "" && !concerns(&e, to, mail.Fold(c.ask.Recipient)) {
 			continue
@@ -240,10 +274,11 @@ func concerns(e *api.Event, to []string, wanted string) bool {
 	return slices.ContainsFunc(to, fits)
 }
 
-// happening is a record, and the how-manieth it is that was read.
+// happening is a record, the recipients of its message, and its place in the order of reading.
 type happening struct {
 	state.Record
-	n int
+	to []string
+	n  int
 }
 
 // happened are records, the oldest first.

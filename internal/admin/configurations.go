@@ -15,10 +15,17 @@ type Configurations struct {
 	Push func(context.Context, api.PushRequest) (*api.PushAnswer, error)
 	Show func(ctx context.Context, number uint64) (*api.ShownConfiguration, error)
 	List func() []api.Pushed
+	// Forecast plays mail through one, and tells how far it is meanwhile.
+	Forecast    func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
+	Confirm     func(context.Context, api.ConfirmRequest) (*api.Unconfirmed, error)
+	Unconfirmed func() *api.Unconfirmed
 }
 
 // OfferConfigurations lets the server push configurations. It is called before Serve.
 func (s *Server) OfferConfigurations(c Configurations) { s.configurations = c }
+
+// mostToConfirm is a week, in seconds.
+const mostToConfirm = 7 * 24 * 60 * 60
 
 var errNoConfigurations = errors.New("this node keeps no configurations: ask another")
 
@@ -28,6 +35,9 @@ func (s *Server) push(ctx context.Context, q *api.PushRequest) (*api.PushAnswer,
 	}
 	if (q.Text == "") == (q.Number == 0) {
 		return nil, invalid("say which configuration: by its text, or by the number of a former one")
+	}
+	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > mostToConfirm {
+		return nil, invalid("a push waits to be confirmed for a week at most")
 	}
 	by := *q
 	by.By = attributed(ctx, q.By)
@@ -41,4 +51,35 @@ func (s *Server) showConfiguration(ctx context.Context, q *api.ShowConfiguration
 	}
 	shown, err := s.configurations.Show(ctx, q.Number)
 	return shown, refusable(err)
+}
+
+func (s *Server) confirm(ctx context.Context, q *api.ConfirmRequest) (*api.Unconfirmed, error) {
+	if s.configurations.Confirm == nil {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
+	}
+	by := *q
+	by.By = attributed(ctx, q.By)
+	answer, err := s.configurations.Confirm(ctx, by)
+	return answer, refusable(err)
+}
+
+// Forecast plays the mail on record through a configuration, and tells how far it is meanwhile. It is for
+// administrators alone: the text may name any file and any database.
+func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
+	switch {
+	case s.configurations.Forecast == nil:
+		return nil, errNoConfigurations
+	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
+		return nil, errors.New("say since when mail is played: a time before its end")
+	}
+	return s.configurations.Forecast(ctx, q, tell)
+}
+
+func (s *Server) streamForecast(ctx context.Context, q *connect.Request[api.ForecastRequest], out *connect.ServerStream[api.ForecastPart]) error {
+	s.log.InfoContext(ctx, "operator", "method", "/v1/ConfigurationForecast", "by", attributed(ctx, ""))
+	f, err := s.Forecast(ctx, *q.Msg, out.Send)
+	if err != nil {
+		return coded(refusable(err))
+	}
+	return out.Send(&api.ForecastPart{Forecast: f})
 }

@@ -7,6 +7,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mail"
+	"quorumta/internal/mail/encoded"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -26,7 +27,7 @@ func name[T ~uint8](names []string, v T) string {
 func message(m *state.Message, now time.Time) api.Message {
 	out := api.Message{
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: queue.State(m, now), From: m.Accepted.Envelope.From.String(),
-		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: m.Accepted.Subject,
+		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: encoded.Words(m.Accepted.Subject),
 		Client: m.Accepted.Client.IP, Cause: m.Accepted.Cause,
 		Held: m.Held, HeldBy: m.HeldBy, HeldWhy: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,
 		Recipients: make([]api.Recipient, 0, len(m.Recipients)),
@@ -68,6 +69,7 @@ func flatten(r state.Record, to []string) []api.Event {
 		base.ID = e.ID
 		base.Node = e.Submitter.Node
 		base.Born = born(e)
+		base.By, base.Why = e.Resent.By, e.Resent.Why
 		base.Due = maybe(e.Due)
 	case *event.Claimed:
 		base.Node, base.Attempt = e.By.Node, e.Number
@@ -188,9 +190,9 @@ func digest(d event.Digest) string {
 func born(e *event.Accepted) *api.Born {
 	b := &api.Born{
 		From: e.Envelope.From.String(), To: addresses(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
-		Digest: digest(e.Digest), HeaderID: e.HeaderID, Subject: e.Subject,
+		Digest: digest(e.Digest), HeaderID: e.HeaderID, Subject: encoded.Words(e.Subject),
 		Caller:  api.Caller{Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login},
-		Decided: api.Decided{Rules: e.Rules}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		Decided: api.Decided{Rules: e.Rules, ResentOf: e.Resent.Of}, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: maybe(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 	}
 	for _, edit := range e.Header {

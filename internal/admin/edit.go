@@ -12,6 +12,9 @@ import (
 
 // reroute names the hosts of messages.
 func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done, error) {
+	if err := s.checkHosts(q.Hosts); err != nil {
+		return nil, err
+	}
 	by := attributed(ctx, q.By)
 	switch {
 	case by == "":
@@ -136,4 +139,30 @@ func edited(base api.Event, e *event.Edited, to []string) []api.Event {
 		out = append(out, one)
 	}
 	return out
+}
+
+// mostResent bounds the recipients that are named for a message which is sent again.
+const mostResent = 1000
+
+func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent, error) {
+	by := attributed(ctx, q.By)
+	id, err := mail.ParseMessageID(string(q.ID))
+	switch {
+	case by == "":
+		return nil, invalid("say by whom: it goes on record")
+	case err != nil:
+		return nil, invalid("%q: %v", q.ID, err)
+	case len(q.To) > mostResent:
+		return nil, invalid("name %d recipients at most", mostResent)
+	}
+	var to []mail.Address
+	for _, text := range q.To {
+		a, err := mail.ParseAddress(text)
+		if err != nil || a.Domain == "" {
+			return nil, invalid("%q is no address", text)
+		}
+		to = append(to, a)
+	}
+	made, err := s.queue.Resend(ctx, id, to, by, q.Why)
+	return &api.Resent{ID: made}, err
 }

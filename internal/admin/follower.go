@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"sync"
+	"time"
 
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
@@ -49,7 +50,8 @@ func (f *follower) signal() {
 	}
 }
 
-// next waits for records. There are none, and no error, once ctx has ended.
+// next waits for records, until it is time to look for refusals. There are none, and no error, once ctx
+// has ended.
 func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 	for {
 		f.mu.Lock()
@@ -61,6 +63,8 @@ func (f *follower) next(ctx context.Context) ([]state.Record, error) {
 		}
 		select {
 		case <-f.wake:
+		case <-time.After(refusalsEvery):
+			return nil, nil
 		case <-ctx.Done():
 			return nil, nil
 		}

@@ -138,7 +138,7 @@ func (s *Server) backUp(ctx context.Context, q *connect.Request[api.BackupReques
 		return invalid("a rate is not negative")
 	}
 	w := parts{out}
-	s.record(ctx, "ClusterBackup", q.Msg, nil)
+	s.record(ctx, "ClusterBackup", q.Msg, nil, nil)
 	err := s.backup(ctx, w, q.Msg.Rate, func(p api.Progress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
 	if err != nil {
 		return coded(fmt.Errorf("back up: %w", err))

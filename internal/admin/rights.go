@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net"
@@ -24,10 +23,11 @@ import (
 var rights = map[string]cluster.Role{
 	"ClusterStatus": cluster.Look, "ClusterDigest": cluster.Look, "ClusterUpgradeStatus": cluster.Look,
 	"QueueList": cluster.Look, "QueueCount": cluster.Look, "QueueShow": cluster.Look, "MessageSearch": cluster.Look, "QueueBacklog": cluster.Look, "OutcomeList": cluster.Look, "SiteList": cluster.Look, "RateList": cluster.Look, "Events": cluster.Look,
-	"ConfigurationShow": cluster.Look,
+	"ConfigurationShow": cluster.Look, "RefusalSearch": cluster.Look, "ChartShow": cluster.Look, "TopList": cluster.Look, "AuditList": cluster.Look, "EventPage": cluster.Look,
 
 	"QueueAct": cluster.Operate, "QueueBounce": cluster.Operate, "QueueReroute": cluster.Operate, "QueueEdit": cluster.Operate,
 	"QueueResume": cluster.Operate, "SiteOrder": cluster.Operate, "RateReset": cluster.Operate, "ClusterDrain": cluster.Operate, "ClusterTransfer": cluster.Operate,
+	"QueueResend": cluster.Operate, "SiteReroute": cluster.Operate,
 }
 
 // needed is the role that a path needs.
@@ -91,29 +91,6 @@ func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 		}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), peerKey{}, who.name)))
 	})
-}
-
-// longestRecord bounds what is logged of a request, bytes.
-const longestRecord = 1000
-
-// record logs an act: who did what to what, and what became of it.
-func (s *Server) record(ctx context.Context, method string, request any, err error) {
-	if needed(method) == cluster.Look || s.log == nil {
-		return
-	}
-	if secret, ok := request.(interface{ Told() any }); ok {
-		request = secret.Told()
-	}
-	text, _ := json.Marshal(request) // for people; what cannot be encoded stays away
-	said := struct {
-		By string `json:"by"`
-	}{}
-	_ = json.Unmarshal(text, &said)
-	attributes := []any{"method", "/v1/" + method, "by", attributed(ctx, said.By), "request", string(text[:min(len(text), longestRecord)])}
-	if err != nil {
-		attributes = append(attributes, "error", err.Error())
-	}
-	s.log.InfoContext(ctx, "operator", attributes...)
 }
 
 // connKey is the context key of a request's connection.

@@ -22,22 +22,34 @@ func zone(name string) (*time.Location, error) {
 	return nil, invalid("no such time zone here: %q; write it as Europe/Berlin or +01:00", name)
 }
 
-func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
+// parseSearch reads what a search for messages or refusals asks for.
+func parseSearch(q *api.SearchRequest) (words.Query, error) {
 	where, err := zone(q.Zone)
 	if err != nil {
-		return nil, err
+		return words.Query{}, err
 	}
 	what, err := words.Parse(q.Query, time.Now().In(where))
 	if err != nil {
-		return nil, invalid("%v", err)
+		return what, invalid("%v", err)
+	}
+	if q.Limit < 0 || q.Limit > most {
+		return what, invalid("a limit is 1 to %d", most)
+	}
+	return what, nil
+}
+
+func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search, error) {
+	what, err := parseSearch(q)
+	if err != nil {
+		return nil, err
+	}
+	if what.OnlyRefused() {
+		return &api.Search{Messages: []api.Found{}, Understood: what.Says(), OnlyRefused: true}, nil
 	}
 	if q.Cursor != "" {
 		if _, err := mail.ParseMessageID(q.Cursor); err != nil {
 			return nil, invalid("%q is no cursor: use that of the answer before", q.Cursor)
 		}
-	}
-	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("a limit is 1 to %d", most)
 	}
 	if q.Limit == 0 {
 		q.Limit = 100
@@ -54,7 +66,7 @@ func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search,
 		m := &found.Messages[i]
 		out.Messages = append(out.Messages, api.Found{
 			ID: m.ID, At: api.Time{Time: m.At}, State: m.State, From: m.From, Subject: m.Subject, To: m.To, Recipients: m.Recipients,
-			Host: m.Host, Reply: m.Reply, Replied: maybe(m.Replied), Next: maybe(m.Next),
+			Host: m.Host, Reply: m.Reply, Replied: maybe(m.Replied), Next: maybe(m.Next), Tags: m.Tags,
 		})
 	}
 	return out, nil

@@ -48,6 +48,7 @@ type Server struct {
 	own       func() api.Own // nil where nobody tells
 
 	configurations Configurations
+	records        Records
 }
 
 // NewServer makes the server of a node that has not been run yet: it handles
@@ -100,15 +101,21 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "QueueShow", s.show)
 	unary(s, mux, "QueueContent", s.content)
 	unary(s, mux, "MessageSearch", s.search)
+	unary(s, mux, "RefusalSearch", s.searchRefusals)
+	unary(s, mux, "ChartShow", s.chart)
+	unary(s, mux, "TopList", s.top)
+	unary(s, mux, "AuditList", s.audit)
 	unary(s, mux, "QueueBacklog", s.backlog)
 	unary(s, mux, "OutcomeList", s.outcomes)
 	unary(s, mux, "QueueAct", s.act)
 	unary(s, mux, "QueueBounce", s.bounceSome)
 	unary(s, mux, "QueueReroute", s.reroute)
 	unary(s, mux, "QueueEdit", s.edit)
+	unary(s, mux, "QueueResend", s.resend)
 	unary(s, mux, "QueueResume", s.resume)
 	unary(s, mux, "SiteList", s.siteList)
 	unary(s, mux, "SiteOrder", s.siteOrder)
+	unary(s, mux, "SiteReroute", s.rerouteDomain)
 	unary(s, mux, "RateList", s.rateList)
 	unary(s, mux, "RateReset", s.rateReset)
 	unary(s, mux, "AccessGrant", s.grant)
@@ -118,6 +125,9 @@ func (s *Server) Handler() http.Handler {
 	unary(s, mux, "CertificateRenew", s.renew)
 	unary(s, mux, "ConfigurationPush", s.push)
 	unary(s, mux, "ConfigurationShow", s.showConfiguration)
+	unary(s, mux, "ConfigurationConfirm", s.confirm)
+	mux.Handle("/v1/ConfigurationForecast", connect.NewServerStreamHandler("/v1/ConfigurationForecast", s.streamForecast, api.ServerOptions()...))
+	unary(s, mux, "EventPage", s.eventPage)
 	unary(s, mux, "NodeProfile", s.profile)
 	unary(s, mux, "ViewLink", s.viewLink)
 	mux.Handle("/v1/Events", gathering(connect.NewServerStreamHandler("/v1/Events", s.events, api.ServerOptions()...)))
@@ -130,7 +140,7 @@ func unary[Q, A any](s *Server, mux *http.ServeMux, method string, f func(contex
 	mux.Handle(procedure, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
 			a, err := f(ctx, q.Msg)
-			s.record(ctx, method, q.Msg, err)
+			s.record(ctx, method, q.Msg, a, err)
 			if err != nil {
 				return nil, coded(err)
 			}
@@ -150,7 +160,7 @@ func coded(err error) error {
 	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrUnsettled), errors.Is(err, queue.ErrDiskFull), errors.Is(err, queue.ErrNoMap), errors.Is(err, queue.ErrNoReplica), errors.Is(err, queue.ErrNoteHere),
 		errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrUnknownOutcome), errors.Is(err, cluster.ErrUnreachable), errors.Is(err, context.DeadlineExceeded):
 		code = connect.CodeUnavailable
-	case errors.Is(err, queue.ErrStale), errors.Is(err, queue.ErrTooNew), errors.Is(err, queue.ErrRefused):
+	case errors.Is(err, queue.ErrStale), errors.Is(err, queue.ErrTooNew), errors.Is(err, queue.ErrRefused), errors.Is(err, queue.ErrNotResent):
 		code = connect.CodeFailedPrecondition
 	}
 	return connect.NewError(code, err)
@@ -249,6 +259,9 @@ func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error
 	if q.Limit == 0 {
 		q.Limit = 100
 	}
+	if q.At != nil {
+		return s.listAt(ctx, q)
+	}
 	page, err := s.queue.List(ctx, queue.Selection(q.Selection), q.Cursor, q.Limit)
 	if err != nil {
 		return nil, err
@@ -273,6 +286,9 @@ func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error
 	if err != nil {
 		return nil, err
 	}
+	if q.At != nil {
+		return s.showAt(id, records, q.At.Time)
+	}
 	out := &api.Show{History: []api.Event{}}
 	if m != nil {
 		open := message(m, time.Now())
@@ -284,6 +300,8 @@ func (s *Server) show(ctx context.Context, q *api.ShowRequest) (*api.Show, error
 			}
 		}
 		out.Message = &open
+	} else {
+		out.KeptUntil = maybe(s.queue.KeptUntil(records))
 	}
 	to := recipients(records)
 	for _, r := range records {
@@ -364,7 +382,7 @@ func (s *Server) events(ctx context.Context, q *connect.Request[api.EventsReques
 		}
 		id = parsed
 	}
-	if q.Msg.Since != nil || q.Msg.Until != nil || q.Msg.Recipient != "" || q.Msg.Sender != "" {
+	if q.Msg.Refused || q.Msg.Since != nil || q.Msg.Until != nil || q.Msg.Recipient != "" || q.Msg.Sender != "" {
 		return s.chronicle(ctx, id, q.Msg, out.Send)
 	}
 	book := addressBook{queue: s.queue, known: map[mail.MessageID][]string{}}

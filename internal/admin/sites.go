@@ -21,6 +21,9 @@ type Sites struct {
 	// Lessons is the prefix of the notes of what was learnt, Orders that of
 	// orders.
 	Lessons, Orders string
+	// Reroutes is the prefix of the notes that name hosts for a domain; CheckHost says what is wrong with one.
+	Reroutes  string
+	CheckHost func(host string) error
 	// All lists this node's sites.
 	All func() []api.Site
 	// WarmUps lists how far new addresses are; nil: there are none.
@@ -59,7 +62,7 @@ func (s *Server) siteList(_ context.Context, q *api.SitesRequest) (*api.Sites, e
 			out.Lessons = append(out.Lessons, api.Lesson{Lesson: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: maybe(n.Until)})
 		}
 	}
-	out.WarmUps = s.warmUps(q.Name, out.Sites)
+	out.WarmUps, out.Reroutes = s.warmUps(q.Name, out.Sites), s.reroutes(q.Name)
 	return out, nil
 }
 
@@ -112,11 +115,11 @@ func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done,
 		}
 		return &api.Done{Count: 1}, s.queue.NoteBy(ctx, n)
 	}
-	done := &api.Done{}
-	ends := []string{}
-	if _, known := s.queue.Noted(key); known {
-		ends = append(ends, key)
+	done, err := s.endOrder(ctx, key, by, q.Why)
+	if err != nil {
+		return nil, err
 	}
+	var ends []string
 	hosts := map[string]bool{}
 	if q.Subject == "site" {
 		name := strings.ToLower(strings.TrimSuffix(q.Name, "."))
@@ -150,4 +153,13 @@ func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done,
 		s.sites.Retry(hosts)
 	}
 	return done, nil
+}
+
+// endOrder ends an order, also one of which this node has not heard yet. It counts one that it has.
+func (s *Server) endOrder(ctx context.Context, key, by, why string) (*api.Done, error) {
+	done := &api.Done{}
+	if _, known := s.queue.Noted(key); known {
+		done.Count = 1
+	}
+	return done, s.queue.Unnote(ctx, key, by, why)
 }

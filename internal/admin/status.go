@@ -32,7 +32,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	}
 	s.askOwn(ctx, out.Nodes)
 	if s.configurations.List != nil {
-		out.Configurations = s.configurations.List()
+		out.Configurations, out.Unconfirmed = s.configurations.List(), s.configurations.Unconfirmed()
 	}
 	var elsewhere []int // shards of which this node has no replica
 	for _, sh := range s.node.Status() {

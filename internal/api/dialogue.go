@@ -23,6 +23,8 @@ type parcel struct {
 	to      []recipient
 	content []byte
 	utf8    bool
+	// release is when it is to be sent; zero: at once.
+	release time.Time
 }
 
 // recipient is one of the envelope.
@@ -131,6 +133,9 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	parameters := fmt.Sprintf(" SIZE=%d", len(p.content))
 	if p.utf8 {
 		parameters += " SMTPUTF8"
+	}
+	if !p.release.IsZero() {
+		parameters += " HOLDUNTIL=" + p.release.UTC().Format(time.RFC3339Nano)
 	}
 	if _, err := d.exchange("from", 2, "MAIL FROM:<%s>%s", p.from, parameters); err != nil {
 		return "", err

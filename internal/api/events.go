@@ -86,7 +86,7 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 		return nil, err
 	}
 	for until := time.Now().Add(wait); ; {
-		told, err := s.o.Queue.Told(ctx, application, at, time.Time{}, limit)
+		told, err := s.o.Queue.ApplicationEvents(ctx, application, at, time.Time{}, limit)
 		if err != nil {
 			return nil, err
 		}

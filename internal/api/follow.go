@@ -43,7 +43,7 @@ type follower struct {
 	since             time.Time
 	// do does it, and returns what was answered.
 	do func(context.Context, *queue.Told) (answer string, err error)
-	// told is Queue.Told.
+	// told is Queue.ApplicationEvents.
 	told func(ctx context.Context, application string, after map[uint16]queue.Place, since time.Time, limit int) ([]queue.Told, error)
 	// show is Queue.Show.
 	show func(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error)
@@ -216,7 +216,7 @@ func (s *Server) followers() map[string]*wanted {
 	}
 	if s.o.Suppress > 0 {
 		for _, application := range applications {
-			all[application] = &wanted{&follower{s: s, application: application, do: s.learn, told: s.o.Queue.Told, show: s.o.Queue.Show}, ""}
+			all[application] = &wanted{&follower{s: s, application: application, do: s.learn, told: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
 		}
 	}
 	return all

@@ -100,7 +100,7 @@ func TestANewWebhookBeginsNow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		told, err := q.Told(t.Context(), "shop", at, time.Time{}, 10)
+		told, err := q.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10)
 		if err != nil {
 			t.Fatal(err)
 		}

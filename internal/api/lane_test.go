@@ -29,7 +29,7 @@ func (s *stories) add(id string) {
 	s.all = append(s.all, state.Record{ID: mail.MessageID(id), At: time.Now(), Event: &event.Accepted{ID: mail.MessageID(id)}})
 }
 
-func (s *stories) told(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (told []queue.Told, err error) {
+func (s *stories) events(_ context.Context, _ string, after map[uint16]queue.Place, _ time.Time, limit int) (told []queue.Told, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(told) < limit && int(after[1].Index) < len(s.all) {
@@ -60,7 +60,7 @@ func TestRefusedEventsKeepBackNoOthers(t *testing.T) {
 		taken, refusing := map[mail.MessageID]bool{}, true
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop", name: "orders",
-			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.told, show: s.show,
+			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.events, show: s.show,
 			do: func(_ context.Context, e *queue.Told) (string, error) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
@@ -107,7 +107,7 @@ func TestEventsWaitForAServerThatIsAway(t *testing.T) {
 		var s stories
 		f := &follower{
 			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: 24 * time.Hour}}, application: "shop",
-			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.told, show: s.show,
+			at: places{}, lanes: map[mail.MessageID]*lane{}, told: s.events, show: s.show,
 			do: func(context.Context, *queue.Told) (string, error) { return "", errors.New("connection refused") },
 		}
 		for i := range 2 * mostPending {

@@ -35,8 +35,11 @@ func of[Q, A any](name, summary string) method {
 func methods() []method {
 	return []method{
 		of[Send, Sent]("MessageSend", "Send a message; the answer comes when a majority of the cluster has it on disk."),
+		of[Batch, BatchSent]("MessageSendBatch", "Send one message to each of many recipients, with values of their own."),
+		of[Cancel, Cancelled]("MessageCancel", "Take back a message that waits."),
 		of[Show, Shown]("MessageShow", "What became of a message."),
 		of[Search, admin.Search]("MessageSearch", "Find messages."),
+		of[Count, Counted]("MessageCount", "Count messages, by state and by a tag."),
 		of[Follow, Events]("MessageEvents", "Follow what becomes of all messages."),
 		of[SuppressionList, Suppressions]("SuppressionList", "Who gets no mail."),
 		of[SuppressionAdd, Suppression]("SuppressionAdd", "Have an address get no mail any more."),

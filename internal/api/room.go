@@ -83,7 +83,7 @@ func (m *room) enter(r *http.Request, application string) (leave func(), err err
 			defer f()
 		}
 	}
-	if r.URL.Path != sending || r.ContentLength >= 0 && r.ContentLength <= small && !packed(r) {
+	if !sends(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= small && !packed(r) {
 		return leave, nil
 	}
 	s, gone := m.of(application)

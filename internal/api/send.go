@@ -32,6 +32,12 @@ const (
 	longestHeader = 1 << 20
 )
 
+// LongestWait is how far away the time may be at which a message is to be sent.
+const LongestWait = 30 * 24 * time.Hour
+
+// errSuppressed is the beginning of the error about a message that nobody gets.
+var errSuppressed = errors.New("all recipients are suppressed")
+
 // send answers MessageSend.
 func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
 	if err := s.o.Queue.MayEditHeader(); err != nil {
@@ -58,7 +64,7 @@ func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
 		sent.ID, err = s.handIn(c, p)
 		sent.Repeated = c.Fingerprint.Repeated()
 	} else if sent.ID, err = s.earlier(ctx, &c); sent.ID == "" && err == nil {
-		return nil, fault(connect.CodeFailedPrecondition, "all recipients are suppressed: %s", strings.Join(sent.Suppressed, ", "))
+		return nil, fault(connect.CodeFailedPrecondition, "%w: %s", errSuppressed, strings.Join(sent.Suppressed, ", "))
 	} else {
 		sent.Repeated = true
 	}
@@ -130,15 +136,33 @@ func (q *Send) describe(c *Client) error {
 
 // parcel makes the message.
 func (q *Send) parcel(hostname string) (*parcel, error) {
+	p, l, err := q.letter(hostname)
+	if err != nil || len(q.Raw) > 0 {
+		return p, err
+	}
+	var b bytes.Buffer
+	err = l.Write(&b)
+	p.content = b.Bytes()
+	return p, err
+}
+
+// letter checks the message, and makes all of it but the content that is written of the letter.
+func (q *Send) letter(hostname string) (*parcel, *letter.Letter, error) {
 	from, err := person("from", q.From)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	l := &letter.Letter{
 		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: time.Now(), From: from.shown,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
 	p, known := &parcel{from: from.Address}, map[mail.Address]bool{}
+	if q.SendAt != nil && q.SendAt.After(l.At) {
+		if q.SendAt.Sub(l.At) > LongestWait {
+			return nil, nil, invalid("send_at: it may be %d days away at most", LongestWait/(24*time.Hour))
+		}
+		l.At, p.release = q.SendAt.Time, q.SendAt.Time
+	}
 	for _, list := range []struct {
 		name string
 		who  []string
@@ -148,7 +172,7 @@ func (q *Send) parcel(hostname string) (*parcel, error) {
 		for i, text := range list.who {
 			one, err := person(list.name+"["+strconv.Itoa(i)+"]", text)
 			if err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			if list.to != nil {
 				*list.to = append(*list.to, one.shown)
@@ -159,20 +183,14 @@ func (q *Send) parcel(hostname string) (*parcel, error) {
 		}
 	}
 	if len(p.to) == 0 {
-		return nil, invalid("to: there is no recipient")
+		return nil, nil, invalid("to: there is no recipient")
 	}
 	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !ascii(l.ReplyTo)
 	if len(q.Raw) > 0 {
 		p.content = q.Raw
-		return p, q.rawAlone()
+		return p, l, q.rawAlone()
 	}
-	if err := q.fill(l); err != nil {
-		return nil, err
-	}
-	var b bytes.Buffer
-	err = l.Write(&b)
-	p.content = b.Bytes()
-	return p, err
+	return p, l, q.fill(l)
 }
 
 // ascii reports whether all addresses are: names are encoded.
@@ -206,10 +224,18 @@ func (q *Send) fill(l *letter.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid("text: the message is empty: give text, html, attachments or raw")
 	}
+	ids := map[string]bool{}
 	for i := range q.Attachments {
 		a := letter.Attachment(q.Attachments[i])
-		if err := a.Check(); err != nil {
-			return invalid("attachments[%d].%w", i, err)
+		err := a.Check()
+		switch {
+		case a.ContentID != "" && q.HTML == "":
+			err = errors.New("content_id: a picture needs html that shows it")
+		case a.ContentID != "" && ids[a.ContentID]:
+			err = errors.New("content_id: another attachment has the same")
+		}
+		if ids[a.ContentID] = true; err != nil {
+			return invalid("attachments[%d].%w%s", i, err, inFile(a.Name))
 		}
 		l.Attachments = append(l.Attachments, a)
 	}
@@ -226,6 +252,14 @@ func (q *Send) fill(l *letter.Letter) error {
 	return nil
 }
 
+// inFile ends an error about an attachment with its name.
+func inFile(name string) string {
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf(" (in %.100q)", name)
+}
+
 // rawAlone tells what cannot be said beside raw.
 func (q *Send) rawAlone() error {
 	for name, set := range map[string]bool{
@@ -233,7 +267,7 @@ func (q *Send) rawAlone() error {
 		"headers": len(q.Headers) > 0, "reply_to": len(q.ReplyTo) > 0,
 	} {
 		if set {
-			return invalid("%s: raw is the whole message: leave %s away", name, name)
+			return invalid("%s: raw is the whole message: leave %s out", name, name)
 		}
 	}
 	return nil

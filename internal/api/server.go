@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -92,10 +91,11 @@ type Server struct {
 	close context.CancelFunc
 }
 
-const (
-	// sending is the path of messages.
-	sending = "/v1/MessageSend"
-)
+// sending is the path of messages.
+const sending = "/v1/MessageSend"
+
+// sends reports whether a path is that of a method which takes messages.
+func sends(path string) bool { return path == sending || path == sending+"Batch" }
 
 // New makes a server.
 func New(o Options) (*Server, error) {
@@ -131,7 +131,9 @@ func (s *Server) Handler() http.Handler {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(document)
 	})
-	outer.Handle("/", s.known(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.size.Load().methods.ServeHTTP(w, r) })))
+	outer.Handle("/", s.known(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.size.Load().methods.ServeHTTP(&jsonErrors{ResponseWriter: w}, r)
+	})))
 	return outer
 }
 
@@ -139,8 +141,11 @@ func (s *Server) Handler() http.Handler {
 func (s *Server) methods(most int64) http.Handler {
 	mux := http.NewServeMux()
 	unary(s, mux, most, "MessageSend", s.send)
+	unary(s, mux, most, "MessageSendBatch", s.sendBatch)
+	unary(s, mux, most, "MessageCancel", s.cancel)
 	unary(s, mux, most, "MessageShow", s.show)
 	unary(s, mux, most, "MessageSearch", s.search)
+	unary(s, mux, most, "MessageCount", s.countMessages)
 	unary(s, mux, most, "MessageEvents", s.events)
 	unary(s, mux, most, "SuppressionList", s.suppressionList)
 	unary(s, mux, most, "SuppressionAdd", s.suppressionAdd)
@@ -155,15 +160,17 @@ func (s *Server) methods(most int64) http.Handler {
 // unary adds a method that answers one request with one answer.
 func unary[Q, A any](s *Server, mux *http.ServeMux, most int64, method string, f func(context.Context, *Q) (*A, error)) {
 	procedure := "/v1/" + method
-	if procedure != sending {
+	if !sends(procedure) {
 		most = small
 	}
 	mux.Handle(procedure, admin.BoundedBy(most, connect.NewUnaryHandler(procedure,
-		func(ctx context.Context, q *connect.Request[Q]) (*connect.Response[A], error) {
+		func(ctx context.Context, q *connect.Request[request[Q]]) (*connect.Response[A], error) {
 			var a *A
 			err := unknownKey() // the request may have taken its time
 			if callerOf(ctx).counts() {
-				a, err = f(ctx, q.Msg)
+				if err = q.Msg.err; err == nil {
+					a, err = f(ctx, &q.Msg.q)
+				}
 			}
 			if err != nil {
 				err = coded(err)
@@ -240,23 +247,18 @@ func unknownKey() error {
 
 // known lets applications through whose key counts, while there is room for what they say.
 func (s *Server) known(next http.Handler) http.Handler {
-	refusals := connect.NewErrorWriter()
-	refuse := func(w http.ResponseWriter, r *http.Request, err error) {
-		s.count(r.Context(), "", err)
-		if err := refusals.Write(w, r, coded(err)); err != nil {
-			s.o.Log.Debug("cannot refuse an application", "error", err)
-		}
-	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
 		who := caller{application: s.o.Application(key)}
+		room := s.size.Load().room
+		rest := lingerTimes * room.most
 		who.counts = func() bool { return s.o.Application(key) == who.application }
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			who.addr = at.Addr().Unmap().WithZone("")
 		}
 		if s.barred(clients.Asking(r), key, who.application) {
-			refuse(w, r, fault(connect.CodeResourceExhausted, "too many wrong keys came from your address: try again in some minutes"))
+			s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many wrong keys came from your address: try again in some minutes"), 0)
 			return
 		}
 		for _, client := range clientsOf(r, who.application) {
@@ -265,25 +267,28 @@ func (s *Server) known(next http.Handler) http.Handler {
 			}
 			leave, ok := s.o.Enter(client)
 			if !ok {
-				refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests of yours at a time: wait for answers, and try again"))
+				s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests of yours at a time: wait for answers, and try again"), 0)
 				return
 			}
 			defer leave()
 		}
 		if who.application == "" {
 			s.o.Log.InfoContext(r.Context(), "application refused", "client", who.addr, "path", r.URL.Path)
-			refuse(w, r, unknownKey())
+			s.refuse(w, r, unknownKey(), room.most)
 			return
 		}
-		room := s.size.Load().room
-		if r.ContentLength > room.most {
-			refuse(w, r, invalid("the request has %d octets, at most %s are taken", r.ContentLength, strconv.FormatInt(room.most, 10)))
+		most := int64(small)
+		if sends(r.URL.Path) {
+			most = room.most
+		}
+		if r.ContentLength > most {
+			s.refuse(w, r, invalid("the request has %d octets, at most %d are taken", r.ContentLength, most), rest)
 			return
 		}
 		leave, err := room.enter(r, who.application)
 		defer leave()
 		if err != nil {
-			refuse(w, r, err)
+			s.refuse(w, r, err, rest)
 			return
 		}
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))

@@ -119,12 +119,17 @@ func full(all []queue.Note, prefix string, room int) bool {
 
 // suppressionEnd answers SuppressionEnd.
 func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, error) {
-	who, err := person("address", q.Address)
-	if err != nil {
-		return nil, err
-	}
 	application := callerOf(ctx).application
-	return &Done{}, s.o.Queue.Unnote(ctx, suppressionKey(application, who.Address), "application "+application, "")
+	return &Done{}, EndSuppression(ctx, s.o.Queue, application, q.Address, "application "+application)
+}
+
+// EndSuppression has an address get mail of an application again, and records by whom.
+func EndSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
+	who, err := person("address", address)
+	if err != nil {
+		return err
+	}
+	return q.Unnote(ctx, suppressionKey(application, who.Address), by, "")
 }
 
 // unknownThere reports whether the host has said that there is no such mailbox, and not that it

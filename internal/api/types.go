@@ -29,8 +29,102 @@ type Send struct {
 	// Raw is the whole message instead of Subject, Text, HTML, Attachments, Headers and ReplyTo,
 	// in base64. Date and Message-ID are added where they are missing.
 	Raw []byte `json:"raw,omitempty"`
-	// Tags come back with each event of the message. Up to 20.
+	// Tags come back with each event of the message, and find it: tag:order=77. Up to 20.
 	Tags map[string]string `json:"tags,omitempty"`
+	// SendAt has the message wait until then, 30 days at most. MessageCancel takes it back.
+	SendAt *admin.Time `json:"send_at,omitempty"`
+}
+
+// Batch is one message for each of many recipients, who do not see each other. In Subject, Text, HTML
+// and Headers {{name}} stands for a value of the recipient. All else is as in Send.
+type Batch struct {
+	// Key makes it safe to say the same again: each recipient gets one copy.
+	Key         string            `json:"key,omitempty"`
+	From        string            `json:"from"`
+	ReplyTo     []string          `json:"reply_to,omitempty"`
+	Subject     string            `json:"subject,omitempty"`
+	Text        string            `json:"text,omitempty"`
+	HTML        string            `json:"html,omitempty"`
+	Attachments []Attachment      `json:"attachments,omitempty"`
+	Headers     map[string]string `json:"headers,omitempty"`
+	Tags        map[string]string `json:"tags,omitempty"`
+	SendAt      *admin.Time       `json:"send_at,omitempty"`
+	// Recipients are up to 1000, each of them once.
+	Recipients []BatchRecipient `json:"recipients"`
+}
+
+// BatchRecipient gets a message of a batch.
+type BatchRecipient struct {
+	To string `json:"to"`
+	// Values are text, also within HTML.
+	Values map[string]string `json:"values,omitempty"`
+	// Tags are added to those of the batch.
+	Tags map[string]string `json:"tags,omitempty"`
+}
+
+// BatchSent says what became of each recipient, in the order of the request.
+type BatchSent struct {
+	Results []BatchResult `json:"results"`
+	// Failed counts the results that have an error.
+	Failed int `json:"failed"`
+}
+
+// BatchResult is what became of a recipient of a batch.
+type BatchResult struct {
+	To string `json:"to"`
+	// ID names the message, which a majority of the cluster has on disk.
+	ID mail.MessageID `json:"id,omitempty"`
+	// Repeated: it was here before, under the same key.
+	Repeated bool `json:"repeated,omitempty"`
+	// Suppressed: the recipient gets nothing.
+	Suppressed bool `json:"suppressed,omitempty"`
+	// Error is what MessageSend would have answered.
+	Error *Failure `json:"error,omitempty"`
+}
+
+// Failure says why something was not done.
+type Failure struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+}
+
+// Cancel takes a message back, for all recipients who have not got it.
+type Cancel struct {
+	ID mail.MessageID `json:"id"`
+}
+
+// Cancelled says that a message is sent no more.
+type Cancelled struct {
+	// TooLate are recipients who have got it, or may have.
+	TooLate []string `json:"too_late"`
+}
+
+// Count asks how many messages a search finds, as "tag:campaign=spring since:7d".
+type Count struct {
+	Query string `json:"query,omitempty"`
+	// ByTag is the name of a tag, for each text of which they are counted apart.
+	ByTag string `json:"by_tag,omitempty"`
+	// Cursor goes on behind an earlier answer.
+	Cursor string `json:"cursor,omitempty"`
+}
+
+// Counted are numbers of messages.
+type Counted struct {
+	// Groups are sorted by their text.
+	Groups []Group `json:"groups"`
+	// Cursor is there where more are to be counted: ask again with it, and add.
+	Cursor string `json:"cursor,omitempty"`
+	// Missing says what did not answer, so that the numbers may be too low.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// Group counts the messages that have the same text in a tag.
+type Group struct {
+	// Text is empty for messages without the tag, and without by_tag.
+	Text     string `json:"text"`
+	Messages int    `json:"messages"`
+	// States count them by their state, as a search has it.
+	States map[string]int `json:"states"`
 }
 
 // Attachment is a file of a message.
@@ -40,6 +134,8 @@ type Attachment struct {
 	Type string `json:"type,omitempty"`
 	// Data is the file in base64.
 	Data []byte `json:"data"`
+	// ContentID makes it a picture within the HTML, which refers to it as <img src="cid:logo">.
+	ContentID string `json:"content_id,omitempty"`
 }
 
 // Sent says that a majority of the cluster has the message on disk.

@@ -218,5 +218,5 @@ func (s *Server) poster(n queue.Note) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhooks), "/")
 	h, ok := s.hook(application, name)
 	p := &post{s: s, hook: h}
-	return &follower{s: s, application: application, name: name, since: h.Since, do: p.postRecord, told: s.o.Queue.Told, show: s.o.Queue.Show}, ok
+	return &follower{s: s, application: application, name: name, since: h.Since, do: p.postRecord, told: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
 }

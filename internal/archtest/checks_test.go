@@ -19,7 +19,8 @@ func TestStaticcheck(t *testing.T) {
 	if testing.Short() {
 		t.Skip("staticcheck takes its time; run without -short")
 	}
-	run(t, "go", "tool", "staticcheck", "./...")
+	// go tool ignores build flags in GOFLAGS, and would compile the standard library again.
+	run(t, "go", "run", "honnef.co/go/tools/cmd/staticcheck", "./...")
 }
 
 // run runs the command in the module's root and returns what it printed.

@@ -15,8 +15,8 @@ var arrows = map[string][]string{
 	"cmd":                {"*"},
 	"node":               {"*"},
 	"smtp":               {"queue", "queue/event", "queue/state", "internal/mail", "internal/mail/", "internal/policy", "internal/rewrite", "internal/dns", "internal/mailauth", "internal/mailauth/", "internal/submission", "internal/filter", "internal/need"},
-	"delivery":           {"delivery/", "internal/known", "queue", "queue/event", "queue/state", "internal/mail", "internal/policy", "internal/rewrite", "internal/dns", "internal/tlspolicy", "internal/mailauth", "internal/mailauth/", "internal/mail/header"},
-	"queue":              {"queue/", "cluster", "internal/mail", "internal/mail/header", "internal/mail/feedback"},
+	"delivery":           {"delivery/", "internal/known", "queue", "queue/event", "queue/state", "internal/mail", "internal/policy", "internal/rewrite", "internal/dns", "internal/tlspolicy", "internal/mailauth", "internal/mailauth/", "internal/mail/header", "internal/mail/encoded"},
+	"queue":              {"queue/", "cluster", "internal/mail", "internal/mail/header", "internal/mail/feedback", "internal/mail/encoded"},
 	"queue/state":        {"queue/event", "queue/event/codec", "internal/mail"},
 	"queue/event":        {"internal/mail"},
 	"cluster":            {"cluster/"},
@@ -41,7 +41,10 @@ var arrows = map[string][]string{
 	"internal/pressure":  {},
 	"internal/need":      {},
 	"internal/clients":   {},
-	"internal/admin":     {"internal/clients", "queue", "queue/event", "queue/state", "queue/search/words", "queue/feed", "cluster", "internal/mail", "internal/policy"},
+	"internal/stats":     {"queue/call", "queue/event", "queue/state", "internal/mail"},
+	"internal/refusals":  {"queue/call", "queue/search/words", "internal/mail"},
+	"internal/audit":     {"queue/notes"},
+	"internal/admin":     {"internal/audit", "internal/refusals", "internal/stats", "internal/clients", "queue", "queue/event", "queue/state", "queue/search/words", "queue/feed", "cluster", "internal/mail", "internal/mail/encoded", "internal/policy"},
 	"internal/alarm":     {"internal/admin/api"},
 	"internal/view":      {"internal/admin/api", "internal/clients", "internal/login", "internal/login/guesses", "internal/mail", "internal/need"},
 	"internal/api":       {"internal/known", "queue", "queue/event", "queue/state", "queue/spool", "internal/clients", "internal/mail", "internal/mail/header", "internal/admin", "internal/admin/api", "internal/login/guesses", "internal/need"},
@@ -158,7 +161,7 @@ var pure = map[string][]string{
 	"queue/event/codec":  {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/state":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
 	"queue/state/roster": {"fmt", "time"},
-	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8"},
+	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
 }
 
 // clocks are the functions of package time that look at a clock.

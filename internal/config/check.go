@@ -67,6 +67,9 @@ func (c *checker) check() {
 	c.dsn()
 	c.rewrites()
 	c.outgoing()
+	if f.Keep.Content > f.Keep.History {
+		c.faultAt("keep.content", "content cannot be kept for longer than the history of its message", "raise keep.history as well")
+	}
 	c.choice("in_doubt", f.InDoubt, "retry", "hold")
 	c.choice("log.format", f.Log.Format, "json", "text", "exim", "postfix")
 	if wrong := outlet.Check(f.Log.To); wrong != "" {

@@ -138,7 +138,7 @@ func defaults() *File {
 		RetryLimits: defaultRetryLimits(),
 		DSN:         DSN{WarnAfter: []Duration{Duration(4 * time.Hour)}, Return: "headers", MaxBody: 50_000, DoubleBounce: "postmaster"},
 		Freeze:      Freeze{IgnoreBounceErrorsAfter: Duration(70 * 24 * time.Hour)},
-		Keep:        Keep{History: Duration(7 * 24 * time.Hour), FreeDisk: 5_000_000_000},
+		Keep:        Keep{History: Duration(7 * 24 * time.Hour), Refused: Duration(7 * 24 * time.Hour), FreeDisk: 5_000_000_000},
 		Log:         Log{Format: "json", Level: "info"},
 		SubmitWait:  Duration(30 * time.Second),
 		DrainGrace:  Duration(10 * time.Second),

@@ -19,14 +19,21 @@ import (
 // Load reads and checks a file, with all that it includes. node, if not empty, is which node of the file
 // this one is. What is wrong comes back as Faults, all of it.
 func Load(path, node string) (*File, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration: %w", err)
+	}
+	return LoadText(text, path, node)
+}
+
+// LoadText is Load of what a file would say.
+func LoadText(text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
 		return nil, fmt.Errorf("find the configuration: %w", err)
 	}
-	f, faults, err := parse(path)
-	if err != nil {
-		return nil, err
-	}
+	faults := decoder(path)
+	f := decode(source.Read(faults, text), faults)
 	if f != nil {
 		if node != "" {
 			f.Node = node

@@ -93,6 +93,7 @@ var forms = map[string]strict.Form{
 	"transports.smtp.auth.password":    strict.Template,
 	"transports.maildir.path":          strict.Expression,
 	"transports.mbox.path":             strict.Expression,
+	"transports.pipe.account":          strict.Expression,
 	"transports.pipe.command":          strict.Template,
 	"transports.pipe.environment.NAME": strict.Template,
 	"transports.http.url":              strict.Template,

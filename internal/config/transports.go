@@ -159,6 +159,12 @@ func (c *checker) pipe(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
 		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not the path of a program", "there is no shell: write the whole path, and each argument by itself")
 	}
+	if p.Account != "" {
+		c.text(path+".account", p.Account)
+		if p.User != "" {
+			c.faultAt(path+".account", "account and user exclude each other", "account names a user for each recipient")
+		}
+	}
 	if p.Output > mostOutput {
 		c.faultAt(path+".output", "at most 20KB of output are kept", "it stands in the record of every replica")
 	}

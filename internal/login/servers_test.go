@@ -89,7 +89,7 @@ func dovecot(c net.Conn) {
 	}
 }
 
-func ask(t *testing.T, b BackEnd, login, password string, patient time.Duration) (Answer, error) {
+func tryLogin(t *testing.T, b BackEnd, login, password string, patient time.Duration) (Answer, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patient)
 	defer cancel()
@@ -101,7 +101,7 @@ func TestDovecot(t *testing.T) {
 	defer func() { _ = d.Close() }()
 	expect := func(login, password, want string, fails bool) {
 		t.Helper()
-		got, err := ask(t, d, login, password, 20*time.Second)
+		got, err := tryLogin(t, d, login, password, 20*time.Second)
 		if got.Login != want || (err != nil) != fails {
 			t.Errorf("%s: %+v, %v", login, got, err)
 		}
@@ -119,7 +119,7 @@ func TestDovecot(t *testing.T) {
 	expect("bye", "secret", "", true)
 	expect("ann", "secret", "ann@corp.example", false) // over a new connection
 	var asking sync.WaitGroup
-	asking.Go(func() { _, _ = ask(t, d, "slow", "x", time.Second) })
+	asking.Go(func() { _, _ = tryLogin(t, d, "slow", "x", time.Second) })
 	for _, login := range []string{"pair1", "pair2"} { // each waits for the other
 		asking.Go(func() { expect(login, "secret", login+"@corp.example", false) })
 	}
@@ -148,7 +148,7 @@ func TestBrokenServers(t *testing.T) {
 			start := time.Now()
 			for range 4 {
 				asking.Go(func() {
-					got, err := ask(t, b, "ann", "secret", time.Second)
+					got, err := tryLogin(t, b, "ann", "secret", time.Second)
 					if err == nil || got.Login != "" || strings.Contains(err.Error(), "secret") {
 						t.Errorf("%+v, %v", got, err)
 					}
@@ -172,7 +172,7 @@ func command(line ...string) *Command {
 func TestCommand(t *testing.T) {
 	b := command("/bin/sh", "-c", `IFS= read -r login; IFS= read -r password; echo "$password"; [ "$1 $login $password $CLIENT_ADDRESS" = '$(x) ann a"\b  192.0.2.7' ]`, "sh", "$(x)")
 	for password, want := range map[string]string{`a"\b `: "ann", "wrong": "", "a\nb": ""} {
-		if got, err := ask(t, b, "ann", password, 20*time.Second); err != nil || got.Login != want {
+		if got, err := tryLogin(t, b, "ann", password, 20*time.Second); err != nil || got.Login != want {
 			t.Errorf("%q: %+v, %v", password, got, err)
 		}
 	}
@@ -192,7 +192,7 @@ func TestSaslauthdCannotTell(t *testing.T) {
 			_, _ = c.Read(make([]byte, 1000))
 			_, _ = c.Write(append([]byte{0, byte(len(said))}, said...))
 		}))
-		if got, err := ask(t, b, "ann", "secret", 20*time.Second); got.Login != "" || (err != nil) != fails {
+		if got, err := tryLogin(t, b, "ann", "secret", 20*time.Second); got.Login != "" || (err != nil) != fails {
 			t.Errorf("%s: %+v, %v", said, got, err)
 		}
 	}
@@ -233,14 +233,14 @@ func TestSaslauthd(t *testing.T) {
 		_ = os.RemoveAll(dir)
 	})
 	b := NewSaslauthd(filepath.Join(dir, "mux"))
-	got, err := ask(t, b, "ann@corp.example", "secret", 5*time.Second)
-	for begun := time.Now(); err != nil && time.Since(begun) < 20*time.Second; got, err = ask(t, b, "ann@corp.example", "secret", 5*time.Second) {
+	got, err := tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second)
+	for begun := time.Now(); err != nil && time.Since(begun) < 20*time.Second; got, err = tryLogin(t, b, "ann@corp.example", "secret", 5*time.Second) {
 		time.Sleep(20 * time.Millisecond) // it has yet to listen
 	}
 	if err != nil || got.Login != "ann@corp.example" {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	if got, err := ask(t, b, "ann@corp.example", "wrong", 20*time.Second); err != nil || got.Login != "" {
+	if got, err := tryLogin(t, b, "ann@corp.example", "wrong", 20*time.Second); err != nil || got.Login != "" {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

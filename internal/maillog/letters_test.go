@@ -38,10 +38,10 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 		unsaid func(*Log)
 	}{
 		"another node led": {3, func(*Log) {}},
-		"too much came":    {1, func(l *Log) { l.Tell(make([]state.Record, most+1), nil) }},
+		"too much came":    {1, func(l *Log) { l.Add(make([]state.Record, most+1), nil) }},
 		"the log was less": {1, func(l *Log) {
 			level.Set(slog.LevelWarn)
-			l.Tell([]state.Record{record(1, 1, expanded)}, nil)
+			l.Add([]state.Record{record(1, 1, expanded)}, nil)
 			level.Set(slog.LevelInfo)
 		}},
 	} {
@@ -49,9 +49,9 @@ func TestRecipientsOfWhichWasNotTold(t *testing.T) {
 		l := New(Options{Format: Exim, Host: "mx1.corp.example", Level: level, Lost: func(int64) {}, Past: func(mail.MessageID) []state.Record { return history }})
 		var b strings.Builder
 		l.Handler(func(_ slog.Level, line []byte) { b.Write(line) }, &slog.HandlerOptions{})
-		l.Tell(history[:1], nil)
+		l.Add(history[:1], nil)
 		c.unsaid(l)
-		l.Tell(history[2:], nil)
+		l.Add(history[2:], nil)
 		l.write()
 		if !strings.Contains(b.String(), " => bob@corp.example <staff@corp.example>") {
 			t.Errorf("%s:\n%s", name, b.String())
@@ -67,7 +67,7 @@ func TestNamesOfHostsAreNoAddresses(t *testing.T) {
 		l := New(Options{Format: format, Host: "mx1.corp.example", Level: slog.LevelInfo})
 		var b strings.Builder
 		l.Handler(func(_ slog.Level, line []byte) { b.Write(line) }, &slog.HandlerOptions{})
-		l.Tell([]state.Record{{ID: accepted.ID, At: at, Event: accepted}}, nil)
+		l.Add([]state.Record{{ID: accepted.ID, At: at, Event: accepted}}, nil)
 		l.write()
 		if strings.Contains(b.String(), "[192.0.2.1]") || !strings.Contains(b.String(), "[203.0.113.9]") {
 			t.Errorf("%s:\n%s", format, b.String())

@@ -87,8 +87,8 @@ func New(o Options) *Log {
 	return l
 }
 
-// Tell takes what has happened to messages, in order, with those that have ended. It never waits.
-func (l *Log) Tell(records []state.Record, ended []mail.MessageID) {
+// Add takes what has happened to messages, in order, with those that have ended. It never waits.
+func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 	if l.o.Level.Level() > slog.LevelInfo {
 		l.miss()
 		return

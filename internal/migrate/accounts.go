@@ -71,3 +71,9 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 	}
 	return rows, fate, why
 }
+
+// RecipientAccount is who runs a command for an account's mail. That of root is nobody's.
+func RecipientAccount() Expression {
+	name := Member("rcpt.local.lowerAscii()")
+	return Choice(Relation(name, "==", Text("root")), Text("nobody"), name)
+}

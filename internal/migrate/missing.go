@@ -1,6 +1,11 @@
 package migrate
 
-import "strings"
+import (
+	"os"
+	"strings"
+
+	"quorumta/internal/textfile"
+)
 
 // Missing takes out certificates and keys whose files are not here, so that the configuration works
 // on this machine, and tells of them.
@@ -19,6 +24,9 @@ func (r *Result) Missing() {
 		if path := absent(tls); path != "" {
 			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls", Fate: LeftOut, Why: "the file is not here: the system's roots, and no certificate of ours, until transports[].smtp.tls is written"})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls"))
+		} else if path := exposed(tls); path != "" {
+			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls.key", Fate: LeftOut, Why: "others may read this key: no certificate is shown to next hops until you have made it secret (chmod 600) and written transports[].smtp.tls.cert and key"})
+			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls").With("tls", tls.without("cert", "key")))
 		}
 	}
 }
@@ -29,6 +37,15 @@ func absent(files Row) string {
 		if path, ok := k.Value.(string); ok && strings.HasPrefix(path, "/") && !There(path) {
 			return path
 		}
+	}
+	return ""
+}
+
+// exposed is the key of a section, if others may read it: no node uses such a one.
+func exposed(files Row) string {
+	path, _ := files.Get("key").(string)
+	if info, err := os.Stat(path); err == nil && textfile.Shared(info) {
+		return path
 	}
 	return ""
 }

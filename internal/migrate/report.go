@@ -100,7 +100,7 @@ func (r Report) Sorted() Report {
 }
 
 // ciphered finds settings of how TLS is made: versions, suites, curves.
-var ciphered = regexp.MustCompile(`(?i)^(\w*(cipher|_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
+var ciphered = regexp.MustCompile(`(?i)^(\w*(cipher|tls\w*_protocols|_eecdh|_dh\w*(file|param)|dhparam|tls_ssl_options|openssl_options|gnutls_|tls_dh_|tls_eccurve)\w*|tls_\w*cipherlist)\b`)
 
 // inOneLine has one line in the place of all about ciphers that nothing was made of.
 func inOneLine(list Report) Report {

@@ -14,7 +14,7 @@ type outcome struct {
 func (o *outcome) Skip(args ...any)  { o.skipped, _ = args[0].(string); panic(o) }
 func (o *outcome) Fatal(args ...any) { o.failed, _ = args[0].(string); panic(o) }
 
-func ask(t *testing.T, f func(testing.TB)) (o *outcome) {
+func outcomeOf(t *testing.T, f func(testing.TB)) (o *outcome) {
 	t.Helper()
 	o = &outcome{TB: t}
 	defer func() {
@@ -35,11 +35,11 @@ func TestAbsence(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("CI", "")
-			if o := ask(t, f); !strings.Contains(o.skipped, "some-package") {
+			if o := outcomeOf(t, f); !strings.Contains(o.skipped, "some-package") {
 				t.Errorf("skipped with %q", o.skipped)
 			}
 			t.Setenv("CI", "true")
-			if o := ask(t, f); !strings.Contains(o.failed, "some-package") {
+			if o := outcomeOf(t, f); !strings.Contains(o.failed, "some-package") {
 				t.Errorf("failed with %q", o.failed)
 			}
 		})
@@ -47,7 +47,7 @@ func TestAbsence(t *testing.T) {
 }
 
 func TestPresence(t *testing.T) {
-	o := ask(t, func(t testing.TB) {
+	o := outcomeOf(t, func(t testing.TB) {
 		if path := Program(t, "dash", "sh", "-c", "exit 0"); !strings.HasSuffix(path, "/sh") {
 			t.Errorf("found %q", path)
 		}

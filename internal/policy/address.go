@@ -19,6 +19,16 @@ type AddressFacts struct {
 	Address mail.Address
 }
 
+// forQuick are the facts as quickTextFact wants them.
+func (f *AddressFacts) forQuick() *Facts {
+	facts := Facts{}
+	if f.Facts != nil {
+		facts = *f.Facts
+	}
+	facts.Rcpt = f.Address
+	return &facts
+}
+
 // AddressCondition is a compiled condition over AddressFacts, safe for
 // concurrent use.
 type AddressCondition struct{ condition *Condition }
@@ -35,6 +45,11 @@ func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
 
 // Eval evaluates the condition; an error is never to be taken for false.
 func (c *AddressCondition) Eval(f *AddressFacts) (bool, error) {
+	if quick := c.condition.quick; quick != nil {
+		if holds, ok := quick(f.forQuick()); ok {
+			return holds, nil
+		}
+	}
 	return c.condition.eval((*addressActivation)(f))
 }
 
@@ -64,6 +79,9 @@ func (t *AddressText) Eval(f *AddressFacts) (string, error) {
 // Marked evaluates the expression with what comes from facts marked, as that of
 // Text.
 func (t *AddressText) Marked(f *AddressFacts) (string, error) {
+	if t.quick != nil && t.quick.empty(f.forQuick()) {
+		return "", nil
+	}
 	return evaluate(t.marking, t.source, (*addressActivation)(f))
 }
 

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/netip"
 	"strings"
@@ -22,11 +23,37 @@ func (r conditions) one(of ...string) string { return of[r.IntN(len(of))] }
 func (r conditions) text() string {
 	return r.one(`client.helo`, `client.login`, `sender`, `sender.domain`, `sender.local`, `rcpt`, `rcpt.domain`, `rcpt.address`, `vars.team`, `rcpt.data`,
 		`"corp.example"`, `"Boss@CORP.example"`, `""`, `"app1"`, `client.name`, `rcpt.refusal`, `lookups.fast.find(sender)`, `lookups.slow.find(rcpt.domain, "x")`,
-		`lookups.slow.get(sender)`, `lookups.fast.find(client.ip)`, `hostname`, `env.SITE`)
+		`lookups.slow.get(sender)`, `lookups.fast.find(client.ip)`, `hostname`, `env.SITE`,
+		`header["Subject"]`, `header["none"]`, `header["X-Long"]`, `from`, `from.domain`, `header["subject"].lowerAscii()`, `sender.local.lowerAscii()`)
+}
+
+func (r conditions) number() string {
+	return r.one(`message.size`, `message.recipients`, `0`, `4`, `-1`, `size(`+r.text()+`)`, `size([1])`)
+}
+
+// header gives the facts one, in one of the ways to ask for it, or one that cannot be had.
+func (r conditions) header(f *Facts) {
+	all := map[string]string{"subject": r.one("App1", "Ä Boss", "app1"), "x-long": strings.Repeat("Boss ", 100)}
+	var err error
+	if r.IntN(5) == 0 {
+		err = io.ErrUnexpectedEOF
+	}
+	f.Header, f.Field, f.Author = nil, nil, nil
+	if r.IntN(4) > 0 {
+		f.Header = func() (map[string]string, error) { return all, err }
+		f.Author = func() mail.Address { return mail.Address{Local: "Boss", Domain: "corp.example"} }
+		if r.IntN(2) == 0 {
+			f.Field = func(name string) (string, bool, error) { return all[name], all[name] != "", err }
+		}
+	}
 }
 
 func (r conditions) atom() string {
-	switch r.IntN(6) {
+	switch r.IntN(8) {
+	case 6:
+		return r.number() + r.one(" < ", " <= ", " == ", " != ", " >= ", " > ") + r.number()
+	case 7:
+		return r.text() + ".matches(" + r.one(`"^[a-z]+1$"`, `"(?i)boss"`, `""`, `"ä"`, `client.login`) + ")"
 	case 0:
 		return r.one(`client.tls`, `message.report`, `client.ip in nets.office`, `client.ip in nets.away`, `rcpt.known`, `message.size > 4000`, `true`, `false`, `int(client.helo) == 1`)
 	case 1:
@@ -90,7 +117,7 @@ func TestAllWaysAgree(t *testing.T) {
 	quick, failed, spared := 0, 0, 0
 	for range 3000 {
 		expr := r.condition(r.IntN(4))
-		c, err := env.Condition(expr)
+		c, err := env.Condition(expr, ContentFacts()...)
 		if err != nil {
 			t.Fatalf("%s: %v", expr, err)
 		}
@@ -101,6 +128,7 @@ func TestAllWaysAgree(t *testing.T) {
 		if r.IntN(3) > 0 {
 			f.Sender = mail.Address{Local: r.one("Boss", "x"), Domain: r.one("corp.example", "bad.example")}
 		}
+		r.header(f)
 		f.Vars = mail.Vars{}.With("team", r.one("", "app1", Mark("a, b")))
 		w.again()
 		got, err := c.Eval(f)
@@ -173,24 +201,52 @@ func TestTextsAgree(t *testing.T) {
 	quick := 0
 	for range 500 {
 		expr := r.text()
-		text, err := w.env.Text(expr)
+		text, err := w.env.Text(expr, ContentFacts()...)
 		if err != nil {
 			t.Fatalf("%s: %v", expr, err)
 		}
+		r.header(w.facts)
 		w.again()
 		got, err := text.Eval(w.facts)
+		marked, _ := text.Marked(w.facts) // it fails where the other does
 		if text.quick != nil {
 			quick++
 		}
 		text.quick = nil
 		w.again()
 		want, werr := text.Eval(w.facts)
-		if got != want || (err == nil) != (werr == nil) {
+		if got != want || Plain(marked) != want || (err == nil) != (werr == nil) {
 			t.Errorf("%s: %q, %v; the interpreter says %q, %v", expr, got, err, want, werr)
 		}
 	}
 	if quick < 200 {
 		t.Errorf("%d of 500 went without the interpreter", quick)
+	}
+}
+
+// So is what is said of an address, which is never taken for the recipient.
+func TestAddressesAgree(t *testing.T) {
+	w := newWorld(t)
+	w.fast.texts = map[string]string{"ann@old.example": "a, b"}
+	for _, a := range []mail.Address{{}, {Local: "Ann", Domain: "old.example"}, w.facts.Rcpt} {
+		f := &AddressFacts{Facts: w.facts, Address: a}
+		for _, expr := range []string{`address`, `address.local`, `address.domain`, `address.address`, `lookups.fast.get(address)`} {
+			text, err := w.env.AddressText(expr)
+			c, cerr := w.env.AddressCondition(expr + `.lowerAscii().contains("a")`)
+			if err != nil || cerr != nil || text.quick == nil || c.condition.quick == nil {
+				t.Fatalf("%s is left to the interpreter: %v, %v", expr, err, cerr)
+			}
+			ask := func() string {
+				marked, err := text.Marked(f)
+				holds, cerr := c.Eval(f)
+				return fmt.Sprint(marked, err, holds, cerr)
+			}
+			got := ask()
+			text.quick, c.condition.quick = nil, nil
+			if want := ask(); got != want {
+				t.Errorf("%s of %s: %s; the interpreter says %s", expr, a, got, want)
+			}
+		}
 	}
 }
 

@@ -254,6 +254,11 @@ func keyOf(v ref.Val) string {
 // find asks whoever knows.
 func (a *asking) find(ctx context.Context, q question) (x answer) {
 	s := &a.inquiry.sources
+	if s.Past != nil && q.outside() {
+		if x, answered := a.recall(q); answered {
+			return x
+		}
+	}
 	x.err = errNobody
 	switch {
 	case q.what == askName && a.facts.Name != nil:

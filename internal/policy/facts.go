@@ -64,6 +64,8 @@ type Fields struct {
 	// occurs several times, all with ", " between them. An error is that of the
 	// expression.
 	Header func() (map[string]string, error)
+	// Field, unless nil, finds one of these, where all of them may be too much to ask.
+	Field func(name string) (text string, there bool, err error)
 }
 
 // variable is a name that an expression may use.
@@ -146,11 +148,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	case "message.report":
 		return types.Bool(f.Report), true
 	case "from", "from.local", "from.domain", "from.address":
-		var author mail.Address
-		if f.Author != nil {
-			author = f.Author()
-		}
-		return addressPart(author, name), true
+		return addressPart((*Facts)(f).author(), name), true
 	case "header":
 		return f.header(), true
 	case "site.hosts":
@@ -171,7 +169,17 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
+func (f *Facts) author() mail.Address {
+	if f.Author == nil {
+		return mail.Address{}
+	}
+	return f.Author()
+}
+
 func (f *activation) header() any {
+	if f.Field != nil {
+		return someFields{newFieldMap(nil), f}
+	}
 	fields := map[string]string{}
 	if f.Header != nil {
 		var err error

@@ -63,3 +63,53 @@ func newVarMap(vars mail.Vars, read func(string) string) textMap {
 		return text, there
 	}}
 }
+
+// someFields is a header whose fields are asked for one by one.
+type someFields struct {
+	traits.Mapper
+	facts *activation
+}
+
+func (m someFields) field(name ref.Val) (text string, there bool, err error) {
+	written, _ := name.(types.String) // the type of header has no other keys
+	return m.facts.Field(strings.ToLower(string(written)))
+}
+
+// Find implements traits.Mapper.
+func (m someFields) Find(name ref.Val) (ref.Val, bool) { return m.Get(name), true }
+
+// Get implements traits.Mapper.
+func (m someFields) Get(name ref.Val) ref.Val {
+	text, _, err := m.field(name)
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return types.String(text)
+}
+
+// Contains implements traits.Mapper.
+func (m someFields) Contains(name ref.Val) ref.Val {
+	_, there, err := m.field(name)
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return types.Bool(there)
+}
+
+// Size implements traits.Mapper.
+func (m someFields) Size() ref.Val {
+	all, err := m.facts.Header()
+	if err != nil {
+		return types.WrapErr(err)
+	}
+	return types.Int(len(all))
+}
+
+// Iterator implements traits.Mapper. Where the header cannot be had, the error is its one name.
+func (m someFields) Iterator() traits.Iterator {
+	all, err := m.facts.Header()
+	if err != nil {
+		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)}).Iterator()
+	}
+	return newFieldMap(all).Iterator()
+}

@@ -35,6 +35,8 @@ type Sources struct {
 	// Changing reports whether who has asked tables since a time may have missed what their files
 	// have by now; nil: no file changes.
 	Changing func(since time.Time) bool
+	// Past, unless nil, answers in the place of all who are outside: the mail came before.
+	Past *Past
 }
 
 // tableTime is how long a table may take where a transaction says nothing.
@@ -63,6 +65,8 @@ type Asked struct {
 	Answer string
 	Err    error
 	Took   time.Duration
+
+	question question
 }
 
 // NewInquiry begins a transaction; each question may take most.
@@ -118,7 +122,7 @@ func (i *Inquiry) resolve(q question, a *asking) {
 	defer cancel()
 	x := a.find(ctx, q)
 	took := time.Since(began)
-	asked := Asked{Question: q.String(), Answer: x.text, Err: x.err, Took: took}
+	asked := Asked{Question: q.String(), Answer: x.text, Err: x.err, Took: took, question: q}
 	x.err = a.env.outages.unanswered(x.err, whom, took)
 	i.answers[q] = x
 	if x.err != nil && whom.of != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {

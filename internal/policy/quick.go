@@ -1,27 +1,22 @@
 package policy
 
 import (
-	"context"
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
-
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/origin"
 )
 
-// Most conditions of a policy compare a fact with a text, or look for it in a net, a
+// Most conditions of a policy compare a fact with a text or a number, or look for it in a net, a
 // list or a table. These are evaluated here, in a tenth of the time that the interpreter
 // takes; what is not, or fails, goes to the interpreter. Both give the same answer.
 
 // quickBool is a part of a condition; ok is false where the interpreter has to tell.
 type quickBool func(*Facts) (holds, ok bool)
-
-// quickText is the same for a text.
-type quickText func(*Facts) (text string, ok bool)
 
 // quickly is nil for what is left to the interpreter.
 func (e *Env) quickly(x ast.Expr) quickBool {
@@ -49,6 +44,11 @@ func (e *Env) quickly(x ast.Expr) quickBool {
 				return (a == b) == (name == operators.Equals), ok1 && ok2
 			}
 		}
+		return e.quickCompare(name, args)
+	case operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
+		return e.quickCompare(name, args)
+	case "matches":
+		return e.quickMatch(call)
 	case operators.In:
 		return e.quickIn(args[0], args[1])
 	case "startsWith":
@@ -82,7 +82,7 @@ func (e *Env) quickJunction(args []ast.Expr, settles bool) quickBool {
 	all := true
 	for _, arg := range args {
 		part := e.quickly(arg)
-		if part == nil {
+		if part == nil || !all && readsHeader(arg) { // the part before may spare that
 			all = false
 			continue
 		}
@@ -101,6 +101,55 @@ func (e *Env) quickJunction(args []ast.Expr, settles bool) quickBool {
 			known = known && ok
 		}
 		return !settles, known
+	}
+}
+
+// readsHeader reports whether an expression asks for the header, which may have to be fetched.
+func readsHeader(x ast.Expr) (reads bool) {
+	ast.PreOrderVisit(x, ast.NewExprVisitor(func(x ast.Expr) {
+		if x.Kind() == ast.IdentKind {
+			group, _, _ := strings.Cut(x.AsIdent(), ".")
+			reads = reads || group == "header" || group == "from"
+		}
+	}))
+	return reads
+}
+
+// quickCompare compares two numbers.
+func (e *Env) quickCompare(operator string, args []ast.Expr) quickBool {
+	one, other := e.quickNumber(args[0]), e.quickNumber(args[1])
+	if one == nil || other == nil {
+		return nil
+	}
+	holds := map[string][3]bool{ // where the first is less, the same, greater
+		operators.Less: {true, false, false}, operators.LessEquals: {true, true, false}, operators.Equals: {false, true, false},
+		operators.NotEquals: {true, false, true}, operators.GreaterEquals: {false, true, true}, operators.Greater: {false, false, true},
+	}[operator]
+	return func(f *Facts) (bool, bool) {
+		a, ok1 := one(f)
+		b, ok2 := other(f)
+		return holds[1+cmp.Compare(a, b)], ok1 && ok2
+	}
+}
+
+// quickMatch asks whether a text matches a pattern that is written in the condition.
+func (e *Env) quickMatch(call ast.CallExpr) quickBool {
+	if !call.IsMemberFunction() || len(call.Args()) != 1 {
+		return nil
+	}
+	text := e.quickText(call.Target())
+	written, ok := call.Args()[0].AsLiteral().(types.String)
+	if text == nil || !ok || len(written) > mostQuick {
+		return nil
+	}
+	pattern, err := regexp.Compile(string(written))
+	if err != nil {
+		return nil
+	}
+	return func(f *Facts) (bool, bool) {
+		s, ok := text(f)
+		ok = ok && len(s) <= mostQuick
+		return ok && pattern.MatchString(s), ok
 	}
 }
 
@@ -172,77 +221,4 @@ func (e *Env) quickMember(member ast.Expr, elements []ast.Expr) quickBool {
 		key, ok := text(f)
 		return slices.Contains(texts, key), ok
 	}
-}
-
-// quickText is nil for what is left to the interpreter.
-func (e *Env) quickText(x ast.Expr) quickText {
-	switch x.Kind() {
-	case ast.LiteralKind:
-		if text, ok := x.AsLiteral().(types.String); ok {
-			return func(*Facts) (string, bool) { return string(text), true }
-		}
-	case ast.IdentKind:
-		if x.AsIdent() == askName {
-			return func(f *Facts) (string, bool) { return f.ClientName, f.ClientName != "" }
-		}
-		if fact := textFacts[x.AsIdent()]; fact != nil {
-			return func(f *Facts) (string, bool) { return fact(f), true }
-		}
-	case ast.SelectKind:
-		if s := x.AsSelect(); origin.IsVars(s.Operand(), nil) && !s.IsTestOnly() {
-			name := s.FieldName()
-			return func(f *Facts) (string, bool) { return Plain(f.Vars.Get(name)), true }
-		}
-	case ast.CallKind:
-		return e.quickCall(x.AsCall())
-	}
-	return nil
-}
-
-// quickCall is a text that a function gives.
-func (e *Env) quickCall(call ast.CallExpr) quickText {
-	switch name := call.FunctionName(); name {
-	case foldText, senderKey:
-		inner, change := e.quickText(call.Args()[0]), mail.Fold
-		if name == senderKey {
-			change = orNull
-		}
-		if inner != nil {
-			return func(f *Facts) (string, bool) {
-				text, ok := inner(f)
-				return change(text), ok
-			}
-		}
-	case askFind, askGet:
-		target := call.Target()
-		if len(call.Args()) != 1 || target.Kind() != ast.IdentKind {
-			return nil
-		}
-		of := strings.TrimPrefix(target.AsIdent(), "lookups.")
-		table, key := e.lookups[of], e.quickText(call.Args()[0])
-		if table != nil && key != nil {
-			return func(f *Facts) (string, bool) {
-				x, ok := quickLook(f, table, question{what: name, of: of}, key)
-				return Plain(x.text), ok
-			}
-		}
-	}
-	return nil
-}
-
-// quickLook asks a table that does not wait.
-func quickLook(f *Facts, b *binding[Table], q question, key quickText) (x answer, ok bool) {
-	table := b.to.Load()
-	if q.key, ok = key(f); !ok || table == nil || (*table).Waits() {
-		return answer{}, false
-	}
-	if q.key == "" {
-		return answer{}, true
-	}
-	ctx := context.Background()
-	if f.Inquiry != nil {
-		ctx = f.Inquiry.ctx
-	}
-	x = look(ctx, b, q)
-	return x, x.err == nil
 }

@@ -130,11 +130,7 @@ func (t *Template) fill(f *Facts, program func(part) *program, escape func(befor
 			b.WriteString(p.literal)
 			continue
 		}
-		value, err := program(p).eval((*activation)(f))
-		if err != nil {
-			return "", fmt.Errorf("evaluate %q: %w", p.source, err)
-		}
-		text, err := writeOut(value)
+		text, err := p.value(f, program(p))
 		if err == nil {
 			text, err = escape(b.String(), p.source, text)
 		}
@@ -144,6 +140,18 @@ func (t *Template) fill(f *Facts, program func(part) *program, escape func(befor
 		b.WriteString(text)
 	}
 	return b.String(), nil
+}
+
+// value is what one of the part's programs gives, written out.
+func (p part) value(f *Facts, program *program) (string, error) {
+	if p.quick.empty(f) {
+		return "", nil
+	}
+	value, err := program.eval((*activation)(f))
+	if err != nil {
+		return "", fmt.Errorf("evaluate %q: %w", p.source, err)
+	}
+	return writeOut(value)
 }
 
 // mostReply is how long a line of a reply can be: 512 octets with its codes and its end

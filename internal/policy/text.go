@@ -32,9 +32,7 @@ func (s scope) texts(expr string, groups []string) (texts, error) {
 	if err != nil {
 		return texts{}, err
 	}
-	t, err := s.marking(expr, checked)
-	t.quick = s.of.quickText(checked.NativeRep().Expr())
-	return t, err
+	return s.marking(expr, checked)
 }
 
 // marking makes both programs of a checked expression.
@@ -47,7 +45,7 @@ func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
 	if issues.Err() != nil {
 		return texts{}, faultsOf(expr, issues)
 	}
-	var t texts
+	t := texts{quick: s.of.quickText(checked.NativeRep().Expr())}
 	if t.program, err = s.program(checked); err == nil {
 		t.marking, err = s.program(rewritten)
 	}
@@ -103,7 +101,7 @@ func (t *Text) Eval(f *Facts) (string, error) {
 // ParseAddress, Path, Command, a list of addresses. What comes from facts is marked,
 // and never means anything but itself. The error is that of Eval.
 func (t *Text) Marked(f *Facts) (string, error) {
-	if t == nil {
+	if t == nil || t.quick.empty(f) {
 		return "", nil
 	}
 	return evaluate(t.marking, t.source, (*activation)(f))

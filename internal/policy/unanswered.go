@@ -53,9 +53,9 @@ const warnAgain = 5 * time.Minute
 // asked. nil stays nil.
 func (o *outages) unanswered(err error, whom question, took time.Duration) error {
 	switch {
-	case err == nil || errors.Is(err, errNobody) || errors.Is(err, errItself):
+	case err == nil || errors.Is(err, errNobody) || errors.Is(err, errItself) || NotKept(err):
 		return err
-	case whom.what == askFields || whom.what == askParts || whom.what == askLongest:
+	case whom.ofContent():
 		return err // the content is here
 	case whom.what == askVerified:
 		whom.of = "" // strangers choose it

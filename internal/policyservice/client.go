@@ -63,10 +63,10 @@ type conn struct {
 	used time.Time
 }
 
-// Ask is the answer of the first of the servers that has one; several stand with blanks or
+// Query returns the answer of the first of the servers that has one; several stand with blanks or
 // commas between them. Each gets its part of the time that is left. An error says what each
 // has failed with.
-func (c *Client) Ask(ctx context.Context, servers string, attributes []Attribute) (string, error) {
+func (c *Client) Query(ctx context.Context, servers string, attributes []Attribute) (string, error) {
 	list := c.inTurn(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
 	if len(list) == 0 {
 		return "", errors.New("no server is named")

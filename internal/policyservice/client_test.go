@@ -122,7 +122,7 @@ func TestAsk(t *testing.T) {
 		defer c.Close()
 		for range 2 {
 			for _, sender := range []string{"ann", "a\nsender=b"} {
-				answer, err := c.Ask(t.Context(), s.Addr().String(), from(sender))
+				answer, err := c.Query(t.Context(), s.Addr().String(), from(sender))
 				if want := "DUNNO " + strings.ReplaceAll(sender, "\n", "?"); answer != want || err != nil {
 					t.Errorf("%q, %v; want %q", answer, err, want)
 				}
@@ -139,7 +139,7 @@ func TestAnswerTooMany(t *testing.T) {
 	s, c := serve(t, "tcp", "127.0.0.1:0"), New()
 	defer c.Close()
 	for _, sender := range []string{"ann", "twice", "bob", "twice", "twice"} {
-		if answer, err := c.Ask(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
+		if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
 			t.Errorf("%q about %s, %v", answer, sender, err)
 		}
 	}
@@ -152,23 +152,23 @@ func TestFailures(t *testing.T) {
 	c := New()
 	defer c.Close()
 	for sender, want := range map[string]string{"closes": "without an answer", "junk": `"hello" is no answer`, "long": "too long"} {
-		if _, err := c.Ask(t.Context(), s.Addr().String(), from(sender)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
+		if _, err := c.Query(t.Context(), s.Addr().String(), from(sender)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
 			t.Errorf("%s: %v", sender, err)
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := c.Ask(ctx, s.Addr().String(), from("silent")); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := c.Query(ctx, s.Addr().String(), from("silent")); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("silent: %v", err)
 	}
 	for _, server := range []string{"", "127.0.0.1", "unix:relative", "inet:host"} {
-		if _, err := c.Ask(t.Context(), server, from("ann")); err == nil {
+		if _, err := c.Query(t.Context(), server, from("ann")); err == nil {
 			t.Errorf("%q is a server", server)
 		}
 	}
 	gone := filepath.Join(t.TempDir(), "gone")
 	for range 2 {
-		if answer, err := c.Ask(t.Context(), "unix:"+gone+", inet:"+other.Addr().String(), from("ann")); answer != "DUNNO ann" || err != nil {
+		if answer, err := c.Query(t.Context(), "unix:"+gone+", inet:"+other.Addr().String(), from("ann")); answer != "DUNNO ann" || err != nil {
 			t.Errorf("%q, %v", answer, err)
 		}
 	}
@@ -187,7 +187,7 @@ func TestManyAtOnce(t *testing.T) {
 		all.Go(func() {
 			for range 10 {
 				sender := fmt.Sprint(i)
-				if answer, err := c.Ask(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
+				if answer, err := c.Query(t.Context(), s.Addr().String(), from(sender)); answer != "DUNNO "+sender || err != nil {
 					t.Errorf("%s: %q, %v", sender, answer, err)
 				}
 			}

@@ -53,7 +53,7 @@ func TestPostgrey(t *testing.T) {
 	ask := func() (policy.Verdict, string) {
 		facts.Inquiry = policy.NewInquiry(t.Context(), time.Minute, nil)
 		for {
-			action, err := c.Ask(t.Context(), socket, Attributes(facts))
+			action, err := c.Query(t.Context(), socket, Attributes(facts))
 			if err == nil {
 				do, _, err := policy.ParseVerdict(action)
 				if err != nil {

@@ -149,9 +149,10 @@ func (c *Cluster) someone(n int) string {
 	return c.names[n%len(c.names)]
 }
 
-// level is the oldest level of the format that a node which runs takes for the cluster's; 0 where
-// none runs. It may be called from any goroutine.
-func (c *Cluster) level() int {
+// level is the oldest level of the format that a node takes for the cluster's; 0 where that is not
+// known. One that does not run may have missed the end of an upgrade, and takes mail at its old level
+// until it hears of that. It may be called from any goroutine.
+func (c *Cluster) level(upgraded bool) int {
 	c.mu.Lock()
 	names := c.names
 	c.mu.Unlock()
@@ -159,6 +160,8 @@ func (c *Cluster) level() int {
 	for _, name := range names {
 		if p := c.process(name); p != nil {
 			least, runs = min(least, p.node.Map().Level), true
+		} else if upgraded {
+			return 0
 		}
 	}
 	if !runs {

@@ -21,6 +21,8 @@ type Disk struct {
 	mu    sync.Mutex    // guards the rest
 	waits chan struct{} // closed when it hangs no longer; nil while it does not
 	room  int64         // bytes that can be written; below 0: as many as one likes
+
+	logs openLogs
 }
 
 // roomy is the room that a disk says it has which has no bound, bytes.
@@ -36,7 +38,8 @@ func newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, room: -1} }
 // probability kept, in percent. With 100 it is what a process leaves behind
 // that was killed.
 func (d *Disk) PowerLoss(kept int, r *rand.Rand) *Disk {
-	found := newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r}))
+	var found *Disk
+	d.logs.flushed(func() { found = newDisk(d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: r})) })
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	found.room = d.room
@@ -134,7 +137,11 @@ func (d *Disk) wrap(f vfs.File, err error) (vfs.File, error) {
 
 // Create implements vfs.FS.
 func (d *Disk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.wrap(d.mem.Create(name, c))
+	f, err := d.mem.Create(name, c)
+	if err == nil && c == writeAheadLog {
+		f = d.logs.add(f)
+	}
+	return d.wrap(f, err)
 }
 
 // OpenReadWrite implements vfs.FS.
@@ -144,7 +151,11 @@ func (d *Disk) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Open
 
 // ReuseForWrite implements vfs.FS.
 func (d *Disk) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return d.wrap(d.mem.ReuseForWrite(from, to, c))
+	f, err := d.mem.ReuseForWrite(from, to, c)
+	if err == nil && c == writeAheadLog {
+		f = d.logs.add(f)
+	}
+	return d.wrap(f, err)
 }
 
 // diskFile is a file that is written.

@@ -288,7 +288,7 @@ func judge(letters []*letter, k *sink, rec *record, log *diary) (faults []string
 		case l.fate == unsettled && arrived+len(births) > 0 && !rec.removed[id] && !log.isUnsettled(id):
 			blame(l, "451 was said, it has come, and it is not called unsettled: %d arrived", arrived)
 		}
-		if len(births) > 1 && !(l.again && log.isLeaderless()) {
+		if len(births) > 1 && !(l.again && (l.keyless || log.isLeaderless())) {
 			blame(l, "it was accepted %d times", len(births))
 		}
 		if len(births) == 0 && arrived > 0 {

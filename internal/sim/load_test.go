@@ -40,6 +40,8 @@ type letter struct {
 	rest time.Duration // that the client takes half-way
 	// again: whatever the client hears, it submits the message again, to other nodes.
 	again bool
+	// keyless: it was handed to a node that had not heard yet that keys are written.
+	keyless bool
 
 	fate   fate
 	told   string
@@ -78,8 +80,10 @@ type load struct {
 	every   time.Duration
 	rests   atomic.Bool // it submits nothing for now
 	again   bool        // some letters come again
-	sending sync.WaitGroup
-	letters []*letter // read after sending
+	// upgraded: the cluster began with an older program.
+	upgraded bool
+	sending  sync.WaitGroup
+	letters  []*letter // read after sending
 }
 
 // run submits until ctx ends, and waits for the answers.
@@ -126,7 +130,7 @@ func (s *load) draw() *letter {
 	if r.IntN(20) == 0 {
 		l.to = append(l.to, "nobody@sink2.example")
 	}
-	l.again = s.again && !l.smtp && s.cluster.level() == event.Newest // else nobody is known again
+	l.again = s.again && !l.smtp && s.cluster.level(s.upgraded) == event.Newest // else nobody is known again
 	return l
 }
 
@@ -169,7 +173,7 @@ func (s *load) repeat(l *letter) {
 	}
 	first := l.queued
 	next()
-	if l.fate == acknowledged && l.queued != first && !s.cluster.log.isLeaderless() {
+	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() {
 		s.cluster.log.complain("letter %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
 	}
 	l.fate, l.queued = acknowledged, first
@@ -183,6 +187,7 @@ func (s *load) hand(l *letter) {
 		return
 	}
 	defer p.door.inside.Done()
+	l.keyless = l.keyless || p.node.Map().Level < event.LevelOf(&event.Accepted{Key: event.Key{1}})
 	id, err := submit(p.queue, l)
 	if p.dead.Load() || p.fatal.Load() != nil {
 		l.fate, l.told = unknown, "the node died"

@@ -5,6 +5,7 @@ package sim_test
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +14,7 @@ import (
 	"time"
 )
 
-// edit replaces a text that stands once in a file of the module.
+// edit replaces a text that stands once in a file of the module. That of a bug lies within one function.
 type edit struct{ file, old, new string }
 
 // mutation is a bug that the simulation must find.
@@ -26,11 +27,18 @@ type mutation struct {
 	args []string
 }
 
+// preparations add what bugs need outside a function's body. They change no behaviour.
+var preparations = []edit{{
+	"cluster/transport/transport.go",
+	"func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}",
+	"func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { /* unused */ }\n\nvar beside sync.Map",
+}}
+
 // asynchronous has heartbeats handled beside Raft's main loop, as its own transport does.
 var asynchronous = []edit{{
 	"cluster/transport/transport.go",
-	"func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}",
-	"func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { beside.Store(t, f) }\n\nvar beside sync.Map",
+	"/* unused */",
+	"beside.Store(t, f)",
 }, {
 	"cluster/transport/serve.go",
 	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: answered}:",
@@ -269,15 +277,24 @@ const tries = "6"
 
 // The simulation has teeth: it finds every planted bug.
 func TestMutations(t *testing.T) {
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
+	overlay, dir := writeOverlay(t, plantAll(t)), t.TempDir()
+	binaries := map[string]string{}
 	for _, m := range mutations {
 		t.Run(m.name, func(t *testing.T) {
+			room := filepath.Join(moduleRoot, cmp.Or(m.room, "internal/sim"))
+			if binaries[room] == "" {
+				binary := filepath.Join(dir, fmt.Sprintf("%d.test", len(binaries)))
+				build := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", binary, ".")
+				build.Dir = room
+				if b, err := build.CombinedOutput(); err != nil {
+					t.Fatalf("build the mutant: %v\n%s", err, b)
+				}
+				binaries[room] = binary
+			}
+			binary := binaries[room]
 			t.Parallel()
 			began := time.Now()
-			out, failed := m.try(t, root)
+			out, failed := m.try(t, binary, room)
 			if !failed {
 				t.Errorf("nobody has found it:\n%s", end(out))
 				return
@@ -287,18 +304,11 @@ func TestMutations(t *testing.T) {
 	}
 }
 
-// try runs the tests in a build with the bug, and reports whether one failed.
-func (m mutation) try(t *testing.T, root string) (out string, failed bool) {
+// try runs the tests with the bug switched on, and reports whether one failed.
+func (m mutation) try(t *testing.T, binary, room string) (out string, failed bool) {
 	t.Helper()
-	dir := t.TempDir()
-	binary := filepath.Join(dir, "mutant.test")
-	build := exec.Command("go", "test", "-c", "-overlay", overlay(t, root, dir, m.plant), "-o", binary, ".")
-	build.Dir = filepath.Join(root, cmp.Or(m.room, "internal/sim"))
-	if b, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the mutant: %v\n%s", err, b)
-	}
 	run := exec.Command(binary, append([]string{"-test.run", m.run, "-test.v", "-test.failfast", "-test.count", tries, "-test.timeout", "5m"}, m.args...)...)
-	run.Dir = build.Dir
+	run.Dir, run.Env = room, append(os.Environ(), bugVariable+"="+m.name)
 	b, err := run.CombinedOutput()
 	out = string(b)
 	if !strings.Contains(out, "=== RUN") || strings.Contains(out, "panic: test timed out") {
@@ -307,28 +317,20 @@ func (m mutation) try(t *testing.T, root string) (out string, failed bool) {
 	return out, err != nil
 }
 
-// overlay writes the edited files and what -overlay wants to know of them.
-func overlay(t *testing.T, root, dir string, edits []edit) string {
+// writeOverlay writes the files, and returns the path of the list of them that -overlay takes.
+func writeOverlay(t *testing.T, files map[string]string) string {
 	t.Helper()
-	replaced := map[string]string{}
-	for _, e := range edits {
-		path := filepath.Join(root, e.file)
-		from := path
-		if edited, again := replaced[path]; again {
-			from = edited
-		}
-		b, err := os.ReadFile(from)
-		if err != nil {
+	root, err := filepath.Abs(moduleRoot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, replaced := t.TempDir(), map[string]string{}
+	for name, text := range files {
+		edited := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if err := os.WriteFile(edited, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if n := strings.Count(string(b), e.old); n != 1 {
-			t.Fatalf("%s has this text %d times instead of once; plant the bug where its guard is now:\n%s", e.file, n, e.old)
-		}
-		edited := filepath.Join(dir, strings.ReplaceAll(e.file, "/", "_"))
-		if err := os.WriteFile(edited, []byte(strings.Replace(string(b), e.old, e.new, 1)), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		replaced[path] = edited
+		replaced[filepath.Join(root, name)] = edited
 	}
 	b, err := json.Marshal(map[string]any{"Replace": replaced})
 	if err != nil {

@@ -90,7 +90,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 	}
 	defer k.close()
 	defer c.Close()
-	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again}
+	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again, upgraded: l.level != 0}
 	ctx, cancel := context.WithCancel(context.Background())
 	loaded := make(chan struct{})
 	go func() {

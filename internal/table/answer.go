@@ -33,9 +33,9 @@ type Answer struct {
 
 // Table is one that answers; safe for concurrent use.
 type Table interface {
-	// Ask returns what is said; false where nothing is. An error says that nobody can
+	// Lookup returns what is said; false where nothing is. An error says that nobody can
 	// tell now, and is never to be taken for that.
-	Ask(q Question) (a Answer, found bool, err error)
+	Lookup(q Question) (a Answer, found bool, err error)
 	// Look reads again what has changed, and is called about twice a second by one
 	// goroutine. The error is a Fault or Faults, told once each: the table stays as
 	// it was.

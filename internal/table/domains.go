@@ -149,8 +149,8 @@ func (d *Domains) of(domain string) string {
 	return strings.ReplaceAll(d.path, Domain, domain)
 }
 
-// Ask implements Table.
-func (d *Domains) Ask(q Question) (Answer, bool, error) {
+// Lookup implements Table.
+func (d *Domains) Lookup(q Question) (Answer, bool, error) {
 	key := fold(nil, []byte(q.Key))
 	path := d.of(string(key[bytes.LastIndexByte(key, '@')+1:]))
 	if path == "" {
@@ -160,7 +160,7 @@ func (d *Domains) Ask(q Question) (Answer, bool, error) {
 	if f == nil || err != nil {
 		return Answer{}, false, err
 	}
-	return f.Ask(q)
+	return f.Lookup(q)
 }
 
 // file is that of a path; nil where there is none.

@@ -69,8 +69,8 @@ func (f *File) Skipped() Faults { return f.now.Load().skipped }
 // Size is how many entries there are.
 func (f *File) Size() int { return f.now.Load().size() }
 
-// Ask implements Table.
-func (f *File) Ask(q Question) (Answer, bool, error) {
+// Lookup implements Table.
+func (f *File) Lookup(q Question) (Answer, bool, error) {
 	a, ok := f.now.Load().lookUp(q)
 	if ok && q.Explain {
 		a.File = f.path

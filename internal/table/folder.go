@@ -35,9 +35,9 @@ func OpenFolder(path string) (*Folder, error) {
 // Close ends it.
 func (f *Folder) Close() error { return f.root.Close() }
 
-// Ask implements Table. What leads out of the directory is no key of it, and neither is
+// Lookup implements Table. What leads out of the directory is no key of it, and neither is
 // a name that begins with a dot, as those that a mounted volume keeps for itself.
-func (f *Folder) Ask(q Question) (a Answer, found bool, err error) {
+func (f *Folder) Lookup(q Question) (a Answer, found bool, err error) {
 	given := strings.TrimSpace(q.Key)
 	for _, name := range []string{given, string(fold(nil, []byte(given)))} {
 		if !inFolder(name) {

@@ -33,7 +33,7 @@ func TestLater(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, found, err := l.Ask(Question{Key: "a"}); found || err == nil {
+	if _, found, err := l.Lookup(Question{Key: "a"}); found || err == nil {
 		t.Errorf("a missing table answers %v, %v", found, err)
 	}
 	if err := os.WriteFile(path, []byte("a b\n"), 0o600); err != nil {
@@ -45,7 +45,7 @@ func TestLater(t *testing.T) {
 	if err := l.Look(); err != nil {
 		t.Fatal(err)
 	}
-	if a, found, err := l.Ask(Question{Key: "a"}); !found || a.Text != "b" || err != nil {
+	if a, found, err := l.Lookup(Question{Key: "a"}); !found || a.Text != "b" || err != nil {
 		t.Errorf("%v, %v, %v", a, found, err)
 	}
 }
@@ -61,7 +61,7 @@ func TestFind(t *testing.T) {
 		t.Fatal(err)
 	}
 	for key, want := range map[string]string{"x@corp.example": "", "x@post.example": "all", "x@a.shop.example": "", "ann@far.example": ""} {
-		if a, _, err := f.Ask(Question{Key: key, Whole: true}); err != nil || a.Text != want {
+		if a, _, err := f.Lookup(Question{Key: key, Whole: true}); err != nil || a.Text != want {
 			t.Errorf("%s is %q, %v, want %q", key, a.Text, err, want)
 		}
 	}

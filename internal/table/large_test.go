@@ -47,7 +47,7 @@ func BenchmarkMillion(b *testing.B) {
 			}
 			b.ResetTimer()
 			for i := 0; b.Loop(); i++ {
-				if _, _, err := f.Ask(Question{Key: keys[i%len(keys)], Whole: true}); err != nil {
+				if _, _, err := f.Lookup(Question{Key: keys[i%len(keys)], Whole: true}); err != nil {
 					b.Fatal(err)
 				}
 			}

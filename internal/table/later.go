@@ -18,10 +18,10 @@ func OpenLater(path string, o Options) (*Later, error) {
 	return l, l.Look()
 }
 
-// Ask implements Table.
-func (l *Later) Ask(q Question) (Answer, bool, error) {
+// Lookup implements Table.
+func (l *Later) Lookup(q Question) (Answer, bool, error) {
 	if f := l.file.Load(); f != nil {
-		return f.Ask(q)
+		return f.Lookup(q)
 	}
 	return Answer{}, false, Fault{File: l.path, What: "the file is not there yet"}
 }

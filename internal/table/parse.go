@@ -80,8 +80,8 @@ func quoted(key string) string {
 // constant is a table without a file.
 type constant struct{ content }
 
-// Ask implements Table.
-func (c constant) Ask(q Question) (Answer, bool, error) {
+// Lookup implements Table.
+func (c constant) Lookup(q Question) (Answer, bool, error) {
 	a, ok := c.lookUp(q)
 	a.File, a.Line = "", 0
 	return a, ok, nil

@@ -35,7 +35,7 @@ func open(t testing.TB, text string, o Options) *File {
 // says is what a table answers, "-" for nothing.
 func says(t testing.TB, table Table, key string, whole bool) string {
 	t.Helper()
-	a, ok, err := table.Ask(Question{Key: key, Whole: whole})
+	a, ok, err := table.Lookup(Question{Key: key, Whole: whole})
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -115,11 +115,11 @@ func TestForms(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	a, _, _ := table.Ask(Question{Key: "x@night shift", Explain: true})
+	a, _, _ := table.Lookup(Question{Key: "x@night shift", Explain: true})
 	if a.Line != 0 {
 		t.Errorf("%+v", a)
 	}
-	a, _, _ = table.Ask(Question{Key: "ALONE", Explain: true})
+	a, _, _ = table.Lookup(Question{Key: "ALONE", Explain: true})
 	if a.Line != 18 || a.Key != "alone" || a.File != table.path {
 		t.Errorf("%+v", a)
 	}
@@ -297,7 +297,7 @@ endif
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	a, _, _ := table.Ask(Question{Key: "support-1@corp.example", Explain: true, Mark: func(s string) string { return "<" + s + ">" }})
+	a, _, _ := table.Lookup(Question{Key: "support-1@corp.example", Explain: true, Mark: func(s string) string { return "<" + s + ">" }})
 	if a.Text != "tickets+<1>@corp.example, <1>x <1> $1" || a.Line != 3 || a.Key != `^support-([0-9]+)@corp\.example$` {
 		t.Errorf("%+v", a)
 	}

@@ -146,11 +146,20 @@ func (r *Rule) wouldBe(state *tls.ConnectionState, err error, roots *x509.CertPo
 	case state == nil || len(state.PeerCertificates) == 0:
 		return err
 	}
+	return r.Verify(state, roots)
+}
+
+// Verify tells why WebPKI does not confirm the server of a session for the host's name, whatever
+// the rule demands.
+func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
+	if len(state.PeerCertificates) == 0 || r.host == "" {
+		return errors.New("no certificate, or no name to compare it with")
+	}
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: r.policy.checker.now(), DNSName: r.host}
 	for _, c := range state.PeerCertificates[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	_, err = state.PeerCertificates[0].Verify(o)
+	_, err := state.PeerCertificates[0].Verify(o)
 	return err
 }
 

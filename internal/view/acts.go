@@ -250,6 +250,7 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	if !ok {
 		return problem(http.StatusNotFound, "There is no such act"), nil
 	}
+	seen := seenNow()
 	m, err := count(v)
 	switch {
 	case unanswered(v, err):
@@ -266,7 +267,7 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	f := form{
 		Question: tell.Of(d.verb, " ", what, "?"), Means: d.means, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Leave them", Grave: d.grave,
 		Button: d.verb + " " + what, Facts: facts(v, d, &m),
-		Hidden: []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}},
+		Hidden: []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
 		Record: tell.Of("Each message has on record that ", v.who.Name, " did it."),
 	}
 	if d.why {
@@ -342,7 +343,11 @@ func facts(v *visit, d deed, m *meant) (all []tell.Fact) {
 			text = tell.Of(text, ", most of ", tell.Named(busiest), " (", tell.Count(uint64(most)), ")")
 		}
 		all = append(all, tell.Fact{Word: d.done, Text: tell.Of(text, ". ", tell.To(tell.SearchURL(v.FormValue("q")), "See them"))})
-		all = append(all, tell.Fact{Word: "Accepted", Text: tell.Of("between ", v.clock.At(m.first), " and ", v.clock.At(m.last), ". What comes later is not touched")})
+		when := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
+		if v.clock.At(m.first) == v.clock.At(m.last) {
+			when = v.clock.In(m.last)
+		}
+		all = append(all, tell.Fact{Word: "Accepted", Text: tell.Of(when, ". What comes later is not touched")})
 	}
 	if len(m.missing) > 0 {
 		all = append(all, tell.Fact{Word: "Not asked", Text: tell.Of(tell.Named(strings.Join(m.missing, "; ")))})

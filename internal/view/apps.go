@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"net/http"
+	"strings"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/view/tell"
@@ -27,10 +28,27 @@ func (s *Server) app(v *visit) (page, error) {
 	for i := range known {
 		if one := &known[i]; one.Name == name {
 			one.Mail = s.sent(v, name)
-			return page{name: "app", title: name, here: "Apps", main: tell.AppOf(v.clock, one), live: true}, nil
+			main := struct {
+				tell.App
+				// Lift is where suppressions are lifted; "" for who may not.
+				Lift string
+			}{App: tell.AppOf(v.clock, one)}
+			if v.may() {
+				main.Lift = tell.AppURL(name) + "/lift"
+			}
+			return page{name: "app", title: name, here: "Apps", main: main, live: true}, nil
 		}
 	}
 	return problem(http.StatusNotFound, "There is no such application", "None of this name has a key: "+name+"."), nil
+}
+
+// lift has a suppressed recipient get the mail of an application again.
+func (s *Server) lift(v *visit) (page, error) {
+	name := v.PathValue("name")
+	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.who.Name); err != nil {
+		return page{}, err
+	}
+	return page{to: tell.AppURL(name)}, nil
 }
 
 // known are the applications; answered: some node has a port for them.

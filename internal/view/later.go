@@ -63,6 +63,8 @@ const (
 	// often is for what the first page cannot do without. Other nodes have to be asked, and beside a
 	// full load each of them takes its time.
 	often
+	// counts is for what a page about counts has nothing to show without.
+	counts
 )
 
 // terms are on which answers are shown. An answer that is not fresh is asked for anew; a page shows
@@ -73,6 +75,7 @@ type terms struct{ fresh, good, most, kept time.Duration }
 var paces = map[pace]terms{
 	seldom: {fresh: 15 * time.Second, good: 20 * time.Second, most: 60 * time.Millisecond, kept: time.Minute},
 	often:  {fresh: time.Second, good: 5 * time.Second, most: patience, kept: 5 * time.Second},
+	counts: {fresh: 10 * time.Second, good: 10 * time.Second, most: patience, kept: 20 * time.Second},
 }
 
 const (

@@ -16,7 +16,6 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/view/access"
-	"quorumta/internal/view/tally"
 )
 
 // visitor opens pages of a view whose node answers by a handler.
@@ -37,7 +36,6 @@ func visiting(t *testing.T, role string, node http.HandlerFunc, sites map[string
 			}
 			return map[string]*api.Sites{"n1": sites[name]}
 		},
-		Hours: func(context.Context) [][]tally.Hour { return nil },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -36,8 +36,8 @@ func about(v *visit) (o ordered, ok bool) {
 // meanings are what somebody may mean who suspends the mail of a page that has a name: that of a
 // domain, and of a host by which the mail of other domains goes too. The likelier one is first.
 func (s *Server) meanings(v *visit, name string) []field {
-	host := field{Name: "all that goes by the host " + tell.Visible(name) + ", whomever it is for", Value: "site"}
-	domain := field{Name: "what is addressed to " + tell.Visible(name), Value: "domain"}
+	host := field{Name: "all by this host, to anybody", Value: "site"}
+	domain := field{Name: "all to this domain", Value: "domain"}
 	if _, err := netip.ParseAddr(name); err == nil || strings.ContainsAny(name, " :") {
 		return []field{host} // no domain has such a name
 	}
@@ -70,11 +70,11 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 	o, ok := about(v)
 	ends := v.PathValue("order") == "resume"
 	if !ok || !ends && v.PathValue("order") != "suspend" {
-		return problem(http.StatusNotFound, "There is no such page"), nil
+		return noSuchPage(), nil
 	}
 	f := form{
-		Question: tell.Of("Suspend ", o.describe(), "?"), Means: "It is accepted and waits, on all nodes. It uses up no attempt.",
-		To: v.URL.EscapedPath(), Back: o.page(), Leave: "Leave it", Button: "Suspend " + o.describe().String(),
+		Question: tell.Of("Suspend ", o.describe(), "?"), Means: "It is accepted and held here, on all nodes: also what is yet to come. It uses up no attempt.",
+		Hidden: []field{seenNow()}, To: v.URL.EscapedPath(), Back: o.page(), Leave: "Leave it", Button: "Suspend " + o.describe().String(),
 		Fields: []field{{Name: "for", Label: "How long?", Choices: lasts}, {Name: "why", Label: "Why?", Hint: "Whoever wonders later reads it.", Needed: true}},
 		Record: tell.Of("It goes on record that ", v.who.Name, " did it, and why."),
 	}
@@ -94,9 +94,12 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 func (s *Server) order(v *visit) (page, error) {
 	o, ok := about(v)
 	q := api.OrderRequest{Subject: o.subject, Name: o.name, Why: v.PostFormValue("why")}
-	switch {
+	switch newer := s.orderedSince(v, o); {
 	case !ok:
-		return problem(http.StatusNotFound, "There is no such page"), nil
+		return noSuchPage(), nil
+	case newer != nil:
+		return problem(http.StatusConflict, "Somebody else was quicker",
+			newer.By+" has suspended "+o.describe().String()+" since your page was made: "+newer.Why, "Nothing was done. Look at it, and decide again."), nil
 	case v.PathValue("order") == "resume":
 		q.End = true
 		if v.PathValue("subject") == "" { // what its page shows: orders about the site, and about a domain of its name
@@ -114,7 +117,7 @@ func (s *Server) order(v *visit) (page, error) {
 			q.Until = &api.Time{Time: v.clock.Now.Add(d)}
 		}
 	default:
-		return problem(http.StatusNotFound, "There is no such page"), nil
+		return noSuchPage(), nil
 	}
 	if _, err := v.api.Order(v.Context(), q); err != nil {
 		return page{}, err
@@ -133,7 +136,7 @@ func (s *Server) previewStop(v *visit) (page, error) {
 	f := form{
 		Question: tell.Of("Stop ", tell.Named(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster", Leave: "Leave it running",
 		Means:  "It hands its work to the others, finishes what it has begun, and ends. Start it again on its machine.",
-		Record: tell.Of("The log has that ", v.who.Name, " did it."),
+		Record: tell.Of("It goes on record that ", v.who.Name, " did it."),
 	}
 	for _, n := range tell.NodesOf(v.clock, status) {
 		if n.Name == name {
@@ -141,7 +144,10 @@ func (s *Server) previewStop(v *visit) (page, error) {
 			f.Button, f.Grave = "Stop "+name, n.Stop != "Yes"
 		}
 	}
-	if f.Button == "" {
+	if f.Button != "" && len(status.Nodes) > 1 && status.Needs(name) != "" {
+		f.Question, f.Button = tell.Of(tell.Named(name), " is needed"), ""
+		f.Means, f.Record = "Mail would wait without it.", tell.Of("On a node, quorumta cluster drain --force stops it all the same.")
+	} else if f.Button == "" {
 		return problem(http.StatusNotFound, "There is no such node", "The page of the cluster names all: "+name+" is none of them."), nil
 	}
 	return page{name: "act", title: "Stop " + name, here: "Cluster", main: f}, nil

@@ -146,18 +146,23 @@ func (s *Server) write(v *visit, p page) {
 		Title: p.title, Who: v.who.Name, Does: does[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
 		Zone: v.clock.Zone.String(), AsOf: v.clock.Exactly(v.clock.Now), Zoned: v.clock.Called(), Node: s.o.Node, Main: p.main, Again: look.Again{Soon: p.going},
 	}
-	for _, one := range []look.Page{{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Sites", To: "/sites"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}} {
-		one.Here = one.Name == p.here
-		f.Pages = append(f.Pages, one)
+	f.Pages = []look.Page{{Name: "Overview", To: "/", Here: p.here == "Overview"}}
+	for _, name := range []string{"Messages", "Sites", "Senders", "Charts", "Cluster", "Apps", "Audit"} {
+		f.Pages = append(f.Pages, look.Page{Name: name, To: "/" + strings.ToLower(name), Here: name == p.here})
 	}
 	here := v.URL.RequestURI()
 	if p.live {
 		f.Live = "/live?page=" + url.QueryEscape(here)
 	}
+	connects := "connect-src 'self'"
 	for name, at := range s.o.Elsewhere() {
+		if u, err := url.Parse(at); err == nil && !strings.ContainsAny(u.Host, ";,'[") {
+			connects += " " + u.Scheme + "://" + u.Host // the script looks which of them answers
+		}
 		f.Elsewhere = append(f.Elsewhere, look.Page{Name: name, To: strings.TrimSuffix(at, "/") + here})
 	}
 	slices.SortFunc(f.Elsewhere, func(a, b look.Page) int { return strings.Compare(a.Name, b.Name) })
+	v.w.Header().Set("Content-Security-Policy", strings.Replace(policy, "connect-src 'self'", connects, 1))
 	s.send(v.w, p.name, p.status, f)
 }
 

@@ -1,13 +1,9 @@
 package view
 
 import (
-	"encoding/csv"
-	"fmt"
 	"net/http"
-	"regexp"
+	"strconv"
 	"strings"
-	"time"
-	"unicode/utf8"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mail"
@@ -28,7 +24,8 @@ func (s *Server) messages(v *visit) (page, error) {
 		p.main = tell.Unsearched("Which message?", "")
 		return p, nil
 	}
-	found, err := v.api.Search(v.Context(), api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()})
+	ask := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
+	found, err := v.api.Search(v.Context(), ask)
 	switch {
 	case unanswered(v, err):
 		return p, err
@@ -36,16 +33,33 @@ func (s *Server) messages(v *visit) (page, error) {
 		p.status, p.main = http.StatusBadRequest, tell.Unsearched("That cannot be looked for", sentence(err.Error()))
 		return p, nil
 	}
+	if p.title = tell.Visible(query); found.OnlyRefused {
+		refused, err := v.api.Refusals(v.Context(), ask)
+		if err == nil {
+			p.main = tell.RefusalsOf(v.clock, query, found.Understood, refused)
+		}
+		return p, err
+	}
 	if len(found.Messages) == 1 && found.Cursor == "" && isID(query, found.Messages[0].ID) {
 		return page{to: tell.MessageURL(string(found.Messages[0].ID))}, nil
 	}
 	main := tell.FoundOf(v.clock, query, found, v.may())
-	if len(found.Messages) == 0 && found.Cursor == "" {
+	if ask.Limit = fewRefusals; ask.Cursor == "" {
+		refused, err := v.api.Refusals(v.Context(), ask)
+		if err != nil {
+			refused = &api.Refusals{Missing: []string{"what was refused: " + err.Error()}}
+		}
+		main.Beside(v.clock, query, refused)
+	}
+	if len(found.Messages)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
 		main.Meant(s.alike(v, query))
 	}
-	p.title, p.main = tell.Visible(query), main
+	p.main = main
 	return p, nil
 }
+
+// fewRefusals is how many stand beside the messages that a search finds.
+const fewRefusals = 5
 
 // isID reports whether somebody has looked for one message by an id: it is opened at once.
 func isID(query string, id mail.MessageID) bool {
@@ -65,6 +79,8 @@ func (s *Server) message(v *visit) (page, error) {
 		return page{}, err
 	}
 	m := tell.MessageOf(v.clock, id, show, v.FormValue("each") != "")
+	first, _ := strconv.Atoi(v.FormValue("recipients")) // what is no number is the beginning
+	m.ListFrom(first)
 	main := struct {
 		tell.Message
 		Acts []tell.Button
@@ -74,6 +90,12 @@ func (s *Server) message(v *visit) (page, error) {
 	}
 	if m.Open && v.may() {
 		main.Acts = actsOn(m)
+	}
+	if show.KeptUntil != nil && v.may() {
+		main.Acts = []tell.Button{{Name: "Send again…", To: tell.MessageURL(string(id)) + "/resend"}}
+	}
+	if !m.Open {
+		main.Facts = append(main.Facts, resent(v)...)
 	}
 	if m.Lost.Sender != "" {
 		s.heard(v, &main.Message)
@@ -89,17 +111,25 @@ func (s *Server) message(v *visit) (page, error) {
 }
 
 func (s *Server) sites(v *visit) (page, error) {
+	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
+		return page{to: tell.SiteURL(mail.Fold(name))}, nil
+	}
 	return page{name: "sites", title: "Sites", here: "Sites", main: tell.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
 }
 
 func (s *Server) site(v *visit) (page, error) {
 	k := tell.SiteKnown{Name: v.PathValue("name")}
 	k.Nodes = s.everywhere(v, k.Name)
-	k.Open = s.search(v, tell.Term("to", k.Name)+" is:open")
+	k.Term, k.Backlog = tell.Term("to", k.Name), s.backlog(v)
+	k.Open = s.search(v, k.Term+" is:open")
+	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, and no domain of waiting mail
+		k.Term = tell.Term("host", k.Name)
+		k.Open = s.search(v, k.Term+" is:open")
+	}
 	if !strings.ContainsAny(k.Name, " :") {
 		k.Outcomes = s.outcomes(v, k.Name)
-		k.Waiting = s.waiting(v, k.Name)
 	}
+	k.Day = s.chart(v, api.ChartRequest{Of: k.Of(), Name: k.Name}, seldom)
 	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
 		s.behind(v, &k) // a domain, whose mail shares a site with others
 	}
@@ -112,73 +142,4 @@ func (s *Server) cluster(v *visit) (page, error) {
 		return page{}, err
 	}
 	return page{name: "cluster", title: "Cluster", here: "Cluster", main: tell.ClusterOf(v.clock, status, v.may()), live: true}, nil
-}
-
-// mostSaved is how many messages are in a file.
-const mostSaved = 10_000
-
-// csv saves what was found. It ends with a row "incomplete" where that is not all.
-func (s *Server) csv(v *visit) {
-	query := v.FormValue("q")
-	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
-	ask := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
-	found, err := v.api.Search(v.Context(), ask)
-	switch {
-	case unanswered(v, err):
-		s.write(v, failed(v, err))
-		return
-	case err != nil:
-		http.Error(v.w, sentence(err.Error()), http.StatusBadRequest)
-		return
-	}
-	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
-	v.w.Header().Set("Content-Disposition", `attachment; filename="messages.csv"`)
-	out := csv.NewWriter(v.w)
-	defer out.Flush()
-	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
-	for rows := 0; ; {
-		for i := range found.Messages {
-			_ = out.Write(record(v, &found.Messages[i]))
-		}
-		for _, missing := range found.Missing {
-			_ = out.Write([]string{"incomplete", cell(missing)})
-		}
-		rows, ask.Cursor = rows+len(found.Messages), found.Cursor
-		switch {
-		case ask.Cursor == "":
-			return
-		case rows >= mostSaved:
-			_ = out.Write([]string{"incomplete", fmt.Sprintf("there are more than %d messages", mostSaved)})
-			return
-		}
-		if found, err = v.api.Search(v.Context(), ask); err != nil {
-			_ = out.Write([]string{"incomplete", cell(err.Error())})
-			return
-		}
-	}
-}
-
-// record is a message as a row of a file.
-func record(v *visit, m *api.Found) []string {
-	next := ""
-	if m.Next != nil {
-		next = m.Next.In(v.clock.Zone).Format(time.RFC3339)
-	}
-	return []string{
-		string(m.ID), m.At.In(v.clock.Zone).Format(time.RFC3339), m.State, cell(m.From), cell(strings.Join(m.To, " ")),
-		fmt.Sprint(m.Recipients), cell(m.Subject), cell(m.Host), cell(m.Reply), next,
-	}
-}
-
-// hidden are formulas behind a semicolon: where that divides columns, as in much of Europe, each is
-// at the beginning of a cell.
-var hidden = regexp.MustCompile(`;([ "']*(?:[=+@|%＝＋－＠]|-[^)]))`)
-
-// cell is a text that a spreadsheet does not take for a formula.
-func cell(text string) string {
-	text = hidden.ReplaceAllString(tell.Visible(text), ";'$1")
-	if first, _ := utf8.DecodeRuneInString(strings.TrimLeft(text, " ")); strings.ContainsRune("=+-@|%＝＋－＠", first) {
-		return "'" + text
-	}
-	return text
 }

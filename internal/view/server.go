@@ -16,7 +16,6 @@ import (
 	"quorumta/internal/fault"
 	"quorumta/internal/view/access"
 	"quorumta/internal/view/look"
-	"quorumta/internal/view/tally"
 )
 
 // Options says what is shown, where and to whom. Fields without a comment are needed.
@@ -34,13 +33,14 @@ type Options struct {
 	// Sites are what each node knows of sites, or of the one with the name; nil for a node that
 	// does not answer before ctx ends.
 	Sites func(ctx context.Context, name string) map[string]*api.Sites
-	// Hours are what became of mail in the last hours, by what each node that answers has
-	// counted.
-	Hours func(ctx context.Context) [][]tally.Hour
 	// Apps are the applications that send mail by HTTP; nil: none can.
 	Apps func(ctx context.Context) []api.Application
+	// Unsuppress has an address get mail of an application again, and records by whom.
+	Unsuppress func(ctx context.Context, application, address, by string) error
 	// Work asks another node how far an act is that was begun there; nil: it has forgotten it.
 	Work func(ctx context.Context, node, id string) (*Work, error)
+	// Forecast plays the mail on record through a configuration, and tells how far it is meanwhile.
+	Forecast func(context.Context, api.ForecastRequest, func(*api.ForecastPart) error) (*api.Forecast, error)
 	// Guard is what the port has in common with others; the zero Guard: nothing.
 	Guard clients.Guard
 	Log   *slog.Logger
@@ -54,9 +54,12 @@ type Server struct {
 	// streams are places for those that follow changes.
 	streams chan struct{}
 	// each bounds those of one person.
-	each  *clients.Limit
-	slow  slow
-	works works
+	each      *clients.Limit
+	slow      slow
+	works     works
+	forecasts forecasts
+	// resending is held while a message is sent again.
+	resending sync.Mutex
 	// over ends with Serve, and what goes on without its page with it.
 	over context.Context
 	end  context.CancelFunc
@@ -197,21 +200,34 @@ func (s *Server) behindDoor() *http.ServeMux {
 	add("GET /messages", access.Look, s.messages)
 	mux.Handle("GET /messages.csv", s.guarded(access.Look, s.csv))
 	add("GET /message/{id}", access.Look, s.message)
+	add("GET /message/{id}/resend", access.Operate, s.previewResend)
+	add("POST /message/{id}/resend", access.Operate, s.resend)
+	add("GET /charts", access.Look, s.charts)
+	add("GET /senders", access.Look, s.senders)
+	add("GET /audit", access.Look, s.audit)
 	add("GET /sites", access.Look, s.sites)
 	add("GET /site/{name}", access.Look, s.site)
 	add("GET /cluster", access.Look, s.cluster)
+	add("GET /config", access.Administer, s.config)
+	add("POST /config/try", access.Administer, s.beginForecast)
+	add("GET /config/try/{id}", access.Administer, s.forecast)
+	add("POST /config/try/{id}", access.Administer, s.push)
+	add("POST /config/confirm", access.Administer, s.confirm)
 	add("GET /apps", access.Look, s.apps)
 	add("GET /app/{name}", access.Look, s.app)
+	add("POST /app/{name}/lift", access.Operate, s.lift)
 	add("GET /act", access.Operate, s.choose)
 	add("GET /act/{act}", access.Operate, s.preview)
 	add("POST /act/{act}", access.Operate, s.act)
 	add("GET /done/{node}/{id}", access.Operate, s.done)
+	add("GET /site/{name}/reroute", access.Operate, s.previewReroute)
+	add("POST /site/{name}/reroute", access.Operate, s.reroute)
 	add("GET /site/{name}/{order}", access.Operate, s.previewOrder)
 	add("POST /site/{name}/{order}", access.Operate, s.order)
 	add("GET /of/{subject}/{name}/{order}", access.Operate, s.previewOrder)
 	add("POST /of/{subject}/{name}/{order}", access.Operate, s.order)
 	add("GET /node/{name}/stop", access.Operate, s.previewStop)
 	add("POST /node/{name}/stop", access.Operate, s.stop)
-	add("/", access.Look, func(*visit) (page, error) { return problem(http.StatusNotFound, "There is no such page"), nil })
+	add("/", access.Look, func(*visit) (page, error) { return noSuchPage(), nil })
 	return mux
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"quorumta/internal/fault"
 	"quorumta/internal/mail"
 	"quorumta/internal/view/access"
-	"quorumta/internal/view/tally"
 	"quorumta/internal/view/tell"
 )
 
@@ -29,8 +27,7 @@ func (s *Server) first(v *visit) *tell.Known {
 	all.Go(func() { k.Doubts = s.search(v, "is:in-doubt") })
 	all.Go(func() { k.Held = s.search(v, "is:held") })
 	all.Go(func() { k.Backlog = s.backlog(v) })
-	all.Go(func() { k.Outcomes = s.outcomes(v, "") })
-	all.Go(func() { k.Hours = s.hours(v) })
+	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, seldom) })
 	all.Wait()
 	return k
 }
@@ -68,36 +65,11 @@ func (s *Server) backlog(v *visit) *api.Backlog {
 	})
 }
 
-// waiting is what waits for a domain; nil where that is not known.
-func (s *Server) waiting(v *visit, domain string) *api.Waiting {
-	if all := s.backlog(v); all != nil {
-		if i := slices.IndexFunc(all.Domains, func(w api.Waiting) bool { return strings.EqualFold(w.Domain, domain) }); i >= 0 {
-			return &all.Domains[i]
-		}
-	}
-	return nil
-}
-
-// outcomes are what attempts came to in a day, for all recipients or those of a domain.
+// outcomes are what attempts came to in a day, for the recipients of a domain.
 func (s *Server) outcomes(v *visit, domain string) *api.OutcomeList {
 	return later(s, v, "outcomes "+domain, seldom, func(ctx context.Context) (*api.OutcomeList, error) {
 		return v.api.Outcomes(ctx, api.OutcomesRequest{Domain: domain})
 	})
-}
-
-// hours are how long deliveries took, as all nodes have counted.
-func (s *Server) hours(v *visit) []tally.Hour {
-	all := later(s, v, "hours", seldom, func(ctx context.Context) (*[]tally.Hour, error) {
-		var all []tally.Hour
-		for _, node := range s.o.Hours(ctx) {
-			all = append(all, node...)
-		}
-		return &all, nil
-	})
-	if all == nil {
-		return nil
-	}
-	return *all
 }
 
 // routed is where the mail of an open message goes, as its route tells it.
@@ -192,8 +164,11 @@ func (s *Server) route(v *visit, m *tell.Message) {
 	if words := secured[r.TLS]; words != "" {
 		m.Route = append(m.Route, tell.Fact{Word: "TLS", Text: tell.Of(words)})
 	}
-	if r.Site != "" {
-		m.Route = append(m.Route, tell.Fact{Word: "Site", Text: tell.Of(tell.Leading(tell.SiteURL(r.Site), tell.SiteName(r.Site, nil)))})
+	if name := r.Site; name != "" {
+		if len(r.Hosts) > 0 {
+			name = r.Hosts[0].Name
+		}
+		m.Route = append(m.Route, tell.Fact{Word: "Site", Text: tell.Of(tell.Leading(tell.SiteURL(name), tell.SiteName(r.Site, nil)))})
 	}
 }
 

@@ -108,7 +108,7 @@ func TestOtherPortsStayOpen(t *testing.T) {
 func TestAFileHasOneHead(t *testing.T) {
 	w := opened(t, "/messages.csv?q=x", &api.Search{Cursor: "06h9agcppr01frnsjrz0"}, &api.Search{Messages: one(), Cursor: "06h9agcppr01frnsjry9"}, nil)
 	rows := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
-	if len(rows) != 3 || !strings.HasPrefix(rows[0], "id,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
+	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
 		t.Errorf("%q", rows)
 	}
 }
@@ -249,5 +249,36 @@ func TestABrokenListenerIsTold(t *testing.T) {
 		}
 	case <-time.After(time.Minute):
 		t.Error("nobody learns that the view is gone")
+	}
+}
+
+func TestOperatorsLiftSuppressions(t *testing.T) {
+	for role, want := range map[string]string{access.Look: "", access.Operate: "shop max@y.example lena"} {
+		s, in, lifted := server(t, []*api.Search{{}}), httptest.NewRecorder(), ""
+		s.o.Apps = func(context.Context) []api.Application {
+			return []api.Application{{Name: "shop", Suppressed: 1, Suppressions: []api.Suppression{{Address: "max@y.example"}}}}
+		}
+		s.o.Unsuppress = func(_ context.Context, application, address, by string) error {
+			lifted = application + " " + address + " " + by
+			return nil
+		}
+		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", role), nil))
+		page := httptest.NewRecorder()
+		for _, r := range []*http.Request{
+			httptest.NewRequest(http.MethodGet, "/app/shop", nil), httptest.NewRequest(http.MethodPost, "/app/shop/lift", strings.NewReader("address=max@y.example")),
+		} {
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.AddCookie(in.Result().Cookies()[0])
+			s.Handler().ServeHTTP(page, r)
+		}
+		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Lift`); lifted != want || offered != (want != "") {
+			t.Errorf("%s: offered %v, lifted %q", role, offered, lifted)
+		}
+	}
+}
+
+func TestADomainWithoutMailHasAPage(t *testing.T) {
+	if to := opened(t, "/sites?name=+@Campus.example.").Header().Get("Location"); to != "/site/campus.example" {
+		t.Errorf("it leads to %q", to)
 	}
 }

@@ -178,7 +178,13 @@ func (s *Server) work(v *visit, d deed, work *Work, ids []string) {
 			trying, cancel := context.WithTimeout(ctx, tryTime)
 			defer cancel()
 			err := errBroken
-			_ = fault.Try(s.o.Log, "act "+work.Act+" on "+id, func() { err = d.do(trying, v.api, mail.MessageID(id), v.PostForm) })
+			_ = fault.Try(s.o.Log, "act "+work.Act+" on "+id, func() {
+				if changed := changedSince(trying, v, mail.MessageID(id)); changed != nil {
+					err = changed
+					return
+				}
+				err = d.do(trying, v.api, mail.MessageID(id), v.PostForm)
+			})
 			s.works.tried(work, err)
 		})
 	}

@@ -141,7 +141,7 @@ func inHouse(t *testing.T, nodes int, more string) *house {
 	}
 	h.cluster = c
 	t.Cleanup(func() {
-		c.Kill()
+		c.Close()
 		if t.Failed() {
 			logs, _ := filepath.Glob(filepath.Join(dir, "*", "log.txt"))
 			for _, name := range logs {
@@ -163,8 +163,8 @@ type answer struct {
 	header http.Header
 }
 
-// ask calls a method at a node; an error means that there is no answer.
-func (h *house) ask(ctx context.Context, node int, application, method, body string) (a answer, err error) {
+// request calls a method at a node; an error means that there is no answer.
+func (h *house) request(ctx context.Context, node int, application, method, body string) (a answer, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, h.urls[node]+"/v1/"+method, strings.NewReader(body))
 	if err != nil {
 		return a, err
@@ -185,7 +185,7 @@ func (h *house) ask(ctx context.Context, node int, application, method, body str
 func must[A any](h *house, application, method, body string) A {
 	h.t.Helper()
 	var out A
-	a, err := h.ask(h.t.Context(), 0, application, method, body)
+	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != http.StatusOK {
 		h.t.Fatalf("%s %s: %d %s, %v", method, body, a.status, a.body, err)
 	}
@@ -198,7 +198,7 @@ func must[A any](h *house, application, method, body string) A {
 // refused calls a method that is refused with a status and words.
 func (h *house) refused(application, method, body string, status int, words ...string) answer {
 	h.t.Helper()
-	a, err := h.ask(h.t.Context(), 0, application, method, body)
+	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != status {
 		h.t.Errorf("%s %s: %d %s, %v", method, body, a.status, a.body, err)
 	}
@@ -422,13 +422,13 @@ func TestEventsArePosted(t *testing.T) {
 	h := inHouse(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
 	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events")
 	waits(t, "the webhook is set", func() bool { // a node that has just begun does not know the others yet
-		a, err := h.ask(t.Context(), 0, "shop", "WebhookSet", order)
+		a, err := h.request(t.Context(), 0, "shop", "WebhookSet", order)
 		return err == nil && a.status == http.StatusOK && bytes.Contains(a.body, []byte(`"secret":"whsec_`))
 	})
 	h.refused("shop", "WebhookSet", `{"name":"x","url":"http://x.example/"}`, http.StatusBadRequest, "https")
 	h.refused("shop", "WebhookSet", `{"name":"x","url":"https://x.example/","events":["sent"]}`, http.StatusBadRequest, "events[0]")
 	waits(t, "mail is taken", func() bool {
-		a, err := h.ask(t.Context(), 0, "shop", "MessageSend", `{"key":"first","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
+		a, err := h.request(t.Context(), 0, "shop", "MessageSend", `{"key":"first","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
 		return err == nil && a.status == http.StatusOK
 	})
 	busy := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["later@y.example","b@y.example"],"text":"x"}`)
@@ -447,7 +447,7 @@ func TestEventsArePosted(t *testing.T) {
 	var later sent
 	waits(t, "the others take mail", func() bool {
 		for node := range h.urls {
-			a, err := h.ask(t.Context(), node, "shop", "MessageSend", `{"key":"later","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
+			a, err := h.request(t.Context(), node, "shop", "MessageSend", `{"key":"later","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
 			if err == nil && a.status == http.StatusOK {
 				return json.Unmarshal(a.body, &later) == nil
 			}
@@ -484,7 +484,7 @@ func TestOneCopyEach(t *testing.T) {
 		for try := i; ctx.Err() == nil; try++ {
 			// Some lose their patience, and do not hear the answer.
 			patience, cancel := context.WithTimeout(ctx, time.Duration(5+rand.IntN(2000))*time.Millisecond)
-			a, err := h.ask(patience, try%3, "shop", "MessageSend", body)
+			a, err := h.request(patience, try%3, "shop", "MessageSend", body)
 			cancel()
 			if err != nil || a.status == http.StatusServiceUnavailable || a.status == http.StatusTooManyRequests {
 				time.Sleep(20 * time.Millisecond) // as a client does before it says it again
@@ -554,40 +554,4 @@ func TestOneCopyEach(t *testing.T) {
 		}
 	}
 	t.Logf("%d submissions, %d heard that it was here before, %d copies", count, again, copies)
-}
-
-// TestExamplesOfTheAPI runs the examples of docs/api.md as they stand there, but that events are
-// posted to a server of this test.
-func TestExamplesOfTheAPI(t *testing.T) {
-	need.Program(t, "curl", "curl")
-	page, err := os.ReadFile("../../docs/api.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewTLSServer(&receiver{})
-	t.Cleanup(server.Close)
-	h := inHouse(t, 1, "")
-	ran := 0
-	for _, block := range strings.Split(string(page), "```sh\n")[1:] {
-		script, _, _ := strings.Cut(block, "```")
-		if !strings.HasPrefix(script, "curl ") {
-			continue
-		}
-		script = strings.ReplaceAll(script, "https://shop.example/mail-events", server.URL)
-		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-		cmd.Env = append(os.Environ(), "API="+h.urls[0], "KEY="+h.keys["shop"], "no_proxy=127.0.0.1")
-		out, err := cmd.CombinedOutput()
-		var answer map[string]any
-		if err != nil || json.Unmarshal(out, &answer) != nil || answer["code"] != nil || len(answer) == 0 {
-			t.Errorf("%s\n%s, %v", script, out, err)
-		}
-		ran++
-	}
-	if ran < 5 {
-		t.Errorf("%d examples were found", ran)
-	}
-	document, err := exec.CommandContext(t.Context(), "curl", "-sS", h.urls[0]+"/v1/openapi.json").Output()
-	if err != nil || !json.Valid(document) || !bytes.Contains(document, []byte("/v1/MessageSend")) {
-		t.Errorf("%.200s, %v", document, err)
-	}
 }

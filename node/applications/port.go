@@ -78,7 +78,7 @@ func Listener(f *config.File) []smtp.Listener {
 		return nil
 	}
 	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff,
+		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.LongestWait,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: []string{"Bcc", "Resent-Bcc"}}},
 		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // all come from this process, and the port bounds them
 	}
@@ -91,7 +91,7 @@ func Listener(f *config.File) []smtp.Listener {
 // Open opens the port; nil where the file has none. It is called before the node's cluster runs.
 func Open(o Options) (*Port, error) {
 	a := &o.File.API
-	o.Node.Handle(callPort, call.Answer(func(context.Context, struct{}) (bool, error) { return a.Listen != "", nil }))
+	o.Node.Handle(callPort, call.HandlerOf(func(context.Context, struct{}) (bool, error) { return a.Listen != "", nil }))
 	if a.Listen == "" {
 		return nil, nil
 	}
@@ -160,6 +160,13 @@ func (p *Port) About() []adminapi.Application {
 		all = append(all, one)
 	}
 	return all
+}
+
+// Unsuppress makes the function by which people end a suppression. It needs no port at this node.
+func Unsuppress(q *queue.Queue) func(ctx context.Context, application, address, by string) error {
+	return func(ctx context.Context, application, address, by string) error {
+		return api.EndSuppression(ctx, q, application, address, by)
+	}
 }
 
 // connect begins a session for an application.

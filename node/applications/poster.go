@@ -66,6 +66,6 @@ func standsIn(self, leader string, alive []string, hasPort func(string) bool) bo
 func (e *election) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portTime)
 	defer cancel()
-	has, err := call.Ask[struct{}, bool](ctx, e.node.Call, member, callPort, struct{}{})
+	has, err := call.Do[struct{}, bool](ctx, e.node.Call, member, callPort, struct{}{})
 	return has || err != nil && !errors.Is(err, cluster.ErrNoMethod)
 }

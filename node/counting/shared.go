@@ -51,9 +51,12 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 }
 
 // Alone are counters of nobody else, for trying out what rates do. They are not run.
-func Alone() (Shared, error) {
-	c, err := counters.New(counters.Options{})
-	return Shared{Counters: c, now: time.Now, open: new(rates.Open)}, err
+func Alone() (Shared, error) { return AloneAt(time.Now) }
+
+// AloneAt is Alone by another clock.
+func AloneAt(now func() time.Time) (Shared, error) {
+	c, err := counters.New(counters.Options{Now: now})
+	return Shared{Counters: c, now: now, open: new(rates.Open)}, err
 }
 
 // Add implements rates.Counters.

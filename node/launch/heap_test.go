@@ -14,8 +14,8 @@ func TestHeap(t *testing.T) {
 	if err := Heap(64 << 20); err != nil {
 		t.Skip("the kernel has no huge pages:", err)
 	}
-	later := make([]byte, 8<<20)
-	if flags := flagsAt(t, uintptr(unsafe.Pointer(&later[0]))); !strings.Contains(flags+" ", " hg ") {
+	later := make([]byte, 8<<20) // it may begin in free pages just before those
+	if flags := flagsAt(t, uintptr(unsafe.Pointer(&later[len(later)-1]))); !strings.Contains(flags+" ", " hg ") {
 		t.Errorf("memory behind Heap has the flags %q, without hg", flags)
 	}
 }

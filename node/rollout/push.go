@@ -4,11 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,6 +27,8 @@ const (
 	takeBound = 30 * time.Second
 )
 
+var errNothingShared = errors.New("the configuration has no keys that nodes share: policy, routers and the like are")
+
 type (
 	check struct {
 		Text []byte `json:"text"`
@@ -41,16 +38,16 @@ type (
 		Wrong bool     `json:"wrong"`
 		Stops string   `json:"stops,omitempty"`
 	}
-	state struct {
+	running struct {
 		Digest string `json:"digest"`
 		Error  string `json:"error"`
 	}
 )
 
-func (r *Rollout) state() state {
+func (r *Rollout) state() running {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := state{Digest: r.runs}
+	s := running{Digest: r.runs}
 	if r.failed != nil {
 		s.Error = r.failed.Error()
 	}
@@ -141,7 +138,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, err
 	}
 	if len(shared.Text) == 0 {
-		return nil, errors.New("the configuration has no keys that nodes share: policy, routers and the like are")
+		return nil, errNothingShared
 	}
 	content, err := pack(text)
 	if err != nil {
@@ -154,17 +151,35 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		}
 	}
 	x := cluster.Item{Name: item, Label: shared.Digest, By: q.By}
-	if err := r.o.Node.Keep(ctx, x, content, before.Number, kept); err != nil {
+	if err = r.prepare(ctx, &q, text, shared.Digest, before); err == nil {
+		err = r.o.Node.Keep(ctx, x, content, before.Number, kept)
+	}
+	if err != nil {
 		if errors.Is(err, cluster.ErrOvertaken) {
 			return nil, errors.New("somebody else has pushed a configuration meanwhile: look at it, and push again")
 		}
 		return nil, err
 	}
-	r.await(ctx, shared.Digest, out)
-	if newest := r.o.Node.Map().Newest(item); newest.Label == shared.Digest {
-		out.Pushed = pushed(newest)
+	r.await(ctx, shared.Digest, before.Number, out)
+	for _, x := range r.since(before.Number) {
+		if x.Label == shared.Digest && out.Pushed.Number == 0 {
+			out.Pushed = pushed(x)
+		}
+	}
+	if q.ConfirmSeconds > 0 {
+		out.Unconfirmed = r.Unconfirmed()
 	}
 	return out, nil
+}
+
+// since are the configurations that were pushed after that of a number.
+func (r *Rollout) since(number uint64) (later []cluster.Item) {
+	for _, x := range r.o.Node.Map().Items {
+		if x.Name == item && x.Number > number {
+			later = append(later, x)
+		}
+	}
+	return later
 }
 
 // askAll has all members read a text over.
@@ -184,7 +199,7 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 		}
 		asking.Go(func() {
 			var c checked
-			err := jsoncall.Call(r.o.Node.Call).Ask(ctx, n.Name, methodCheck, check{text}, &c)
+			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCheck, check{text}, &c)
 			switch {
 			case errors.Is(err, cluster.ErrNoMethod):
 				n.Wrong, n.Error = true, "its program is older, and cannot take a configuration: upgrade it first"
@@ -201,8 +216,9 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 	return nodes
 }
 
-// await waits for the members that answer to run what has this digest.
-func (r *Rollout) await(ctx context.Context, digest string, out *api.PushAnswer) {
+// await waits until the members that answer run the push with this digest, which follows the number
+// before. A further push ends the wait.
+func (r *Rollout) await(ctx context.Context, digest string, before uint64, out *api.PushAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, takeBound)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -214,14 +230,14 @@ func (r *Rollout) await(ctx context.Context, digest string, out *api.PushAnswer)
 			if n.Away || n.Runs {
 				continue
 			}
-			var s state
-			err := jsoncall.Call(r.o.Node.Call).Ask(ctx, n.Name, methodState, struct{}{}, &s)
+			var s running
+			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodState, struct{}{}, &s)
 			if n.Runs, n.Error = err == nil && s.Digest == digest, s.Error; n.Runs {
 				n.Error = ""
 			}
 			waits = waits || !n.Runs
 		}
-		if !waits {
+		if pushes := len(r.since(before)); !waits && pushes > 0 || pushes > 1 {
 			return
 		}
 		select {
@@ -230,68 +246,4 @@ func (r *Rollout) await(ctx context.Context, digest string, out *api.PushAnswer)
 			return
 		}
 	}
-}
-
-// checkHere reads a shared part over, beside this node's own.
-func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err error) {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	shared, err := part.Parse(c.Text)
-	if err != nil {
-		return out, err
-	}
-	node, _, err := part.Read(r.o.File)
-	if err != nil {
-		return out, fmt.Errorf("this node's own file cannot be read: %w", err)
-	}
-	text, first := part.Merge(node, shared, "as it is being read over")
-	path := filepath.Join(filepath.Dir(r.o.File), "."+filepath.Base(r.o.File)+".pushed")
-	err = replace(r.o.File, path, text)
-	if err == nil {
-		err = writable(r.o.File)
-	}
-	defer func() { _ = os.Remove(path) }()
-	if err != nil {
-		return out, fmt.Errorf("the node cannot write its configuration, which has to belong to its user: %w", err)
-	}
-	found := r.o.Check(ctx, path)
-	for line := range strings.Lines(found.Said) {
-		out.Said = append(out.Said, placed(strings.TrimSpace(line), path, r.o.File, first, node))
-	}
-	out.Wrong, out.Stops = found.Wrong, found.Stops
-	return out, nil
-}
-
-// writable reports why a file, or what a link leads to, cannot be replaced.
-func writable(path string) error {
-	real, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(real), ".pushed")
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
-}
-
-// placed gives a complaint about the merged file the place where that was written: in the
-// node's own file, or in the text that was pushed, whose first line is the first there.
-func placed(line, path, file string, first int, node part.Part) string {
-	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
-	return place.ReplaceAllStringFunc(line, func(found string) string {
-		m := place.FindStringSubmatch(found)
-		at, _ := strconv.Atoi(m[1])
-		column, _ := strconv.Atoi(m[2])
-		switch {
-		case at == 0:
-			return file
-		case at >= first:
-			return fmt.Sprintf("pushed:%d:%d", at-first+1, column)
-		}
-		if origin, ok := node.Origin(at, column); ok {
-			return origin
-		}
-		return file
-	})
 }

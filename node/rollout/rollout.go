@@ -21,6 +21,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/jsoncall"
+	"quorumta/internal/admin/api"
 	"quorumta/internal/config/part"
 	"quorumta/node/keys/durable"
 )
@@ -46,7 +47,11 @@ type Options struct {
 	Check func(ctx context.Context, path string) Findings
 	// Reload has the node read its file again, and fails where it goes on with the old one.
 	Reload func(ctx context.Context) error
-	Log    *slog.Logger
+	// Foretell plays the last mail through a shared part. TakenBack is told of a push that was.
+	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
+	TakenBack func(ctx context.Context, number uint64, why string)
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 // Findings are what is found when a file is read over.
@@ -63,6 +68,7 @@ type Findings struct {
 type Rollout struct {
 	o       Options
 	writing sync.Mutex // held while the file, or one beside it, is written
+	counts  counts
 
 	mu      sync.Mutex // guards the rest
 	runs    string     // digest of what the node runs
@@ -75,7 +81,8 @@ type Rollout struct {
 func New(o Options, runs string) *Rollout {
 	r := &Rollout{o: o, runs: runs}
 	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkHere))
-	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (state, error) { return r.state(), nil }))
+	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (running, error) { return r.state(), nil }))
+	o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.of))
 	return r
 }
 
@@ -88,6 +95,9 @@ func (r *Rollout) Runs(digest string, restart []string) {
 
 // Run takes each configuration that is pushed, until ctx ends.
 func (r *Rollout) Run(ctx context.Context) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() { r.watch(ctx) })
 	pause := firstPause
 	for {
 		changed := r.o.Node.MapChanged()

@@ -16,30 +16,33 @@ func NameClients(f *config.File) bool {
 }
 
 // mentions reports whether a text is in a string somewhere in a value.
-func mentions(v reflect.Value, text string) bool {
+func mentions(v reflect.Value, text string) (found bool) {
+	eachText(v, func(s string) { found = found || strings.Contains(s, text) })
+	return found
+}
+
+// eachText calls f for the strings in a value.
+func eachText(v reflect.Value, f func(string)) {
 	switch v.Kind() {
 	case reflect.String:
-		return strings.Contains(v.String(), text)
+		f(v.String())
 	case reflect.Pointer, reflect.Interface:
-		return !v.IsNil() && mentions(v.Elem(), text)
+		if !v.IsNil() {
+			eachText(v.Elem(), f)
+		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			if mentions(v.Index(i), text) {
-				return true
-			}
+			eachText(v.Index(i), f)
 		}
 	case reflect.Map:
 		for _, key := range v.MapKeys() {
-			if mentions(v.MapIndex(key), text) {
-				return true
-			}
+			eachText(v.MapIndex(key), f)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() && mentions(v.Field(i), text) {
-				return true
+			if v.Type().Field(i).IsExported() {
+				eachText(v.Field(i), f)
 			}
 		}
 	}
-	return false
 }

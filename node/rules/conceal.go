@@ -61,6 +61,9 @@ func Conceal(text []byte) ([]byte, error) {
 // conceal hides what may be secret below a node, whose key has this path.
 func conceal(keys map[string]string, n *yaml.Node, path string) {
 	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
+	if path == "policy.connect" || path == "policy.content" { // their rows are alike
+		path = "policy.rcpt"
+	}
 	switch n.Kind {
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {

@@ -44,7 +44,7 @@ func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 			return fmt.Errorf("auth: %w", err)
 		}
 		l := egress.Login{
-			If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over),
+			If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over), Optional: x.Optional, PerHost: x.PerHost,
 		}
 		if l.Texts, err = loginTexts(f, &x); err != nil {
 			return err

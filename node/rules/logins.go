@@ -117,6 +117,9 @@ func (o *OpenedLogins) Keep() {
 	o.of.open = o.next
 }
 
+// Lend has them used by logins that had none before, until Drop.
+func (o *OpenedLogins) Lend() { o.of.Set(o.sources) }
+
 // Drop closes what was not open before: the file is not taken.
 func (o *OpenedLogins) Drop() {
 	if o == nil || o.done {

@@ -3,6 +3,7 @@ package rules
 import (
 	"time"
 
+	"quorumta/internal/mail/encoded"
 	"quorumta/internal/policy"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -23,7 +24,7 @@ func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (fun
 func facts(m *state.Message, now time.Time) *policy.MessageFacts {
 	f := &policy.MessageFacts{
 		Sender: m.Accepted.Envelope.From, Size: m.Accepted.Size, Age: now.Sub(m.At),
-		Subject: m.Accepted.Subject, State: queue.State(m, now),
+		Subject: encoded.Words(m.Accepted.Subject), State: queue.State(m, now),
 	}
 	for _, r := range m.Recipients {
 		if r.Phase.Open() {

@@ -48,6 +48,9 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 		o.Routers = append(o.Routers, r)
 	}
 	const hop = "${vars." + policy.FilterVar + "}"
+	if slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name == policy.FilterVar }) {
+		return route.New(o) // the file says itself how mail goes to filters
+	}
 	filter, err := router(f, &config.Router{Name: policy.FilterVar, Hosts: config.Hosts{{hop}}}, tables)
 	if err != nil {
 		return nil, fmt.Errorf("router %s: %w", policy.FilterVar, err)

@@ -67,13 +67,13 @@ type here struct{ table.Table }
 
 // Find implements policy.Table.
 func (h here) Find(_ context.Context, key string) (string, bool, error) {
-	a, found, err := h.Ask(table.Question{Key: key, Whole: true, Mark: policy.Mark})
+	a, found, err := h.Lookup(table.Question{Key: key, Whole: true, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
 // Get implements policy.Table.
 func (h here) Get(_ context.Context, key string) (string, bool, error) {
-	a, found, err := h.Ask(table.Question{Key: key, Mark: policy.Mark})
+	a, found, err := h.Lookup(table.Question{Key: key, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
@@ -91,7 +91,7 @@ func (i items) Find(_ context.Context, keys ...string) (values []string, key str
 			}
 		}
 		for _, one := range tried {
-			a, found, err := i.Ask(table.Question{Key: one, Mark: policy.Mark})
+			a, found, err := i.Lookup(table.Question{Key: one, Mark: policy.Mark})
 			if err != nil {
 				return nil, one, err
 			}

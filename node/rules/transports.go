@@ -54,7 +54,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			return nil, err
 		}
 		faults = append(faults, found...)
-		list[t.Name] = site.Transport{Local: way, Recipients: t.Recipients()}
+		list[t.Name] = site.Transport{Local: way, Recipients: t.Recipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
 	}
 	if len(faults) > 0 {
 		return nil, faults
@@ -83,8 +83,8 @@ func opener(f *config.File, path string, t *config.Transport) (transport.Opener,
 // one that the node runs as.
 func ActsForOthers(f *config.File, node owner.Owner) bool {
 	for _, t := range f.Transports {
-		if t.Mbox != nil && t.Mbox.User == "" {
-			return true // each mailbox has an owner of its own
+		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
+			return true // each recipient has an owner of its own
 		}
 		if name := userOf(t); name != "" {
 			if who, err := owner.Lookup(name); err == nil && !who.Is(node) {
@@ -106,7 +106,7 @@ func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
 			path = fmt.Sprintf("transports[%d].maildir.user", i)
 		case t.Mbox != nil && t.Mbox.User != "":
 			path = fmt.Sprintf("transports[%d].mbox.user", i)
-		case t.Pipe == nil:
+		case t.Pipe == nil || t.Pipe.Account != "":
 			continue
 		}
 		who, err := owner.Lookup(cmp.Or(userOf(t), f.User))
@@ -216,6 +216,12 @@ func command(f *config.File, path string, p *config.Pipe) (transport.Opener, err
 		o.Environment[name] = x
 	}
 	var err error
+	if p.Account != "" {
+		if o.Account, err = f.Env().Text(p.Account, config.RouterFacts()...); err != nil {
+			return nil, fmt.Errorf("%s.account: %w", path, err)
+		}
+		return pipe.New(o), nil
+	}
 	if o.Owner, err = owner.Lookup(cmp.Or(p.User, f.User)); err != nil {
 		return nil, f.Fault(path+".user", err.Error())
 	}

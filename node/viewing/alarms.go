@@ -28,7 +28,7 @@ func alarms(o Options) *alarm.Watcher {
 			return all
 		},
 	})
-	c.Handle(callAlarms, call.Answer(func(context.Context, struct{}) ([]api.Alarm, error) { return w.Own(), nil }))
+	c.Handle(callAlarms, call.HandlerOf(func(context.Context, struct{}) ([]api.Alarm, error) { return w.Own(), nil }))
 	o.Admin.Alarms(w.All)
 	return w
 }

@@ -25,6 +25,7 @@ import (
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/alarm"
+	"quorumta/internal/audit"
 	"quorumta/internal/clients"
 	"quorumta/internal/config"
 	"quorumta/internal/login"
@@ -32,7 +33,6 @@ import (
 	"quorumta/internal/textfile"
 	"quorumta/internal/view"
 	"quorumta/internal/view/access"
-	"quorumta/internal/view/tally"
 	"quorumta/queue/call"
 )
 
@@ -54,7 +54,9 @@ type Options struct {
 	Gather func() ([]*dto.MetricFamily, error)
 	// Applications are those that send mail by HTTP; nil where there is no port for them.
 	Applications func() []api.Application
-	Log          *slog.Logger
+	// Unsuppress has an address get mail of an application again.
+	Unsuppress func(ctx context.Context, application, address, by string) error
+	Log        *slog.Logger
 }
 
 // Rooms are what runs for people: alarms, and the view where the configuration has one.
@@ -75,38 +77,29 @@ func (r *Rooms) Run(ctx context.Context) error {
 
 // New makes them, before the node's cluster runs.
 func New(o Options) (*Rooms, error) {
-	counted := new(tally.Tally)
-	gather := o.Gather
-	o.Gather = func() ([]*dto.MetricFamily, error) {
-		families, err := gather()
-		counted.Note(families, time.Now())
-		return families, err
-	}
-	o.Cluster.Handle(callHours, call.Answer(func(context.Context, struct{}) ([]tally.Hour, error) { return counted.Hours(), nil }))
-	o.Cluster.Handle(callSites, call.Answer(here(o)))
-	o.Cluster.Handle(callApps, call.Answer(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
+	o.Cluster.Handle(callSites, call.HandlerOf(here(o)))
+	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
 	r := &Rooms{alarms: alarms(o)}
 	if o.File.View.Listen == "" {
 		return r, nil
 	}
 	var err error
-	r.view, err = open(o, counted)
+	r.view, err = open(o)
 	return r, err
 }
 
-// The calls between nodes: where their views are, and what signs their sessions, what they have counted, which sites they know, how far acts
+// The calls between nodes: where their views are, and what signs their sessions, which sites they know, how far acts
 // are, which applications they know.
 const (
 	callWhere = "view.where"
 	callKeys  = "view.keys"
-	callHours = "view.hours"
 	callSites = "view.sites"
 	callWork  = "view.work"
 	callApps  = "view.applications"
 )
 
 // open makes the view.
-func open(o Options, counted *tally.Tally) (*view.Server, error) {
+func open(o Options) (*view.Server, error) {
 	f := &o.File.View
 	keys := access.NewKeys(func(ctx context.Context, ours []access.Key) []access.Key {
 		ours = owned(ours, o.Cluster.Name())
@@ -116,10 +109,10 @@ func open(o Options, counted *tally.Tally) (*view.Server, error) {
 		}
 		return ofMembers(all, o.Cluster.Nodes())
 	})
-	o.Cluster.Handle(callKeys, call.Answer(func(_ context.Context, theirs []access.Key) ([]access.Key, error) {
+	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, theirs []access.Key) ([]access.Key, error) {
 		return keys.Hear(ofMembers(theirs, o.Cluster.Nodes())), nil
 	}))
-	o.Cluster.Handle(callWhere, call.Answer(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
+	o.Cluster.Handle(callWhere, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
 	door, err := newDoor(o, keys)
 	if err != nil {
 		return nil, err
@@ -132,7 +125,7 @@ func open(o Options, counted *tally.Tally) (*view.Server, error) {
 	here := here(o)
 	elsewhere := &addresses{cluster: o.Cluster}
 	server, err := view.New(view.Options{
-		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.now,
+		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.now, Forecast: o.Admin.Forecast,
 		Sites: func(ctx context.Context, name string) map[string]*api.Sites {
 			all := others[string, *api.Sites](ctx, o.Cluster, callSites, name)
 			for _, n := range o.Cluster.Nodes() {
@@ -143,18 +136,21 @@ func open(o Options, counted *tally.Tally) (*view.Server, error) {
 			all[o.Cluster.Name()], _ = here(ctx, name)
 			return all
 		},
-		Hours: func(ctx context.Context) [][]tally.Hour {
-			all := others[struct{}, []tally.Hour](ctx, o.Cluster, callHours, struct{}{})
-			return append(slices.Collect(maps.Values(all)), counted.Hours())
-		},
 		Apps: func(ctx context.Context) []api.Application { return applications(ctx, o) },
+		Unsuppress: func(ctx context.Context, application, address, by string) error {
+			err := o.Unsuppress(ctx, application, address, by)
+			if err == nil {
+				o.Admin.Audit(ctx, audit.Act{By: by, What: "lift", How: "application " + application, Touched: []string{address}, Count: 1})
+			}
+			return err
+		},
 		Work: func(ctx context.Context, node, id string) (*view.Work, error) {
-			return call.Ask[string, *view.Work](ctx, o.Cluster.Call, node, callWork, id)
+			return call.Do[string, *view.Work](ctx, o.Cluster.Call, node, callWork, id)
 		},
 		As: func(name, role string) *api.Client { return o.Admin.As(name, cluster.Role(role)) },
 	})
 	if err == nil {
-		o.Cluster.Handle(callWork, call.Answer(func(_ context.Context, id string) (*view.Work, error) { return server.Work(id), nil }))
+		o.Cluster.Handle(callWork, call.HandlerOf(func(_ context.Context, id string) (*view.Work, error) { return server.Work(id), nil }))
 	}
 	return server, err
 }
@@ -338,7 +334,7 @@ func others[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) ma
 			continue
 		}
 		all.Go(func() {
-			a, err := call.Ask[Q, A](ctx, c.Call, n.Name, name, q)
+			a, err := call.Do[Q, A](ctx, c.Call, n.Name, name, q)
 			if err != nil {
 				return
 			}

@@ -38,7 +38,7 @@ func (t *Table) Reply(boot uint64, ask Question) Answer {
 		return a
 	}
 	for _, named := range ask.Attempts {
-		a.Known = append(a.Known, t.Ask(Key(named)))
+		a.Known = append(a.Known, t.Query(Key(named)))
 	}
 	return a
 }
@@ -46,7 +46,7 @@ func (t *Table) Reply(boot uint64, ask Question) Answer {
 // AskProcess asks a process on another node. known is nil if that process is
 // no more; answered is false if its node is silent.
 func AskProcess(ctx context.Context, f call.Func, p event.Process, ask Question) (known []Knowledge, answered bool) {
-	a, err := call.Ask[Question, Answer](ctx, f, p.Node, Method, ask)
+	a, err := call.Do[Question, Answer](ctx, f, p.Node, Method, ask)
 	if err != nil {
 		return nil, false
 	}

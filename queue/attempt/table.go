@@ -112,9 +112,9 @@ func (t *Table) Has(k Key) bool {
 	return e != nil && !e.lost
 }
 
-// Ask is what a new leader asks. An attempt that is answered Unsent is revoked:
+// Query is what a new leader asks. An attempt that is answered Unsent is revoked:
 // its Send will fail.
-func (t *Table) Ask(k Key) Knowledge {
+func (t *Table) Query(k Key) Knowledge {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.open[k]

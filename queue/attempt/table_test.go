@@ -5,7 +5,7 @@ import "testing"
 func TestAnUnsentAttemptIsRevokedByTheAnswer(t *testing.T) {
 	tab, k := NewTable(), Key{ID: "a", Number: 1}
 	tab.Begin(k, []uint32{0})
-	if got := tab.Ask(k); got != Unsent {
+	if got := tab.Query(k); got != Unsent {
 		t.Fatalf("Ask = %d, want Unsent", got)
 	}
 	if tab.Send(k) {
@@ -20,11 +20,11 @@ func TestASentAttemptWaitsUntilItsOutcomeIsRecorded(t *testing.T) {
 		t.Fatal("Send refused")
 	}
 	tab.End(k, []uint32{0})
-	if got := tab.Ask(k); got != Waiting {
+	if got := tab.Query(k); got != Waiting {
 		t.Errorf("one recipient left: Ask = %d, want Waiting", got)
 	}
 	tab.End(k, []uint32{2})
-	if tab.Len() != 0 || tab.Ask(k) != Unsent {
+	if tab.Len() != 0 || tab.Query(k) != Unsent {
 		t.Error("a resolved attempt stays in the table")
 	}
 	tab.End(k, []uint32{2})
@@ -42,7 +42,7 @@ func TestALostOutcomeIsLostOnlyIfTheDotMayHaveBeenSent(t *testing.T) {
 	for _, k := range []Key{sent, unsent, taken, {"b", 1}} {
 		tab.Lose(k)
 	}
-	if tab.Ask(sent) != Lost || tab.Ask(unsent) != Unsent || tab.Ask(taken) != Unsent {
+	if tab.Query(sent) != Lost || tab.Query(unsent) != Unsent || tab.Query(taken) != Unsent {
 		t.Error("wrong knowledge of lost attempts")
 	}
 	if tab.Has(sent) || tab.Has(unsent) {

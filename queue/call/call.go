@@ -21,8 +21,8 @@ type Handler = func(ctx context.Context, from string, request []byte) ([]byte, e
 // ErrNoMethod: the node runs a program that does not know the method.
 var ErrNoMethod = errors.New("the node does not know the method")
 
-// Ask calls a method of another node.
-func Ask[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
+// Do calls a method of another node.
+func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
 	var a A
 	b, err := json.Marshal(request)
 	if err != nil {
@@ -40,8 +40,8 @@ func Ask[Q, A any](ctx context.Context, f Func, node, method string, request Q) 
 	return a, nil
 }
 
-// Answer makes a handler of a function.
-func Answer[Q, A any](f func(context.Context, Q) (A, error)) Handler {
+// HandlerOf makes a handler of a function.
+func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		var ask Q
 		if err := json.Unmarshal(request, &ask); err != nil {

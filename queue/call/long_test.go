@@ -15,13 +15,13 @@ func TestLongAnswers(t *testing.T) {
 		all = append(all, fmt.Sprintf("recipient%d@corp%d.example said 451 4.7.1 Greylisted, please come back in some minutes: https://help.corp%d.example/greylisting", i, i%977, i%977))
 	}
 	to := func(ctx context.Context, _, _ string, request []byte) ([]byte, error) {
-		b, err := Answer(func(context.Context, int) ([]string, error) { return all, nil })(ctx, "n1", request)
+		b, err := HandlerOf(func(context.Context, int) ([]string, error) { return all, nil })(ctx, "n1", request)
 		if err == nil && len(b) > limit {
 			err = fmt.Errorf("%d bytes are too many", len(b))
 		}
 		return b, err
 	}
-	got, err := Ask[int, []string](t.Context(), to, "n2", "list", 1)
+	got, err := Do[int, []string](t.Context(), to, "n2", "list", 1)
 	if err != nil || !slices.Equal(got, all) {
 		t.Errorf("%d of %d texts, %v", len(got), len(all), err)
 	}

@@ -10,7 +10,7 @@ type Members interface {
 	// Alive reports whether a member has answered lately.
 	Alive(node string) bool
 	// Call runs a method on one, and waits for its answer or for the end of ctx. Where it
-	// fails, the method may have run, but for ErrNoMethod. It is a Func, for Ask.
+	// fails, the method may have run, but for ErrNoMethod. It is a Func, for Do.
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 }
 

@@ -62,8 +62,8 @@ func (g *Guard) Offset(steady time.Duration) time.Duration {
 	return g.offset
 }
 
-// Ask notes that the other members are asked for their clocks from now on.
-func (g *Guard) Ask() {
+// BeginCompare notes that the other members are asked for their clocks from now on.
+func (g *Guard) BeginCompare() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked = g.jumps
@@ -71,7 +71,7 @@ func (g *Guard) Ask() {
 
 // Compare takes by how much the clocks of the other members that answered are
 // ahead of this node's; members counts all, this node included. Without a
-// majority nothing changes, nor where this clock has jumped since Ask: they speak
+// majority nothing changes, nor where this clock has jumped since BeginCompare: they speak
 // for the time that it showed before. It returns the median.
 func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	all := append(slices.Clone(ahead), 0)

@@ -26,7 +26,7 @@ func TestAClockThatJumpsIsDistrustedUntilOthersSpeakForIt(t *testing.T) {
 	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); g.Trusted(12 * time.Second) {
 		t.Error("others speak for a time that the clock showed before it jumped")
 	}
-	g.Ask()
+	g.BeginCompare()
 	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); !g.Trusted(12 * time.Second) {
 		t.Error("distrusted although two others agree")
 	}
@@ -76,7 +76,7 @@ func TestANodeAloneHasNoOffset(t *testing.T) {
 		if offset := g.Offset(steady); offset != -8*time.Hour {
 			t.Errorf("after jump %d the right time is %v ahead", i+1, offset)
 		}
-		g.Ask()
+		g.BeginCompare()
 		if offset := g.Compare(nil, 1); offset != 0 {
 			t.Errorf("others are %v ahead, and there are none", offset)
 		}

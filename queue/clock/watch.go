@@ -78,7 +78,7 @@ func (w *Watch) steady() time.Duration { return time.Since(w.started) }
 func (w *Watch) Run(ctx context.Context) {
 	for trusted := true; ctx.Err() == nil; Pause(ctx, w.interval()) {
 		w.look()
-		w.Guard.Ask()
+		w.Guard.BeginCompare()
 		ahead, members := w.compare(ctx)
 		w.look()
 		if ctx.Err() != nil {

@@ -152,12 +152,14 @@ func TestOlderEncodings(t *testing.T) {
 		most := 6
 		if strings.HasSuffix(file, "_7.hex") {
 			most = 7
+		} else if strings.HasSuffix(file, "_8.hex") {
+			most = 8
 		}
 		if level := LevelOf(e.Groups[0].Events[0]); level > most {
 			t.Errorf("%s is of level %d", file, level)
 		}
 	}
-	if level := LevelOf(full(KindAccepted).Groups[0].Events[0]); level != 8 {
+	if level := LevelOf(full(KindAccepted).Groups[0].Events[0]); level != 9 {
 		t.Errorf("a message with all fields is of level %d", level)
 	}
 }
@@ -280,7 +282,7 @@ func TestDecodeRefuses(t *testing.T) {
 		want error
 		says string
 	}{
-		{"unknown kind", event(in(29, nil)), ErrUnknownKind, "event 29"},
+		{"unknown kind", event(in(30, nil)), ErrUnknownKind, "event 30"},
 		{"kind 0", event(nil), ErrUnknownKind, "event 0"},
 		{"huge kind", event(in(1<<20, nil)), ErrUnknownKind, ""},
 		{"two kinds", event(join(in(14, nil), in(15, nil))), codec.ErrMalformed, "field 15"},
@@ -348,7 +350,7 @@ func TestKindNames(t *testing.T) {
 	if got := KindDoubted.String(); got != "in_doubt" {
 		t.Errorf("doubted is called %q", got)
 	}
-	for _, k := range []Kind{0, 29, 255} {
+	for _, k := range []Kind{0, 30, 255} {
 		if k.String() != "unknown" {
 			t.Errorf("kind %d is called %q", k, k)
 		}
@@ -366,6 +368,8 @@ func TestKindsHaveTheirLevel(t *testing.T) {
 			want = 3
 		case KindBounceReceived, KindComplaintReceived:
 			want = 8
+		case KindDiscarded:
+			want = 9
 		}
 		if k.Level() != want || want > Newest {
 			t.Errorf("%s is of level %d, want %d", k, k.Level(), want)
@@ -410,7 +414,7 @@ func TestPriorities(t *testing.T) {
 		e := full(KindAccepted)
 		a := e.Groups[0].Events[0].(*Accepted)
 		a.Header, a.Treatments, a.Key, a.Application, a.Digest.By, a.Envelope.Priority = nil, nil, Key{}, Application{}, SHA256, p
-		a.JournalReport, a.Journal = "", false
+		a.JournalReport, a.Journal, a.Keep, a.Resent, a.Inputs = "", false, false, Resent{}, ""
 		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {

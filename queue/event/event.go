@@ -42,6 +42,7 @@ const (
 
 	KindBounceReceived    Kind = 27
 	KindComplaintReceived Kind = 28
+	KindDiscarded         Kind = 29
 )
 
 // Event is one of the structs of this package, by value in no pointer form:
@@ -64,7 +65,7 @@ type Entry struct {
 // Group is a list of events about one message (and the reports that they
 // cause), applied or refused as a whole.
 type Group struct {
-	// ID is the message; "" for Pruned, Swept, Suspended and for a Resumed that
+	// ID is the message; "" for Pruned, Discarded, Swept, Suspended and for a Resumed that
 	// is about a whole shard.
 	ID mail.MessageID
 	// At is when it was decided, in UTC and whole milliseconds.
@@ -129,7 +130,7 @@ type Accepted struct {
 	// Header says who wrote about what: the Message-ID and Subject fields as
 	// received, each cut to 256 bytes.
 	HeaderID string
-	Subject  string
+	Subject  string // with or without its encoded words
 	// Size is the content's length in bytes.
 	Size int64
 	// Digest is the content's.
@@ -160,6 +161,19 @@ type Accepted struct {
 	JournalReport mail.MessageID
 	// Journal: this is the journal report on Cause. It is never given up. (Level 8.)
 	Journal bool
+	// Keep: the content stays when the message has ended, until Discarded. (Level 9.)
+	Keep bool
+	// Resent is zero unless an operator has made this message of one that had ended. (Level 9.)
+	Resent Resent
+	// Inputs are what rules were shown beside the other fields, in the form of policy.Inputs; "" for a
+	// message that no client has sent. (Level 9.)
+	Inputs string
+}
+
+// Resent says which message was sent again, by whom and why.
+type Resent struct {
+	Of      mail.MessageID
+	By, Why string
 }
 
 // Application is a program that sends by the API, and what it says of a message beside that.
@@ -422,6 +436,15 @@ type Pruned struct {
 	Day uint32
 }
 
+// Discarded deletes the content that was kept of messages which ended before a time: that of the
+// first MaxDiscarded. (Level 9.)
+type Discarded struct {
+	Before time.Time
+}
+
+// MaxDiscarded is the same on every replica, for ever.
+const MaxDiscarded = 1000
+
 // Swept forgets the parts of uploads that nobody finished; it is refused if
 // one of them has ended meanwhile.
 type Swept struct {
@@ -447,38 +470,6 @@ type Suspended struct {
 type Resumed struct {
 	By string
 }
-
-// Noted keeps a small fact until a time, for all nodes: what an operator has
-// suspended, what was learnt about a site, a policy that was fetched. The
-// group's id names the note in the history, which it enters if somebody ordered
-// it; it is drawn for this alone. A later one under the same key replaces it.
-// (Level 3.)
-type Noted struct {
-	// Key is at most MaxNoteKey bytes, Value MaxNoteValue.
-	Key   string
-	Value string
-	// Until is when it ends by itself; zero: never.
-	Until time.Time
-	// By and Why say who ordered it; "" for what nodes tell each other.
-	By  string
-	Why string
-}
-
-// Unnoted ends a note. (Level 3.)
-type Unnoted struct {
-	Key string
-	// Until is set where time has ended the note: a note that ends at another
-	// time stays.
-	Until time.Time
-	By    string
-	Why   string
-}
-
-// The limits of a note.
-const (
-	MaxNoteKey   = 512
-	MaxNoteValue = 64 << 10
-)
 
 // MaxPart is the largest content of a BodyPart, and of an Accepted that
 // carries its content itself.

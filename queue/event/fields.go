@@ -37,6 +37,15 @@ func (e *Accepted) fields(f *codec.Fields) {
 	codec.Message(f, 19, &e.Application, describeApplication)
 	messageID(f, 20, &e.JournalReport)
 	f.Bool(21, &e.Journal)
+	f.Bool(22, &e.Keep)
+	codec.Message(f, 23, &e.Resent, describeResent)
+	codec.String(f, 24, &e.Inputs)
+}
+
+func describeResent(f *codec.Fields, r *Resent) {
+	messageID(f, 1, &r.Of)
+	codec.String(f, 2, &r.By)
+	codec.String(f, 3, &r.Why)
 }
 
 func (e *Abandoned) fields(f *codec.Fields) {
@@ -139,6 +148,8 @@ func (e *Rerouted) fields(f *codec.Fields) {
 }
 
 func (e *Pruned) fields(f *codec.Fields) { f.Uint32(1, &e.Day) }
+
+func (e *Discarded) fields(f *codec.Fields) { f.Time(1, &e.Before) }
 
 func (e *Swept) fields(f *codec.Fields) { messageIDs(f, 1, &e.IDs) }
 

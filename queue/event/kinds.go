@@ -36,6 +36,7 @@ var kinds = [...]struct {
 
 	KindBounceReceived:    {"bounce_received", func() Event { return new(BounceReceived) }},
 	KindComplaintReceived: {"complaint_received", func() Event { return new(ComplaintReceived) }},
+	KindDiscarded:         {"discarded", func() Event { return new(Discarded) }},
 }
 
 // String is the kind's name as operators see it: "accepted", "in_doubt".
@@ -55,8 +56,13 @@ func (k Kind) String() string {
 // (cluster/control), what routers say for later ones has marks (mail.Marks), and
 // messages are accepted with changes to their headers, with what rules say of
 // single recipients, and with keys by which they are known when they come again. From 8 on
-// messages have journal reports, and bounces and complaints are in their histories.
-const Newest = 8
+// messages have journal reports, and bounces and complaints are in their histories. From 9 on the
+// content of ended messages can be kept, and what rules were shown is on record.
+const Newest = 9
+
+// KeptContent is the level of the format from which on Accepted.Keep, Accepted.Resent and
+// Accepted.Inputs may be set, and Discarded proposed.
+const KeptContent = 9
 
 // reportedMail is the level of the format from which on Accepted.JournalReport and
 // Accepted.Journal may be set, and BounceReceived and ComplaintReceived proposed.
@@ -70,6 +76,8 @@ const ruledMail = 7
 // Level is the level of the format that the kind belongs to.
 func (k Kind) Level() int {
 	switch {
+	case k >= KindDiscarded:
+		return KeptContent
 	case k >= KindBounceReceived:
 		return reportedMail
 	case k == KindExpanded:
@@ -87,6 +95,8 @@ func (k Kind) Level() int {
 func LevelOf(e Event) int {
 	if a, ok := e.(*Accepted); ok {
 		switch {
+		case a.Keep, a.Resent != (Resent{}), a.Inputs != "":
+			return KeptContent
 		case a.JournalReport != "", a.Journal:
 			return reportedMail
 		case len(a.Header)+len(a.Treatments) > 0, a.Key != (Key{}), a.Application.Name != "":
@@ -194,3 +204,6 @@ func (*BounceReceived) Kind() Kind { return KindBounceReceived }
 
 // Kind implements Event.
 func (*ComplaintReceived) Kind() Kind { return KindComplaintReceived }
+
+// Kind implements Event.
+func (*Discarded) Kind() Kind { return KindDiscarded }

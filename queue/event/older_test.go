@@ -119,3 +119,12 @@ func TestLevelEight(t *testing.T) {
 		}
 	}
 }
+
+// TestLevelNine: what members of level 8 would stop at is not proposed beside them.
+func TestLevelNine(t *testing.T) {
+	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: Resent{By: "lena"}, Journal: true}, &Discarded{}} {
+		if level := LevelOf(e); level != 9 {
+			t.Errorf("%+v is of level %d", e, level)
+		}
+	}
+}

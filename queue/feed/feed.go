@@ -62,6 +62,20 @@ func (f *Feed[R]) Publish(records []R) {
 	}
 }
 
+// Skip tells who follows that records were never published: a snapshot has brought them.
+func (f *Feed[R]) Skip() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.recent = nil
+	for w := range f.followers {
+		w.waiting, w.behind = nil, true
+		select {
+		case w.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
 // Close ends the feed: who follows is told once he has the last record.
 func (f *Feed[R]) Close() {
 	f.mu.Lock()

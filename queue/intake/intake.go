@@ -64,9 +64,11 @@ type Options struct {
 	UploadTimeout time.Duration
 	// SpoolDir is where large messages are kept meanwhile; "": the system's.
 	SpoolDir string
-	Log      *slog.Logger
-	Tracer   trace.Tracer
-	Meter    metric.Meter
+	// KeepContent has the content of messages stay when they have ended, once all members know that.
+	KeepContent bool
+	Log         *slog.Logger
+	Tracer      trace.Tracer
+	Meter       metric.Meter
 }
 
 // Clients are told how the clients of this node are answered, so that no message goes out that

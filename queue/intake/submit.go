@@ -45,6 +45,45 @@ type Submission struct {
 	Application event.Application
 	// Journal is its report to archives; nil for none.
 	Journal *Journal
+	// Resent says of which message an operator has made this one; only where all members know that.
+	Resent event.Resent
+	// Inputs go on record where all members know them.
+	Inputs string
+}
+
+// accepted makes the event that is proposed. It has no due time unless the message is to be
+// released later: then it is due when the leader stamps the entry.
+func (u *Upload) accepted(s Submission) *event.Accepted {
+	p := u.at
+	a := &event.Accepted{
+		ID:        p.id,
+		Submitter: p.submitter,
+		Client:    s.Client,
+		Envelope:  s.Envelope,
+		HeaderID:  s.HeaderID,
+		Subject:   s.Subject,
+		Size:      p.size,
+		Digest:    p.digest.Sum(),
+		Parts:     p.parts,
+		Trace:     s.Trace,
+		Rules:     s.Rules,
+		Cause:     s.Cause,
+		Header:    behind(p.head, s),
+	}
+	a.Treatments, a.Application, a.Resent = s.Treatments, s.Application, s.Resent
+	if u.n.o.Level() >= event.KeptContent {
+		a.Keep, a.Inputs = u.n.o.KeepContent, s.Inputs
+	}
+	if u.fingerprint != nil && u.n.knowFingerprints() {
+		a.Key = u.fingerprint.Key()
+	}
+	if !s.Release.IsZero() {
+		a.Due = s.Release.UTC().Truncate(time.Millisecond)
+	}
+	if p.parts == 0 {
+		a.Content = p.part
+	}
+	return a
 }
 
 // admit has the shard accept the message, and with it its reports. If the outcome is not known, it proposes the same

@@ -416,38 +416,6 @@ func (u *Upload) refusal(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
-// accepted makes the event that is proposed. It has no due time unless the message is to be
-// released later: then it is due when the leader stamps the entry.
-func (u *Upload) accepted(s Submission) *event.Accepted {
-	p := u.at
-	a := &event.Accepted{
-		ID:        p.id,
-		Submitter: p.submitter,
-		Client:    s.Client,
-		Envelope:  s.Envelope,
-		HeaderID:  s.HeaderID,
-		Subject:   s.Subject,
-		Size:      p.size,
-		Digest:    p.digest.Sum(),
-		Parts:     p.parts,
-		Trace:     s.Trace,
-		Rules:     s.Rules,
-		Cause:     s.Cause,
-		Header:    behind(p.head, s),
-	}
-	a.Treatments, a.Application = s.Treatments, s.Application
-	if u.fingerprint != nil && u.n.knowFingerprints() {
-		a.Key = u.fingerprint.Key()
-	}
-	if !s.Release.IsZero() {
-		a.Due = s.Release.UTC().Truncate(time.Millisecond)
-	}
-	if p.parts == 0 {
-		a.Content = p.part
-	}
-	return a
-}
-
 // Abort gives the message up.
 func (u *Upload) Abort() { u.end(context.Canceled) }
 

@@ -52,7 +52,7 @@ type carried struct {
 
 // Handlers are the methods that other nodes call, by name.
 func (b *Board) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callNotes: call.Answer(b.serve)}
+	return map[string]call.Handler{callNotes: call.HandlerOf(b.serve)}
 }
 
 func (b *Board) serve(_ context.Context, q question) (answer, error) {
@@ -172,7 +172,7 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	for _, node := range nodes {
-		a, err := call.Ask[question, answer](ctx, b.o.Members.Call, node, callNotes, question{shard, known})
+		a, err := call.Do[question, answer](ctx, b.o.Members.Call, node, callNotes, question{shard, known})
 		if err != nil {
 			continue
 		}

@@ -185,6 +185,7 @@ func (o *Office) note(g event.Group, r state.Result) {
 	// Most groups say nothing of the kind.
 	log := func() *slog.Logger { return o.opt.Log.With("id", g.ID, "shard", o.shard) }
 	for _, ev := range g.Events {
+		o.noteOperation(ev)
 		switch ev := ev.(type) {
 		case *event.Doubted:
 			recipients := o.doubted(g.ID, ev)

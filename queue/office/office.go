@@ -45,8 +45,10 @@ type Options struct {
 	// SubmitWait, History, UploadTimeout and HoldDoubts are the queue's.
 	SubmitWait, History, UploadTimeout time.Duration
 	HoldDoubts                         bool
-	Counters                           Counters
-	Log                                *slog.Logger
+	// KeepContent is for how long a shard keeps the content of ended messages at present.
+	KeepContent func(shard uint16) time.Duration
+	Counters    Counters
+	Log         *slog.Logger
 }
 
 // Unsettled are the messages that must not be claimed by this process, because their clients
@@ -99,6 +101,7 @@ type Office struct {
 func New(opt *Options, shard uint16, term uint64) *Office {
 	o := &Office{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
 	o.arrivals.bell, o.retried.bell = make(chan struct{}, 1), make(chan struct{}, 1)
+	o.retried.operated = make(chan struct{}, 1)
 	o.ctx, o.leave = context.WithCancel(context.Background())
 	o.log = batch.New(8, func() time.Duration { return opt.Shards.RoundTrip(shard) }, opt.Spawn, o.commit)
 	return o

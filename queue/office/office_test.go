@@ -335,7 +335,7 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	if err := s.office.MaySend(rest); !errors.Is(err, ErrNotInOffice) {
 		t.Errorf("the last look at the next host: %v", err)
 	}
-	if k := s.office.opt.Attempts.Ask(c.Key()); k != attempt.Waiting {
+	if k := s.office.opt.Attempts.Query(c.Key()); k != attempt.Waiting {
 		t.Errorf("a new leader hears %v, and has it sent again without a doubt", k)
 	}
 }

@@ -21,6 +21,8 @@ const (
 // safe for concurrent use.
 type retried struct {
 	bell chan struct{} // sent to by add
+	// operated is the same for an operator's other acts.
+	operated chan struct{}
 
 	mu    sync.Mutex
 	ids   []mail.MessageID
@@ -78,4 +80,18 @@ func (o *Office) WasRetried(id mail.MessageID) bool {
 	defer o.retried.mu.Unlock()
 	at, ok := o.retried.times[id]
 	return ok && o.opt.Clock.Now().Sub(at) < retriedFor
+}
+
+// Operated is sent to when a message was held, released, removed or changed, or suspended mail
+// may go again. It has one reader.
+func (o *Office) Operated() <-chan struct{} { return o.retried.operated }
+
+func (o *Office) noteOperation(ev event.Event) {
+	switch ev.(type) {
+	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:
+		select {
+		case o.retried.operated <- struct{}{}:
+		default:
+		}
+	}
 }

@@ -17,8 +17,8 @@ const (
 	day       = 24 * time.Hour
 )
 
-// sweep deletes what is too old, until ctx ends: unfinished uploads, and the history of whole
-// days. A node whose clock cannot be trusted deletes nothing.
+// sweep deletes what is too old, until ctx ends: unfinished uploads, content that was kept, and the
+// history of whole days. A node whose clock cannot be trusted deletes nothing.
 func (o *Office) sweep(ctx context.Context) {
 	every := min(o.opt.UploadTimeout/4, time.Minute)
 	for {
@@ -27,8 +27,37 @@ func (o *Office) sweep(ctx context.Context) {
 			for _, ev := range o.Outdated(now) {
 				o.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
+			o.discard(ctx, now)
 		}
 		if !clock.Pause(ctx, every) {
+			return
+		}
+	}
+}
+
+// discard deletes the content that was kept for long enough at the time now. Each step waits for the
+// one before, so that mail goes on between them.
+func (o *Office) discard(ctx context.Context, now time.Time) {
+	for {
+		var before time.Time
+		o.view(func(r state.Reader) {
+			if state.HasKept(r, now) {
+				if end := now.Add(-o.opt.KeepContent(o.shard)); state.HasKept(r, end) {
+					before = end.UTC().Truncate(time.Millisecond)
+				}
+			}
+		})
+		if before.IsZero() {
+			return
+		}
+		done := make(chan batch.Verdict, 1)
+		o.log.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
+		select {
+		case v := <-done:
+			if v.Err != nil || v.Result != state.Applied {
+				return
+			}
+		case <-ctx.Done():
 			return
 		}
 	}

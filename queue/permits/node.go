@@ -142,7 +142,7 @@ type holdings struct {
 
 // Handlers are the methods that other nodes call, by name.
 func (d *Node) Handlers() map[string]call.Handler {
-	return map[string]call.Handler{callAsk: call.Answer(d.serve), callHeld: call.Answer(d.serveHeld)}
+	return map[string]call.Handler{callAsk: call.HandlerOf(d.serve), callHeld: call.HandlerOf(d.serveHeld)}
 }
 
 // Run asks the leaders for this node's parts until ctx ends.
@@ -208,7 +208,7 @@ func (d *Node) askLeader(ctx context.Context, q question) (answer, error) {
 	if _, led := d.o.Leaders.Term(q.Shard); led || leader == "" || leader == d.o.Node {
 		return d.serve(ctx, q)
 	}
-	return call.Ask[question, answer](ctx, d.o.Members.Call, leader, callAsk, q)
+	return call.Do[question, answer](ctx, d.o.Members.Call, leader, callAsk, q)
 }
 
 // serve answers a question, if this node leads the shard.
@@ -255,7 +255,7 @@ func (d *Node) askMembers(ctx context.Context, shard uint16, term uint64) {
 				told[i], errs[i] = d.serveHeld(ctx, inquiry{shard, term})
 				return
 			}
-			told[i], errs[i] = call.Ask[inquiry, holdings](ctx, d.o.Members.Call, node, callHeld, inquiry{shard, term})
+			told[i], errs[i] = call.Do[inquiry, holdings](ctx, d.o.Members.Call, node, callHeld, inquiry{shard, term})
 		})
 	}
 	asking.Wait()

@@ -56,6 +56,7 @@ type Asker struct {
 	readings readings
 	tally    tally
 	backlogs backlogs
+	touches  touches
 	// searches has a place for each search that runs here.
 	searches chan struct{}
 }
@@ -70,21 +71,23 @@ const anyReplica = ".any"
 // Handlers are the methods that other nodes call, by name.
 func (a *Asker) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{
-		callList:               call.Answer(inOffice(a, a.serveList)),
-		callCount:              call.Answer(inOffice(a, a.serveCount)),
-		callShow:               call.Answer(inOffice(a, a.serveShow)),
-		callList + anyReplica:  call.Answer(a.serveList),
-		callCount + anyReplica: call.Answer(a.serveCount),
-		callShow + anyReplica:  call.Answer(a.serveShow),
-		callAges:               call.Answer(inOffice(a, a.serveAges)),
-		callAges + anyReplica:  call.Answer(a.serveAges),
-		callTold:               call.Answer(inOffice(a, a.serveTold)),
-		callTold + anyReplica:  call.Answer(a.serveTold),
-		callRead:               call.Answer(a.serveRead),
-		callNext:               call.Answer(a.serveNext),
-		callSearch:             call.Answer(a.serveSearch),
-		callBacklog:            call.Answer(a.serveBacklog),
-		callOutcomes:           call.Answer(a.serveOutcomes),
+		callList:               call.HandlerOf(inOffice(a, a.serveList)),
+		callCount:              call.HandlerOf(inOffice(a, a.serveCount)),
+		callShow:               call.HandlerOf(inOffice(a, a.serveShow)),
+		callList + anyReplica:  call.HandlerOf(a.serveList),
+		callCount + anyReplica: call.HandlerOf(a.serveCount),
+		callShow + anyReplica:  call.HandlerOf(a.serveShow),
+		callAges:               call.HandlerOf(inOffice(a, a.serveAges)),
+		callAges + anyReplica:  call.HandlerOf(a.serveAges),
+		callTold:               call.HandlerOf(inOffice(a, a.serveTold)),
+		callTold + anyReplica:  call.HandlerOf(a.serveTold),
+		callPast:               call.HandlerOf(a.servePast),
+		callNews:               call.HandlerOf(a.serveNews),
+		callRead:               call.HandlerOf(a.serveRead),
+		callNext:               call.HandlerOf(a.serveNext),
+		callSearch:             call.HandlerOf(a.serveSearch),
+		callBacklog:            call.HandlerOf(a.serveBacklog),
+		callOutcomes:           call.HandlerOf(a.serveOutcomes),
 	}
 }
 
@@ -167,7 +170,7 @@ func atLeader[Q, R any](ctx context.Context, a *Asker, shard uint16, method stri
 func askNode[Q, R any](ctx context.Context, a *Asker, node, method string, ask Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTime)
 	defer cancel()
-	return call.Ask[Q, R](ctx, a.o.Members.Call, node, method, ask)
+	return call.Do[Q, R](ctx, a.o.Members.Call, node, method, ask)
 }
 
 // here reports whether this node has a replica of the shard.

@@ -172,11 +172,11 @@ func (a *Asker) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time,
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {
 			asOf = l.AsOf
 		}
-		for i := range l.Domains {
-			if one := &l.Domains[i]; sums[one.Domain] != nil {
-				sums[one.Domain].add(one)
+		for _, one := range l.Domains { // a copy: the shard's answer is used again
+			if sum := sums[one.Domain]; sum != nil {
+				sum.add(&one)
 			} else {
-				sums[one.Domain] = one
+				sums[one.Domain] = &one
 			}
 		}
 	}

@@ -45,3 +45,28 @@ func TestALongBacklogIsToldInTheEnd(t *testing.T) {
 		}
 	})
 }
+
+// two are two shards with the same messages.
+type two struct{ replica }
+
+func (two) Shards() []uint16 { return []uint16{1, 2} }
+
+func TestABacklogDoesNotGrowByBeingLookedAt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNodes(t, t.Context())
+		n.accept(1)
+		n.a.o.Leaders = two{n.a.o.Leaders.(replica)}
+		n.a.o.Replicas = slow{n.a.o.Replicas.(replica)} // so its answers are used again
+		var counts []int
+		for range 3 {
+			domains, _, _, err := n.a.Backlog(t.Context())
+			if err != nil || len(domains) != 1 {
+				t.Fatal(domains, err)
+			}
+			counts = append(counts, domains[0].Recipients)
+		}
+		if counts[2] != counts[0] {
+			t.Error(counts)
+		}
+	})
+}

@@ -242,7 +242,7 @@ func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, 
 func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, idleTime)
 	defer cancel()
-	l, err := call.Ask[ticket, piece](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
+	l, err := call.Do[ticket, piece](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
 	if err != nil {
 		return nil, fmt.Errorf("%s, which reads it for this node, does not go on: ask again: %w", r.node, err)
 	}

@@ -80,7 +80,7 @@ func (a *Asker) serveTold(ctx context.Context, ask telling) (toldHere, error) {
 	limit, size := min(max(ask.Limit, 1), mostListed), 0
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
 		t.Since, t.Forgotten = state.ToldSince(r), state.Forgotten(r, ask.After)
-		t.Next = state.Told(r, ask.Application, ask.After, ask.From, func(at state.Place, id mail.MessageID, n uint32) bool {
+		t.Next = state.ApplicationEvents(r, ask.Application, ask.After, ask.From, func(at state.Place, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
@@ -119,12 +119,12 @@ func (a *Asker) ToldEnd(ctx context.Context, application string) (map[uint16]sta
 	return end, errors.Join(errs...)
 }
 
-// Told lists the next events of an application's mail behind places, which it moves on: those of
+// ApplicationEvents lists the next events of an application's mail behind places, which it moves on: those of
 // a message in their order, and none twice. Days before that of since are passed over; zero: none
 // are. Shards that do not answer are left for later; where none answers it fails. It fails with
 // ErrForgotten for places behind which the history is gone, and takes them away: what is left
 // there comes next.
-func (a *Asker) Told(ctx context.Context, application string, after map[uint16]state.Place, since time.Time, limit int) ([]Told, error) {
+func (a *Asker) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.Place, since time.Time, limit int) ([]Told, error) {
 	shards, err := a.shards()
 	if err != nil {
 		return nil, err

@@ -34,15 +34,15 @@ func TestWhereTheNextEventComes(t *testing.T) {
 		}
 		send(1)
 		at, err := n.b.ToldEnd(t.Context(), "shop")
-		if told, lost := n.b.Told(t.Context(), "shop", at, time.Time{}, 10); err != nil || lost != nil || len(told) != 0 {
+		if told, lost := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || lost != nil || len(told) != 0 {
 			t.Errorf("behind %+v: %+v, %v, %v", at, told, err, lost)
 		}
 		time.Sleep(48 * time.Hour)
-		if next, err := n.b.Told(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 0 {
+		if next, err := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 0 {
 			t.Errorf("%+v, %v", next, err)
 		}
 		id := send(2)
-		if next, err := n.b.Told(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 1 || next[0].Event().ID != id {
+		if next, err := n.b.ApplicationEvents(t.Context(), "shop", at, time.Time{}, 10); err != nil || len(next) != 1 || next[0].Event().ID != id {
 			t.Errorf("%+v, %v", next, err)
 		}
 		r := further{replica{nodes: n, name: "n1"}}

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -48,12 +49,17 @@ func (m *message) has(t *words.Term, now time.Time) bool {
 		return mail.Fold(client.Login) == t.Text
 	case words.App:
 		return mail.Fold(m.born.Application.Name) == t.Text
+	case words.Tag:
+		return slices.ContainsFunc(m.born.Application.Tags, func(tag mail.Var) bool {
+			texts := words.TagTexts(tag)
+			return slices.Contains(texts[:], t.Text)
+		})
 	case words.Subject:
-		return words.Within(words.Plain(m.born.Subject), t.Text)
+		return words.Within(words.Plain(m.subject()), t.Text)
 	case words.Reply:
 		return m.hasReply(t.Text)
 	case words.Text:
-		return words.Within(words.Plain(m.born.Subject), t.Text) || m.hasReply(t.Text)
+		return words.Within(words.Plain(m.subject()), t.Text) || m.hasReply(t.Text)
 	case words.Is:
 		name, _ := m.state(now)
 		return words.IsIn(name, t.Text)
@@ -68,10 +74,10 @@ func (m *message) to(text string) bool {
 }
 
 func (m *message) host(text string) bool {
-	return slices.ContainsFunc(m.tried, func(a event.Attempt) bool {
-		return a.IP == text || words.Below(mail.Fold(a.Host), text)
-	})
+	return slices.ContainsFunc(m.tried, func(a attempt) bool { return a.isAt(text) })
 }
+
+func (a *attempt) isAt(host string) bool { return a.IP == host || words.Below(mail.Fold(a.Host), host) }
 
 // called reports whether a client has the address or the name.
 func called(c *event.Client, text string) bool {
@@ -79,9 +85,42 @@ func called(c *event.Client, text string) bool {
 }
 
 func (m *message) hasReply(text string) bool {
-	return slices.ContainsFunc(m.tried, func(a event.Attempt) bool {
+	return slices.ContainsFunc(m.tried, func(a attempt) bool {
 		return words.Within(words.Plain(a.Reply.String()), text)
 	})
+}
+
+// lastAttempt is the last attempt at a recipient or a host that a query names, or else the last of
+// all; nil where there was none. Where the query names recipients, it is none at other recipients.
+func (m *message) lastAttempt(q words.Query) *attempt {
+	var anywhere *attempt
+	named := slices.ContainsFunc(m.people, func(p person) bool { return p.wanted(q) })
+	for i := len(m.tried) - 1; i >= 0; i-- {
+		a := &m.tried[i]
+		if named && !slices.ContainsFunc(a.recipients, func(n uint32) bool { return m.standsFor(n, q) }) {
+			continue
+		}
+		if !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return t.Kind == words.Host && !t.Not && !a.isAt(t.Text) }) {
+			return a
+		}
+		anywhere = cmp.Or(anywhere, a)
+	}
+	return anywhere
+}
+
+// standsFor reports whether a query names a recipient, or one in whose place it has come.
+func (m *message) standsFor(n uint32, q words.Query) bool {
+	for int(n) < len(m.people) {
+		p := &m.people[n]
+		if p.wanted(q) {
+			return true
+		}
+		if p.instead == 0 || p.instead > n {
+			break
+		}
+		n = p.instead - 1
+	}
+	return false
 }
 
 // wanted reports whether a query names the recipient.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"quorumta/internal/mail"
+	"quorumta/internal/mail/encoded"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
@@ -25,6 +26,8 @@ type Found struct {
 	Reply   string    `json:"reply,omitempty"`
 	Replied time.Time `json:"replied,omitzero"`
 	Next    time.Time `json:"next,omitzero"`
+	// Tags are an application's.
+	Tags map[string]string `json:"tags,omitempty"`
 }
 
 // mostTo is how many recipients are named.
@@ -38,6 +41,15 @@ type person struct {
 	doubt bool
 	// first: it is one of the envelope.
 	first bool
+	// instead is the number of the one in whose place it has come, plus 1; 0: in nobody's.
+	instead uint32
+}
+
+// attempt is a reply about some recipients.
+type attempt struct {
+	event.Attempt
+	recipients []uint32
+	at         time.Time
 }
 
 // message is what a history says of a message.
@@ -45,12 +57,15 @@ type message struct {
 	born   *event.Accepted
 	at     time.Time
 	people []person
-	tried  []event.Attempt
-	// replied is when the last of tried was, last when anything was recorded.
-	replied, last time.Time
+	tried  []attempt
+	// last is when anything was recorded.
+	last time.Time
 	// open is nil once it has ended.
 	open *state.Message
 }
+
+// subject is the subject as its author has written it.
+func (m *message) subject() string { return encoded.Words(m.born.Subject) }
 
 // read goes through a history. It reports false where it is not that of a message.
 func read(history []state.Record) (*message, bool) {
@@ -90,7 +105,7 @@ func (m *message) apply(r state.Record) {
 	case *event.Bounced:
 		m.discard(state.Bounced)
 	case *event.BounceReceived:
-		m.tried, m.replied = append(m.tried, event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}), r.At
+		m.tried = append(m.tried, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.people) {
 			m.people[e.Recipient].phase = state.Bounced
 		}
@@ -99,7 +114,7 @@ func (m *message) apply(r state.Record) {
 			m.each([]uint32{e.Recipient}, func(p *person) { p.phase = state.Expanded })
 		}
 		for i := range e.Into {
-			m.people = append(m.people, person{address: e.Into[i].Address})
+			m.people = append(m.people, person{address: e.Into[i].Address, instead: e.Recipient + 1})
 		}
 	case *event.Edited:
 		m.each(e.Drop, func(p *person) { p.phase = state.Removed })
@@ -107,7 +122,7 @@ func (m *message) apply(r state.Record) {
 			if e.Add[i].Instead > 0 {
 				m.each([]uint32{e.Add[i].Instead - 1}, func(p *person) { p.phase = state.Expanded })
 			}
-			m.people = append(m.people, person{address: e.Add[i].Address})
+			m.people = append(m.people, person{address: e.Add[i].Address, instead: e.Add[i].Instead})
 		}
 	}
 }
@@ -122,7 +137,7 @@ func (m *message) each(numbers []uint32, change func(*person)) {
 }
 
 func (m *message) addAttempt(at time.Time, numbers []uint32, phase state.Phase, a event.Attempt) {
-	m.tried, m.replied = append(m.tried, a), at
+	m.tried = append(m.tried, attempt{a, numbers, at})
 	m.each(numbers, func(p *person) { p.phase, p.doubt = phase, false })
 }
 
@@ -193,12 +208,18 @@ func Standing(m *state.Message, doubts bool, now time.Time) (name string, next t
 // found is the message as a list has it. Recipients that q asks for come first.
 func (m *message) found(q words.Query, now time.Time) Found {
 	f := Found{
-		ID: m.born.ID, At: m.at, From: m.born.Envelope.From.String(), Subject: m.born.Subject,
-		Recipients: len(m.born.Envelope.Recipients), To: []string{}, Replied: m.replied,
+		ID: m.born.ID, At: m.at, From: m.born.Envelope.From.String(), Subject: m.subject(),
+		Recipients: len(m.born.Envelope.Recipients), To: []string{},
 	}
 	f.State, f.Next = m.state(now)
-	if n := len(m.tried); n > 0 {
-		last := m.tried[n-1]
+	if tags := m.born.Application.Tags; len(tags) > 0 {
+		f.Tags = make(map[string]string, len(tags))
+		for _, tag := range tags {
+			f.Tags[tag.Name] = tag.Text
+		}
+	}
+	if last := m.lastAttempt(q); last != nil {
+		f.Replied = last.at
 		if f.Host = last.Host; f.Host == "" {
 			f.Host = last.IP
 		}

@@ -81,7 +81,7 @@ func (f *folding) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	d := f.empty(a.ID, at)
 	d.accepted, d.upload = a, u
 	d.st.size, d.st.parts = a.Size, max(a.Parts, 1)
-	d.st.application = applicationNumber(a.Application.Name)
+	d.st.application, d.st.keep = applicationNumber(a.Application.Name), a.Keep
 	if f.shard.suspends(0) {
 		d.st.free = f.shard.era
 	}
@@ -229,7 +229,7 @@ func (f *folding) reschedule(d *draft, due time.Time) {
 }
 
 // end closes a message: its history goes under the day, everything else of it
-// goes at once.
+// goes at once, but for content that is kept.
 func (f *folding) end(d *draft) {
 	rows := slices.Grow(f.closed.rows[:0], int(d.st.records)+len(d.records))
 	for n := range d.st.records {
@@ -239,8 +239,10 @@ func (f *folding) end(d *draft) {
 	f.closed.rows = append(rows, d.records...)
 	f.over = append(f.over, d.id)
 	f.bury(d.id, d.at)
-	for n := range d.st.parts {
-		f.w.Delete(f.key.Numbered(keys.Content, d.id, n))
+	if d.st.keep {
+		f.keepContent(d)
+	} else {
+		f.deleteContent(d.id, d.st.parts)
 	}
 	d.st.roster.Erase(f.w, &f.key)
 	f.reschedule(d, time.Time{})

@@ -40,6 +40,10 @@ func Dump(r Reader) string {
 		fmt.Fprintf(&b, "content %s part %d: %d bytes\n", k[1:1+keys.IDLength], binary.BigEndian.Uint32(k[1+keys.IDLength:]), len(v))
 		return true
 	})
+	EachKept(r, time.Time{}, func(k Kept) bool {
+		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, stamp(k.Ended), k.Parts)
+		return true
+	})
 	EachNote(r, "", func(n Note) bool {
 		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, stamp(n.At), stamp(n.Until), n.By, n.Why)
 		return true

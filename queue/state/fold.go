@@ -112,7 +112,7 @@ func (f *folding) group(g *event.Group) Result {
 // in: claims, and what follows from the passing of time (PROTOCOL 14).
 func bindsTerm(e event.Event) bool {
 	switch e := e.(type) {
-	case *event.Claimed, *event.Doubted, *event.Expired, *event.Warned, *event.Pruned, *event.Swept:
+	case *event.Claimed, *event.Doubted, *event.Expired, *event.Warned, *event.Pruned, *event.Swept, *event.Discarded:
 		return true
 	case *event.Unnoted:
 		return !e.Until.IsZero()
@@ -128,6 +128,10 @@ func (f *folding) dispatch(g event.Group, at time.Time) Result {
 	case *event.Pruned:
 		if alone && g.ID == "" {
 			return f.prune(e, at)
+		}
+	case *event.Discarded:
+		if alone && g.ID == "" && !e.Before.IsZero() {
+			return f.discardKept(e)
 		}
 	case *event.Swept:
 		if alone && g.ID == "" {

@@ -145,6 +145,14 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 // checkContent looks for what belongs to nobody.
 func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 	t.Helper()
+	EachKept(s, time.Time{}, func(k Kept) bool {
+		_, open := owners[k.ID]
+		if _, whole := Content(s, k.ID, k.Parts-1); open || !whole {
+			t.Fatalf("the content of %s is listed as kept; open: %t, whole: %t", k.ID, open, whole)
+		}
+		owners[k.ID] = k.Parts
+		return true
+	})
 	for k := range s {
 		if len(k) == 1 {
 			continue

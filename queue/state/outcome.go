@@ -263,6 +263,7 @@ func (d *draft) retry(e *event.Retried) Result {
 
 // discard closes what is open by an operator's will.
 func (d *draft) discard(phase Phase) Result {
+	d.st.keep = d.st.keep && phase != Removed // what is removed is to be gone
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase.Open() {

@@ -196,8 +196,8 @@ func Claims(r Reader, f func(Claim) bool) {
 	})
 }
 
-// Content returns part n of the content of an open message or of an
-// unfinished upload; a message without parts has all of it as part 0.
+// Content returns part n of the content of an open message, of an unfinished upload, or
+// that is kept; a message without parts has all of it as part 0.
 func Content(r Reader, id mail.MessageID, n uint32) ([]byte, bool) {
 	b := recall(r, keys.NumberedKey(keys.Content, id, n))[0]
 	return b, b != nil
@@ -301,10 +301,10 @@ func Count(r Reader) Counts {
 }
 
 // Empty reports whether nothing is left in the shard: no open message, no upload,
-// no history and no note.
+// no history, no note and no content that is kept.
 func Empty(r Reader) bool {
 	s := readShard(r)
-	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !HasNotes(r)
+	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !HasNotes(r) && !HasKept(r, time.Time{})
 }
 
 // LastTime is the newest time of any folded group: a leader stamps none below

@@ -76,6 +76,8 @@ type status struct {
 	free uint32
 	// application is the number of the one that has sent it; 0: none has.
 	application uint64
+	// keep: the content stays when the message has ended.
+	keep bool
 }
 
 // describeStatus: field 11 is not used again, since old states have another thing there.
@@ -92,6 +94,7 @@ func describeStatus(f *codec.Fields, s *status) {
 	f.Uint32(12, &s.free) // level 2 of the format
 	s.roster.DescribeTail(f)
 	f.Uint64(14, &s.application) // level 7
+	f.Bool(15, &s.keep)          // level 9
 }
 
 func describeRecord(f *codec.Fields, r *Record) {

@@ -183,7 +183,7 @@ func (s *script) event(id mail.MessageID, words []string) event.Event {
 		"swept": &event.Swept{}, "retried": &event.Retried{}, "renewed": &event.Renewed{},
 		"suspended": &event.Suspended{}, "resumed": &event.Resumed{},
 		"edited": &event.Edited{}, "noted": &event.Noted{}, "unnoted": &event.Unnoted{},
-		"bounce": &event.BounceReceived{}, "complaint": &event.ComplaintReceived{},
+		"bounce": &event.BounceReceived{}, "complaint": &event.ComplaintReceived{}, "discarded": &event.Discarded{},
 	}[words[0]]
 	if !ok {
 		s.t.Fatalf("%s: no event is called %q", s.line, words[0])

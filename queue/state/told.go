@@ -69,7 +69,7 @@ func (f *folding) indexRecords(d *draft) {
 	}
 	for i := range d.records {
 		row := binary.BigEndian.AppendUint32([]byte(d.id), d.st.records+uint32(i))
-		f.w.Insert(f.key.Told(day, d.st.application, f.index, f.told), row)
+		f.w.Insert(f.key.ApplicationEvent(day, d.st.application, f.index, f.told), row)
 		f.shard.told.newest = Place{Day: day, Index: f.index, N: f.told}
 		f.told++
 	}
@@ -92,7 +92,7 @@ func (f *folding) untell(day uint32) {
 func ToldSince(r Reader) uint32 { return readShard(r).told.first }
 
 // Forgotten reports whether events behind a place have gone with their history, or whether it is
-// none that Told has given.
+// none that ApplicationEvents has given.
 func Forgotten(r Reader, after Place) bool {
 	l := readShard(r).told
 	if l.forgotten == (Place{}) {
@@ -109,11 +109,11 @@ func Untold(r Reader, after Place) bool {
 	return row != nil && after.Before(parse(key, row, describeShard).told.newest)
 }
 
-// Told calls f for the events of an application's mail behind a place, in the order of the log:
+// ApplicationEvents calls f for the events of an application's mail behind a place, in the order of the log:
 // where each stands, and which record of which message's History it is. Those of days before from
 // are passed over. It returns the place behind which there is nothing yet, unless f has returned
 // false.
-func Told(r Reader, application string, after Place, from uint32, f func(at Place, id mail.MessageID, record uint32) bool) Place {
+func ApplicationEvents(r Reader, application string, after Place, from uint32, f func(at Place, id mail.MessageID, record uint32) bool) Place {
 	l := readShard(r).told
 	if !after.Before(l.newest) {
 		return after

@@ -35,9 +35,9 @@ func (f *followed) accept(at time.Time, application, key string) (mail.MessageID
 	return a.ID, f.fold(at, a.ID, a)
 }
 
-// told lists what the application is told behind a place: the messages and their records.
-func (f *followed) told(application string, after Place, most int) (list []string, end Place) {
-	end = Told(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
+// events lists what the application is told behind a place: the messages and their records.
+func (f *followed) events(application string, after Place, most int) (list []string, end Place) {
+	end = ApplicationEvents(f.s, application, after, 0, func(_ Place, id mail.MessageID, n uint32) bool {
 		h, ok := History(f.s, id)
 		if !ok || int(n) >= len(h) {
 			f.t.Errorf("%s has no record %d", id, n)
@@ -75,7 +75,7 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 		var all []string
 		var at Place
 		for {
-			some, end := f.told("shop", at, most)
+			some, end := f.events("shop", at, most)
 			if len(some) == 0 {
 				break
 			}
@@ -88,12 +88,12 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 			t.Errorf("%d at a time: %q, want %q", most, all, want)
 		}
 		f.fold(day.Add(60*time.Hour), last, &event.Retried{By: "op", Due: day})
-		if more, _ := f.told("shop", at, 100); len(more) != 1 {
+		if more, _ := f.events("shop", at, 100); len(more) != 1 {
 			t.Errorf("news: %q", more)
 		}
 		want = append(want, fmt.Sprint(last, " retried"))
 	}
-	if none, _ := f.told("nobody", Place{}, 1); len(none) != 0 {
+	if none, _ := f.events("nobody", Place{}, 1); len(none) != 0 {
 		t.Errorf("nobody is told of %q", none)
 	}
 	forgotten := keys.DayOf(day)
@@ -103,7 +103,7 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 	if since := ToldSince(f.s); since != forgotten+1 {
 		t.Errorf("events since day %d, pruned was %d", since, forgotten)
 	}
-	if left, _ := f.told("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
+	if left, _ := f.events("shop", Place{}, 100); len(left) == 0 || len(left) >= len(want) {
 		t.Errorf("%d of %d events are left", len(left), len(want))
 	}
 }
@@ -113,16 +113,16 @@ func TestApplicationsAreToldOfTheirMail(t *testing.T) {
 func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
 	f := &followed{t: t, s: mapStore{}}
 	day := keys.DayEnd(keys.DayOf(epoch))
-	_, before := f.told("shop", Place{}, 100)
+	_, before := f.events("shop", Place{}, 100)
 	id, _ := f.accept(day, "shop", "a")
 	other, _ := f.accept(day.Add(time.Hour), "other", "b")
 	if Forgotten(f.s, before) || !Forgotten(f.s, Place{Day: 5, Index: 1, N: 1}) {
 		t.Error("the first event is news to whoever was there before, and no place is older")
 	}
 	f.fold(day.Add(time.Hour), id, &event.Removed{By: "op"})
-	_, seen := f.told("shop", Place{}, 1)
+	_, seen := f.events("shop", Place{}, 1)
 	f.fold(day.Add(2*time.Hour), other, &event.Removed{By: "op"})
-	_, end := f.told("shop", seen, 100)
+	_, end := f.events("shop", seen, 100)
 	if r := f.fold(day.Add(72*time.Hour), "", &event.Pruned{Day: keys.DayOf(day)}); r != Applied {
 		t.Fatal(r)
 	}
@@ -130,10 +130,10 @@ func TestNothingIsMissedWhileNothingHappens(t *testing.T) {
 		t.Errorf("forgotten: %v behind the end, %v behind the first event, %v before all", Forgotten(f.s, end), Forgotten(f.s, seen), Forgotten(f.s, before))
 	}
 	next, _ := f.accept(day.Add(96*time.Hour), "shop", "c")
-	if news, _ := f.told("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(news, []string{fmt.Sprint(next, " accepted")}) {
+	if news, _ := f.events("shop", end, 100); Forgotten(f.s, end) || !slices.Equal(news, []string{fmt.Sprint(next, " accepted")}) {
 		t.Errorf("news: %q", news)
 	}
-	if now := Told(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); Forgotten(f.s, now) || now.Day != keys.DayOf(day)+4 {
+	if now := ApplicationEvents(f.s, "shop", Place{}, keys.DayOf(day)+100, nil); Forgotten(f.s, now) || now.Day != keys.DayOf(day)+4 {
 		t.Errorf("who wants to know what comes next begins at %+v", now)
 	}
 }

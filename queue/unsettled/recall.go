@@ -98,11 +98,11 @@ func (l *List) query(ctx context.Context, node string, shard uint16) (told, awai
 		return l.of(l.ids, shard), awaited, nil
 	}
 	// In this order: a message goes from the second list to the first.
-	awaited, err = call.Ask[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, MethodAwaited, shard)
+	awaited, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, MethodAwaited, shard)
 	if err != nil && !errors.Is(err, call.ErrNoMethod) {
 		return nil, nil, err
 	}
-	told, err = call.Ask[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, Method, shard)
+	told, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, Method, shard)
 	return told, awaited, err
 }
 

@@ -65,8 +65,8 @@ type Application struct {
 	Fingerprint *queue.Fingerprint
 }
 
-// Said is what goes on record of the application; nothing for all other mail.
-func (a *Application) Said() event.Application {
+// Event is what goes on record of the application; nothing for all other mail.
+func (a *Application) Event() event.Application {
 	if a == nil {
 		return event.Application{}
 	}

@@ -104,7 +104,7 @@ func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) 
 		r := &t.Rates[i]
 		d, x, err := t.one(ctx, r, what, n, f)
 		switch {
-		case err != nil && r.Skip:
+		case err != nil && r.Skip && !policy.NotKept(err):
 			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
 		case err != nil:
 			t.Settle(ctx, done, 0)

@@ -77,10 +77,11 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 }
 
 // skips reports whether the rule is passed over where it fails with an error. A sender chooses whether
-// his message can be read: that must not lead past a rule that keeps mail out.
+// his message can be read: that must not lead past a rule that keeps mail out. Nor does a replay
+// guess what is not on record.
 func (r *Rule) skips(err error) bool {
 	admits := r.Do == policy.Accept || r.Do == "" && r.Verdict == nil && r.Greylist == nil
-	return r.Skip && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
+	return r.Skip && !policy.NotKept(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
 }
 
 // Final is what becomes of the mail where the rules and whoever asks them have decided.

@@ -4,13 +4,16 @@ package watch
 import (
 	"bytes"
 	"strings"
+
+	"quorumta/internal/mail/encoded"
 )
 
 const (
 	// fieldKept is how much of a field is kept.
 	fieldKept = 256
-	// lineKept is how much of a header line is looked at.
-	lineKept = 512
+	// lineKept is how much of a header line is looked at, and of a subject: its encoded words may be
+	// four times as long as its text.
+	lineKept = 1024
 )
 
 // Header counts Received fields and keeps the beginnings of a few others, as they were
@@ -18,11 +21,11 @@ const (
 type Header struct {
 	Received    int
 	MessageID   string
-	Subject     string
 	Traceparent string
 	// Over: the header is, and all that follows is the body.
 	Over bool
 
+	subject     string
 	tlsRequired string
 	contentType string
 	line        []byte // the present line without its end, cut to lineKept
@@ -74,7 +77,7 @@ func (h *Header) begin(line []byte) {
 	case "message-id":
 		h.field = &h.MessageID
 	case "subject":
-		h.field = &h.Subject
+		h.field = &h.subject
 	case "traceparent":
 		h.field = &h.Traceparent
 	case "content-type":
@@ -96,6 +99,13 @@ func (h *Header) add(value []byte) {
 	if h.field == nil {
 		return
 	}
+	if h.field == &h.subject {
+		h.subject = strings.TrimLeft(h.subject+string(value), " \t")
+		if len(h.subject) > lineKept {
+			h.subject, h.field = h.subject[:lineKept], nil
+		}
+		return
+	}
 	text := *h.field + strings.ToValidUTF8(string(value), "\uFFFD")
 	text = strings.TrimLeft(text, " \t")
 	if len(text) > fieldKept {
@@ -104,6 +114,16 @@ func (h *Header) add(value []byte) {
 		return
 	}
 	*h.field = text
+}
+
+// Subject is the beginning of the subject, in UTF-8. Encoded words stay as they are, unless it is
+// too long with them.
+func (h *Header) Subject() string {
+	text := encoded.Unlabelled(h.subject)
+	if len(text) > fieldKept {
+		text = encoded.Words(text)
+	}
+	return strings.ToValidUTF8(text[:min(len(text), fieldKept)], "")
 }
 
 // TLSOptional reports whether the header says TLS-Required: No (RFC 8689,

@@ -17,11 +17,27 @@ func TestWatch(t *testing.T) {
 			h.Pass([]byte(rest[:n]))
 			rest = rest[n:]
 		}
-		if h.Received != 2 || h.Subject != "a\tb" || h.Traceparent != "00-x" || !h.Over {
+		if h.Received != 2 || h.Subject() != "a\tb" || h.Traceparent != "00-x" || !h.Over {
 			t.Errorf("step %d: %+v", step, h)
 		}
 		if want := ("<" + long)[:255]; h.MessageID != want {
 			t.Errorf("step %d: message id %q", step, h.MessageID)
+		}
+	}
+}
+
+func TestSubjects(t *testing.T) {
+	word := "=?utf-8?q?" + strings.Repeat("=D0=B6", 10) + "?="
+	for field, want := range map[string]string{
+		"=?utf-8?q?R=C3=BCckruf?=":       "=?utf-8?q?R=C3=BCckruf?=",
+		"R\xfcckruf, 5 \x80":             "Rückruf, 5 €",
+		strings.Repeat(word+"\r\n ", 12): strings.Repeat("ж", 120) + " ",
+		strings.Repeat("ж", 900):         strings.Repeat("ж", 128),
+	} {
+		var h Header
+		h.Pass([]byte("Subject: " + field + "\r\n\r\n"))
+		if got := h.Subject(); got != want {
+			t.Errorf("%.40q: %q, want %q", field, got, want)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func (c *Conn) bdat(arg string) {
 	c.in.enlarge()
 	r.begin(size, last)
 	err := whole(c.session.Data(r), r.last && r.left == 0)
-	c.answered = "DOT"
+	c.answered = present{verb: "DOT"}
 	switch broken := r.finish(); {
 	case r.err == errReset:
 		// What the client said instead is pending and will be answered.
@@ -141,7 +141,7 @@ func (r *chunkReader) take(p []byte) (int, error) {
 // nextChunk answers the present chunk and reads commands up to the next BDAT.
 func (r *chunkReader) nextChunk() error {
 	c := r.c
-	c.answered = "BDAT"
+	c.answered = present{verb: "BDAT"}
 	c.give(250, 2, 0, 0, strconv.FormatInt(r.size, 10)+" octets taken")
 	for !c.closing {
 		cmd, err := c.next()

@@ -40,10 +40,14 @@ type Conn struct {
 	pending  *command // read within BDAT and not yet answered
 	errors   int      // 5yz replies since the last accepted message
 	closing  bool
-	answered string // the verb that replies are counted under
+	answered present
 	wait     wait
 	gate     gate
 }
+
+// present is the command that is being answered: the verb that replies are counted under, and what
+// followed it.
+type present struct{ verb, arg string }
 
 // hello is how the client introduced itself.
 type hello struct {
@@ -56,6 +60,7 @@ type transaction struct {
 	open       bool             // MAIL was accepted
 	utf8       bool             // MAIL had SMTPUTF8
 	recipients int              // accepted
+	announced  int64            // SIZE, also of a MAIL that is refused
 	wishes     parameter.Wishes // of the newest MAIL
 	offers     parameter.Offers // what the client was offered then
 }
@@ -85,6 +90,11 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	c.out = replies{conn: conn}
 	c.gate = gate{conn: conn, between: true}
 	return c
+}
+
+// Recorded stands for a connection of the past, for a session that is played again. It cannot be served.
+func Recorded(ctx context.Context, login string) *Conn {
+	return &Conn{ctx: ctx, identity: identity{login: login}}
 }
 
 // Wishes are what MAIL said that is not in MailOptions; they are there from the
@@ -161,13 +171,13 @@ func (c *Conn) caught(panicked any) bool {
 func (c *Conn) next() (command, error) {
 	if p := c.pending; p != nil {
 		c.pending = nil
-		c.answered = known(p.verb)
+		c.answered = present{known(p.verb), p.arg}
 		return *p, nil
 	}
 	c.waitFor(false)
 	c.in.shrink()
 	for !c.closing {
-		c.answered = "?"
+		c.answered = present{verb: "?"}
 		line, err := c.in.line(c.o.MaxCommand)
 		var cmd command
 		if err == nil {
@@ -175,7 +185,7 @@ func (c *Conn) next() (command, error) {
 		}
 		switch err {
 		case nil:
-			c.answered = known(cmd.verb)
+			c.answered = present{known(cmd.verb), cmd.arg}
 			return cmd, nil
 		case errTooLong:
 			c.give(500, 5, 5, 2, fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand))
@@ -192,7 +202,7 @@ func (c *Conn) next() (command, error) {
 // broken ends a connection whose input failed: with a last word where the
 // client can still hear it. It reports whether the loop goes on, to flush it.
 func (c *Conn) broken(err error) bool {
-	c.answered = "?"
+	c.answered = present{verb: "?"}
 	var timeout net.Error
 	switch {
 	case c.closing:
@@ -218,7 +228,8 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		return
 	}
 	c.out.add(code, enhanced, text)
-	c.o.observe(c.answered, code)
+	c.o.observe(c.answered.verb, code)
+	c.noteRefusal(code, enhanced, text)
 	if code == 421 || code == 521 {
 		c.closing = true
 	}

@@ -20,7 +20,7 @@ type Greeting struct {
 // meet greets the client, or tells it why not.
 func (c *Conn) meet() {
 	defer func() { c.caught(recover()) }()
-	c.answered = "CONNECT"
+	c.answered = present{verb: "CONNECT"}
 	var g Greeting
 	if c.o.Meet != nil {
 		g = c.o.Meet(c)

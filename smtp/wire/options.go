@@ -71,6 +71,9 @@ type Options struct {
 	// upper case: one of the known verbs, "CONNECT" for the greeting, "DOT" for
 	// what answers content, else "?". Nil: nobody.
 	Observe func(verb string, code int)
+	// Refused is called for each reply that keeps a client from handing in mail, on the connection's
+	// goroutine. Nil: nobody.
+	Refused func(*Conn, Refusal)
 	// Log gets panics of sessions and failed handshakes; nil: slog.Default.
 	Log *slog.Logger
 

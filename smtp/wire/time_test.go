@@ -29,7 +29,7 @@ func newPeer(t *testing.T, o *Options) (*peer, *Conn) {
 	return p, c
 }
 
-func (p *peer) say(s string) { _, _ = io.WriteString(p.conn, s) }
+func (p *peer) write(s string) { _, _ = io.WriteString(p.conn, s) }
 
 // end returns the replies' codes and after how long the server closed.
 func (p *peer) end() (string, time.Duration) {
@@ -41,9 +41,9 @@ func (p *peer) end() (string, time.Duration) {
 func TestIdleClientIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newPeer(t, testOptions(&recorder{}))
-		p.say(hello4)
+		p.write(hello4)
 		time.Sleep(30 * time.Second)
-		p.say("NO") // a piece of a command does not start the clock again
+		p.write("NO") // a piece of a command does not start the clock again
 		if got, after := p.end(); got != "220 250 421/4.4.2" || after != time.Minute {
 			t.Errorf("%s after %v", got, after)
 		}
@@ -54,9 +54,9 @@ func TestSilenceInContent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &recorder{}
 		p, _ := newPeer(t, testOptions(b))
-		p.say(begin4 + "DATA\r\n")
+		p.write(begin4 + "DATA\r\n")
 		time.Sleep(50 * time.Second)
-		p.say("x\r\n")
+		p.write("x\r\n")
 		if got, after := p.end(); got != opened+"354 421/4.4.2" || after != time.Minute || len(b.all()) > 0 {
 			t.Errorf("%s after %v", got, after)
 		}
@@ -68,24 +68,24 @@ func TestContentMayTakeLongButNotForEver(t *testing.T) {
 		o := testOptions(&recorder{})
 		o.MaxMessage = 1 << 20
 		p, _ := newPeer(t, o)
-		p.say(begin4 + "DATA\r\n")
+		p.write(begin4 + "DATA\r\n")
 		for range 20 { // 1000 octets in 1.9 s: more than 500 a second
-			p.say(strings.Repeat("0123456\r\n", 111) + "\r\n")
+			p.write(strings.Repeat("0123456\r\n", 111) + "\r\n")
 			time.Sleep(1900 * time.Millisecond)
 		}
 		for range 20 { // ten minutes
-			p.say(strings.Repeat("0123456\r\n", 1777))
+			p.write(strings.Repeat("0123456\r\n", 1777))
 			time.Sleep(30 * time.Second)
 		}
-		p.say(".\r\n")
-		p.say("QUIT\r\n")
+		p.write(".\r\n")
+		p.write("QUIT\r\n")
 		if got, _ := p.end(); got != opened+"354 250/2.0.0 221/2.0.0" {
 			t.Errorf("steady: %s", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
 		p, _ := newPeer(t, testOptions(&recorder{}))
-		p.say(begin4 + "DATA\r\n")
+		p.write(begin4 + "DATA\r\n")
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -106,7 +106,7 @@ func TestContentMayTakeLongButNotForEver(t *testing.T) {
 func TestDrainWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, testOptions(&recorder{}))
-		p.say(hello4)
+		p.write(hello4)
 		synctest.Wait()
 		c.Drain()
 		if got, after := p.end(); got != "220 250 421/4.3.2" || after != 0 {
@@ -116,19 +116,19 @@ func TestDrainWakesWhoWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &recorder{}
 		p, c := newPeer(t, testOptions(b))
-		p.say(begin4)
+		p.write(begin4)
 		synctest.Wait()
 		c.Drain()
-		p.say("DATA\r\n")
+		p.write("DATA\r\n")
 		time.Sleep(20 * time.Second)
-		p.say("x\r\n.\r\n")
+		p.write("x\r\n.\r\n")
 		if got, _ := p.end(); got != opened+"354 250/2.0.0 421/4.3.2" || len(b.all()) != 1 {
 			t.Errorf("busy: %s", got)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, testOptions(&recorder{}))
-		p.say(begin4)
+		p.write(begin4)
 		synctest.Wait()
 		c.Drain()
 		if got, after := p.end(); got != opened+"421/4.4.2" || after > drainingIdle {

@@ -142,6 +142,7 @@ func (c *Conn) offers() parameter.Offers {
 }
 
 func (c *Conn) mail(arg string) {
+	c.tx.announced = 0
 	switch {
 	case c.session == nil:
 		c.give(503, 5, 5, 1, "EHLO first")
@@ -160,10 +161,11 @@ func (c *Conn) mail(arg string) {
 	}
 	offers := c.offers()
 	opts, wishes, refused := parameter.Mail(rest, offers, c.o.now())
-	switch {
-	case refused != nil:
+	if refused != nil {
 		c.refuse(refused)
 		return
+	}
+	switch c.tx.announced = opts.Size; {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
 		c.refuse(parameter.Unknown())
 		return
@@ -239,7 +241,7 @@ func (c *Conn) data(arg string) {
 	c.reply(354, gosmtp.NoEnhancedCode, "End data with <CR><LF>.<CR><LF>")
 	c.in.enlarge()
 	c.waitFor(true)
-	c.answered = "DOT"
+	c.answered = present{verb: "DOT"}
 	d := newDotReader(&c.in, c.o.MaxMessage, c.o.MaxLine)
 	err := whole(c.session.Data(d), d.done)
 	if broken := d.finish(); broken != nil {

@@ -91,8 +91,8 @@ func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 	return a
 }
 
-// Answer answers what another replica asks; from is its Raft id.
-func (a *Agent) Answer(from string, request []byte) ([]byte, error) {
+// Handle answers what another replica asks; from is its Raft id.
+func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
 	if len(request) > 0 && request[0] == askPacked {
 		return a.packedChunk(from, request)
 	}

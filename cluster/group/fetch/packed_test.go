@@ -21,7 +21,7 @@ func (*way) Serve(wire.Handler)     {}
 func (w *way) Zone(string) string   { return w.zone }
 func (w *way) Packer() *pack.Packer { return w.packer }
 func (w *way) Call(_ context.Context, _ string, request []byte) ([]byte, error) {
-	answer, err := w.other.Answer("n2/i", request)
+	answer, err := w.other.Handle("n2/i", request)
 	w.answered = len(answer)
 	return answer, err
 }

@@ -65,8 +65,8 @@ func (l *Leader) Wanted(term uint64) (length time.Duration, ok bool) {
 	return l.now.length, term == l.now.term && l.now.number > 0
 }
 
-// Ask asks a follower that has not agreed yet, unless it is being asked.
-func (l *Leader) Ask(ctx context.Context, peer raft.ServerID) {
+// Request asks a follower that has not agreed yet, unless it is being asked.
+func (l *Leader) Request(ctx context.Context, peer raft.ServerID) {
 	r, ok := l.begin(peer)
 	if !ok {
 		return

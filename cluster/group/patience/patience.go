@@ -93,10 +93,10 @@ type Voter interface {
 	Wait()
 }
 
-// Answer answers the request of a leader, for which Concerns holds. When it returns
+// Handle answers the request of a leader, for which Concerns holds. When it returns
 // without an error the replica is as patient as was asked, at least, and will be after a
 // restart.
-func (p *Promise) Answer(ctx context.Context, v Voter, b []byte) error {
+func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()

@@ -61,7 +61,7 @@ func TestPromise(t *testing.T) {
 		if !Concerns(b) {
 			t.Fatalf("%+v is not known as one", c.request)
 		}
-		if err := p.Answer(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.kept || v.waits != c.kept {
+		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.kept || v.waits != c.kept {
 			t.Errorf("%+v: %v, keeps %s, waits %s", c.request, err, p.Kept(), v.waits)
 		}
 	}
@@ -99,7 +99,7 @@ func TestAClosedReplicaPromisesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.promise = p
-	if p.Answer(t.Context(), c, request{5, 1, 5 * time.Second}.encode()) == nil {
+	if p.Handle(t.Context(), c, request{5, 1, 5 * time.Second}.encode()) == nil {
 		t.Error("it promises")
 	}
 }
@@ -125,11 +125,11 @@ func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
 		}
 		v := &voter{term: 5, promise: p}
 		first := make(chan error, 1)
-		go func() { first <- p.Answer(t.Context(), v, request{5, 1, 5 * time.Second}.encode()) }()
+		go func() { first <- p.Handle(t.Context(), v, request{5, 1, 5 * time.Second}.encode()) }()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := p.Answer(ctx, v, request{5, 2, 5 * time.Second}.encode()); !errors.Is(err, context.DeadlineExceeded) {
+		if err := p.Handle(ctx, v, request{5, 2, 5 * time.Second}.encode()); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
 		}
 		close(h.well)
@@ -171,7 +171,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	}
 	l := NewLeader(lease, func(_ context.Context, _ string, b []byte) ([]byte, error) {
 		check("before it is asked")
-		err := p.Answer(t.Context(), v, b)
+		err := p.Handle(t.Context(), v, b)
 		check("when it has agreed")
 		between()
 		if fails {
@@ -182,7 +182,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	ask := func(length time.Duration) {
 		l.Want(5, length)
 		check("when it is wanted")
-		l.Ask(t.Context(), "n2/i")
+		l.Request(t.Context(), "n2/i")
 		check("at the end")
 	}
 	ask(2 * time.Second)
@@ -204,7 +204,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 		t.Errorf("an answer that is overtaken has the lease count on %s", lease.agreed)
 	}
 	between = func() {}
-	l.Ask(t.Context(), "n2/i")
+	l.Request(t.Context(), "n2/i")
 	if lease.agreed != 1500*time.Millisecond || v.waits != lease.agreed {
 		t.Errorf("the lease counts on %s, and the follower waits for %s", lease.agreed, v.waits)
 	}

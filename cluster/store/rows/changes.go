@@ -63,7 +63,7 @@ func (c *Changes) put(key []byte, n change) {
 		c.replace(string(key), old, &n)
 		return
 	}
-	c.add(string(key), &n)
+	c.add(string(key), new(n)) // so n itself stays on the stack
 }
 
 // add has a change of a row that has not changed.

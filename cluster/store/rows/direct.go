@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"unsafe"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -69,8 +70,9 @@ func pages(n int) []byte {
 	return b[skip:][:n*page]
 }
 
-// writeDirect writes values at their places.
-func writeDirect(to *os.File, values [][]byte, at []int64) error {
+// writeDirect writes values at their places. stages has pages into which they are copied to be written
+// at once.
+func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) error {
 	if !staged(values) {
 		for i, v := range values {
 			if err := writeInPlace(to, v, at[i]); err != nil {
@@ -80,10 +82,17 @@ func writeDirect(to *os.File, values [][]byte, at []int64) error {
 		return nil
 	}
 	last := len(values) - 1
-	all := pages(int(pageUp(at[last]+int64(len(values[last]))-at[0]) / page))
+	end := at[last] + int64(len(values[last])) - at[0]
+	stage, ok := stages.Get().(*[]byte)
+	if !ok {
+		stage = new(pages(stagedMost / page))
+	}
+	defer stages.Put(stage)
+	all := (*stage)[:pageUp(end)]
 	for i, v := range values {
 		copy(all[at[i]-at[0]:], v)
 	}
+	clear(all[end:]) // nothing of an earlier write goes into this file
 	return writePages(to, at[0], all)
 }
 

@@ -41,6 +41,8 @@ type Files struct {
 	dir  string
 	most int64 // bytes of a file after which it gets nothing more
 	kept int   // how many full files stay open to be read again
+	// stages are for writeDirect.
+	stages sync.Pool
 
 	mu     sync.Mutex // guards the rest
 	files  map[uint64]*file
@@ -143,7 +145,7 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 		return nil, nil, err
 	}
 	if to.direct != nil {
-		if writeDirect(to.direct, values, at) == nil {
+		if writeDirect(to.direct, values, at, &f.stages) == nil {
 			return to, at, nil
 		}
 		f.mu.Lock()

@@ -30,7 +30,7 @@ type accessListCmd struct {
 
 // Run prints who has rights.
 func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).AccessList, func(list *api.AccessList) error {
+	return console.Query(ctx, &c.Target, s, (*api.Client).AccessList, func(list *api.AccessList) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(w, "NAME\tROLE\tBY\tGIVEN\tEXPIRES\tGIVEN BY")
 		for _, a := range list.Access {
@@ -100,7 +100,7 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		return a, write(c.Dir, a, key)
 	}
-	return console.Ask(ctx, &c.Target, s, ask, func(a *api.Access) error {
+	return console.Query(ctx, &c.Target, s, ask, func(a *api.Access) error {
 		_, err := fmt.Fprintf(s.Out, "%s may %s until %s: quorumta … --admin HOST:PORT --credentials %s\n", a.Name, a.Role, a.Expires.Format(time.DateOnly), c.Dir)
 		return err
 	})
@@ -176,7 +176,7 @@ func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		return e, write(c.Dir, e.Access, key)
 	}
-	return console.Ask(ctx, &c.Target, s, ask, func(e *api.Exchanged) error {
+	return console.Query(ctx, &c.Target, s, ask, func(e *api.Exchanged) error {
 		fmt.Fprintf(s.Out, "%v have certificates of a new CA (SHA-256 %s); the old one is trusted no more\n", e.Members, e.SHA256)
 		fmt.Fprintf(s.Out, "its key is with %v, in credentials.json of their data directories\n", e.Signers)
 		fmt.Fprintln(s.Err, "administrators need new certificates: quorumta cluster certificate issue")

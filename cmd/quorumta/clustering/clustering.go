@@ -52,7 +52,7 @@ type target struct{ console.Target }
 
 // do has it done and says so: by the answer in the stable form, or in words.
 func (t *target) do(ctx context.Context, s console.Streams, answer api.Done, words string, f func(*api.Client, context.Context) error) error {
-	return console.Ask(ctx, &t.Target, s,
+	return console.Query(ctx, &t.Target, s,
 		func(client *api.Client, ctx context.Context) (api.Done, error) { return answer, f(client, ctx) },
 		func(api.Done) error {
 			_, err := fmt.Fprintln(s.Out, words)
@@ -66,7 +66,7 @@ type statusCmd struct {
 
 // Run prints the status.
 func (c *statusCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return tellStatus(s, status) })
+	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return tellStatus(s, status) })
 }
 
 func tellStatus(s console.Streams, status *api.Status) error {
@@ -147,6 +147,9 @@ func tellNodes(w io.Writer, status *api.Status, now time.Time) {
 		for _, what := range append(ailing(n.Own, now), drifted(n.Own, status.Configurations)...) {
 			all = append(all, n.Name+": "+what)
 		}
+	}
+	if status.Unconfirmed != nil {
+		all = append(all, unconfirmed(status.Unconfirmed))
 	}
 	if all = append(all, tokenLines(status.Nodes, now)...); len(all) > 0 {
 		fmt.Fprintln(w, "\n"+strings.Join(all, "\n"))

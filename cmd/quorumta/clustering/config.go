@@ -12,27 +12,27 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/aymanbagabas/go-udiff"
-
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/part"
-	"quorumta/node/rules"
+	"quorumta/internal/config/value"
 )
 
 type configCmd struct {
-	Push pushCmd `cmd:"" help:"Have all members read a configuration over, and run it."`
-	List listCmd `cmd:"" help:"Configurations that were pushed, and who runs them."`
-	Show showCmd `cmd:"" help:"Print a configuration that was pushed, without its secrets."`
-	Diff diffCmd `cmd:"" help:"What a push of a file would change."`
-	Back backCmd `cmd:"" help:"Have all members run a former configuration again."`
+	Push    pushCmd    `cmd:"" help:"Have all members read a configuration over, and run it."`
+	List    listCmd    `cmd:"" help:"Configurations that were pushed, and who runs them."`
+	Show    showCmd    `cmd:"" help:"Print a configuration that was pushed, without its secrets."`
+	Diff    diffCmd    `cmd:"" help:"What a push of a file would change: in the text and, with --since, for mail."`
+	Confirm confirmCmd `cmd:"" help:"Have a push stay that would take itself back."`
+	Back    backCmd    `cmd:"" help:"Have all members run a former configuration again."`
 }
 
 type pushCmd struct {
 	console.Target
-	File  string `arg:"" help:"The configuration. What a node has of its own in it is left out." type:"existingfile"`
-	Check bool   `help:"Have it read over, and change nothing."`
-	Force bool   `help:"Even if all mail would be refused."`
+	File    string `arg:"" help:"The configuration. What a node has of its own in it is left out." type:"existingfile"`
+	Check   bool   `help:"Have it read over, and change nothing."`
+	Force   bool   `help:"Even if all mail would be refused."`
+	Confirm string `help:"Take it back unless it is confirmed within this time, as 10m, and at once where refusals or deferrals rise beyond what the last hour's mail foretells." placeholder:"TIME"`
 }
 
 // Run pushes a file.
@@ -41,7 +41,15 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return push(ctx, &c.Target, s, api.PushRequest{Text: string(shared.Text), Check: c.Check, Force: c.Force, By: console.Whoami()}, shared)
+	q := api.PushRequest{Text: string(shared.Text), Check: c.Check, Force: c.Force, By: console.Whoami()}
+	if c.Confirm != "" {
+		within, err := value.ParseDuration(c.Confirm)
+		if err != nil || within < time.Second {
+			return console.UsageError{Text: "--confirm " + c.Confirm + ": a time such as 10m is expected"}
+		}
+		q.ConfirmSeconds = int64(within / time.Second)
+	}
+	return push(ctx, &c.Target, s, q, shared)
 }
 
 type backCmd struct {
@@ -62,6 +70,9 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 		if err != nil {
 			return err
 		}
+		if u := status.Unconfirmed; u != nil && u.TakenBack == "" {
+			return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: u.Number, Back: true, By: console.Whoami()})
+		}
 		all := status.Configurations
 		if len(all) < 2 {
 			return errors.New("no former configuration was pushed. To undo the first push, push the file that a node had before it: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
@@ -74,6 +85,19 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 // pushedPlace is a place in the text that was pushed.
 var pushedPlace = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
 
+// placed names the places in a pushed text by the files that it was made of.
+func placed(line string, shared part.Part) string {
+	return pushedPlace.ReplaceAllStringFunc(line, func(found string) string {
+		m := pushedPlace.FindStringSubmatch(found)
+		at, _ := strconv.Atoi(m[1])
+		column, _ := strconv.Atoi(m[2])
+		if place, ok := shared.Origin(at, column); ok {
+			return place
+		}
+		return found
+	})
+}
+
 // push pushes a configuration and tells what the members say; its text is that of shared.
 func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared part.Part) error {
 	whole := true
@@ -84,21 +108,14 @@ func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushR
 		}
 		for i, n := range done.Nodes {
 			for j, line := range n.Said {
-				done.Nodes[i].Said[j] = pushedPlace.ReplaceAllStringFunc(line, func(found string) string {
-					m := pushedPlace.FindStringSubmatch(found)
-					at, _ := strconv.Atoi(m[1])
-					column, _ := strconv.Atoi(m[2])
-					if place, ok := shared.Origin(at, column); ok {
-						return place
-					}
-					return found
-				})
+				done.Nodes[i].Said[j] = placed(line, shared)
 			}
 			whole = whole && !n.Wrong && (n.Runs || n.Away || q.Check)
 		}
+		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.TakenBack == "")
 		return done, nil
 	}
-	err := console.Ask(ctx, t, s, ask, func(done *api.PushAnswer) error { return tellPush(s, done, q) })
+	err := console.Query(ctx, t, s, ask, func(done *api.PushAnswer) error { return tellPush(s, done, q) })
 	if err == nil && !whole {
 		return console.ErrSaid
 	}
@@ -136,6 +153,11 @@ func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error 
 	case q.Check:
 		_, err := fmt.Fprintln(s.Out, "the members find nothing wrong; nothing is changed")
 		return err
+	case done.Unconfirmed != nil && done.Unconfirmed.TakenBack != "":
+		fmt.Fprintln(s.Err, unconfirmed(done.Unconfirmed))
+		return nil
+	case done.Unconfirmed != nil:
+		defer fmt.Fprintln(s.Out, unconfirmed(done.Unconfirmed))
 	}
 	for _, n := range done.Nodes {
 		switch {
@@ -156,7 +178,7 @@ type listCmd struct {
 
 // Run lists configurations, the newest first.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error {
+	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tRUN BY")
 		for _, p := range slices.Backward(status.Configurations) {
@@ -168,8 +190,42 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 			}
 			fmt.Fprintf(w, "%d\t%s\t%s\t%s\n", p.Number, p.At.Format(time.DateTime), console.OneLine(p.By), strings.Join(nodes, " "))
 		}
+		if status.Unconfirmed != nil {
+			fmt.Fprintln(w, "\n"+unconfirmed(status.Unconfirmed))
+		}
 		return w.Flush()
 	})
+}
+
+type confirmCmd struct {
+	console.Target
+	Number uint64 `arg:"" optional:"" help:"Which one is meant; without it, whichever waits."`
+}
+
+// Run has a push stay.
+func (c *confirmCmd) Run(ctx context.Context, s console.Streams) error {
+	return confirm(ctx, &c.Target, s, api.ConfirmRequest{Number: c.Number, By: console.Whoami()})
+}
+
+func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.ConfirmRequest) error {
+	ask := func(client *api.Client, ctx context.Context) (*api.Unconfirmed, error) { return client.Confirm(ctx, q) }
+	return console.Query(ctx, t, s, ask, func(u *api.Unconfirmed) error {
+		what := "stays"
+		if q.Back {
+			what = "is taken back: the nodes return to the one before"
+		}
+		_, err := fmt.Fprintln(s.Out, "configuration", u.Number, what)
+		return err
+	})
+}
+
+// unconfirmed says what becomes of a push that was to be confirmed.
+func unconfirmed(u *api.Unconfirmed) string {
+	if u.TakenBack != "" {
+		return fmt.Sprintf("configuration %d was TAKEN BACK: %s", u.Number, console.OneLine(u.TakenBack))
+	}
+	return fmt.Sprintf("configuration %d takes itself back at %s, and before if more than %.0f %% of recipients are refused or %.0f %% of first attempts fail\n"+
+		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Most.Refused, 100*u.Most.Undelivered)
 }
 
 type showCmd struct {
@@ -182,41 +238,8 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
 		return client.ShowConfiguration(ctx, c.Number)
 	}
-	return console.Ask(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
+	return console.Query(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
 		_, err := io.WriteString(s.Out, shown.Text)
-		return err
-	})
-}
-
-type diffCmd struct {
-	console.Target
-	File   string `arg:"" help:"The file." type:"existingfile"`
-	Number uint64 `help:"Compare it with this one; without it, with the newest."`
-}
-
-// Run prints the difference. Secrets stay away, so that a difference in them alone is told.
-func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
-	_, shared, err := part.Read(c.File)
-	if err != nil {
-		return err
-	}
-	text, err := rules.Conceal(shared.Text)
-	if err != nil {
-		return err
-	}
-	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
-		return client.ShowConfiguration(ctx, c.Number)
-	}
-	return console.Ask(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
-		name := "what the node runs"
-		if shown.Pushed.Number != 0 {
-			name = fmt.Sprint("configuration ", shown.Pushed.Number)
-		}
-		changes := udiff.Unified(name, c.File, shown.Text, string(text))
-		if changes == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
-			changes = "secrets differ, and nothing else\n"
-		}
-		_, err := io.WriteString(s.Out, changes)
 		return err
 	})
 }

@@ -29,11 +29,11 @@ func (c *joinCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return Tell(s, a, c.JSON)
+	return PrintAdmission(s, a, c.JSON)
 }
 
-// Tell prints how a node was let in, and how it is started.
-func Tell(s console.Streams, a *setup.Admission, json bool) error {
+// PrintAdmission prints how a node was let in, and how it is started.
+func PrintAdmission(s console.Streams, a *setup.Admission, json bool) error {
 	if json {
 		return console.PrintJSON(s.Out, a)
 	}

@@ -32,7 +32,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		return c.access(ctx, s, life)
 	}
 	draw := func(client *api.Client, ctx context.Context) (*api.Token, error) { return client.Token(ctx, life) }
-	return console.Ask(ctx, &c.Target, s, draw, func(t *api.Token) error {
+	return console.Query(ctx, &c.Target, s, draw, func(t *api.Token) error {
 		fmt.Fprintf(s.Err, "good once, until %s; on the new machine: quorumta init --join HOST:PORT --token TOKEN --dir DIR\n", t.Expires.Format(time.RFC3339))
 		_, err := fmt.Fprintln(s.Out, t.Token)
 		return err
@@ -56,7 +56,7 @@ func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Dura
 		}
 		return a, write(c.Dir, a, nil)
 	}
-	return console.Ask(ctx, &c.Target, s, draw, func(a *api.Access) error {
+	return console.Query(ctx, &c.Target, s, draw, func(a *api.Access) error {
 		if c.Dir != "" {
 			_, err := fmt.Fprintf(s.Out, "%s may %s until %s: quorumta … --admin HOST:PORT --credentials %s\n", a.Name, a.Role, a.Expires.Format(time.RFC3339), c.Dir)
 			return err
@@ -164,7 +164,7 @@ type upgradeStatusCmd struct {
 
 // Run prints the members' programs.
 func (c *upgradeStatusCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return tellUpgrade(s, u) })
+	return console.Query(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return tellUpgrade(s, u) })
 }
 
 func tellUpgrade(s console.Streams, u *api.Upgrade) error {
@@ -191,7 +191,7 @@ type upgradeFinishCmd struct {
 
 // Run finishes the upgrade.
 func (c *upgradeFinishCmd) Run(ctx context.Context, s console.Streams) error {
-	return console.Ask(ctx, &c.Target, s, (*api.Client).FinishUpgrade, func(u *api.Upgrade) error {
+	return console.Query(ctx, &c.Target, s, (*api.Client).FinishUpgrade, func(u *api.Upgrade) error {
 		_, err := fmt.Fprintf(s.Out, "level %d is written from now on\n", u.Level)
 		if err == nil && u.Ready < u.Newest {
 			fmt.Fprintf(s.Err, "some members know level %d, others do not: upgrade those and finish again\n", u.Newest)

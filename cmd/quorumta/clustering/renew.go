@@ -30,7 +30,7 @@ func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		return done, nil
 	}
-	err := console.Ask(ctx, &c.Target, s, renew, func(done *api.Renewed) error {
+	err := console.Query(ctx, &c.Target, s, renew, func(done *api.Renewed) error {
 		for _, m := range done.Members {
 			if m.Error == "" {
 				fmt.Fprintf(s.Out, "%s has a new certificate, good until %s\n", m.Name, m.Expires.Format(time.DateOnly))

@@ -46,7 +46,7 @@ func newSite(t *testing.T) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Kill)
+	t.Cleanup(c.Close)
 	s := &site{T: t, Cluster: c, sink: taker}
 	s.start(c.Nodes[0])
 	for _, flags := range [][]string{nil, {"--witness"}} {

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mail"
@@ -31,6 +34,8 @@ var Statuses = []struct {
 // Streams are where a command prints.
 type Streams struct {
 	Out, Err io.Writer
+	// Binary is Out for what is no text; nil where that is a terminal.
+	Binary io.Writer
 }
 
 // ErrSaid is an error whose text the user has seen already.
@@ -76,5 +81,11 @@ func OneLine(s string) string { return mail.Printable(s) }
 // ToTerminal has all that is printed go out as people may see it: commands print
 // what strangers have written. JSON means the same.
 func (s Streams) ToTerminal() Streams {
-	return Streams{Out: mail.Terminal(s.Out), Err: mail.Terminal(s.Err)}
+	binary := s.Out
+	if f, ok := s.Out.(*os.File); ok {
+		if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err == nil {
+			binary = nil
+		}
+	}
+	return Streams{Out: mail.Terminal(s.Out), Err: mail.Terminal(s.Err), Binary: binary}
 }

@@ -83,8 +83,8 @@ func (t *Target) dialToken(token string) (*api.Client, error) {
 	return client, nil
 }
 
-// Ask asks the target and prints the answer: in the stable form, or as tell does.
-func Ask[A any](ctx context.Context, t *Target, s Streams, ask func(*api.Client, context.Context) (A, error), tell func(A) error) error {
+// Query asks the target and prints the answer: in the stable form, or as tell does.
+func Query[A any](ctx context.Context, t *Target, s Streams, ask func(*api.Client, context.Context) (A, error), tell func(A) error) error {
 	client, err := t.Dial()
 	if err != nil {
 		return err

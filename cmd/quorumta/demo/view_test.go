@@ -206,6 +206,12 @@ func TestPages(t *testing.T) {
 		{base + "/act?q=" + scene.Full, "What is to be done"},
 		{base + "/site/" + scene.Away + "/suspend", "How long?"},
 		{base + "/node/n2/stop", "May it be stopped?"},
+		{base + "/charts?last=hour", "Recipients a minute"},
+		{base + "/charts?of=domain&name=" + scene.Full + "&last=week", "Mail to campus.example in the last week"},
+		{base + "/senders", "pages@" + scene.Well},
+		{base + "/messages?q=is:refused", "was refused by the rule listed"},
+		{base + "/audit", "Drew a link into this view"},
+		{base + "/site/new.example/reroute", "By which hosts?"},
 		{base + "/login", "Who are you?"},
 		{base + "/messages?q=mraia@" + scene.Full, "Did you mean maria@campus.example?"},
 	} {
@@ -297,7 +303,7 @@ func TestMarkupStaysText(t *testing.T) {
 	b.enter(s)
 	const markup = `<img src=x onerror=document.title='broken'><b>bold</b>`
 	page := b.deliver(s, scene.Letter{From: `"<b>bold</b>"@` + scene.Well, To: []string{"maria@" + scene.Full}, Subject: markup})
-	for _, at := range []string{page, s.URL(s.alive()) + "/messages?q=subject:onerror", s.URL(s.alive()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.alive()) + "/site/%3Cb%3Ebold%3C%2Fb%3E"} {
+	for _, at := range []string{page, s.URL(s.alive()) + "/messages?q=subject:onerror", s.URL(s.alive()) + "/messages?q=%3Cb%3Ebold%3C/b%3E", s.URL(s.alive()) + "/site/%3Cb%3Ebold%3C%2Fb%3E", s.URL(s.alive()) + "/senders?last=hour"} {
 		var bold int
 		var title string
 		b.do(chromedp.Navigate(at))
@@ -357,7 +363,7 @@ func TestActs(t *testing.T) {
 	b.do(chromedp.Navigate(site), chromedp.Click(`a[href$="/suspend"]`, chromedp.ByQuery), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
 	b.see("is suspended")
 	b.do(chromedp.Click(`a[href$="/resume"]`, chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
-	b.see("Nobody has suspended its mail")
+	b.see("Nobody has suspended or rerouted its mail")
 
 	// What comes meanwhile waits as well.
 	for _, x := range []struct {
@@ -381,7 +387,41 @@ func TestActs(t *testing.T) {
 	}
 }
 
-// The page of a dead node stays, and names others that have it; the session holds there.
+func TestSendAgainAndReroute(t *testing.T) {
+	b, s := browse(t), stage(t)
+	b.enter(s)
+	page := b.deliver(s, scene.Letter{From: "again@" + scene.Well, To: []string{"lnea@" + scene.Strict, "tom@" + scene.Well}, Subject: "Once more"})
+	b.do(chromedp.Navigate(page))
+	b.see("It can be sent again until")
+	var to, seen string
+	fill := func() {
+		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+	}
+	b.do(chromedp.Click(`a[href$="/resend"]`, chromedp.ByQuery), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
+	if to != "lnea@"+scene.Strict {
+		t.Errorf("it is proposed for %q", to)
+	}
+	fill()
+	b.see("sent again by root")
+	b.see("Delivered to lena@")
+	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // the form of before
+	fill()
+	b.see("It was sent again already")
+
+	site := s.URL(s.alive()) + "/site/new.example"
+	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "Nobody has suspended or rerouted"}} {
+		b.do(chromedp.Navigate(site), chromedp.Click(`a[href$="/reroute"]`, chromedp.ByQuery), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
+			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
+			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+		b.see(x.says)
+	}
+	b.do(chromedp.Navigate(s.URL(s.alive()) + "/audit"))
+	for _, act := range []string{"Sent again " + path.Base(page), "Rerouted the domain new.example", "Ended the rerouting of new.example"} {
+		b.see(act)
+	}
+}
+
+// The page of a dead node says so, and goes on at another one; the session holds there.
 func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
@@ -409,7 +449,6 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 		}
 	})
 	b.see(victim.Name + " does not answer")
-	b.click("#gone a")
 	b.see("Node " + victim.Name + " is gone")
 	b.see("Mail flows.")
 }

@@ -33,7 +33,7 @@ type Command struct {
 	Smarthost  string   `help:"HOST:PORT that takes all mail; without it, MX records decide."`
 	Trust      []string `help:"CIDR network that may relay." placeholder:"CIDR"`
 	Domain     string   `help:"Domain of the nodes' host names." default:"localdomain"`
-	Postmaster string   `help:"ADDRESS that gets the mail of the machines' accounts, as from cron. Without it and without --dir they have mailboxes in /var/mail, where the command mail looks." placeholder:"ADDRESS"`
+	Postmaster string   `help:"ADDRESS that gets the mail of the machines' accounts, as from cron. Without it they have mailboxes in /var/mail, where the package is installed; with --dir only for one node without a smart host." placeholder:"ADDRESS"`
 	Signed     bool     `help:"Have Let's Encrypt sign the certificate for clients, by port 80 of each node's host name. You accept its terms." name:"letsencrypt"`
 	Force      bool     `help:"Write an even number of nodes."`
 	Joining
@@ -77,6 +77,9 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	p := setup.Plan{Dir: c.Dir, Nodes: nodes, Domain: c.Domain, Smarthost: c.Smarthost, Postmaster: c.Postmaster, Trust: trusted, Signed: c.Signed, Now: time.Now()}
+	if len(nodes) == 1 && c.Smarthost == "" && c.Postmaster == "" && installed() { // or mail from cron has nowhere to go
+		p.Mailboxes, p.Aliases = true, aliases()
+	}
 	if err := c.known(p.Hostnames()); err != nil {
 		return err
 	}
@@ -208,5 +211,5 @@ func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	return clustering.Tell(s, a, c.JSON)
+	return clustering.PrintAdmission(s, a, c.JSON)
 }

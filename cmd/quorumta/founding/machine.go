@@ -27,10 +27,24 @@ const (
 	aliasesFile = "/etc/aliases"
 )
 
+// installed reports whether the package is.
+func installed() bool {
+	_, err := user.Lookup(account)
+	return err == nil
+}
+
+// aliases is the machine's alias file; "" where there is none.
+func aliases() string {
+	if _, err := os.Stat(aliasesFile); err != nil {
+		return ""
+	}
+	return aliasesFile
+}
+
 // machine writes the node of a machine on which the package is installed, and starts it where
 // systemd runs the machine.
 func (c *Command) machine(ctx context.Context, s console.Streams) error {
-	if _, err := user.Lookup(account); err != nil || len(c.Node) > 0 {
+	if !installed() || len(c.Node) > 0 {
 		return console.UsageError{Text: "--dir is needed: without it, init writes this machine's own node, where the package has made the user " + account}
 	}
 	if os.Geteuid() != 0 {
@@ -145,8 +159,6 @@ func (c *Command) host() (setup.Machine, error) {
 	if err := c.known(m.Hostnames()); err != nil {
 		return setup.Machine{}, err
 	}
-	if _, err := os.Stat(aliasesFile); err == nil {
-		m.Aliases = filepath.Clean(aliasesFile)
-	}
+	m.Aliases = aliases()
 	return m, nil
 }

@@ -84,7 +84,7 @@ func fromPolicyService(said io.Reader) error {
 	return atSocket(said, func(path string) error {
 		c := policyservice.New()
 		defer c.Close()
-		_, err := c.Ask(context.Background(), path, nil)
+		_, err := c.Query(context.Background(), path, nil)
 		return err
 	})
 }

@@ -85,6 +85,7 @@ func messages(rewrites rewrite.Rules) func(text string) {
 func content(text string) {
 	var seen watch.Header
 	seen.Pass([]byte(text))
+	_ = seen.Subject()
 	_, _ = parts.Read(strings.NewReader(text))
 	if survey, err := convert.Look(strings.NewReader(text)); err == nil {
 		_, _ = survey.Plan(convert.Want{SevenBit: true, Lines: true})

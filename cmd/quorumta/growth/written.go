@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route/aliases"
+	"quorumta/internal/api"
 	"quorumta/internal/api/keys"
 	"quorumta/internal/api/letter"
 	"quorumta/internal/config"
@@ -36,6 +37,9 @@ func written() []reader {
 		{name: "aliases", shapes: append([]string{"#: #, #\n", "#: #,\n", "#: |\"#\"\n", "a: #\n"}, lines...), read: func(s string) { _, _ = aliases.ParseTable(s) }},
 		{name: "lists of aliases", shapes: append([]string{":include:/#, ", ":fail: #\n"}, nasty...), read: func(s string) { _, _, _ = aliases.ParseFile(s) }},
 		{name: "keys of applications", shapes: lines, before: "a  sha256:" + strings.Repeat("0", 64) + "\n", read: func(s string) { _, _ = keys.Parse([]byte(s)) }},
+		{name: "templates of batches", shapes: []string{"{{a}}", "{{", "{{ ", "{{#", "}}", "{{a}} # "}, before: batch + `"html": "`, behind: `"}`, read: checkBatch},
+		{name: "mistakes in requests", shapes: []string{`"#": "#", `, `"a": "", `}, before: batch + `"headers": {`, behind: `"z": 1}}`, read: checkBatch},
+		{name: "mistakes in lists", shapes: []string{`{"name": "#"}, `, `{}, `}, before: batch + `"attachments": [`, behind: `{"name": 1}]}`, read: checkBatch},
 		{name: "configurations", shapes: append([]string{"#: {}\n", "- #\n", "[", "{a: ", "&a [*a]\n", "#: &# a\n"}, lines...), before: "node: a\n", read: configuration},
 		{name: "routers", shapes: []string{"- {name: #, hosts: [#]}\n", "- {name: #, if: 'true'}\n", "- #\n", "- {#: #}\n"}, before: "node: a\nrouters:\n", read: configuration},
 		{name: "text files", shapes: lines, read: func(s string) { textfile.Decode([]byte(s)) }},
@@ -121,3 +125,8 @@ func inFolder(do func(dir string)) {
 	defer os.RemoveAll(dir)
 	do(dir)
 }
+
+// batch begins a request for one recipient.
+const batch = `{"from": "a@a.example", "recipients": [{"to": "b@b.example", "values": {"a": "<"}}], `
+
+func checkBatch(text string) { _ = api.CheckBatch([]byte(text), "a.example", 1<<30) }

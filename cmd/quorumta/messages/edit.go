@@ -23,7 +23,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 		return console.UsageError{Text: "say --host or --clear"}
 	}
 	for _, h := range c.Host {
-		if _, err := route.New(route.Options{Routers: []route.Router{{Name: "rerouted", Hosts: [][]string{{h}}}}}); err != nil {
+		if err := route.CheckHost(h); err != nil {
 			return console.UsageError{Text: fmt.Sprintf("--host %s: %v", h, err)}
 		}
 	}
@@ -100,4 +100,38 @@ func replacement(text string) (api.Replacement, bool) {
 func isAddress(text string) bool {
 	a, err := mail.ParseAddress(text)
 	return err == nil && a.Domain != "" && strings.Contains(text, "@")
+}
+
+type resendCmd struct {
+	console.Target
+	ID  string   `arg:"" help:"The message."`
+	To  []string `help:"Who gets it, again for each; without it all recipients that it came with." placeholder:"ADDRESS" sep:"none"`
+	Why string   `help:"Goes on record."`
+}
+
+// Run makes a new message of the old one, and prints its id.
+func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
+	id, err := mail.ParseMessageID(c.ID)
+	if err != nil {
+		return console.UsageError{Text: fmt.Sprintf("%s: %v", c.ID, err)}
+	}
+	for _, text := range c.To {
+		if !isAddress(text) {
+			return console.UsageError{Text: text + " is no address"}
+		}
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	made, err := client.Resend(ctx, api.ResendRequest{ID: id, To: c.To, By: console.Whoami(), Why: c.Why})
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return console.PrintJSON(s.Out, made)
+	}
+	_, err = fmt.Fprintf(s.Out, "resend: %s is sent again as %s\n", id, made.ID)
+	return err
 }

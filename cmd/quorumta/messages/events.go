@@ -10,7 +10,6 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mail"
-	"quorumta/queue/search/words"
 )
 
 // Events prints histories.
@@ -24,25 +23,18 @@ type Events struct {
 	Recipient string `help:"About mail to the address or domain, in the order of time. With --follow and without --since from now on." placeholder:"ADDRESS"`
 	Sender    string `help:"About mail of the address or domain; <> has none." placeholder:"ADDRESS"`
 
-	Deliveries bool `help:"What came of each attempt alone, with who sent the mail: the fields of cPanel's delivery reports."`
+	Deliveries bool `help:"What came of each attempt alone, with who sent the mail: the fields of cPanel's delivery reports." xor:"only"`
+	Refused    bool `help:"What was refused alone. In the order of time it is among the events anyway." xor:"only"`
+
+	Format string `help:"As a table with a number for each event, for DuckDB, Spark or a warehouse: parquet, csv or json. Its rows are in no order." enum:",parquet,csv,json" default:""`
 }
 
 // narrow says in the request when events happened, and whose they are.
 func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
 	q.Recipient, q.Sender = c.Recipient, c.Sender
-	if c.Since != "" {
-		from, _, err := words.Moment(c.Since, now)
-		if err != nil {
-			return console.UsageError{Text: "--since: " + err.Error()}
-		}
-		q.Since = &api.Time{Time: from}
-	}
-	if c.Until != "" {
-		_, until, err := words.Moment(c.Until, now)
-		if err != nil {
-			return console.UsageError{Text: "--until: " + err.Error()}
-		}
-		q.Until = &api.Time{Time: until}
+	var err error
+	if q.Since, q.Until, err = console.Between(c.Since, c.Until, now); err != nil {
+		return err
 	}
 	if c.Follow && c.Until != "" {
 		return console.UsageError{Text: "--follow has no end: leave out --until"}
@@ -52,7 +44,7 @@ func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
 
 // Run prints one JSON object a line.
 func (c *Events) Run(ctx context.Context, s console.Streams) error {
-	q := api.EventsRequest{Follow: c.Follow}
+	q := api.EventsRequest{Follow: c.Follow, Refused: c.Refused}
 	if c.ID != "" {
 		id, err := mail.ParseMessageID(c.ID)
 		if err != nil {
@@ -68,6 +60,9 @@ func (c *Events) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	defer client.Close()
+	if c.Format != "" {
+		return c.export(ctx, s, client, q)
+	}
 	out := bufio.NewWriterSize(s.Out, 64<<10)
 	show := c.printer(ctx, client, json.NewEncoder(out))
 	err = client.Events(ctx, q, func(e *api.Event) error {

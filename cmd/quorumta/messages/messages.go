@@ -29,12 +29,15 @@ type Commands struct {
 	Bounce  bounceCmd  `cmd:"" help:"Return messages to their senders, with a report."`
 	Reroute rerouteCmd `cmd:"" help:"Send messages to other hosts than the routers do."`
 	Edit    editCmd    `cmd:"" help:"Change who gets a message."`
+	Resend  resendCmd  `cmd:"" help:"Send a message again that has ended, while keep.content keeps it."`
 }
 
 // Record has the commands that read what is on record of messages.
 type Record struct {
-	Search Search `cmd:"" help:"Find messages, open ones and those that have ended."`
+	Search Search `cmd:"" help:"Find messages, open ones and those that have ended, and what was refused."`
 	Events Events `cmd:"" help:"The history, one JSON object a line."`
+	Top    Top    `cmd:"" help:"Who sent most, or got most, with refusals, bounces and complaints."`
+	Audit  Audit  `cmd:"" help:"What operators did: who, when, why, and to what."`
 }
 
 // selection are the flags that choose messages.
@@ -74,11 +77,16 @@ type listCmd struct {
 	selection
 	Limit  int    `help:"Messages at most; 0 lists all." default:"100"`
 	Cursor string `help:"Where an earlier list ended."`
+	At     string `help:"As the queue was then, while the history reaches back: 2h, 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 }
 
 // Run prints the list.
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	chosen, err := c.choose()
+	if err != nil {
+		return err
+	}
+	at, err := console.At(c.At, time.Now())
 	if err != nil {
 		return err
 	}
@@ -93,7 +101,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 		if c.Limit > 0 {
 			limit = min(limit, c.Limit-len(all.Messages))
 		}
-		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, Waits: !c.JSON && len(all.Messages) == 0}
+		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, Waits: !c.JSON && len(all.Messages) == 0, At: at}
 		page, err := atLeaders(ctx, func() (*api.List, error) { return client.List(ctx, q) }, func(l *api.List) []uint16 {
 			if len(all.Stale) > 0 {
 				return nil // the first page has waited
@@ -111,7 +119,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	if c.JSON {
 		err = console.PrintJSON(s.Out, all)
-	} else if err = printMessages(s.Out, all.Messages, asOf(client)); err == nil && all.Cursor != "" {
+	} else if err = printMessages(s.Out, all.Messages, asOf(client, at)); err == nil && all.Cursor != "" {
 		fmt.Fprintf(s.Err, "more: --cursor %s\n", all.Cursor)
 	}
 	return errors.Join(err, led(all.Stale))
@@ -178,6 +186,7 @@ type showCmd struct {
 	ID      string `arg:"" help:"The message's id."`
 	Routes  bool   `help:"Tell, too, where its mail goes now: router by router, host by host, with TLS, limits and orders. It asks the DNS."`
 	Content string `help:"Write what it says to this file, as it would go out. For a node that takes the role administer." type:"path" placeholder:"FILE"`
+	At      string `help:"As it was then, and why it waited: 2h, 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 	source
 }
 
@@ -187,12 +196,19 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	if err != nil {
 		return console.UsageError{Text: fmt.Sprintf("%s: %v", c.ID, err)}
 	}
+	at, err := console.At(c.At, time.Now())
+	if err != nil {
+		return err
+	}
+	if at != nil && (c.Routes || c.Content != "") {
+		return console.UsageError{Text: "--routes and --content are about the present: leave them out, or --at"}
+	}
 	from, err := c.open()
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	show, err := from.Show(ctx, api.ShowRequest{ID: id, Routes: c.Routes})
+	show, err := from.Show(ctx, api.ShowRequest{ID: id, Routes: c.Routes, At: at})
 	if err == nil && c.Content != "" {
 		err = save(ctx, from, id, c.Content)
 	}
@@ -202,7 +218,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 	case c.JSON:
 		return console.PrintJSON(s.Out, show)
 	}
-	return tellMessage(s, id, show, asOf(from))
+	return tellMessage(s, id, show, asOf(from, at))
 }
 
 func tellMessage(s console.Streams, id mail.MessageID, show *api.Show, now time.Time) error {

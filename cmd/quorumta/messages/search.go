@@ -32,7 +32,9 @@ func (*Search) Help() string {
   '"mailbox is full"'        subject or reply
 
 Keys: to from subject host reply client login app is since until; a - before a
-word leaves out: from:shop.example -is:delivered since:2d`
+word leaves out: from:shop.example -is:delivered since:2d
+
+The newest refusals that fit are listed too; is:refused lists them alone.`
 }
 
 // Typed has "-is:delivered" reach a search as a word: it looks like a flag.
@@ -93,10 +95,22 @@ func (c *Search) Run(ctx context.Context, s console.Streams) error {
 			break
 		}
 	}
-	if c.JSON {
-		return console.PrintJSON(s.Out, all)
+	refused, err := c.refusals(ctx, client, all.OnlyRefused)
+	switch {
+	case err != nil:
+		return err
+	case c.JSON:
+		return console.PrintJSON(s.Out, struct {
+			*api.Search
+			Refused *api.Refusals `json:"refused,omitempty"`
+		}{all, refused})
+	case all.OnlyRefused:
+		return printRefusals(s, refused, true, time.Now())
 	}
-	return tellFound(s, all, time.Now())
+	if err := tellFound(s, all, time.Now()); err != nil || refused == nil {
+		return err
+	}
+	return printRefusals(s, refused, false, time.Now())
 }
 
 // more reports whether to ask again after a page that was to have so many messages, and so many

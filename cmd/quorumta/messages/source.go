@@ -17,7 +17,7 @@ import (
 // source is whom a command asks that only reads: a node, or a backup.
 type source struct {
 	console.Target
-	Backup string `help:"Look into this file of cluster backup instead of asking a node." type:"existingfile" xor:"target" placeholder:"FILE"`
+	Backup string `help:"Look into this file of cluster backup instead of asking a node." type:"existingfile" xor:"target,then" placeholder:"FILE"`
 }
 
 // reader answers about messages.
@@ -35,8 +35,11 @@ func (s *source) open() (reader, error) {
 	return s.Dial()
 }
 
-// asOf is the time of the answers: the present, or when the backup was made.
-func asOf(from reader) time.Time {
+// asOf is the time of the answers: that which was asked for, when the backup was made, or the present.
+func asOf(from reader, at *api.Time) time.Time {
+	if at != nil {
+		return at.Time
+	}
 	if b, ok := from.(*inspect.Backup); ok {
 		return b.Head.Made
 	}

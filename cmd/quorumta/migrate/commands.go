@@ -53,7 +53,7 @@ func (c *postfixCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolute(c.Main), Hostname: host, LeaveOut: c.LeaveOut}
+	source := postfix.Source{Main: absolute(c.Main), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.programs()}
 	if c.Master != "" {
 		source.Master = absolute(c.Master)
 	}
@@ -75,7 +75,7 @@ func (c *eximCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := exim.Convert(exim.Source{Path: absolute(c.Config), Hostname: host, LeaveOut: c.LeaveOut})
+	result, err := exim.Convert(exim.Source{Path: absolute(c.Config), Hostname: host, LeaveOut: c.LeaveOut, Programs: c.programs()})
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (c *sendmailCmd) Run(s console.Streams) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolute(c.Config), Hostname: host})
+	result, err := sendmail.Convert(sendmail.Source{Path: absolute(c.Config), Hostname: host, Programs: c.programs()})
 	if err != nil {
 		return err
 	}
@@ -106,6 +106,32 @@ func absolute(path string) string {
 		return whole
 	}
 	return path
+}
+
+// Where the node of a machine has its configuration, and takes the mail of the sendmail command.
+const (
+	usualFolder = "/etc/quorumta/"
+	usualSocket = "/run/quorumta/sendmail"
+)
+
+// programs is the socket for the sendmail command: the one that the node has, or the usual one.
+// A node elsewhere than in the usual folder, as for a test, gets none unless it has one: it would
+// take the mail that is meant for the machine's own.
+func (o *output) programs() string {
+	if o.Node == "" {
+		return usualSocket
+	}
+	if f, err := config.LoadAny(o.Node, ""); err == nil { // write tells of a file that cannot be read
+		for _, l := range f.Listeners {
+			if l.Local() && l.Submission != nil {
+				return l.Address
+			}
+		}
+	}
+	if strings.HasPrefix(absolute(o.Node), usualFolder) {
+		return usualSocket
+	}
+	return ""
 }
 
 // write puts both texts where they belong. The report comes first: whoever reads the

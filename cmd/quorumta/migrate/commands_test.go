@@ -59,3 +59,34 @@ func TestImport(t *testing.T) {
 		t.Errorf("the report is %s", text)
 	}
 }
+
+// TestPrograms: whatever is imported, the node keeps the listener for the sendmail command, and its
+// mail is accepted before all other rules.
+func TestPrograms(t *testing.T) {
+	folder := t.TempDir()
+	path := func(name string) string { return filepath.Join(folder, name) }
+	for name, text := range map[string]string{
+		"main.cf": "smtpd_client_restrictions = reject\n", "exim.conf": "acl_smtp_connect = deny\n", "sendmail.mc": "DAEMON_OPTIONS(`Name=local')\n",
+		"n1.yaml": strings.Replace(moved, "listeners: [", "listeners: [{name: cron, address: /run/mail/in, submission: {}}, ", 1), "ca.pem": "", "n1.pem": "", "n1.key": "",
+	} {
+		if err := os.WriteFile(path(name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for node, socket := range map[string]string{"": "/run/quorumta/sendmail", path("n1.yaml"): "/run/mail/in"} {
+		o := output{Node: node}
+		for _, c := range []interface{ Run(console.Streams) error }{
+			&postfixCmd{Main: path("main.cf"), output: o}, &eximCmd{Config: path("exim.conf"), output: o}, &sendmailCmd{Config: path("sendmail.mc"), output: o},
+		} {
+			var out, report bytes.Buffer
+			if err := c.Run(console.Streams{Out: &out, Err: &report}); err != nil {
+				t.Fatal(err)
+			}
+			for _, want := range []string{"{name: local, address: " + socket + ", submission: {", "  rcpt:\n    - {name: programs, if: 'client.listener == \"local\" && client.login != \"\"', do: accept}"} {
+				if strings.Count(out.String(), want) != 1 || strings.Count(out.String(), "name: local, address") != 1 {
+					t.Errorf("%T: no %q in\n%s", c, want, &out)
+				}
+			}
+		}
+	}
+}

@@ -30,6 +30,8 @@ type compareCmd struct {
 type comparison struct {
 	Recipients int `json:"recipients"`
 	Same       int `json:"same"`
+	// NoDNS is how many cannot be told, since the name servers do not answer.
+	NoDNS int `json:"no_dns,omitempty"`
 	// Groups are those that differ, the largest first.
 	Groups []*group `json:"groups"`
 	// Untold is how many answers hang on what no log can tell, by what that is.
@@ -60,7 +62,7 @@ type group struct {
 	example logs.Recipient
 }
 
-// exitDiffers is the status where some recipients differ, as diff has it.
+// exitDiffers is the status where some recipients differ, or may, as diff has it.
 const exitDiffers console.Exit = 1
 
 // Run compares.
@@ -94,7 +96,7 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	} else {
 		err = out.print(s.Out)
 	}
-	if err == nil && len(out.Groups) > 0 {
+	if err == nil && len(out.Groups)+out.NoDNS > 0 {
 		return exitDiffers
 	}
 	return err
@@ -120,6 +122,7 @@ func (c *comparer) result(r *logs.Recipient) (*result, error) {
 		return now, nil
 	}
 	now, err := c.judge.evaluate(c.ctx, r)
+	now.blind = c.judge.resolver.hasFailed()
 	if errors.Is(err, mail.ErrBadAddress) {
 		return nil, err
 	}
@@ -147,9 +150,12 @@ func (c *comparer) recipient(r logs.Recipient) error {
 	for _, what := range now.hangs {
 		c.Untold[what]++
 	}
-	if was, is := differs(&r, now); was != "" {
+	switch was, is := differs(&r, now); {
+	case now.blind && (was != "" || now.reply != ""):
+		c.NoDNS++
+	case was != "":
 		c.add(&r, now, was, is)
-	} else {
+	default:
 		c.Same++
 	}
 	return c.ctx.Err()
@@ -221,6 +227,9 @@ func summary(groups []*group) (out []*group) {
 func (c *comparison) print(w io.Writer) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "of %d recipients %d would get the same result\n", c.Recipients, c.Same)
+	if c.NoDNS > 0 {
+		fmt.Fprintf(&b, "cannot tell for %d: the name servers do not answer; compare again when they do\n", c.NoDNS)
+	}
 	for _, g := range c.Groups {
 		fmt.Fprintf(&b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, console.OneLine(g.Was), console.OneLine(g.Now), g.By, g.File, console.OneLine(g.Line))
 		if g.Like > 0 {

@@ -82,3 +82,25 @@ func TestCompare(t *testing.T) {
 		}
 	}
 }
+
+// TestCompareWithoutDNS: what cannot be told is no difference, and no success either.
+func TestCompareWithoutDNS(t *testing.T) {
+	for name, change := range map[string][2]string{
+		"router": {"hosts: [10.0.0.5]", "mx: {}"},
+		"rule":   {`if: rcpt.domain == "ours.test"`, "if: dns.takes_mail(sender.domain)"},
+	} {
+		folder := t.TempDir()
+		first, _, _ := strings.Cut(old, "Dec 21 10:00:03")
+		for name, text := range map[string]string{"new.yaml": strings.Replace(moved, change[0], change[1], 1), "mail.log": first, "ca.pem": "", "n1.pem": "", "n1.key": ""} {
+			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var out bytes.Buffer
+		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}}
+		err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
+		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "cannot tell for 2:") || strings.Contains(text, "by the old relay") {
+			t.Errorf("%s: %v: %s", name, err, text)
+		}
+	}
+}

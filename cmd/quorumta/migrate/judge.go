@@ -31,7 +31,7 @@ import (
 // judge says what a configuration does with a recipient of an old log.
 type judge struct {
 	file     *config.File
-	resolver *dns.Resolver
+	resolver *resolver
 	opened   *rules.Opened
 	// connect and rcpt are the rules of both stages.
 	connect, rcpt []decide.Rule
@@ -47,13 +47,13 @@ type judge struct {
 
 // newJudge reads a configuration. Nothing is sent; the DNS alone is asked.
 func newJudge(f *config.File) (*judge, error) {
-	j := &judge{file: f, hangs: map[string]bool{}}
+	j := &judge{file: f, hangs: map[string]bool{}, resolver: &resolver{}}
 	settings, err := rules.DNS(f)
 	if err != nil {
 		return nil, err
 	}
 	meter := noop.NewMeterProvider().Meter("")
-	if j.resolver, err = dns.New(settings, 0, meter); err != nil {
+	if j.resolver.Resolver, err = dns.New(settings, 0, meter); err != nil {
 		return nil, err
 	}
 	tables, err := rules.NewDirectories(meter)
@@ -306,7 +306,7 @@ func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen m
 		}
 	default:
 		out.by = "router " + d.Router
-		out.failure = d.Reply.String()
+		out.failure, out.waits = d.Reply.String(), d.Kind == route.Defer
 	}
 	return nil
 }

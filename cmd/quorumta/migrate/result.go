@@ -35,6 +35,8 @@ type result struct {
 	looked bool
 	// failure is why routers have no way for it, or for one in its place.
 	failure string
+	// waits: that failure is for now. blind: a question to the DNS had no answer.
+	waits, blind bool
 	// held: it waits for an operator.
 	held bool
 	// hangs are what the answer hangs on that no log can tell.
@@ -64,6 +66,8 @@ func (n *result) goes() string {
 	case len(n.ways) > 0:
 		names := slices.Sorted(maps.Keys(n.ways))
 		return "sent to " + n.ways[names[0]][0].String()
+	case n.waits:
+		return "kept waiting with " + n.failure
 	case n.failure != "":
 		return "returned to its sender with " + n.failure
 	}
@@ -91,7 +95,7 @@ func differs(r *logs.Recipient, now *result) (was, is string) {
 	case now.reply != "":
 		return "taken", "refused with " + now.reply
 	case r.Unknown:
-		if now.failure != "" && now.hops(r.To) == nil {
+		if now.failure != "" && !now.waits && now.hops(r.To) == nil {
 			return "", ""
 		}
 		return "returned to its sender", now.goes()

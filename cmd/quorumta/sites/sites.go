@@ -20,6 +20,7 @@ type Commands struct {
 	Known   knownCmd   `cmd:"" help:"The table of known sites, with the changes of the configuration; or what it makes of one reply. Exit status 1: no row fits."`
 	Suspend suspendCmd `cmd:"" help:"Have mail wait: of a site, a sender, a recipient's domain or a login."`
 	Resume  resumeCmd  `cmd:"" help:"Let it go, and try a site at once that fails."`
+	Reroute rerouteCmd `cmd:"" help:"Send all mail for a domain to other hosts than the routers do, also mail that is yet to come."`
 }
 
 type listCmd struct{ console.Target }
@@ -52,12 +53,15 @@ func show(ctx context.Context, s console.Streams, t console.Target, name string)
 	if t.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	if name != "" && len(all.Orders)+len(all.Lessons)+len(all.Sites)+len(all.WarmUps) == 0 {
+	if name != "" && len(all.Orders)+len(all.Reroutes)+len(all.Lessons)+len(all.Sites)+len(all.WarmUps) == 0 {
 		return fmt.Errorf("this node sends nothing to %s, and no order or lesson is about it: quorumta site list has the names that are known", console.OneLine(name))
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, o := range all.Orders {
 		fmt.Fprintf(w, "%s %s\tsuspended by %s%s\t%s\n", o.Subject, console.OneLine(o.Name), console.OneLine(o.By), until(o.Until), console.OneLine(o.Why))
+	}
+	for _, r := range all.Reroutes {
+		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), until(r.Until), console.OneLine(r.Why))
 	}
 	for _, l := range all.Lessons {
 		fmt.Fprintf(w, "learnt\t%s\t%s\n", strings.TrimSpace(until(l.Until)), console.OneLine(string(l.Lesson)))
@@ -150,15 +154,23 @@ type suspendCmd struct {
 
 // Run gives the order.
 func (c *suspendCmd) Run(ctx context.Context, s console.Streams) error {
-	var q api.OrderRequest
-	if c.For != "" {
-		d, err := value.ParseDuration(c.For)
-		if err != nil {
-			return console.UsageError{Text: "--for " + c.For + ": " + err.Error()}
-		}
-		q.Until = &api.Time{Time: time.Now().Add(d)}
+	end, err := endOf(c.For)
+	if err != nil {
+		return err
 	}
-	return c.order(ctx, s, q, "suspended")
+	return c.order(ctx, s, api.OrderRequest{Until: end}, "suspended")
+}
+
+// endOf reads the flag --for; nil where it is not given.
+func endOf(text string) (*api.Time, error) {
+	if text == "" {
+		return nil, nil
+	}
+	d, err := value.ParseDuration(text)
+	if err != nil {
+		return nil, console.UsageError{Text: "--for " + text + ": " + err.Error()}
+	}
+	return &api.Time{Time: time.Now().Add(d)}, nil
 }
 
 type resumeCmd struct{ subject }
@@ -166,4 +178,41 @@ type resumeCmd struct{ subject }
 // Run ends the order.
 func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
 	return c.order(ctx, s, api.OrderRequest{End: true}, "resumed")
+}
+
+type rerouteCmd struct {
+	console.Target
+	Domain string   `arg:"" help:"A domain of recipients."`
+	Host   []string `help:"name, name:port, [address]:port or name/mx; again for those that are tried after it." placeholder:"HOST"`
+	Clear  bool     `help:"The routers have their say again."`
+	For    string   `help:"For how long: 30m, 4h, 7d; without it until --clear." placeholder:"TIME"`
+	Why    string   `help:"Goes on record."`
+}
+
+// Run gives the order, or ends it.
+func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
+	if (len(c.Host) > 0) == c.Clear {
+		return console.UsageError{Text: "say --host or --clear"}
+	}
+	end, err := endOf(c.For)
+	if err != nil {
+		return err
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if err := client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: c.Host, Until: end, By: console.Whoami(), Why: c.Why}); err != nil {
+		return err
+	}
+	if c.JSON {
+		return console.PrintJSON(s.Out, api.Done{Count: 1})
+	}
+	where := "to " + strings.Join(c.Host, ", ")
+	if c.Clear {
+		where = "where the routers say"
+	}
+	fmt.Fprintf(s.Out, "domain %s: mail goes %s; what waits, at its next attempt (quorumta queue retry --domain %[1]s)\n", c.Domain, where)
+	return nil
 }

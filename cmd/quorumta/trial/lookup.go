@@ -72,7 +72,7 @@ func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupAnswer,
 		a.Key = c.Key
 		return a, err
 	}
-	said, found, err := t.Here.Ask(table.Question{Key: c.Key, Whole: !c.Get, Explain: true})
+	said, found, err := t.Here.Lookup(table.Question{Key: c.Key, Whole: !c.Get, Explain: true})
 	return lookupAnswer{Found: found, Text: said.Text, Key: said.Key, File: said.File, Line: said.Line}, err
 }
 

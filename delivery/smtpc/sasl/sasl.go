@@ -52,9 +52,9 @@ func (l Login) mechanisms() []string {
 type Exchange interface {
 	// Begin is what the client says at once; nil where the server speaks first.
 	Begin() ([]byte, error)
-	// Answer is the response to a challenge. An error means that the exchange
+	// Respond returns the response to a challenge. An error means that the exchange
 	// is to be given up.
-	Answer(challenge []byte) ([]byte, error)
+	Respond(challenge []byte) ([]byte, error)
 	// Done judges the exchange after the server has said that it worked: an
 	// error says that the server has not proved who it is.
 	Done() error
@@ -133,8 +133,8 @@ func (s *spoken) Begin() ([]byte, error) {
 	return []byte(s.first), nil
 }
 
-// Answer implements Exchange.
-func (s *spoken) Answer([]byte) ([]byte, error) {
+// Respond implements Exchange.
+func (s *spoken) Respond([]byte) ([]byte, error) {
 	if len(s.later) == 0 {
 		return nil, errors.New("the server asks for more than the mechanism has")
 	}

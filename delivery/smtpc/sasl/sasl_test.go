@@ -78,7 +78,7 @@ func run(x Exchange, server *scram.ServerConversation) error {
 		if refusal != nil {
 			return fmt.Errorf("server: %w", refusal)
 		}
-		if said, err = x.Answer([]byte(challenge)); err == nil && server.Done() {
+		if said, err = x.Respond([]byte(challenge)); err == nil && server.Done() {
 			return x.Done()
 		}
 	}
@@ -143,7 +143,7 @@ func TestScramDistrusts(t *testing.T) {
 			_, nonce, _ := strings.Cut(string(said), "r=")
 			for _, challenge := range c.challenges {
 				if err == nil {
-					_, err = x.Answer([]byte(strings.ReplaceAll(challenge, "%s", nonce+"y")))
+					_, err = x.Respond([]byte(strings.ReplaceAll(challenge, "%s", nonce+"y")))
 				}
 			}
 			if err == nil {
@@ -186,11 +186,11 @@ func TestChoice(t *testing.T) {
 			t.Errorf("%s begins %q, %v", name, first, err)
 		}
 		for _, want := range c.later {
-			if got, err := x.Answer([]byte("Prompt")); string(got) != want || err != nil {
+			if got, err := x.Respond([]byte("Prompt")); string(got) != want || err != nil {
 				t.Errorf("%s says %q, %v, want %q", name, got, err, want)
 			}
 		}
-		if _, err := x.Answer(nil); err == nil {
+		if _, err := x.Respond(nil); err == nil {
 			t.Errorf("%s answers for ever", name)
 		}
 	}

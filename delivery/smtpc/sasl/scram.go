@@ -66,8 +66,8 @@ func bindingOf(state *tls.ConnectionState) (scram.ChannelBinding, bool) {
 // Begin implements Exchange.
 func (x *exchange) Begin() ([]byte, error) { return x.step("") }
 
-// Answer implements Exchange.
-func (x *exchange) Answer(challenge []byte) ([]byte, error) {
+// Respond implements Exchange.
+func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 	for field := range strings.SplitSeq(string(challenge), ",") {
 		if digits, ok := strings.CutPrefix(field, "i="); ok {
 			if n, err := strconv.Atoi(digits); err == nil && n > mostIterations {

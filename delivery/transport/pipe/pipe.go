@@ -29,6 +29,8 @@ type Options struct {
 	// Environment is set beside what every command has.
 	Environment map[string]*policy.Template
 	Owner       owner.Owner
+	// Account names the owner for each recipient; nil: Owner runs all commands.
+	Account *policy.Text
 	// Dashes lets what strangers write begin an argument with a dash, as options do.
 	Dashes bool
 	// Gain lets the command gain rights, by programs with the set-user-ID bit.
@@ -97,7 +99,7 @@ func (c *conn) Leave(context.Context) { c.slots.Release(1) }
 // Send implements transport.Conn, for a message of one recipient.
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1), Finals: make([]mail.Reply, 1)}
-	cmd, err := c.command(m)
+	cmd, who, err := c.command(m)
 	switch {
 	case errors.Is(err, errDash):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
@@ -124,8 +126,8 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	if err := m.Look(); err != nil {
 		return res, err
 	}
-	if err := c.o.Owner.Start(cmd, c.o.Gain); err != nil {
-		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: fmt.Sprintf("cannot run the command as %s: %v", c.o.Owner, err)}
+	if err := who.Start(cmd, c.o.Gain); err != nil {
+		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: fmt.Sprintf("cannot run the command as %s: %v", who, err)}
 		return res, nil
 	}
 	res.Dot = true
@@ -137,24 +139,50 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	return res, nil
 }
 
-// command is what is to be run for the recipient.
-func (c *conn) command(m *transport.Message) (*exec.Cmd, error) {
+// command is what is to be run for the recipient, and by whom.
+func (c *conn) command(m *transport.Message) (cmd *exec.Cmd, who owner.Owner, err error) {
 	facts := m.Again.Facts(0)
 	line, err := c.line(facts)
 	if err != nil {
-		return nil, err
+		return nil, who, err
 	}
-	cmd := &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
-	cmd.Env = environment(m, facts, c.o.Owner)
+	if who, err = c.owner(facts); err != nil {
+		return nil, who, err
+	}
+	cmd = &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
+	cmd.Env = environment(m, facts, who)
 	for name, x := range c.o.Environment {
 		value, err := x.Fill(facts, func(_, _, value string) (string, error) { return value, nil })
 		if err != nil {
-			return nil, err
+			return nil, who, err
 		}
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
 	cmd.WaitDelay = grace // who inherited the output does not keep us
-	return cmd, nil
+	return cmd, who, nil
+}
+
+// owner is who runs the command for a recipient. A stranger may have written the name, so it
+// cannot be a number or name a group.
+func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
+	if c.o.Account == nil {
+		return c.o.Owner, nil
+	}
+	name, err := c.o.Account.Eval(f)
+	if err != nil {
+		return owner.Owner{}, fmt.Errorf("account: %w", err)
+	}
+	if strings.Trim(name, "+-0123456789") == "" || strings.Contains(name, ":") {
+		return owner.Owner{}, fmt.Errorf("account: %q is not the name of an account", name)
+	}
+	who, err := owner.Lookup(name)
+	switch {
+	case err != nil:
+		return who, err
+	case who.UID() == 0:
+		return who, errors.New("the command would run as root: give this recipient an alias")
+	}
+	return who, who.Permitted()
 }
 
 // line is the program's path and its arguments. Behind an argument "--" that the

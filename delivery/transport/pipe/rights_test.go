@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorumta/delivery/transport/owner"
+	"quorumta/internal/policy"
 )
 
 // asNode names the user of commands in a process that plays a node with rights.
@@ -119,5 +120,28 @@ func TestNoRights(t *testing.T) {
 			has(`^4$`, true) // its three, and the folder itself
 			has(`^node CapEff:.0+ `, c.who != nil && c.ambient == nil)
 		})
+	}
+}
+
+// TestAccount: a command runs as the account that an expression names, but never as root, and a
+// name cannot be a number or choose a group.
+func TestAccount(t *testing.T) {
+	env, err := policy.NewEnv(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cases := map[string]string{"root": "as root", "65534": "not the name", "nobody:root": "not the name", "": "not the name", "no-such-account": "no user"}
+	if os.Getuid() == 0 {
+		cases["nobody"] = "I am nobody"
+	}
+	for name, want := range cases {
+		o := shell(t, `echo I am $(id -un); exit 75`)
+		if o.Account, err = env.Text(strconv.Quote(name)); err != nil {
+			t.Fatal(err)
+		}
+		res, err := send(t, t.Context(), o, message("x\r\n"))
+		if reply := res.FinalOf(0); err != nil || reply.Code != 451 || !strings.Contains(reply.Text, want) {
+			t.Errorf("%q: %v, %v, want %q", name, reply, err, want)
+		}
 	}
 }

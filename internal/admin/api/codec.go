@@ -92,8 +92,15 @@ func (c codec) Name() string { return c.name }
 // Marshal implements connect.Codec.
 func (codec) Marshal(v any) ([]byte, error) { return json.Marshal(v) }
 
+// JSONReader is a request that reads its JSON itself, and keeps what is wrong with it for its handler.
+type JSONReader interface{ ReadJSON([]byte) }
+
 // Unmarshal implements connect.Codec.
 func (c codec) Unmarshal(b []byte, v any) error {
+	if r, ok := v.(JSONReader); ok {
+		r.ReadJSON(b)
+		return nil
+	}
 	d := json.NewDecoder(bytes.NewReader(b))
 	if c.strict {
 		d.DisallowUnknownFields()

@@ -34,10 +34,36 @@ type PushRequest struct {
 	// Force: even if all mail would be refused.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
+	// ConfirmSeconds, unless 0, has the push take itself back where it is not confirmed in that time, and at
+	// once where more mail is refused or deferred than the last hour's foretells.
+	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
 }
 
-// Told is the request as the log may have it: there are secrets in a configuration.
-func (q PushRequest) Told() any {
+// Unconfirmed is a push that waits to be confirmed, or that was taken back.
+type Unconfirmed struct {
+	Number uint64 `json:"number"`
+	// Until is by when it has to be confirmed. Beyond Most it is taken back before.
+	Until Time   `json:"until"`
+	Most  Shares `json:"most"`
+	// TakenBack says why it was; "" while it waits.
+	TakenBack string `json:"taken_back,omitempty"`
+}
+
+// ConfirmRequest asks that the push stay which waits for that or, with Back, that it be taken back.
+type ConfirmRequest struct {
+	// Number, unless 0, is the one that is meant.
+	Number uint64 `json:"number,omitempty"`
+	Back   bool   `json:"back,omitempty"`
+	By     string `json:"by,omitempty"`
+}
+
+// Confirm has a push stay, or takes it back.
+func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*Unconfirmed, error) {
+	return call[ConfirmRequest, Unconfirmed](ctx, c, "ConfigurationConfirm", &q)
+}
+
+// Redacted is the request as the log may have it: there are secrets in a configuration.
+func (q PushRequest) Redacted() any {
 	q.Text = ""
 	return q
 }
@@ -48,6 +74,8 @@ type PushAnswer struct {
 	Pushed Pushed `json:"pushed,omitzero"`
 	// Nodes are the members, by name.
 	Nodes []PushedNode `json:"nodes"`
+	// Unconfirmed is set where the push is to be confirmed.
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 }
 
 // PushedNode is a member that was asked to run a configuration.

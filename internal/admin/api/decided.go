@@ -1,5 +1,7 @@
 package api
 
+import "quorumta/internal/mail"
+
 // Decided is what became of a message when it came: which rules have decided, and how
 // its header was changed, "-Name" for a field that was taken out, and "+Name: value" for
 // one that was put in.
@@ -8,6 +10,8 @@ type Decided struct {
 	Header []string `json:"header,omitempty"`
 	// Treatments are what rules have said of single recipients.
 	Treatments []Treatment `json:"treatments,omitempty"`
+	// ResentOf is the message that an operator has sent again as this one. The event says by whom.
+	ResentOf mail.MessageID `json:"resent_of,omitempty"`
 }
 
 // Treatment is what a rule has said of recipients when the message came.

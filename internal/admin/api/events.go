@@ -12,4 +12,7 @@ type EventsRequest struct {
 	Until     *Time  `json:"until,omitempty"`
 	Recipient string `json:"recipient,omitempty"`
 	Sender    string `json:"sender,omitempty"`
+	// In the order of time, what nodes in reach have refused is among the events. Refused asks for that
+	// alone, and fails at its end where a node did not answer.
+	Refused bool `json:"refused,omitempty"`
 }

@@ -31,6 +31,8 @@ type Search struct {
 	Since *Time `json:"since,omitempty"`
 	// Understood is what each word of the query was taken as.
 	Understood []string `json:"understood"`
+	// OnlyRefused: the query asks for refusals, which RefusalSearch finds.
+	OnlyRefused bool `json:"only_refused,omitempty"`
 }
 
 // Found is a message that was found.
@@ -53,6 +55,8 @@ type Found struct {
 	Replied *Time  `json:"replied,omitempty"`
 	// Next is when it is tried next.
 	Next *Time `json:"next,omitempty"`
+	// Tags are those that an application has sent it with.
+	Tags map[string]string `json:"tags,omitempty"`
 }
 
 // Search looks for messages.

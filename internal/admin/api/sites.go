@@ -14,6 +14,8 @@ type Sites struct {
 	// Sites are those of the node asked that have mail or connections, or that
 	// were asked for.
 	Sites []Site `json:"sites"`
+	// Reroutes are the domains whose mail goes to hosts that an operator has named.
+	Reroutes []Reroute `json:"reroutes,omitempty"`
 	// WarmUps say how far new addresses are; all nodes know them.
 	WarmUps []WarmUp `json:"warm_ups,omitempty"`
 }
@@ -42,6 +44,17 @@ type Order struct {
 	Why     string `json:"why,omitempty"`
 	At      Time   `json:"at"`
 	Until   *Time  `json:"until,omitempty"`
+}
+
+// Reroute has the mail of a domain go to hosts, whatever the routers say. As a request without hosts it
+// ends that.
+type Reroute struct {
+	Domain string   `json:"domain"`
+	Hosts  []string `json:"hosts,omitempty"`
+	By     string   `json:"by"`
+	Why    string   `json:"why,omitempty"`
+	At     *Time    `json:"at,omitempty"`
+	Until  *Time    `json:"until,omitempty"`
 }
 
 // Lesson is what was learnt about a site: site, rule, pattern, reply, and one of
@@ -74,7 +87,7 @@ type Site struct {
 	// Suspended is until when it rests because its hosts refuse, and Why.
 	Suspended *Time  `json:"suspended,omitempty"`
 	Why       string `json:"why,omitempty"`
-	// Failing is since when they do.
+	// Failing is since when they do. It stays when the rest has ended, until a connection gets through.
 	Failing *Time `json:"failing,omitempty"`
 	// Ordered: its mail waits by an order or a lesson.
 	Ordered bool `json:"ordered,omitempty"`
@@ -109,4 +122,10 @@ func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
 		return 0, err
 	}
 	return done.Count, nil
+}
+
+// RerouteDomain gives such an order, or ends it.
+func (c *Client) RerouteDomain(ctx context.Context, q Reroute) error {
+	_, err := call[Reroute, Done](ctx, c, "SiteReroute", &q)
+	return err
 }

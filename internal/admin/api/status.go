@@ -13,6 +13,8 @@ type Status struct {
 	Alarms []Alarm `json:"alarms"`
 	// Configurations are those that were pushed and are kept, the newest last.
 	Configurations []Pushed `json:"configurations,omitempty"`
+	// Unconfirmed is the push that waits to be confirmed, or the last one if it was taken back.
+	Unconfirmed *Unconfirmed `json:"unconfirmed,omitempty"`
 	// Zones are where the members say that they are.
 	Zones []Zone `json:"zones,omitempty"`
 	// Differences are settings that all members have to have alike, and do not.

@@ -143,6 +143,8 @@ type ListRequest struct {
 	Limit int `json:"limit,omitempty"`
 	// Waits has the first 100 messages say why each recipient waits.
 	Waits bool `json:"waits,omitempty"`
+	// At, unless nil, asks for the queue as it was then. All its messages say why they waited.
+	At *Time `json:"at,omitempty"`
 }
 
 // List is a page of messages.
@@ -222,12 +224,16 @@ type Waits struct {
 type ShowRequest struct {
 	ID     mail.MessageID `json:"id"`
 	Routes bool           `json:"routes,omitempty"`
+	// At, unless nil, asks for it as it was then.
+	At *Time `json:"at,omitempty"`
 }
 
 // Show is a message and its history. Message is nil once it has ended.
 type Show struct {
 	Message *Message `json:"message,omitempty"`
 	History []Event  `json:"history"`
+	// KeptUntil is until when a message that has ended can be sent again.
+	KeptUntil *Time `json:"kept_until,omitempty"`
 }
 
 // ActRequest asks for an act on one message or, without ID, on the chosen.
@@ -307,11 +313,18 @@ type Event struct {
 	Why string `json:"why,omitempty"`
 	// What the birth of a message says.
 	*Born
+	Redirection
+	// Noted is what was noted, or is not any more.
+	Noted *Noted `json:"note,omitempty"`
+	// Refusal is what the event "refused" says. That is about no message.
+	Refusal *Refusal `json:"refusal,omitempty"`
+}
+
+// Redirection says where mail goes instead.
+type Redirection struct {
 	// Into are the recipients of an expansion, Hosts those of a rerouting.
 	Into  []string `json:"into,omitempty"`
 	Hosts []string `json:"hosts,omitempty"`
-	// Noted is what was noted, or is not any more.
-	Noted *Noted `json:"note,omitempty"`
 }
 
 // Noted is a note that somebody ordered, as that a site is suspended.

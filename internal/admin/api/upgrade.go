@@ -38,8 +38,8 @@ type BackupPart struct {
 	Progress *Progress `json:"progress,omitempty"`
 }
 
-// Progress says how far a backup is: the shard that is copied, the how-manieth
-// of how many, and its length in bytes.
+// Progress says how far a backup is: the shard that is copied, its number
+// among how many, and its length in bytes.
 type Progress struct {
 	Shard uint16 `json:"shard"`
 	Nth   int    `json:"nth"`

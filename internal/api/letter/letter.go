@@ -38,6 +38,9 @@ type Attachment struct {
 	// Type is its media type; "" where nobody knows.
 	Type string
 	Data []byte
+	// ContentID makes it a picture within the HTML, which refers to it as cid:ContentID; "" for a file
+	// beside the text.
+	ContentID string
 }
 
 // Field is one of the header.
@@ -84,24 +87,7 @@ func (l *Letter) Write(w io.Writer) error {
 	set("Subject", mime.QEncoding.Encode("utf-8", l.Subject))
 	h.SetMessageID(l.ID)
 	h.SetDate(l.At)
-	var err error
-	switch {
-	case len(l.Attachments) > 0:
-		err = l.withFiles(w, h)
-	case l.Text != "" && l.HTML != "":
-		var parts *mail.InlineWriter
-		if parts, err = mail.CreateInlineWriter(w, h); err == nil {
-			err = errors.Join(l.texts(parts), parts.Close())
-		}
-	default:
-		kind, text := l.single()
-		h.SetContentType(kind, map[string]string{"charset": "utf-8"})
-		var body io.WriteCloser
-		if body, err = mail.CreateSingleInlineWriter(w, h); err == nil {
-			err = write(body, text)
-		}
-	}
-	if err != nil {
+	if err := l.body().writeMessage(w, h.Header); err != nil {
 		return fmt.Errorf("write the message: %w", err)
 	}
 	return nil
@@ -113,47 +99,6 @@ func addresses(list []*netmail.Address) string {
 		all[i] = a.String()
 	}
 	return strings.Join(all, ", ")
-}
-
-// single is the only text of a letter that has not both.
-func (l *Letter) single() (kind, text string) {
-	if l.HTML != "" {
-		return "text/html", l.HTML
-	}
-	return "text/plain", l.Text
-}
-
-// withFiles writes a letter with attachments.
-func (l *Letter) withFiles(w io.Writer, h mail.Header) error {
-	all, err := mail.CreateWriter(w, h)
-	if err != nil {
-		return err
-	}
-	if l.Text != "" && l.HTML != "" {
-		var parts *mail.InlineWriter
-		if parts, err = all.CreateInline(); err == nil {
-			err = errors.Join(l.texts(parts), parts.Close())
-		}
-	} else if kind, text := l.single(); text != "" {
-		var body io.WriteCloser
-		if body, err = all.CreateSingleInline(inline(kind)); err == nil {
-			err = write(body, text)
-		}
-	}
-	for i := 0; err == nil && i < len(l.Attachments); i++ {
-		a := &l.Attachments[i]
-		var about mail.AttachmentHeader
-		about.SetContentType(a.kind())
-		if a.Name != "" {
-			about.SetFilename(a.Name)
-		}
-		var body io.WriteCloser
-		if body, err = all.CreateAttachment(about); err == nil {
-			_, err = body.Write(a.Data)
-			err = errors.Join(err, body.Close())
-		}
-	}
-	return errors.Join(err, all.Close())
 }
 
 // kind is the type of a file, and what it says beside it. A message within the message would have to
@@ -172,6 +117,9 @@ func (a *Attachment) kind() (string, map[string]string) {
 // longestName bounds the name and the type of a file, in octets. No system keeps longer names.
 const longestName = 1000
 
+// longestID bounds a Content-ID, in octets: it cannot be folded.
+const longestID = 200
+
 // Check tells why a file cannot be added to a letter.
 func (a *Attachment) Check() error {
 	if len(a.Name) > longestName {
@@ -183,29 +131,8 @@ func (a *Attachment) Check() error {
 	if kind, _, err := mime.ParseMediaType(a.Type); a.Type != "" && (err != nil || !strings.Contains(kind, "/")) {
 		return errors.New("type: a media type is expected, as application/pdf")
 	}
-	return nil
-}
-
-// texts writes both texts, the better one last (RFC 2046, section 5.1.4).
-func (l *Letter) texts(parts *mail.InlineWriter) error {
-	for _, p := range [][2]string{{"text/plain", l.Text}, {"text/html", l.HTML}} {
-		body, err := parts.CreatePart(inline(p[0]))
-		if err == nil {
-			err = write(body, p[1])
-		}
-		if err != nil {
-			return err
-		}
+	if len(a.ContentID) > longestID || strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
+		return fmt.Errorf("content_id: up to %d letters, digits and signs of ASCII are expected, without spaces or brackets, as logo", longestID)
 	}
 	return nil
-}
-
-func inline(kind string) (h mail.InlineHeader) {
-	h.SetContentType(kind, map[string]string{"charset": "utf-8"})
-	return h
-}
-
-func write(body io.WriteCloser, text string) error {
-	_, err := io.WriteString(body, text)
-	return errors.Join(err, body.Close())
 }

@@ -65,6 +65,10 @@ type Login struct {
 	Mechanisms []string `yaml:"mechanisms"`
 	// Over is verified, tls or clear; "" means verified.
 	Over string `yaml:"over"`
+	// Optional has mail go without the login where the server offers none, or Over forbids it.
+	Optional bool `yaml:"optional"`
+	// PerHost has the logins chosen for each host, with that one alone in site.hosts.
+	PerHost bool `yaml:"per_host"`
 }
 
 // TLS is what is shown and accepted.
@@ -158,6 +162,9 @@ func (s *SMTP) Resolve(dir string) {
 func (s *SMTP) Check(c Checker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "")
+		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l Login) bool { return l.PerHost }) {
+			c.Fault("auth["+strconv.Itoa(i)+"]", "per_host and oauth exclude each other", "give each provider a transport of its own, and name them in ways_out")
+		}
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
 		if expr != "" {

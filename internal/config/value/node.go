@@ -23,7 +23,10 @@ type Admin struct {
 
 // Keep says what is remembered and what is kept free.
 type Keep struct {
-	History  Duration `yaml:"history"`
+	History Duration `yaml:"history"`
+	// Content is for how long ended messages can be sent again, Refused for how long refusals are found.
+	Content  Duration `yaml:"content"`
+	Refused  Duration `yaml:"refused"`
 	FreeDisk Size     `yaml:"free_disk"`
 }
 

@@ -4,6 +4,8 @@ package value
 type LMTP struct {
 	// Socket is the server's Unix socket; "" for the hosts of routers.
 	Socket string `yaml:"socket"`
+	// Verify has call-outs ask the server at Socket; those at hosts are asked in any case.
+	Verify bool `yaml:"verify"`
 }
 
 // Maildir are the settings of a transport into Maildirs.
@@ -34,6 +36,8 @@ type Pipe struct {
 	Command []string `yaml:"command"`
 	// User is who runs it, as "user" or "user:group"; "" for the node's own.
 	User string `yaml:"user"`
+	// Account is an expression for the account that runs it, in the place of User.
+	Account string `yaml:"account"`
 	// Timeout is how long it may run; 0 means 1 h.
 	Timeout Duration `yaml:"timeout"`
 	// Output is how much of what it prints is kept; 0 means 4 KB.

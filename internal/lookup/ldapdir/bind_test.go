@@ -49,7 +49,7 @@ func TestFits(t *testing.T) {
 	}
 	o := d.options()
 	o.Attributes = []string{EntryName}
-	if got, err := ask(t, source(t, o), "ann@corp.example"); err != nil || len(got) != 1 || got[0] != "cn=ann,"+suffix {
+	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil || len(got) != 1 || got[0] != "cn=ann,"+suffix {
 		t.Errorf("the entry's name: %q, %v", got, err)
 	}
 	if got, err := fits(d.options(), "no name", "x"); err == nil || got {

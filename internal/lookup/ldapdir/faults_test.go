@@ -104,7 +104,7 @@ func TestNextServer(t *testing.T) {
 		change(&o)
 		s := source(t, o)
 		for range 2 {
-			if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+			if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 				t.Errorf("%s: %q, %v", name, got, err)
 			}
 			if first := s.turns(time.Now())[0].url; first != d.clear {
@@ -147,7 +147,7 @@ func TestForgottenConnection(t *testing.T) {
 	o.Servers = []string{"ldap://" + addr}
 	s := source(t, o)
 	for range 2 {
-		if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+		if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 			t.Fatalf("%q, %v", got, err)
 		}
 		mu.Lock()
@@ -186,13 +186,13 @@ func TestManyEntries(t *testing.T) {
 	o := d.options()
 	for _, who := range []string{admin, "cn=m0000," + suffix} {
 		o.BindDN = who
-		got, err := ask(t, source(t, o), "all@corp.example")
+		got, err := lookUp(t, source(t, o), "all@corp.example")
 		if err != nil || len(got) != many || !slices.Contains(got, "m1202@home.example") {
 			t.Errorf("%s: %d values, %v", who, len(got), err)
 		}
 	}
 	o.BindDN = "cn=m0001," + suffix // who may have 500 in all
-	if got, err := ask(t, source(t, o), "all@corp.example"); err == nil || len(got) > 0 || !strings.Contains(err.Error(), "size.prtotal") {
+	if got, err := lookUp(t, source(t, o), "all@corp.example"); err == nil || len(got) > 0 || !strings.Contains(err.Error(), "size.prtotal") {
 		t.Errorf("a part is taken for all: %d values, %v", len(got), err)
 	}
 }
@@ -226,7 +226,7 @@ func TestRanges(t *testing.T) {
 		}
 	})
 	s := source(t, Options{Servers: []string{"ldap://" + addr}, Filter: "(cn=%s)", Attributes: []string{"member"}})
-	got, err := ask(t, s, "all")
+	got, err := lookUp(t, s, "all")
 	slices.Sort(got)
 	if got = slices.Compact(got); err != nil || len(got) != all {
 		t.Errorf("%d values, %v", len(got), err)
@@ -290,7 +290,7 @@ func TestCannotTell(t *testing.T) {
 			continue
 		}
 		o.Servers = []string{answering(t, int64(code))}
-		if got, err := ask(t, source(t, o), "ann@corp.example"); err == nil {
+		if got, err := lookUp(t, source(t, o), "ann@corp.example"); err == nil {
 			t.Errorf("result code %d: %q", code, got)
 		}
 	}
@@ -301,13 +301,13 @@ func TestCannotTell(t *testing.T) {
 		part, none bool
 	}{{nil, false, true}, {settings, false, true}, {append(settings, child), false, false}, {[]string{child}, true, true}} {
 		o.Servers, o.Whole = []string{answering(t, 0, c.references...)}, !c.part
-		if got, err := ask(t, source(t, o), "ann@corp.example"); (err == nil) != c.none || len(got) > 0 {
+		if got, err := lookUp(t, source(t, o), "ann@corp.example"); (err == nil) != c.none || len(got) > 0 {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
 	}
 	// The next server may have the branch.
 	o.Servers, o.Whole = []string{answering(t, ldap.LDAPResultNoSuchObject), answering(t, 0)}, true
-	if got, err := ask(t, source(t, o), "ann@corp.example"); err != nil {
+	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil {
 		t.Errorf("the second server knows that there is none: %q, %v", got, err)
 	}
 }
@@ -345,17 +345,17 @@ func TestRenewedRoots(t *testing.T) {
 	}
 	renew()
 	s := source(t, o)
-	if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Fatalf("%q, %v", got, err)
 	}
 	d.stop()
 	d.certificate()
 	d.start()
-	if _, err := ask(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
+	if _, err := lookUp(t, s, "ann@corp.example"); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("an unknown CA: %v", err)
 	}
 	renew()
-	if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Errorf("with the new CA: %q, %v", got, err)
 	}
 	o.CA = filepath.Join(d.dir, "slapd.conf")

@@ -188,7 +188,7 @@ func (d *directory) options() Options {
 	}
 }
 
-func ask(t *testing.T, s *Source, key string) ([]string, error) {
+func lookUp(t *testing.T, s *Source, key string) ([]string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
@@ -228,19 +228,19 @@ func TestSlapd(t *testing.T) {
 			"a(b)c@corp.example": {"brackets@home.example"}, "grüße@corp.example": {"g@home.example"}, `a\b@corp.example`: {"back@home.example"},
 			"nobody@corp.example": nil, "a*@corp.example": nil, "ann@corp.example)(cn=*": nil, "*)(cn=ann": nil, "ann@*": nil,
 		} {
-			if got, err := ask(t, s, key); err != nil || !slices.Equal(got, want) {
+			if got, err := lookUp(t, s, key); err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s, %s: %q, %v; want %q", name, key, got, err, want)
 			}
 		}
 		if name == "parts" {
-			if got, err := ask(t, s, "ann"); got != nil || err != nil {
+			if got, err := lookUp(t, s, "ann"); got != nil || err != nil {
 				t.Errorf("a key without a domain: %q, %v", got, err)
 			}
 		}
 	}
 	nowhere := d.options()
 	nowhere.Base = "ou=none," + suffix
-	if got, err := ask(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "no such branch") {
+	if got, err := lookUp(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "no such branch") {
 		t.Errorf("a base that is not there: %q, %v", got, err)
 	}
 }
@@ -260,25 +260,25 @@ func TestSlapdCannotTell(t *testing.T) {
 	} {
 		o := d.options()
 		c.change(&o)
-		if got, err := ask(t, source(t, o), "ann@corp.example"); err == nil || !strings.Contains(err.Error(), c.want) {
+		if got, err := lookUp(t, source(t, o), "ann@corp.example"); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %q, %v; want %s", name, got, err, c.want)
 		}
 	}
 	s := source(t, d.options())
-	if _, err := ask(t, s, "ann@corp.example"); err != nil {
+	if _, err := lookUp(t, s, "ann@corp.example"); err != nil {
 		t.Fatal(err)
 	}
 	d.stop()
-	if _, err := ask(t, s, "ann@corp.example"); err == nil {
+	if _, err := lookUp(t, s, "ann@corp.example"); err == nil {
 		t.Error("a server that is away answers")
 	}
 	d.start()
-	if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Errorf("when it is back: %q, %v", got, err)
 	}
 	d.stop()
 	d.start()
-	if got, err := ask(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
+	if got, err := lookUp(t, s, "ann@corp.example"); err != nil || len(got) != 2 {
 		t.Errorf("over a connection that it has closed: %q, %v", got, err)
 	}
 }

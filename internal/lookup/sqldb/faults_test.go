@@ -41,7 +41,7 @@ func accept(t *testing.T, serve func(net.Conn)) (port int) {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-func ask(t *testing.T, s *Source, key string, most time.Duration) ([]string, error) {
+func lookUp(t *testing.T, s *Source, key string, most time.Duration) ([]string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), most)
 	defer cancel()
@@ -67,7 +67,7 @@ func nextHost(t *testing.T, sockets string) {
 	for _, mode := range []string{"disable", "prefer"} {
 		dsn := fmt.Sprintf("host=127.0.0.1,127.0.0.1,%s port=%d,%d,5432 user=asker dbname=postgres sslmode=%s", sockets, accept(t, quiet), accept(t, quiet), mode)
 		s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
-		if got, err := ask(t, s, "o'neil@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{"o@corp.example"}) {
+		if got, err := lookUp(t, s, "o'neil@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{"o@corp.example"}) {
 			t.Errorf("sslmode=%s: %q, %v", mode, got, err)
 		}
 	}
@@ -100,7 +100,7 @@ func forgotten(t *testing.T, socket string) {
 	dsn := fmt.Sprintf("host=127.0.0.1 port=%d user=asker dbname=postgres sslmode=disable", port)
 	s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
 	for range 2 {
-		if got, err := ask(t, s, "o'neil@corp.example", 5*time.Second); err != nil || len(got) != 1 {
+		if got, err := lookUp(t, s, "o'neil@corp.example", 5*time.Second); err != nil || len(got) != 1 {
 			t.Errorf("%q, %v", got, err)
 		}
 		forget.Store(count.Load())
@@ -134,7 +134,7 @@ func TestReplacedFile(t *testing.T) {
 		s := source(t, Options{Driver: "sqlite", DSN: dsn, Query: byAddress + "?"})
 		expect := func(want string) {
 			t.Helper()
-			if got, err := ask(t, s, "a@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{want}) {
+			if got, err := lookUp(t, s, "a@corp.example", 5*time.Second); err != nil || !slices.Equal(got, []string{want}) {
 				t.Errorf("%s: %q, %v; want %s", name, got, err, want)
 			}
 		}
@@ -147,7 +147,7 @@ func TestReplacedFile(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ask(t, s, "a@corp.example", 5*time.Second); err == nil || !strings.Contains(err.Error(), "no such file") {
+		if _, err := lookUp(t, s, "a@corp.example", 5*time.Second); err == nil || !strings.Contains(err.Error(), "no such file") {
 			t.Errorf("%s: a file that is gone: %v", name, err)
 		}
 		if _, err := os.Stat(path); err == nil {
@@ -172,11 +172,11 @@ func TestLockedFile(t *testing.T) {
 		}
 	}
 	exec("BEGIN EXCLUSIVE")
-	if _, err := ask(t, s, "a@corp.example", 100*time.Millisecond); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
+	if _, err := lookUp(t, s, "a@corp.example", 100*time.Millisecond); err == nil || strings.HasPrefix(err.Error(), "refused: ") {
 		t.Errorf("locked for longer than the question may take: %v", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { _, _ = writer.ExecContext(context.Background(), "COMMIT") })
-	if got, err := ask(t, s, "a@corp.example", 10*time.Second); err != nil || len(got) != 1 {
+	if got, err := lookUp(t, s, "a@corp.example", 10*time.Second); err != nil || len(got) != 1 {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -197,11 +197,11 @@ func TestFilesOfDSN(t *testing.T) {
 	port := accept(t, func(c net.Conn) { _ = c.Close() })
 	dsn := fmt.Sprintf("host=127.0.0.1 port=%d user=x dbname=x sslmode=verify-ca sslrootcert=%s", port, roots)
 	s := source(t, Options{Driver: "postgres", DSN: dsn, Query: byAddress + "$1"})
-	if _, err := ask(t, s, "x", 5*time.Second); err == nil || strings.Contains(err.Error(), "unable to add CA") {
+	if _, err := lookUp(t, s, "x", 5*time.Second); err == nil || strings.Contains(err.Error(), "unable to add CA") {
 		t.Errorf("with a CA: %v", err)
 	}
 	write([]byte("renewed by mistake"))
-	if _, err := ask(t, s, "x", 5*time.Second); err == nil || !strings.Contains(err.Error(), "unable to add CA") {
+	if _, err := lookUp(t, s, "x", 5*time.Second); err == nil || !strings.Contains(err.Error(), "unable to add CA") {
 		t.Errorf("the file is not read again: %v", err)
 	}
 }

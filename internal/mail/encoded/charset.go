@@ -4,8 +4,10 @@ import (
 	"encoding/base64"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/ianaindex"
 )
@@ -28,6 +30,24 @@ func Text(charset, text string) string {
 		}
 	}
 	return strings.ToValidUTF8(text, "?")
+}
+
+// Unlabelled is text that names no character set, as UTF-8. Octets that are no UTF-8 are read as
+// Windows-1252, as most mail programs do.
+func Unlabelled(text string) string {
+	if utf8.ValidString(text) {
+		return text
+	}
+	var b strings.Builder
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		if r == utf8.RuneError && size == 1 {
+			r = charmap.Windows1252.DecodeByte(text[0])
+		}
+		b.WriteRune(r)
+		text = text[size:]
+	}
+	return b.String()
 }
 
 // known is the character set of a name, nil if there is none. Some that browsers refuse to read

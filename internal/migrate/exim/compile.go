@@ -1,6 +1,7 @@
 package exim
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -27,7 +28,7 @@ var everywhere = map[string]string{
 	"sender_address": "sender.address", "sender_address_domain": "sender.domain", "sender_address_local_part": "sender.local",
 	"sender_host_address": "string(client.ip)", "sender_host_name": "client.name", "sender_helo_name": "client.helo",
 	"authenticated_id": "client.login", "message_size": "string(message.size)", "recipients_count": "string(message.recipients)",
-	"address_data": "rcpt.data", "max_received_linelength": "string(message.longest_line)", "received_port": `""`,
+	"address_data": "rcpt.data", "max_received_linelength": "string(message.longest_line)",
 	"sender_address_data": `""`, "local_part_suffix": "rcpt.suffix", "local_part_prefix": "rcpt.prefix", "sender_rate": "string(rates.used)",
 }
 
@@ -135,6 +136,12 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 		return s.host(name), nil
 	case "spam_score", "spam_score_int", "spam_action", "spam_report":
 		return s.spamResult(name)
+	case "received_port", "interface_port":
+		return s.receivedPort(), nil
+	case "received_ip_address", "interface_address":
+		return s.receivedAddress()
+	case "sender_host_authenticated":
+		return migrate.Choice(migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), migrate.Text("login"), migrate.Text("")), nil
 	case "home":
 		return s.result.Home(), nil
 	case "malware_name":
@@ -376,10 +383,26 @@ func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 	}
 	name, isEnv := strings.CutPrefix(from.Text, "env.")
 	if !isEnv || strings.ContainsAny(name, " (") {
-		return key, fmt.Errorf("${extract{key}…} of what is no environment variable cannot be said")
+		return s.pair(n, key, from)
 	}
 	table := s.result.Lookup(name, migrate.Row{}.With("pairs", "${env."+name+"}"))
 	return s.found(n, 2, table.Call("get", key), present(table, key))
+}
+
+// pair is ${extract{key}{text}}, whose text has key=value or key="a value" between blanks.
+func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Expression, error) {
+	name, known := key.Constant()
+	if !known {
+		return key, errors.New("the key of ${extract…} is not known before there is mail")
+	}
+	pattern := `(?is)^(?:[^\s="]+\s*=\s*(?:"[^"]*"|[^\s"]*)\s+|\s)*?` + regexp.QuoteMeta(strings.TrimSpace(name)) + `\s*=\s*(?:"([^"]*)"|(\S*)).*$|^.*$`
+	yes := s
+	yes.value = from.Call("replaceMatches", migrate.Text(pattern), migrate.Text("$1$2"))
+	then, otherwise, err := s.branches(n, 2, yes)
+	if err != nil || len(n.Arguments) == 2 {
+		return then, err
+	}
+	return migrate.Choice(migrate.Relation(yes.value, "!=", migrate.Text("")), then, otherwise), nil
 }
 
 // found is what a lookup's yes and no make of an answer.

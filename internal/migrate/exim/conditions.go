@@ -48,6 +48,15 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 		return b.verify(o)
 	case "dnslists":
 		return b.dnslists(o)
+	case "spf":
+		var results []migrate.Expression
+		for _, result := range split(strings.NewReplacer("err_temp", "temperror", "err_perm", "permerror").Replace(o.Value), ':') {
+			if strings.ContainsAny(result, "!$") {
+				return migrate.Expression{}, errors.New("the list has more than results of SPF")
+			}
+			results = append(results, migrate.Text(result))
+		}
+		return migrate.Relation(migrate.Member("spf.result"), "in", migrate.List(results...)), nil
 	case "malware":
 		return b.malware()
 	case "spam":

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"quorumta/internal/migrate"
-	"quorumta/internal/migrate/exim/expansion"
 	"quorumta/internal/migrate/exim/settings"
 )
 
@@ -20,6 +19,8 @@ type Source struct {
 	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
 	// they are about.
 	LeaveOut bool
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
 }
 
 // conversion is one configuration on its way.
@@ -42,8 +43,6 @@ type conversion struct {
 	there map[string]bool
 	// data has $domain_data and $local_part_data, where the router that is read has them from a table.
 	data map[string]func() migrate.Expression
-	// users are who logs in at next hops over TLS alone, by the transport.
-	users map[string]migrate.Expression
 	// owners name the driver or the statement that a line is a part of.
 	owners map[settings.Line]string
 	// depth is how many ACLs have led to the one that is read.
@@ -57,11 +56,12 @@ func Convert(s Source) (*migrate.Result, error) {
 		return nil, err
 	}
 	c := &conversion{Source: s, file: f, result: &migrate.Result{}, set: map[string]migrate.Expression{}, unset: map[string]error{}, told: map[settings.Line]bool{}, there: map[string]bool{}, lost: map[settings.Line]bool{}}
-	c.users, c.owners = map[string]migrate.Expression{}, owners(f)
+	c.owners = owners(f)
 	c.general()
 	c.logins()
 	c.acls()
 	c.listeners()
+	c.programs()
 	c.rewrites()
 	c.transports()
 	c.routers()
@@ -173,14 +173,14 @@ func (c *conversion) general() {
 		}
 	}
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
-		tls := migrate.Row{}.With("cert", cert.Value)
+		tls := migrate.Row{}.With("cert", c.onePath(cert))
 		c.took(cert, "tls.cert")
 		key, there := settings.Get(c.file.Main, "tls_privatekey")
 		if !there {
-			key.Value = cert.Value
+			key = cert
 		}
+		tls = tls.With("key", c.onePath(key))
 		c.took(key, "tls.key")
-		tls = tls.With("key", key.Value)
 		for _, asked := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
 			ca, has := settings.Get(c.file.Main, "tls_verify_certificates")
 			if o, ok := settings.Get(c.file.Main, asked); ok && has && o.Value != "" {
@@ -214,6 +214,24 @@ func (c *conversion) general() {
 	}
 	c.result.Sections = r
 }
+
+// onePath is the file of an option. Of one that depends on the client it is the last that it names.
+func (c *conversion) onePath(o settings.Option) string {
+	if !strings.Contains(o.Value, "$") {
+		return o.Value
+	}
+	paths := lastPath.FindAllStringSubmatch(o.Value, -1)
+	if len(paths) == 0 {
+		c.note(o, migrate.Stricter, "the file is not known before there is a client: write it in tls")
+		return "/" + o.Name
+	}
+	path := paths[len(paths)-1][1]
+	c.note(o, migrate.Partly, "all clients get "+path+"; certificates has those for other names")
+	return path
+}
+
+// lastPath finds a whole path between braces.
+var lastPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
 
 // frozen is what becomes of frozen messages.
 func (c *conversion) frozen() migrate.Row {
@@ -257,7 +275,7 @@ var silent = map[string]string{
 
 // ways are options of drivers that need nothing here.
 var ways = []string{
-	"debug_print", "driver", "verify", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
+	"debug_print", "driver", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
 	"mode", "directory_mode", "mode_fail_narrower", "create_directory", "return_output", "return_fail_output", "log_output", "check_ancestor",
 	"retry_use_local_part", "same_domain_copy_routing", "repeat_use", "hosts_try_fastopen", "hosts_try_chunking", "hosts_try_prdr", "dnssec_request_domains", "group", "message_prefix", "message_suffix",
 }
@@ -307,7 +325,9 @@ func (c *conversion) rest() {
 			for _, o := range d.Options {
 				switch {
 				case c.told[o.Line] || c.lost[d.Line]:
-				case slices.Contains(ways, o.Name):
+				case o.Name == "verify" && o.Value == "false":
+					c.note(o, migrate.Partly, "the router is asked when an address is verified, too")
+				case slices.Contains(ways, o.Name) || o.Name == "verify":
 					c.took(o, "it changes nothing about where mail goes")
 				default:
 					c.without(o)
@@ -321,68 +341,6 @@ func (c *conversion) rest() {
 		}
 		for _, l := range rows {
 			c.note(settings.Option{Line: l}, migrate.LeftOut, "the section "+section+" is not read")
-		}
-	}
-}
-
-// withOwnPort is one of local_interfaces that has a port: 192.0.2.1.587, or [192.0.2.1]:587.
-var withOwnPort = regexp.MustCompile(`^(?:(\d+(?:\.\d+){3}|[0-9a-fA-F]*:[0-9a-fA-F:]*)\.|\[(.*)\]:)(\d+)$`)
-
-// listeners are the ports where Exim takes mail.
-func (c *conversion) listeners() {
-	colons := func(name, otherwise string) []string {
-		value, ok := c.option(name)
-		if !ok {
-			value = otherwise
-		}
-		t, err := expansion.Parse(value)
-		if err != nil {
-			return nil
-		}
-		list, _ := members(t)
-		var texts []string
-		for _, m := range list {
-			if text, known := constant(m); known {
-				texts = append(texts, text)
-			}
-		}
-		return texts
-	}
-	if o, ok := settings.Get(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
-		c.submission = c.submission.With("hide_client", true)
-		c.took(o, "submission.hide_client: Received does not tell of clients that submit")
-	}
-	implicit := colons("tls_on_connect_ports", "")
-	offered, set := c.option("tls_advertise_hosts")
-	hasTLS := c.result.Sections.Get("tls") != nil && (!set || offered != "")
-	names := migrate.Names{}
-	for _, port := range colons("daemon_smtp_ports", "smtp") {
-		port = map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "ssmtp": "465", "submissions": "465"}[port] + strings.TrimLeft(port, "abcdefghijklmnopqrstuvwxyz")
-		addresses := colons("local_interfaces", "0.0.0.0")
-		if slices.Contains(addresses, "0.0.0.0") || slices.Contains(addresses, "::0") {
-			addresses = []string{""}
-		}
-		for _, address := range addresses {
-			port := port
-			if m := withOwnPort.FindStringSubmatch(address); m != nil {
-				address, port = m[1]+m[2], m[3]
-			}
-			if strings.Contains(address, ":") {
-				address = "[" + address + "]"
-			}
-			if slices.ContainsFunc(c.result.Listeners, func(l migrate.Row) bool { return l.Get("address") == address+":"+port }) {
-				continue
-			}
-			row := migrate.Row{}.With("name", names.New("port"+port)).With("address", address+":"+port)
-			switch {
-			case slices.Contains(implicit, port):
-				row = row.With("tls", "implicit")
-			case hasTLS:
-				row = row.With("tls", "offer")
-			}
-			row = row.With("logins", c.offered(row.Get("tls") != nil))
-			row = row.With("submission", c.submission)
-			c.result.Listeners = append(c.result.Listeners, row)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (s scope) queryLookup(n expansion.Node) (migrate.Expression, error) {
 
 // question makes a lookup of a query.
 func (s scope) question(how string, t expansion.Text) (q question, err error) {
-	text, key, err := s.marked(t)
+	text, key, err := s.marked(t, false)
 	if err != nil {
 		return q, err
 	}
@@ -73,7 +73,8 @@ func (s scope) question(how string, t expansion.Text) (q question, err error) {
 }
 
 // marked is a query with marks in the place of its variables, and the key that these are parts of.
-func (s scope) marked(t expansion.Text) (text string, key migrate.Expression, err error) {
+// apart: what is quoted together is taken apart, as $local_part@$domain beside @$domain has to be.
+func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Expression, err error) {
 	parts := make([]migrate.Expression, len(t))
 	var values []string
 	byText := map[string]migrate.Expression{}
@@ -93,6 +94,16 @@ func (s scope) marked(t expansion.Text) (text string, key migrate.Expression, er
 	marks := map[string]string{}
 	at := slices.IndexFunc(values, func(v string) bool { return strings.HasSuffix(strings.TrimSuffix(v, ".lowerAscii()"), ".domain") })
 	switch {
+	case len(values) > 1 && !apart:
+		var flat expansion.Text
+		for _, n := range t {
+			if n.Kind == expansion.Operator && strings.HasPrefix(n.Name, "quote_") {
+				flat = append(flat, n.Arguments[0]...)
+			} else {
+				flat = append(flat, n)
+			}
+		}
+		return s.marked(flat, true)
 	case len(values) == 1:
 		key, marks[values[0]] = byText[values[0]], migrate.MarkKey
 	case len(values) == 2 && at >= 0:

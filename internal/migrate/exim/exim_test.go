@@ -137,3 +137,26 @@ func TestMailboxes(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// TestDebianNone: with the kind "none" the package's answers do not count, and a file exim4.conf
+// comes before all parts.
+func TestDebianNone(t *testing.T) {
+	folder := t.TempDir()
+	for _, step := range [][3]string{
+		{"exim4.conf.template", ".ifdef DCsmarthost\nprimary_hostname = DCsmarthost\n.else\nprimary_hostname = parts.example\n.endif\n", ""},
+		{"update-exim4.conf.conf", "dc_eximconfig_configtype='smarthost'\ndc_smarthost='isp.example'\n", "isp.example"},
+		{"update-exim4.conf.conf", "dc_eximconfig_configtype='none'\ndc_smarthost='isp.example'\n", "parts.example"},
+		{"exim4.conf", "primary_hostname = own.example\n", "own.example"},
+	} {
+		if err := os.WriteFile(filepath.Join(folder, step[0]), []byte(step[1]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if step[2] == "" {
+			continue
+		}
+		r, err := Convert(Source{Path: filepath.Join(folder, "update-exim4.conf.conf")})
+		if err != nil || r.Sections.Get("hostname") != step[2] {
+			t.Errorf("want %s: %v, %v", step[2], r, err)
+		}
+	}
+}

@@ -106,14 +106,39 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 		return nil
 	}
 	required, _ := settings.Get(d.Options, "hosts_require_tls")
+	verified, _ := settings.Get(d.Options, "tls_verify_hosts")
 	over := "clear"
-	if secured || required.Value != "" {
-		over, c.users[d.Name] = "tls", user
-	}
-	if verified, _ := settings.Get(d.Options, "tls_verify_hosts"); verified.Value == "*" && required.Value == "*" {
+	switch {
+	case !secured && required.Value == "":
+	case c.verifies(verified):
 		over = ""
+	default:
+		over = "tls"
 	}
-	return append(migrate.Row{}.Condition(when), login...).With("over", over)
+	// Without hosts_require_auth Exim sends without a login where it cannot log in.
+	optional := options[0].Name == "hosts_try_auth"
+	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHosts) && login.Get("password") != nil {
+		// Mail for which the tables have no login waits, as a user without a password has it.
+		nobody := migrate.Relation(user, "==", migrate.Text(""))
+		login = append(migrate.Row{}.With("user", migrate.Choice(nobody, migrate.Text("unknown"), user).Template()), login[1:]...)
+	}
+	if optional {
+		c.note(options[0], migrate.Partly, "transports[].smtp.auth: "+withoutLogin[over]+"; mail waits where the login is refused")
+	}
+	return append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
+}
+
+// withoutLogin says where an optional login is not used, by what it goes over.
+var withoutLogin = map[string]string{
+	"clear": "a host that offers no login gets the mail without one",
+	"tls":   "a host that offers no TLS or no login gets the mail without one",
+	"":      "a host that offers no TLS, no valid certificate or no login gets the mail without one, over TLS where it has any",
+}
+
+// verifies reports whether tls_verify_hosts has any host.
+func (c *conversion) verifies(o settings.Option) bool {
+	names, known := c.hostNames(o.Value, 0)
+	return !known || len(names) > 0
 }
 
 // client is the login of client_send = ^user^password; secured: it is sent over TLS alone.
@@ -239,37 +264,30 @@ func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) b
 	})
 }
 
-// secured is a router with the TLS that its transport demands. Where the transport sends its
-// password to verified hosts alone, a router for the hosts that have one stands before it.
-func (c *conversion) secured(row migrate.Row, d settings.Driver) []migrate.Row {
+// secured is a router with the TLS that its transport demands.
+func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
 	var hosts []string
-	var listed []migrate.Expression
 	all, _ := row.Get("hosts").([]string)
 	for _, host := range all {
 		if host = strings.ToLower(strings.Split(host, ":")[0]); !strings.ContainsAny(host, "$[/") {
-			hosts, listed = append(hosts, host), append(listed, migrate.Text(host))
+			hosts = append(hosts, host)
 		}
 	}
 	if len(hosts) < len(all) {
 		hosts = nil
 	}
 	required, verified, avoided := c.hasHost(d, "hosts_require_tls", hosts), c.hasHost(d, "tls_verify_hosts", hosts), c.hasHost(d, "hosts_avoid_tls", hosts)
-	user, logsIn := c.users[d.Name]
+	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")
 	switch {
-	case required && verified:
-		return []migrate.Row{row.With("tls", "verify")}
+	case verified && (required || needsLogin.Value != ""):
+		return row.With("tls", "verify")
 	case required:
-		return []migrate.Row{row.With("tls", "require")}
+		return row.With("tls", "require")
 	case avoided:
-		return []migrate.Row{row.With("tls", "off")}
-	case !verified || !logsIn:
-		return []migrate.Row{row}
+		return row.With("tls", "off")
+	case verified:
+		o, _ := settings.Get(d.Options, "tls_verify_hosts")
+		c.note(o, migrate.Partly, "a host whose certificate is not valid gets the mail over TLS; Exim sends it in the clear")
 	}
-	if !strings.Contains(user.Text, nextHosts) || hosts == nil {
-		return []migrate.Row{row.With("tls", "verify")}
-	}
-	has := migrate.Relation(migrate.Condition(strings.ReplaceAll(user.Text, nextHosts, migrate.List(listed...).Text)), "!=", migrate.Text(""))
-	first := only(row, has, 0).With("tls", "verify")
-	first[0].Value = row.Get("name").(string) + "_login"
-	return []migrate.Row{without(first, "more"), row}
+	return row
 }

@@ -82,6 +82,8 @@ func (c *conversion) by(d settings.Driver, row migrate.Row, transport string) ([
 		row = without(without(row, "mx"), "hosts").With("hosts", hops)
 		c.took(own, "routers[].hosts")
 		c.took(override, "routers[].hosts")
+	case hasHosts && speaks.Value == "smtp":
+		c.took(own, "the hosts of the router come before it")
 	case speaks.Value != "smtp":
 		return []migrate.Row{without(without(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
 	case kind.Value == "accept":
@@ -90,5 +92,5 @@ func (c *conversion) by(d settings.Driver, row migrate.Row, transport string) ([
 	if transport != "smtp" {
 		row = slices.Clip(row).With("transport", transport)
 	}
-	return c.secured(slices.Clip(append(c.atPort(row, transport), c.leaving(transport)...)), t), nil
+	return []migrate.Row{c.secured(slices.Clip(append(c.atPort(row, transport), c.leaving(transport)...)), t)}, nil
 }

@@ -24,6 +24,9 @@ func (c *conversion) routers() {
 			c.lost[d.Line] = true
 			rows = c.unread(d, err)
 		}
+		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
+			c.note(settings.Option{Line: d.Line}, migrate.Open, "it asks for the header, which is not there at RCPT: unknown recipients that it may be about are taken, and their mail is returned")
+		}
 		c.took(settings.Option{Line: d.Line}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
 	}
@@ -205,6 +208,8 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 			for _, m := range list {
 				if text, known := constant(m); known && isNet(text) {
 					nets = append(nets, text)
+				} else {
+					c.note(o, migrate.Partly, "routers[].ignore_target_hosts has only the addresses that are written out here")
 				}
 			}
 		}
@@ -417,6 +422,9 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 		e, err := c.here().text(t)
 		if err != nil {
 			return nil, err
+		}
+		if strings.Contains(e.Text, "header[") {
+			return nil, errors.New("its addresses come from the header, which the sender writes")
 		}
 		r = r.With("data", e.Text)
 	}

@@ -1,6 +1,10 @@
 package exim
 
 import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
@@ -52,33 +56,89 @@ func (c *conversion) has(name string) bool {
 	return false
 }
 
+// word is one of a command, which Exim finds before it expands them: in quotes, or up to a blank.
+var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
+
 // pipe runs a command, or what aliases name.
 func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
-	user, ok := settings.Get(d.Options, "user")
+	user, ofAccounts := c.owner(d)
 	command, runs := settings.Get(d.Options, "command")
 	p := migrate.Row{}
-	if strings.Contains(user.Value, "$") {
-		c.note(user, migrate.LeftOut, "a command runs as one user for all recipients: the transport is left out")
+	if strings.Contains(user.Value, "$") && !ofAccounts {
+		c.note(user, migrate.LeftOut, "a command runs as one user, or as the recipient's account: the transport is left out")
 		return nil
 	}
 	if runs {
-		var words []string
-		for _, word := range strings.Fields(command.Value) {
-			e, err := c.here().string(word)
-			if err != nil || strings.ContainsAny(word, `"'`) || !ok {
-				c.note(command, migrate.LeftOut, "the command needs a user and words without quotes: say it in transports")
-				return nil
-			}
-			words = append(words, e.Template())
+		words, err := c.words(d, command.Value)
+		if err == nil && user.Value == "" && !ofAccounts {
+			err = errors.New("the command has no user")
+		}
+		if err != nil {
+			c.note(command, migrate.LeftOut, err.Error()+": say it in transports")
+			return nil
 		}
 		p = p.With("command", words)
 		c.took(command, "transports[].pipe.command")
-	}
-	if !ok {
-		user.Value = "nobody"
+		// Exim begins with this line, unless message_prefix says otherwise.
+		prefix, set := settings.Get(d.Options, "message_prefix")
+		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
 	}
 	c.took(user, "transports[].pipe.user")
-	return row.With("pipe", p.With("user", user.Value))
+	if ofAccounts {
+		return row.With("pipe", p.With("account", migrate.RecipientAccount().Text))
+	}
+	return row.With("pipe", p.With("user", cmp.Or(user.Value, "nobody")))
+}
+
+// words are the program and the arguments of a command.
+func (c *conversion) words(d settings.Driver, command string) (words []string, err error) {
+	if shell, _ := settings.Get(d.Options, "use_shell"); isTrue(shell.Value) {
+		return nil, errors.New("addresses are not put into a line for a shell")
+	}
+	for _, text := range word.FindAllString(command, -1) {
+		if len(text) > 1 && text[0] == '\'' {
+			text = text[1 : len(text)-1]
+		}
+		e, err := c.delivering().string(settings.Unquote(text))
+		if err != nil {
+			return nil, err
+		}
+		words = append(words, e.Template())
+	}
+	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
+		return nil, errors.New("the command does not begin with a whole path")
+	}
+	return words, nil
+}
+
+// delivering is the scope of transports to this machine: Exim's routers have left the local part in
+// lower case.
+func (c *conversion) delivering() scope {
+	local := migrate.Member("rcpt.local.lowerAscii()")
+	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}
+}
+
+// owner is whose rights a transport has: its own user, or that of the routers that name it.
+// ofAccounts: it is the recipient's account.
+func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts bool) {
+	isAccount := func(value string) bool {
+		return slices.Contains([]string{"local_part", "local_part_data", "local_user_uid"}, strings.Trim(value, "${}"))
+	}
+	if user, ok := settings.Get(d.Options, "user"); ok {
+		return user, strings.HasPrefix(user.Value, "$") && isAccount(user.Value)
+	}
+	for _, r := range c.file.Drivers["routers"] {
+		if transport, _ := settings.Get(r.Options, "transport"); transport.Value != d.Name {
+			continue
+		}
+		if user, ok := settings.Get(r.Options, "user"); ok {
+			return user, strings.HasPrefix(user.Value, "$") && isAccount(user.Value)
+		}
+		if local, _ := settings.Get(r.Options, "check_local_user"); local.Value == "true" {
+			return settings.Option{}, true
+		}
+	}
+	return settings.Option{}, false
 }
 
 // appendfile writes a Maildir or, where a file is named, a mailbox.
@@ -90,8 +150,7 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 		place, ok = settings.Get(d.Options, "file")
 	}
 	if ok { // else it is for what aliases name
-		local := migrate.Member("rcpt.local.lowerAscii()") // as Exim's routers have left it
-		e, err := scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}.string(place.Value)
+		e, err := c.delivering().string(place.Value)
 		if err != nil {
 			c.note(place, migrate.LeftOut, err.Error())
 			return nil
@@ -102,9 +161,9 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 		c.took(place, "transports[]."+kind+".path")
 		m = m.With("path", e.Text)
 	}
-	if o, ok := settings.Get(d.Options, "user"); ok && strings.Contains(o.Value, "$") {
+	if o, _ := c.owner(d); strings.Contains(o.Value, "$") {
 		c.note(o, migrate.Partly, "each mailbox is written as its owner, for which the node has to run as root")
-	} else if ok {
+	} else if o.Value != "" {
 		m = m.With("user", o.Value)
 		c.took(o, "transports[]."+kind+".user")
 	}
@@ -129,6 +188,9 @@ func (c *conversion) smtp(d settings.Driver) migrate.Row {
 	}
 	c.signatures(d)
 	c.rewritesOf(d)
+	if o, _ := settings.Get(c.file.Main, "disable_ipv6"); isTrue(o.Value) {
+		s = s.With("ip", "4")
+	}
 	return s.With("auth", c.auth(d))
 }
 

@@ -76,8 +76,8 @@ message of 3
 1 headless
 `
 
-// told is what a file tells.
-func told(t *testing.T, text []byte) string {
+// summary is what a file tells.
+func summary(t *testing.T, text []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "mail.log.1")
 	if err := os.WriteFile(path, text, 0o600); err != nil {
@@ -110,10 +110,10 @@ func told(t *testing.T, text []byte) string {
 }
 
 func TestRead(t *testing.T) {
-	if got := told(t, []byte(lines)); got != want {
+	if got := summary(t, []byte(lines)); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if got := told(t, []byte("\ufeff"+strings.ReplaceAll(lines, "\n", "\r\n"))); got != want {
+	if got := summary(t, []byte("\ufeff"+strings.ReplaceAll(lines, "\n", "\r\n"))); got != want {
 		t.Errorf("as Windows saves it\n%s\nwant\n%s", got, want)
 	}
 }
@@ -136,7 +136,7 @@ func TestCompressed(t *testing.T) {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if got := told(t, b.Bytes()); got != want {
+		if got := summary(t, b.Bytes()); got != want {
 			t.Errorf("%s: got\n%s", name, got)
 		}
 	}
@@ -146,7 +146,7 @@ func TestCompressed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := told(t, packed); got != want {
+	if got := summary(t, packed); got != want {
 		t.Errorf("bzip2: got\n%s", got)
 	}
 }

@@ -179,6 +179,9 @@ func (c *conversion) content() {
 func (c *conversion) checkedAlike(name string) (all []*group) {
 	for _, s := range c.services {
 		listener, p := s.options.set["#listener"].text, c.cleanup(s.options)
+		if s.text == "pickup" && c.Programs != "" {
+			listener = migrate.Programs
+		}
 		if listener == "" {
 			continue
 		}

@@ -19,6 +19,8 @@ type Source struct {
 	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
 	// they are about.
 	LeaveOut bool
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
 }
 
 // conversion is one configuration on its way.
@@ -33,6 +35,10 @@ type conversion struct {
 	scanned map[string][]logical
 	// guards has what is known of services: whether restrictions keep strangers from relaying.
 	guards map[*parameters]bool
+	// filtered is set once a rule may send mail to a content filter.
+	filtered bool
+	// verifies is set once a rule asks next hops about addresses, needsHop once a command wants $nexthop.
+	verifies, needsHop bool
 }
 
 // Convert reads Postfix's configuration and says the same in ours.
@@ -51,9 +57,11 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.general()
 	c.listeners()
 	c.policy()
+	c.result.ListenForPrograms(s.Programs, main.value("myorigin"))
 	c.content()
 	c.filters()
 	c.rates()
+	c.result.AcceptPrograms(c.filterStep(c.options("pickup"))...)
 	c.rewrites()
 	c.routing()
 	c.retries()
@@ -115,6 +123,9 @@ func (c *conversion) general() {
 		}
 		r = r.With("tls", migrate.Row{}.With("cert", cert).With("key", chain[0]))
 		c.took("smtpd_tls_chain_files", "tls")
+	}
+	if yes(m, "append_dot_mydomain") {
+		c.note(m, "append_dot_mydomain", migrate.LeftOut, "a domain without a dot stays as it is; names without any domain are completed")
 	}
 	limits := migrate.Row{}
 	if size := m.value("message_size_limit"); size == "0" {

@@ -189,6 +189,16 @@ func (c *conversion) ours(p *parameters) migrate.Expression {
 	return is
 }
 
+// authorized holds for those of them whose local part names no further way, as ann%far.example@ours.example
+// does: the next host might relay that, since it trusts us.
+func (c *conversion) authorized(p *parameters) migrate.Expression {
+	if yes(p, "allow_untrusted_routing") {
+		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may have @, % and !")
+		return c.ours(p)
+	}
+	return migrate.And(c.ours(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
+}
+
 // final holds for domains whose mail ends at this machine.
 func (c *conversion) final(p *parameters, subject string) migrate.Expression {
 	is := migrate.Never()

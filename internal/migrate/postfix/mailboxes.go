@@ -23,9 +23,13 @@ func (c *conversion) accounts(here migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
 	known := migrate.And(here, present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")).Call("get", account)))
-	if m.value("mailbox_command") != "" {
-		c.note(m, "mailbox_command", migrate.Stricter, "no command runs with each account's rights: mail of accounts waits (451) until the router accounts accepts it, by lmtp or maildir")
-		c.router("accounts", known, c.suffixed(redirect(migrate.Text(":defer: 451 4.3.5 mailbox_command is not taken over yet")), "\x00"))
+	if m.raw("mailbox_command") != "" {
+		c.transport(migrate.Row{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
+		c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
+		c.took("mailbox_command", "the transport accounts")
+		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
+			c.took(name, "mailbox_command comes before it")
+		}
 		return
 	}
 	place, name := m.value("mail_spool_directory"), "mail_spool_directory"
@@ -42,6 +46,20 @@ func (c *conversion) accounts(here migrate.Expression) {
 	c.transport(migrate.Row{}.With("name", "accounts").With(kind, migrate.Row{}.With("path", path.Text)))
 	c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
 	c.took(name, "the transport accounts")
+}
+
+// mailboxCommand runs a command by the shell, as the recipient's account. As in local(8), what a
+// stranger writes reaches it in variables alone, and without characters that mean something to a shell.
+func mailboxCommand(command string) migrate.Row {
+	variables := migrate.Row{}
+	for _, v := range [][2]string{
+		{"SENDER", "sender.address"}, {"DOMAIN", "rcpt.domain"}, {"LOCAL", "(rcpt.local + rcpt.suffix)"},
+		{"RECIPIENT", `(rcpt.local + rcpt.suffix + "@" + rcpt.domain)`}, {"EXTENSION", `rcpt.suffix.replaceMatches("^.", "")`},
+	} {
+		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
+	}
+	return migrate.Row{}.With("command", []string{"/bin/sh", "-c", strings.ReplaceAll(command, "${", `${"${"}`)}).
+		With("account", migrate.RecipientAccount().Text).With("from_line", true).With("environment", variables)
 }
 
 // mailboxes are those of virtual domains.

@@ -55,7 +55,8 @@ func (c *conversion) filters() {
 		}
 	}
 	for _, spec := range words(c.main.value("non_smtpd_milters")) {
-		add(spec, programs).programs = true
+		m := add(spec, programs)
+		m.programs, m.on = true, append(m.on, migrate.Programs)
 	}
 	c.noteMilters(c.main, "non_smtpd_milters", "filters, for listeners with the path of a socket", unread)
 	names := migrate.Names{}

@@ -30,7 +30,7 @@ func levelOf(p *parameters) string {
 // options are the parameters of a transport.
 func (c *conversion) options(transport string) *parameters {
 	for _, s := range c.services {
-		if s.kind == "unix" && s.name == transport {
+		if s.kind != "inet" && s.name == transport {
 			return s.options
 		}
 	}
@@ -120,7 +120,7 @@ func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression
 	}
 	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
 	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
-	if yes(c.main, "smtp_sasl_auth_enable") && c.manyHops() {
+	if c.needsHop || yes(c.main, "smtp_sasl_auth_enable") && c.manyHops() {
 		r = r.With("address_data", hop.Text)
 	}
 	return r.With("headers_remove", c.removed())
@@ -279,7 +279,9 @@ func (c *conversion) smtp(name string, m *parameters) {
 	}
 	c.note(m, "smtp_helo_name", migrate.Taken, "transports[].smtp.helo")
 	if address := m.value("smtp_bind_address"); address != "" {
-		s = s.With("source", migrate.Text(address).Text)
+		if address != "0.0.0.0" { // which leaves the choice to the system
+			s = s.With("source", migrate.Text(address).Text)
+		}
 		c.note(m, "smtp_bind_address", migrate.Taken, "transports[].smtp.source")
 	}
 	if len(s) > 0 || name != "smtp" {
@@ -296,10 +298,7 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 		return nil
 	}
 	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
-	hops := migrate.Text(strings.Join(words(m.value("relayhost")), " "))
-	if c.manyHops() {
-		hops = migrate.Member("rcpt.data")
-	}
+	hops := c.hopOfHost(m)
 	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
 	login := t(key{whole: all, text: hops, exact: true}, nothing())
 	if yes(m, "smtp_sender_dependent_authentication") {
@@ -318,19 +317,62 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 		auth = auth.With("user", parts.Index(0).Template()).With("password", parts.Index(1).Template())
 	}
 	// noplaintext forbids PLAIN and LOGIN in the clear, and leaves them to TLS.
-	switch levels[levelOf(m)] {
-	case "verify":
-	case "require":
-		auth = auth.With("over", "tls")
+	// Postfix sends without a login to a host that offers none.
+	switch level := levels[levelOf(m)]; {
+	case level == "verify":
+		auth = auth.With("optional", true)
+	case level == "require":
+		auth = auth.With("over", "tls").With("optional", true)
+	case !slices.Contains(words(m.value("smtp_sasl_security_options")), "noplaintext"):
+		auth = auth.With("over", "clear").With("optional", true)
 	default:
-		over := "tls"
-		if !slices.Contains(words(m.value("smtp_sasl_security_options")), "noplaintext") {
-			over = "clear"
-		}
-		auth = auth.With("over", over)
+		auth = auth.With("over", "tls")
+		c.note(m, "smtp_sasl_auth_enable", migrate.Partly, "transports[].smtp.auth: mail waits at a host that has a password in the tables, and offers no TLS or no login")
 	}
 	c.note(m, "smtp_sasl_security_options", migrate.Taken, "transports[].smtp.auth.over")
-	return auth
+	return auth.With("per_host", true)
+}
+
+// hopOfHost is the next hop, as Postfix writes it, that has led to the host that is connected to. So
+// the password of one relayhost does not go to the next one, nor to smtp_fallback_relay.
+func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
+	all := words(m.value("relayhost"))
+	hop := migrate.Member("rcpt.data")
+	if !c.manyHops() && len(all) > 0 {
+		hop = migrate.Text(all[0])
+	}
+	others := slices.Concat(all[min(1, len(all)):], words(m.value("smtp_fallback_relay")))
+	if len(others) == 0 {
+		return hop
+	}
+	connected := migrate.Member("site.hosts").Index(0)
+	named := hop.Call("lowerAscii").Call("startsWith", migrate.Join(migrate.Text("["), connected, migrate.Text("]")))
+	hop = migrate.Choice(migrate.And(hop.Call("startsWith", migrate.Text("[")), migrate.Not(named)), nothing(), hop)
+	for _, other := range others {
+		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
+		if !bracketed {
+			c.note(m, "smtp_sasl_password_maps", migrate.Elsewhere, "the mail exchangers of "+other+" get the login of the next hop before it, unless that is in brackets or the tables have their own names")
+			continue
+		}
+		hop = migrate.Choice(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)
+	}
+	return hop
+}
+
+// filterRouters say how mail goes to content filters: with the TLS of the transport that is named.
+func (c *conversion) filterRouters() {
+	const name = "access_filter" // a router of this name takes the place of the built-in one
+	if !c.filtered {
+		return
+	}
+	to := migrate.Member("vars." + name)
+	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing()), []string{to.Template()}
+	for _, s := range c.services {
+		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && levelOf(s.options) != levelOf(c.options("smtp")) && c.uses(s.name) {
+			c.router(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.via(migrate.Row{}.With("hosts", hosts), s.name, hop))
+		}
+	}
+	c.router(name, present(to), c.via(migrate.Row{}.With("hosts", hosts), "smtp", hop))
 }
 
 // retries are how long mail is kept, where main.cf says it.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"quorumta/internal/textfile"
@@ -238,11 +240,22 @@ func cutBraces(text string) (inner, rest string, ok bool) {
 
 func compare(left, operator, right string) bool {
 	order := strings.Compare(left, right)
-	var a, b int
-	if _, err := fmt.Sscanf(left+" "+right, "%d %d", &a, &b); err == nil && !strings.ContainsAny(left+right, ".") {
-		order = a - b
+	if a, b := numbers(left), numbers(right); a != nil && b != nil {
+		order = slices.Compare(a, b)
 	}
 	return map[string]bool{"==": order == 0, "!=": order != 0, "<": order < 0, ">": order > 0, "<=": order <= 0, ">=": order >= 0}[operator]
+}
+
+// numbers are the parts of a number or a level, as 3.10; nil for other texts.
+func numbers(text string) (parts []int) {
+	for part := range strings.SplitSeq(text, ".") {
+		n, err := strconv.Atoi(part)
+		if err != nil {
+			return nil
+		}
+		parts = append(parts, n)
+	}
+	return parts
 }
 
 // words are the members of a list: separated by commas and white space, with braces
@@ -313,9 +326,12 @@ func readMaster(path string, main *parameters) ([]service, error) {
 	return list, nil
 }
 
-// standing is the master.cf where none is given: mail by SMTP at port 25.
+// standing is the master.cf where none is given: mail by SMTP at port 25, and from programs.
 func standing(main *parameters, path string) []service {
-	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}, nil, false}}
+	options := func() *parameters {
+		return &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}
+	}
+	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false}}
 }
 
 // beside is a file's path; a relative one is in the folder.

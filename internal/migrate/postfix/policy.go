@@ -116,6 +116,9 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 			steps = append(steps, list)
 		}
 	}
+	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) { // Postfix looks for unknown recipients last
+		steps = append(steps, nil)
+	}
 	final := steps[len(steps)-1]
 	if yes(p, "smtpd_reject_unlisted_recipient") && !overridden(p, "no_unknown_recipient_checks") { // of clients, too, that a restriction before it permits
 		unlisted := c.unlisted(p)
@@ -141,14 +144,25 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 	}
 }
 
+// mayDefer reports whether a step may have an unknown recipient of our own domains wait.
+func mayDefer(s migrate.Step) bool {
+	return s.Do == "defer" && s.Name != "relay" || strings.HasPrefix(s.Verdict.Text, "policy_service(")
+}
+
 // unlisted refuses recipients that are in none of the tables that their domain has.
 func (c *conversion) unlisted(p *parameters) []migrate.Step {
 	steps := []migrate.Step{}
+	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}, {"virtual_mailbox_domains", "virtual_mailbox"}} {
+		if reply := c.coded(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
+			steps = append(steps, reject("unknown "+class[1], migrate.And(c.domain(p, class[0], "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+		}
+	}
 	if !c.ours(p).IsNever() {
 		steps = append(steps, migrate.Step{Name: "unknown", Verdict: migrate.Member(refusal)})
 	}
 	for _, class := range classes {
-		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"), "550 5.1.1 User unknown in "+class[2]+" table")...)
+		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"),
+			c.coded(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
 	}
 	return steps
 }
@@ -173,12 +187,19 @@ var classes = [][3]string{
 func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
 	is := c.domain(p, class[0], fact+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
+		if !is.IsNever() && class[0] == "mydestination" && !c.delivers() {
+			c.note(p, class[1], migrate.Partly, "who has no account or alias is refused at once (550); Postfix takes such mail and returns it")
+		}
 		c.note(p, class[1], migrate.Taken, "no recipient is refused by it")
 		return migrate.Never()
 	}
-	if class[0] == "mydestination" && !c.delivers() {
-		c.note(p, class[1], migrate.Taken, "the routers say who is known")
-		return migrate.Never()
+	if class[0] == "mydestination" {
+		if text := p.raw(class[1]); !c.delivers() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
+			c.note(p, class[1], migrate.Taken, "the routers say who is known")
+			return migrate.Never()
+		}
+		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look for them
+		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(fact+".local.lowerAscii()"), "in", always)))
 	}
 	known, err := c.known(p.value(class[1]), fact)
 	if err != nil {

@@ -145,15 +145,15 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	case "permit_tls_all_clientcerts":
 		return accept("certificates", nonEmpty("client.certificate"))
 	case "permit_auth_destination":
-		return accept("ours", c.ours(p))
+		return accept("ours", c.authorized(p))
 	case "reject":
 		return []migrate.Step{{Name: "reject", Do: "reject", Reply: "554 5.7.1 Access denied"}}, nil
 	case "defer":
 		return []migrate.Step{{Name: "defer", Do: "defer", Reply: "450 4.7.1 Try again later"}}, nil
 	case "reject_unauth_destination":
-		return reject("relay", migrate.Not(c.ours(p)), "554 5.7.1 Relay access denied"), nil
+		return reject("relay", migrate.Not(c.authorized(p)), c.coded(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
 	case "defer_unauth_destination":
-		return reject("relay", migrate.Not(c.ours(p)), "454 4.7.1 Relay access denied"), nil
+		return reject("relay", migrate.Not(c.authorized(p)), "454 4.7.1 Relay access denied"), nil
 	case "reject_unlisted_recipient":
 		return c.unlisted(p), nil
 	case "sleep":
@@ -171,13 +171,16 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 		return reject("report to several", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", nothing()), several), "550 5.5.3 A report has one recipient"), nil
 	}
 	if strings.HasSuffix(word, "_sender_login_mismatch") {
+		if !yes(p, "smtpd_sasl_auth_enable") {
+			return nil, nil // Postfix ignores it where nobody can log in
+		}
 		return c.owners(p, word)
 	}
 	switch {
 	case strings.HasPrefix(word, "check_"):
 		return c.check(p, word, argument)
 	case strings.Contains(word, "_rbl_") || strings.Contains(word, "_rhsbl_") || strings.Contains(word, "wl_client"):
-		return listed(word, argument)
+		return c.listed(p, word, argument)
 	}
 	return c.quality(p, word)
 }
@@ -197,7 +200,9 @@ func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error)
 	case "reject_non_fqdn_recipient":
 		return reject("bare recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient needs a full domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
-		return reject("bare HELO", bare("client.helo"), c.coded(p, "non_fqdn_reject_code", ".5.2", "HELO needs a full name")), nil
+		helo := migrate.Member("client.helo") // an address counts in brackets alone
+		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
+		return reject("bare HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "HELO needs a full name")), nil
 	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
 		is := migrate.Member("client.helo").Call("matches", migrate.Text(`^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.|$))+$|^\[.*\]$`))
 		return reject("strange HELO", migrate.Not(is), c.coded(p, "invalid_hostname_reject_code", ".5.2", "HELO needs a name")), nil
@@ -214,8 +219,10 @@ func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error)
 	case "reject_plaintext_session":
 		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.coded(p, "plaintext_reject_code", ".7.1", "Use TLS")), nil
 	case "reject_unverified_recipient":
+		c.verifies = true
 		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.coded(p, "unverified_recipient_reject_code", ".1.1", "The next host does not take this address")), nil
 	case "reject_unverified_sender":
+		c.verifies = true
 		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.coded(p, "unverified_sender_reject_code", ".1.8", "The sender's host does not take this address")), nil
 	}
 	return nil, fmt.Errorf("%s cannot be said", word)
@@ -233,6 +240,9 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 			address = beside(p.value("queue_directory"), path)
 			for _, s := range c.services {
 				if s.kind == "unix" && "private/"+s.name == path {
+					if strings.Contains(strings.Join(s.words, " "), "spf") {
+						return c.spf(s), nil
+					}
 					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
 						Why: "policy.rcpt asks it at " + address + ", and Postfix starts it: have something else start it there"})
 				}
@@ -273,6 +283,14 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 	return c.named(p, step, append(step.Verdict.Texts(), c.texts(argument)...))
 }
 
+// spf stands for a policy service that Postfix starts to check SPF, as policyd-spf.
+func (c *conversion) spf(s service) []migrate.Step {
+	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
+		Why: "the rule SPF refuses senders whose record says fail, in the place of this program; its own settings are not read, and no Received-SPF is added"})
+	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
+	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 ${client.ip} may not send mail of ${sender.domain} (SPF)")
+}
+
 // notFinal has later rules accept what a table takes: HOLD does not relay.
 func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}} }
 
@@ -310,6 +328,8 @@ func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]
 	var more []migrate.Step
 	for _, text := range texts {
 		word, _ := entry(text)
+		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
+		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
 		if word == "" || c.understood(p, text) {
 			continue
 		}
@@ -392,7 +412,7 @@ func (c *conversion) texts(spec string) []string {
 }
 
 // listed asks a list in the DNS about a client or a domain.
-func listed(word, argument string) ([]migrate.Step, error) {
+func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Step, error) {
 	zone, _, _ := strings.Cut(argument, "=")
 	subject := map[string]string{
 		"reject_rbl_client": "client.ip", "permit_dnswl_client": "client.ip",
@@ -407,5 +427,5 @@ func listed(word, argument string) ([]migrate.Step, error) {
 	if strings.HasPrefix(word, "permit_") {
 		return []migrate.Step{{Name: zone, If: is, Do: "accept"}}, nil
 	}
-	return reject(zone, is, "554 5.7.1 ${"+subject+"} is listed at "+zone), nil
+	return reject(zone, is, c.coded(p, "maps_rbl_reject_code", ".7.1", "${"+subject+"} is listed at "+zone)), nil
 }

@@ -16,6 +16,7 @@ func (c *conversion) routing() {
 	m := c.main
 	c.smtp("smtp", c.options("smtp"))
 	c.services2transports()
+	c.filterRouters()
 	if to := m.value("always_bcc"); to != "" {
 		c.router("always_bcc", migrate.Always(), migrate.Row{}.With("copy", migrate.Text(to).Text))
 		c.took("always_bcc", "the router always_bcc")
@@ -93,6 +94,9 @@ func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 	var list []string
 	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
 		list = append(list, string(delimiter)+"*")
+	}
+	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
+		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and accounts are found without the detail; other tables know only + as its delimiter")
 	}
 	c.took("recipient_delimiter", "tables are asked without +detail as well")
 	if len(list) == 0 {
@@ -291,6 +295,9 @@ func (c *conversion) channel(router, name string, when migrate.Expression) bool 
 		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(where, "inet:"))}).With("transport", transport)
 	case kind == "pipe" && c.hasTransport(transport):
 		settings = settings.With("accept", transport)
+		if where != "" {
+			settings = settings.With("address_data", migrate.Text(where).Text)
+		}
 	case kind == "smtp" && where != "":
 		settings = c.via(migrate.Row{}.With("hosts", c.hosts(words(where))), transport, migrate.Text(where))
 	case kind == "discard":
@@ -318,6 +325,6 @@ func (c *conversion) socket(path string) string {
 		names[t.Get("name").(string)] = 1
 	}
 	name := names.New("mailboxes")
-	c.transport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path)))
+	c.transport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path).With("verify", c.verifies)))
 	return name
 }

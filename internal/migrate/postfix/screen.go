@@ -12,13 +12,9 @@ import (
 // screen is what stands before all restrictions: postscreen(8), and the filter that the mail
 // goes to.
 func (c *conversion) screen(p *parameters) []migrate.Step {
-	var steps []migrate.Step
-	if filter := p.value("content_filter"); filter != "" {
-		if !strings.Contains(filter, ":") {
-			filter += ":"
-		}
-		steps = append(steps, migrate.Step{Name: "content filter", Verdict: migrate.Text("FILTER " + filter)})
-		c.note(p, "content_filter", migrate.Taken, "policy.rcpt: the mail goes there before all routers. Mail of the machine's own programs is not filtered")
+	steps := c.filterStep(p)
+	for i := range steps {
+		steps[i].Name = "content filter"
 	}
 	if p.value("#screen") == "" {
 		return steps
@@ -50,6 +46,20 @@ func (c *conversion) screen(p *parameters) []migrate.Step {
 		c.note(p, "postscreen_greet_action", migrate.Taken, "policy.connect: who speaks before the greeting is refused")
 	}
 	return append(steps, c.scores(p, own)...)
+}
+
+// filterStep sends the mail of a service to its content_filter.
+func (c *conversion) filterStep(p *parameters) []migrate.Step {
+	filter := p.value("content_filter")
+	if filter == "" {
+		return nil
+	}
+	if !strings.Contains(filter, ":") {
+		filter += ":"
+	}
+	c.filtered = true
+	c.note(p, "content_filter", migrate.Taken, "the router access_filter")
+	return []migrate.Step{{Name: "content filter for programs", Verdict: migrate.Text("FILTER " + filter)}}
 }
 
 // scores are the lists in the DNS that postscreen asks, with their weights.

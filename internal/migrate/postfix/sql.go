@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/migrate"
@@ -29,6 +30,9 @@ func (c *conversion) remote(kind, path string) (table, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	t := c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), row)
+	if t, err = c.forDomains(t, get("domain")); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	format := cmp.Or(get("result_format"), get("result_filter"), "%s")
 	if format == "%s" {
 		return t, nil
@@ -42,9 +46,26 @@ func (c *conversion) remote(kind, path string) (table, error) {
 	}, nil
 }
 
+// forDomains is a table that is asked for whole addresses alone, and only for those in some domains.
+func (c *conversion) forDomains(t table, domains string) (table, error) {
+	all, err := c.readLists(domains)
+	if err != nil || len(all) == 0 {
+		return t, err
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		k.domain, k.forms = "", slices.DeleteFunc(slices.Clone(k.forms), func(form string) bool { return form != "address" && form != "plain" })
+		if !k.exact && len(k.forms) == 0 {
+			return otherwise
+		}
+		domain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text("^.+@|^.*$"), nothing())
+		is := first(all, func(l list) migrate.Expression { return c.hasDomain(l, "table_domains", domain.Text, "") })
+		return migrate.Choice(is, t(k, otherwise), otherwise)
+	}, nil
+}
+
 // settingsOf reads mysql_table(5), pgsql_table(5), sqlite_table(5) and ldap_table(5).
 func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
-	for _, name := range []string{"domain", "special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
+	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
 			return nil, fmt.Errorf("%s has no counterpart in lookups", name)
 		}

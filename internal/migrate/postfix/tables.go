@@ -126,11 +126,11 @@ func (c *conversion) lookupTable(name string, settings migrate.Row) table {
 	}
 }
 
-// hasNames reports whether a table in a file has a name without a domain.
+// hasNames reports whether a table has a name without a domain. A database or a directory may.
 func (c *conversion) hasNames(settings migrate.Row) bool {
 	path, ok := settings.Get("file").(string)
 	if !ok || settings.Get("form") != nil {
-		return false
+		return !ok
 	}
 	return path == accounts["passwd.byname"] || slices.ContainsFunc(c.scan(path), func(l logical) bool {
 		name, text := entry(l.text)

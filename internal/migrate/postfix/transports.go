@@ -26,7 +26,7 @@ func (c *conversion) kindOf(name string) string {
 // services2transports has the transports of master.cf that something names.
 func (c *conversion) services2transports() {
 	for _, s := range c.services {
-		if s.kind != "unix" || builtIn[s.name] != "" || !c.uses(s.name) {
+		if s.kind != "unix" || builtIn[s.name] != "" || !c.uses(s.name) && !c.fromDatabase() {
 			continue
 		}
 		note := func(fate migrate.Fate, why string) {
@@ -40,7 +40,9 @@ func (c *conversion) services2transports() {
 			c.transport(migrate.Row{}.With("name", s.name).With("lmtp", migrate.Row{}))
 			note(migrate.Taken, "the transport "+s.name)
 		case "pipe":
-			if row, ok := c.piped(s); ok {
+			if row, ok := c.piped(s); !c.uses(s.name) && !(ok && installed(row)) {
+				note(migrate.LeftOut, "its user or its program is not on this machine: if a row of transport_maps names it, that mail waits")
+			} else if ok {
 				c.transport(row)
 				note(migrate.Taken, "the transport "+s.name)
 			} else {
@@ -48,6 +50,21 @@ func (c *conversion) services2transports() {
 			}
 		}
 	}
+}
+
+// fromDatabase reports whether transport_maps has a table whose rows are not known: they may name any transport.
+func (c *conversion) fromDatabase() bool {
+	return slices.ContainsFunc(words(c.main.value("transport_maps")), func(spec string) bool {
+		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+		return drivers[kind] != "" || kind == "ldap"
+	})
+}
+
+// installed reports whether the user and the program of a transport pipe are on this machine.
+func installed(transport migrate.Row) bool {
+	pipe := transport.Get("pipe").(migrate.Row)
+	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
+	return migrate.There(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
 }
 
 // uses reports whether a parameter, or a table that says where mail goes, names a transport.
@@ -108,7 +125,8 @@ func (c *conversion) argument(transport, name string) string {
 	case name == "extension":
 		return `""`
 	case name == "nexthop" && c.hasNextHop(transport):
-		return ""
+		c.needsHop = true
+		return `(rcpt.data == "" ? rcpt.domain : rcpt.data)`
 	}
 	return arguments[name]
 }
@@ -124,13 +142,14 @@ func (c *conversion) hasNextHop(transport string) bool {
 	for _, spec := range words(c.main.value("transport_maps")) {
 		texts = append(texts, c.texts(spec)...)
 	}
-	return slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
+	return c.fromDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
 }
 
 // piped is a service of pipe(8) as a transport.
 func (c *conversion) piped(s service) (migrate.Row, bool) {
 	p := migrate.Row{}
 	var command []string
+	folds := false // the recipient is in lower case
 	for _, word := range s.words {
 		name, value, ok := strings.Cut(word, "=")
 		switch {
@@ -142,6 +161,12 @@ func (c *conversion) piped(s service) (migrate.Row, bool) {
 			word = argument.ReplaceAllStringFunc(word, func(found string) string {
 				fact := c.argument(s.name, argument.FindStringSubmatch(found)[1])
 				known = known && fact != ""
+				if fact == "rcpt" {
+					fact = "rcpt.address"
+				}
+				if folds && strings.HasPrefix(fact, "rcpt.") {
+					fact += ".lowerAscii()"
+				}
 				return "${" + fact + "}"
 			})
 			if !known {
@@ -150,12 +175,15 @@ func (c *conversion) piped(s service) (migrate.Row, bool) {
 			command = append(command, word)
 		case name == "user":
 			p = p.With("user", value)
-		case name == "flags" && strings.Contains(value, "F"):
-			p = p.With("from_line", true)
+		case name == "flags":
+			p, folds = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
 		}
 	}
 	if len(command) == 0 || p.Get("user") == nil {
 		return nil, false
+	}
+	if !strings.HasPrefix(command[0], "/") { // as pipe(8) finds it
+		command[0] = "/usr/bin/" + command[0]
 	}
 	return migrate.Row{}.With("name", s.name).With("pipe", append(migrate.Row{{Name: "command", Value: command}}, p...)), true
 }
@@ -174,7 +202,7 @@ func (c *conversion) scanTransports(name string) {
 			if isHop && c.kindOf(transport) == "lmtp" {
 				lmtp := migrate.Row{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
-					lmtp = lmtp.With("socket", c.seenBy(transport, socket))
+					lmtp = lmtp.With("socket", c.seenBy(transport, socket)).With("verify", c.verifies)
 				}
 				c.transport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
 			}

@@ -13,6 +13,8 @@ type Source struct {
 	Path string
 	// Hostname is the machine's, where the file names none.
 	Hostname string
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
 }
 
 // conversion is one configuration on its way.
@@ -40,6 +42,8 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.policy()
 	c.rewrites()
 	c.routing()
+	c.result.ListenForPrograms(s.Programs, "")
+	c.result.AcceptPrograms()
 	c.rest()
 	return c.result, nil
 }
@@ -152,7 +156,7 @@ func (c *conversion) listeners() {
 	if c.result.Sections.Get("tls") != nil {
 		tls = "offer"
 	}
-	names := migrate.Names{}
+	names := migrate.Names{migrate.Programs: 1}
 	add := func(name, address string) {
 		row := migrate.Row{}.With("name", names.New(name)).With("address", address).With("tls", tls)
 		c.result.Listeners = append(c.result.Listeners, append(row, migrate.Key{Name: "submission", Value: migrate.Row{}.With("from", machine)}))

@@ -191,5 +191,5 @@ func (c *conversion) login() {
 		return said.Call("replaceMatches", migrate.Text(`^.*"`+letter+`:([^"]*)".*$`), migrate.Text("$1")).Template()
 	}
 	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").
-		With("smtp", migrate.Row{}.With("auth", migrate.Row{}.With("user", part("U")).With("password", part("P")).With("over", "tls"))))
+		With("smtp", migrate.Row{}.With("auth", migrate.Row{}.With("user", part("U")).With("password", part("P")).With("over", "tls").With("per_host", true))))
 }

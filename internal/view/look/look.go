@@ -14,6 +14,7 @@ import (
 	"path"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"quorumta/internal/view/tell"
 )
@@ -85,7 +86,7 @@ func Open() (*Book, error) {
 		}
 	}
 	common, err := template.New("frame.html").Funcs(template.FuncMap{
-		"line": markup, "visible": tell.Visible,
+		"line": markup, "visible": tell.Visible, "name": breakable,
 		"asset": func(name string) string { return "/look/" + name + "?" + b.stamps[name] },
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
@@ -155,11 +156,49 @@ func markup(l tell.Line) template.HTML {
 	var b strings.Builder
 	for _, p := range l {
 		tag := tags[p.Kind]
-		text := tag[0] + html.EscapeString(tell.Visible(p.Text)) + tag[1]
+		text := html.EscapeString(tell.Visible(p.Text))
+		if p.Kind != tell.Words && p.Kind != tell.Link && p.Kind != tell.Reply {
+			text = string(breakable(p.Text))
+		}
+		text = tag[0] + text + tag[1]
 		if own(p.To) {
 			text = `<a href="` + html.EscapeString(p.To) + `">` + text + `</a>`
 		}
 		b.WriteString(text)
+	}
+	return template.HTML(b.String()) //nolint:gosec // escaped above
+}
+
+// longestUnbroken is how many letters stay together in a line: a column on a phone has room for them.
+const longestUnbroken = 24
+
+// firstRightToLeft is where the scripts begin that are written from right to left.
+const firstRightToLeft = 0x590
+
+// breakable is a name as HTML. A long one may be broken before its dots and its @, and only a long
+// part of it elsewhere.
+func breakable(name string) template.HTML {
+	var b strings.Builder
+	// The domain of an address stands to the right, in any script: else it would pass for the local part.
+	address := strings.Contains(name, "@") && !strings.Contains(name, " ") && strings.ContainsFunc(name, func(r rune) bool { return r >= firstRightToLeft })
+	if address {
+		b.WriteString(`<span dir="ltr">`)
+	}
+	for word := range strings.SplitAfterSeq(tell.Visible(name), " ") {
+		long, run := utf8.RuneCountInString(word) > longestUnbroken, 0
+		for _, r := range word {
+			if run++; long && (r == '.' || r == '@' || run > longestUnbroken && r < utf8.RuneSelf) {
+				b.WriteString("<wbr>")
+				run = 1
+			}
+			if address && r == '@' {
+				b.WriteString("</span><span dir=\"ltr\">")
+			}
+			b.WriteString(html.EscapeString(string(r)))
+		}
+	}
+	if address {
+		b.WriteString("</span>")
 	}
 	return template.HTML(b.String()) //nolint:gosec // escaped above
 }

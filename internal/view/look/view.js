@@ -51,7 +51,7 @@
   if (!body.dataset.live) return;
 
   // busy: somebody reads closely, points at something that can be clicked, or types.
-  let over = null, waiting = null;
+  let over = null, waiting = null, asof = null;
   main.addEventListener("pointerover", (e) => { over = e.target.closest("a, button, summary, input, textarea, select"); });
   main.addEventListener("pointerleave", () => { over = null; show(); });
   main.addEventListener("pointerout", () => { over = null; });
@@ -78,7 +78,10 @@
     old.replaceWith(now);
   };
   const show = () => {
-    if (!waiting || busy()) return;
+    if (waiting && !busy()) exchange();
+    if (!waiting && asof) $("asof").textContent = $("last").textContent = asof; // the time of what is shown
+  };
+  const exchange = () => {
     const page = new DOMParser().parseFromString("<main>" + waiting + "</main>", "text/html").querySelector("main");
     waiting = null;
     const before = main.querySelector("h1").textContent;
@@ -89,6 +92,18 @@
   };
   setInterval(show, 500);
 
+  // When the node stays away, the page goes on at another one that answers: not while somebody reads closely.
+  let away = 0;
+  setInterval(async () => {
+    away = $("gone").hidden || document.hidden ? 0 : away + 1;
+    if (away < 3 || busy()) return;
+    const answers = async (a) => {
+      await fetch(new URL("/look/icon.svg", a.href), { mode: "no-cors", cache: "no-store", signal: AbortSignal.timeout(1500) });
+      return a.href;
+    };
+    await Promise.any([...$("gone").querySelectorAll("a")].map(answers)).then((to) => location.replace(to), () => {});
+  }, 2000);
+
   // Nobody looks at a page that is hidden: it costs the node nothing.
   let events = null;
   const close = () => { if (events) events.close(); events = null; };
@@ -97,7 +112,8 @@
     events = new EventSource(body.dataset.live);
     events.addEventListener("main", (e) => { waiting = JSON.parse(e.data); show(); });
     events.addEventListener("asof", (e) => {
-      $("asof").textContent = $("last").textContent = e.data;
+      asof = e.data;
+      show();
       $("gone").hidden = true;
     });
     events.addEventListener("over", () => location.reload()); // the session has ended

@@ -49,6 +49,8 @@ func (t *telling) accepted(e *api.Event) {
 	}
 	text := Of("For ", Some(uint64(len(b.To)), "recipient", "recipients"))
 	switch {
+	case b.ResentOf != "":
+		text = Of(text, ", ", To(MessageURL(string(b.ResentOf)), "another message"), " sent again ", lower(by(e)))
 	case b.Journal:
 		text = Of(text, ", the journal report on ", To(MessageURL(string(e.Cause)), "another message"))
 	case e.Cause != "":
@@ -102,7 +104,7 @@ func by(e *api.Event) Line {
 	if e.Why == "" {
 		return Of("By ", Named(e.By))
 	}
-	return Of("By ", Named(e.By), ": ", Said(e.Why))
+	return Of("By ", Named(e.By), ": ", Quoted(e.Why))
 }
 
 // lower begins a line with a small letter.

@@ -1,8 +1,8 @@
 package tell
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"quorumta/internal/admin/api"
@@ -12,51 +12,94 @@ import (
 // mostAnswered is how many recipients an answer is about.
 const mostAnswered = 5
 
-// summary is plain text for who asks after a message: what became of it, who said that, when.
+// summary is plain text for a customer who asks after a message: what became of it, who said that,
+// when. It names only addresses that the sender has written, and neither our nodes nor our people.
 func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 	var b strings.Builder
 	if e := birth(id, show); e != nil {
-		fmt.Fprintf(&b, "The message “%s” from %s of %s, %s:\n", Visible(cmp.Or(e.Subject, "without a subject")), Visible(sender(e.From)), c.date(e.At), c.at(e.At.Time))
-	} else {
-		fmt.Fprintf(&b, "The message %s:\n", id)
+		b.WriteString("We received the message ")
+		if e.Subject != "" {
+			fmt.Fprintf(&b, "“%s” ", Visible(e.Subject))
+		}
+		if e.From != "" && e.From != "<>" {
+			fmt.Fprintf(&b, "from %s ", Visible(e.From))
+		}
+		fmt.Fprintf(&b, "%s.\n\n", c.dated(e.At))
 	}
-	open := map[string]*api.Recipient{}
-	if show.Message != nil {
-		for i := range show.Message.Recipients {
-			open[show.Message.Recipients[i].Address] = &show.Message.Recipients[i]
+	open, held := map[string]*api.Recipient{}, false
+	if m := show.Message; m != nil {
+		held = m.Held || m.Restored
+		for i := range m.Recipients {
+			open[m.Recipients[i].Address] = &m.Recipients[i]
 		}
 	}
-	told := 0
-	for _, one := range f.all {
-		if one.state == "expanded" {
+	named, others := map[string]bool{}, 0
+	for _, one := range f.worstFirst() {
+		written := f.written(one)
+		if one.state == "expanded" || named[written] {
 			continue
 		}
-		if told++; told > mostAnswered {
-			fmt.Fprintf(&b, "And %s more.\n", Some(uint64(f.final()-mostAnswered), "recipient", "recipients"))
-			break
+		if named[written] = true; len(named) > mostAnswered {
+			others++
+			continue
 		}
-		fmt.Fprintf(&b, "%s: %s\n", Visible(one.address), c.became(one, open[one.address]))
+		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.became(one, open[one.address], held, f.partly(one, written)))
 	}
-	fmt.Fprintf(&b, "%s Our id of the message is %s.\n", c.Called(), id)
+	if others > 0 {
+		fmt.Fprintf(&b, "This leaves out %s.\n", Some(uint64(others), "more recipient", "more recipients"))
+	}
+	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.Called(), id)
 	return b.String()
 }
 
-func (c Clock) date(t api.Time) string { return t.In(c.Zone).Format("2 January 2006") }
+// written is the address of the envelope for which a recipient gets the message.
+func (f *fates) written(one *fate) string {
+	for range f.all { // aliases may lead in a circle
+		if f.by[one.instead] == nil {
+			break
+		}
+		one = f.by[one.instead]
+	}
+	return one.address
+}
+
+// partly reports whether others behind the same address have the message, which this one has not.
+func (f *fates) partly(one *fate, written string) bool {
+	return one.state != "delivered" && slices.ContainsFunc(f.all, func(other *fate) bool {
+		return other.state == "delivered" && f.written(other) == written
+	})
+}
+
+func (c Clock) dated(t api.Time) string {
+	return "on " + t.In(c.Zone).Format("2 January 2006") + " at " + c.at(t.Time)
+}
 
 // became is a sentence or two on one recipient.
-func (c Clock) became(f *fate, open *api.Recipient) string {
-	text := strings.ToLower(StateOf(f.state).Word())
-	switch f.state {
-	case "deferred":
-		text = "not delivered yet, " + f.why()
-	case "failed", "expired", "bounce_received":
+func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
+	text := "not delivered yet, it is on its way"
+	switch {
+	case f.state == "delivered":
+		text = "delivered"
+	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
 		text = "not delivered, " + f.why()
+	case !f.open():
+		text = "not delivered, we have stopped it"
+	case held, f.state == "held":
+		text = "not delivered yet, we are holding it for review"
+	case f.state == "deferred":
+		text = "not delivered yet, " + f.why()
+	case f.state == "in_doubt":
+		text = "it may have arrived, and we are sending it again to be sure"
 	}
-	if f.last != nil && f.last.Attempted != nil && f.last.Reply != "" {
-		text += fmt.Sprintf(". %s answered on %s at %s: “%s”", Visible(cmp.Or(host(f.last), "The server")), c.date(f.last.At), c.at(f.last.At.Time), Visible(f.last.Reply))
+	if partly {
+		text = "delivered to some people at this address; for others " + text
 	}
-	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" {
-		text += ". It is tried again " + c.In(open.Due.Time)
+	// What is no reply is an error of our network. A reply about an alias may name who is behind it.
+	if f.last != nil && f.last.Attempted != nil && code.MatchString(f.last.Reply) && f.instead == "" {
+		text += fmt.Sprintf(". The receiving server answered %s: “%s”", c.dated(f.last.At), Visible(f.last.Reply))
+	}
+	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" && !held {
+		text += ". We will try again " + c.dated(*open.Due)
 	}
 	return text + "."
 }

@@ -46,6 +46,8 @@ type WebhookRow struct {
 
 // SuppressionRow is a recipient who gets nothing.
 type SuppressionRow struct {
+	// Plain is the address as a form sends it.
+	Plain        string
 	Address      Line
 	Why          Line
 	Since, Until string
@@ -112,12 +114,12 @@ func AppOf(c Clock, a *AppKnown) App {
 	}
 	sent, failed := a.mail()
 	out.Facts = []Fact{{"Sent in 24 hours", sent}, {"Failed", failed}, {"Keys", Of(a.Keys)}}
-	out.Acts = []Button{{Name: "See its messages", To: SearchURL("app:" + a.Name)}, {Name: "See what failed", To: SearchURL("app:" + a.Name + " is:failed")}}
+	out.Acts = []Button{{Name: "See its messages", To: SearchURL("app:" + a.Name)}, {Name: "See what failed", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
 	for i := range a.Suppressions {
 		x := &a.Suppressions[i]
-		row := SuppressionRow{Address: Of(Leading(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
+		row := SuppressionRow{Plain: x.Address, Address: Of(Leading(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
 		if x.Why != "" {
-			row.Why = Of(Said(x.Why))
+			row.Why = Of(Quoted(x.Why))
 		}
 		if x.Until != nil {
 			row.Until = c.At(x.Until.Time)
@@ -175,5 +177,5 @@ func lastAnswer(w *api.ApplicationWebhook) Line {
 	if w.Answered == "" {
 		return nil
 	}
-	return Of(Said(w.Answered))
+	return Of(Quoted(w.Answered))
 }

@@ -48,12 +48,13 @@ func (c Clock) sentence(t time.Time, at string) string {
 
 // Exactly is the time of day with its seconds.
 func (c Clock) Exactly(t time.Time) string {
-	t = t.In(c.Zone)
-	return strconv.Itoa(t.Hour()) + t.Format(":04:05")
+	return c.at(t) + t.In(c.Zone).Format(":05")
 }
 
 func (c Clock) at(t time.Time) string {
-	t = t.In(c.Zone)
+	if t = t.In(c.Zone); t.Hour() == 0 {
+		return t.Format("15:04") // 0:09 reads like a length of time
+	}
 	return strconv.Itoa(t.Hour()) + t.Format(":04")
 }
 

@@ -3,6 +3,7 @@ package tell
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -150,7 +151,7 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 
 // alarmed is an alarm as something to do.
 func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
-	t := Todo{Class: "deferred", What: Of(Named(a.What)), Do: Of(a.Do)}
+	t := Todo{Class: "deferred", What: Of(Named(siteKey.ReplaceAllString(a.What, "$1"))), Do: Of(a.Do)}
 	if a.Urgent || a.Name == NodeGone {
 		t.Class = "failed"
 	}
@@ -181,3 +182,6 @@ func shardOf(s *api.Status, sh *api.Shard) Shard {
 	row.Replicas, row.Behind = strings.Join(names, ", "), cmp.Or(strings.Join(late, ", "), "none")
 	return row
 }
+
+// siteKey finds what the key of a site says behind its hosts: how mail goes there.
+var siteKey = regexp.MustCompile(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)

@@ -1,6 +1,9 @@
 package tell
 
 import (
+	"cmp"
+	"slices"
+
 	"quorumta/internal/admin/api"
 	"quorumta/internal/mail"
 )
@@ -150,6 +153,20 @@ func (f *fates) some(states ...string) (some []*fate) {
 		}
 	}
 	return some
+}
+
+// worstFirst are all recipients: those who will not get the message, those who have not yet, the rest.
+func (f *fates) worstFirst() []*fate {
+	rank := func(one *fate) int {
+		switch {
+		case one.state == "delivered" || one.state == "expanded":
+			return 2
+		case one.open():
+			return 1
+		}
+		return 0
+	}
+	return slices.SortedStableFunc(slices.Values(f.all), func(a, b *fate) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
 // final are all but those in whose place others came.

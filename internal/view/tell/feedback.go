@@ -13,9 +13,9 @@ func (t *telling) feedback(e *api.Event, about Line) {
 	}
 	switch {
 	case e.Event == "complaint_received" && e.Recipient == "":
-		t.row(e, complaint, Of("A recipient has complained (", Said(e.FeedbackType), ")", from))
+		t.row(e, complaint, Of("A recipient has complained (", Quoted(e.FeedbackType), ")", from))
 	case e.Event == "complaint_received":
-		t.row(e, complaint, Of(about, " has complained (", Said(e.FeedbackType), ")", from))
+		t.row(e, complaint, Of(about, " has complained (", Quoted(e.FeedbackType), ")", from))
 	case e.FinalRecipient != "":
 		t.row(e, cameBack, Of(about, ", forwarded to ", Named(e.FinalRecipient), ", did not get it", from, ": ", replyText("", e.Reply)))
 	default:

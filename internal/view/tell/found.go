@@ -20,6 +20,7 @@ type Found struct {
 	On       []Button
 	Complete Line
 	Help     []Hint
+	Refused  Refused
 }
 
 // Filter narrows what was found by its state.
@@ -33,6 +34,8 @@ type FoundRow struct {
 	State              State
 	At                 string
 	Subject, Who, Last Line
+	// Why stands below the last answer.
+	Why Line
 }
 
 // Button leads to an act, or to another page.
@@ -54,7 +57,8 @@ var hints = []Hint{
 	{"<inv-2217@shop.example>", "", "a Message-ID; the id of the queue finds its message, too"},
 	{"9:30", "", "accepted around then; also wed, 12-16 14:00..15:00"},
 	{`"mailbox is full"`, "", "words of the subject or of an answer"},
-	{"from:shop.example -is:delivered since:2d", "", "keys: to from subject host reply client login is since until; - leaves out"},
+	{"partner.example is:refused", "", "what was refused at the door, and why"},
+	{"from:shop.example -is:delivered since:2d", "", "keys: to from subject host reply client login app tag is since until; - leaves out"},
 }
 
 // found are the states as searches and their answers have them, in the order of filters.
@@ -142,6 +146,7 @@ func (f *Found) Meant(queries []string) {
 func Unsearched(headline, mistake string) Found {
 	out := Found{Headline: Of(headline), Help: make([]Hint, len(hints)), Acts: []Button{
 		{Name: "The newest", To: SearchURL("since:1h")}, {Name: "What waits", To: SearchURL("is:open")}, {Name: "What failed since yesterday", To: SearchURL("is:failed since:1d")},
+		{Name: "What was refused", To: SearchURL("is:refused")},
 	}}
 	if mistake != "" {
 		out.Mistake = Of(Named(mistake))
@@ -216,7 +221,7 @@ func row(c Clock, m *api.Found) FoundRow {
 		if len(r.Last) > 0 {
 			r.Last = Of(r.Last, ". ")
 		}
-		r.Last = Of(r.Last, "Next at ", c.At(m.Next.Time))
+		r.Last = Of(r.Last, "Next attempt ", c.In(m.Next.Time))
 	}
 	return r
 }
@@ -230,7 +235,7 @@ func complete(c Clock, s *api.Search) Line {
 	case s.Cursor != "":
 		l = Of("There may be more: the search goes on with older ones when you say so.")
 	default:
-		l = Of("That is all: every shard has answered.")
+		l = Of("There is no other message: every shard has answered.")
 	}
 	if s.Since != nil && !s.Since.IsZero() {
 		l = Of(l, " The history goes back to ", s.Since.In(c.Zone).Format("2 January"), "; what ended before is forgotten.")

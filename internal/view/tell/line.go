@@ -54,8 +54,8 @@ func Named(text string) Piece { return Piece{Text: text, Kind: Name} }
 // About is a name that the sentence is about.
 func About(text string) Piece { return Piece{Text: text, Kind: Strong} }
 
-// Said is what somebody else wrote.
-func Said(text string) Piece { return Piece{Text: text, Kind: Reply} }
+// Quoted is what somebody else wrote.
+func Quoted(text string) Piece { return Piece{Text: text, Kind: Reply} }
 
 // To is our own words that lead to a page.
 func To(url, text string) Piece { return Piece{Text: text, Kind: Link, To: url} }

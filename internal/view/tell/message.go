@@ -3,6 +3,7 @@ package tell
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,8 +18,8 @@ type Message struct {
 	Headline, More Line
 	Rows, Next     []Row
 	Recipients     []Recipient
-	// Others is how many recipients are not listed.
-	Others       int
+	// Others says which recipients are listed, and leads to the others.
+	Others       Line
 	Facts, Route []Fact
 	// RouteOf is whose mail takes the Route.
 	RouteOf string
@@ -36,6 +37,8 @@ type Lost struct {
 	At     time.Time
 	// Unknown is a recipient whose host knows no such mailbox.
 	Unknown string
+	// Addresses are all for whom it has failed.
+	Addresses []string
 }
 
 // Recipient is who gets a message, and how far that is.
@@ -66,12 +69,14 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	} else {
 		m.Headline, m.More = endedHead(c, f, show.History)
 		m.unheard(f, birth(id, show))
-	}
-	for i, one := range f.all {
-		if i == mostListed {
-			m.Others = len(f.all) - i
-			break
+		switch {
+		case show.KeptUntil != nil:
+			m.More = Of(m.More, "It can be sent again until ", c.At(show.KeptUntil.Time), ".")
+		case len(m.Lost.Addresses) > 0:
+			m.More = Of(m.More, "To send it again takes its sender, ", Named(birth(id, show).From), ": its content is not kept.")
 		}
+	}
+	for _, one := range f.worstFirst() {
 		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.instead, State: StateOf(one.state)})
 	}
 	if b := birth(id, show); b != nil {
@@ -81,7 +86,28 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	return m
 }
 
-// unheard notes whose message has failed, and that they alone can send it again.
+// ListFrom keeps one page of the recipients, which begins behind so many.
+func (m *Message) ListFrom(first int) {
+	all := len(m.Recipients)
+	if all <= mostListed {
+		return
+	}
+	first = min(max(first, 0), all-1)
+	end := min(first+mostListed, all)
+	page := func(first int) string {
+		return MessageURL(string(m.ID)) + "?recipients=" + strconv.Itoa(first) + "#recipients"
+	}
+	m.Recipients = m.Recipients[first:end]
+	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed ones first.")
+	if first > 0 {
+		m.Others = Of(m.Others, " ", To(page(max(first-mostListed, 0)), "Previous"))
+	}
+	if end < all {
+		m.Others = Of(m.Others, " ", To(page(end), "Next"))
+	}
+}
+
+// unheard notes whose message has failed, and for whom.
 func (m *Message) unheard(f *fates, b *api.Event) {
 	lost := f.some("failed", "expired")
 	if len(lost) == 0 || b == nil || b.From == "" || b.From == "<>" {
@@ -94,7 +120,9 @@ func (m *Message) unheard(f *fates, b *api.Event) {
 	if last.report == "" && last.last != nil {
 		m.Lost.Sender, m.Lost.At = b.From, last.last.At.Time
 	}
-	m.More = Of(m.More, "To send it again takes its sender, ", Named(b.From), ": the content of what has ended is deleted.")
+	for _, one := range lost {
+		m.Lost.Addresses = append(m.Lost.Addresses, one.address)
+	}
 }
 
 // Meant proposes addresses that somebody may have meant instead of the one that is unknown.
@@ -129,9 +157,9 @@ func birth(id mail.MessageID, show *api.Show) *api.Event {
 
 func facts(id mail.MessageID, e *api.Event) []Fact {
 	b := e.Born
-	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue id", Of(Said(string(id)))}}
+	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue id", Of(Quoted(string(id)))}}
 	if b.HeaderID != "" {
-		all = append(all, Fact{"Message-ID", Of(Said(b.HeaderID))})
+		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
 	}
 	all = append(all, Fact{"Size", Of(Size(b.Size))})
 	if b.Client != "" {
@@ -266,7 +294,7 @@ func reason(why string) Line {
 	if why == "" {
 		return nil
 	}
-	return Of("The reason given: ", Said(why), ".")
+	return Of("The reason given: ", Quoted(why), ".")
 }
 
 // waits says what an open recipient waits for.

@@ -39,7 +39,7 @@ func history() []api.Event {
 			From: "billing@shop.example", To: []string{maria, orders}, Size: 18_204, Subject: "Invoice 2217",
 			Caller: api.Caller{Client: "192.0.2.14", Helo: "app1.shop.example", Login: "billing"},
 		}},
-		{Event: "expanded", At: at("09:31:11"), ID: id, Node: "n2", Recipient: orders, Into: []string{lena, tom}},
+		{Event: "expanded", At: at("09:31:11"), ID: id, Node: "n2", Recipient: orders, Redirection: api.Redirection{Into: []string{lena, tom}}},
 		{Event: "claimed", At: at("09:31:11"), ID: id, Recipient: maria, Node: "n2", Attempt: 1},
 		tried("delivered", "09:31:12", lena, "mail.shop.example", "250 2.0.0 Ok: queued as 4XyZ", "n2"),
 		tried("deferred", "09:31:12", maria, "mx1.campus.example", "452 4.2.2 Mailbox is full", "n2"),
@@ -92,7 +92,7 @@ Mon 9:31 Failure If it still fails, it goes back to billing@shop.example`
 	if n := len(MessageOf(noon(), id, open(), true).Rows); n != 10 {
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
-	for _, part := range []string{"“Invoice 2217” from billing@shop.example of 17 December 2026, 9:31", "maria@campus.example: not delivered yet, the mailbox is full. mx1.campus.example answered on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. It is tried again at 12:31.", "Times are Berlin’s, UTC+1."} {
+	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server answered on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are Berlin’s, UTC+1."} {
 		if !strings.Contains(m.Answer, part) {
 			t.Errorf("the answer lacks %q:\n%s", part, m.Answer)
 		}
@@ -124,8 +124,8 @@ func TestHeadlinesOfWhatIsOver(t *testing.T) {
 	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
 	told := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Born: &api.Born{To: []string{"tom@shop.example"}, Cause: id}}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example took it: 250 Ok": {born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | Its sender was told: the report. To send it again takes its sender, tom@shop.example: the content of what has ended is deleted.": {born, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), told},
+		"Delivered to a@x.example at 9:31 | mx.x.example took it: 250 Ok":                                                                                                 {born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
+		"Failed for a@x.example: the message is too big | Its sender was told: the report. To send it again takes its sender, tom@shop.example: its content is not kept.": {born, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), told},
 		"Delivered to a@x.example at 9:31 | mx.x.example took it: 250 2.0.0 Ok": {
 			born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
 		},

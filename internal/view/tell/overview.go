@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/view/tally"
 )
 
 // Known is what an overview is made of. A part that could not be had is nil.
@@ -17,10 +16,9 @@ type Known struct {
 	Status *api.Status
 	Totals *api.Totals
 	Sites  Everywhere
-	// Backlog is where mail waits, Outcomes what attempts came to, Hours how long deliveries took.
-	Backlog  *api.Backlog
-	Outcomes *api.OutcomeList
-	Hours    []tally.Hour
+	// Backlog is where mail waits, Day what came and went in the last 24 hours.
+	Backlog *api.Backlog
+	Day     *api.Chart
 	// Held are some of the messages that somebody holds, Doubts those in doubt.
 	Held, Doubts *api.Search
 }
@@ -71,13 +69,13 @@ func OverviewOf(c Clock, k *Known) Overview {
 	}
 	if t := k.Totals; t != nil {
 		o.Figures = []Figure{
-			{"In the queue", Count(t.Total), "", SearchURL("is:open")}, {"Deferred", Count(t.Deferred), "", SearchURL("is:deferred")},
+			{"Messages in the queue", Count(t.Total), "", SearchURL("is:open")}, {"Deferred", Count(t.Deferred), "", SearchURL("is:deferred")},
 			{"Being sent", Count(t.InFlight), "", SearchURL("is:sending")}, {"Due now", Count(t.Due), "", SearchURL("is:due")}, {"Held", Count(t.Held), "", SearchURL("is:held")},
 		}
 	}
 	o.Notes = missing(k)
 	o.Waiting, o.Nowhere = waitingAt(c, k.Backlog)
-	o.Day, o.Outcomes = day(c, k.Outcomes, k.Hours)
+	o.Day, o.Outcomes = day(c, "", k.Day), outcomes(k.Day)
 	return o
 }
 
@@ -101,7 +99,7 @@ func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	case len(rows) == 0:
 		nowhere = "Nowhere: what comes in goes out."
 	}
-	return rows, nowhere
+	return rows, strings.TrimSpace(nowhere + counted(c, b).String())
 }
 
 // rest is a row for all domains that have none of their own.
@@ -129,7 +127,7 @@ func (c Clock) when(t *api.Time) string {
 	case !t.After(c.Now):
 		return "now"
 	}
-	return c.At(t.Time)
+	return c.In(t.Time)
 }
 
 func replied(reply string) Line {
@@ -212,10 +210,13 @@ func todo(c Clock, k *Known) (all []Todo) {
 		})
 	}
 	if h := k.Held; h != nil && len(h.Messages) > 0 {
-		all = append(all, Todo{
-			Class: "held", What: Of(some(h), " held"), Text: Of(". ", heldSince(c, h)),
-			Link: Of(To(SearchURL("is:held"), "See the messages")),
-		})
+		t := Todo{Class: "held", What: Of(some(h), " held"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "See the messages"))}
+		if h.Cursor == "" {
+			t.Text = Of(". ", heldSince(c, h))
+		} else if k.Totals != nil && k.Totals.Held > 1 { // the search has not seen all
+			t.What = Of(Messages(k.Totals.Held), " are held")
+		}
+		all = append(all, t)
 	}
 	return all
 }
@@ -261,34 +262,38 @@ func calledBy(s *api.Site, b *api.Backlog) (domain string) {
 
 // failing are sites that take nothing, those with most mail first. may: the reader may act.
 func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
-	sites := slices.Clone(s.Sites)
-	sites = slices.DeleteFunc(sites, func(s api.Site) bool { return s.Suspended == nil })
+	known := s.Sites
+	sites := slices.DeleteFunc(slices.Clone(known), func(s api.Site) bool { return !fails(&s) })
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i, s := range sites {
 		if i == fewSites {
 			all = append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more sites fail"), Text: Of("."), Link: Of(To("/sites", "See them"))})
 			break
 		}
-		name, page := SiteName(s.Key, s.Hosts), s.Key
+		name, page := SiteName(s.Key, s.Hosts), sitePage(s.Key, s.Hosts)
 		if domain := calledBy(&s, b); domain != "" {
-			name, page = domain, domain
+			name, page = domain, SiteURL(domain)
 		}
-		t := Todo{Class: "deferred", What: Of(Named(name), " ", refuses(s.Why)), Link: Of(To(SiteURL(page), "See the site"))}
+		t := Todo{Class: "deferred", What: Of(Named(name), " ", refuses(s.Why)), Link: Of(To(page, "See the site"))}
 		if s.Failing != nil {
 			t.Text = Of(" ", c.Since(s.Failing.Time))
 		}
 		t.Text = Of(t.Text, ". ")
-		switch {
+		switch n := waitsAt(&s, known, b); {
+		case n > 0:
+			t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " waits. ")
 		case s.Waiting == 1:
 			t.Text = Of(t.Text, "1 message waits. ")
 		case s.Waiting > 1:
 			t.Text = Of(t.Text, Messages(uint64(s.Waiting)), " wait. ")
 		}
-		t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")
+		if s.Suspended != nil {
+			t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")
+		}
 		all = append(all, t)
 	}
 	for _, o := range s.Orders {
-		t := Todo{Class: "held", What: Of("Mail of ", o.Subject, " ", Named(o.Name), " is suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "See the site"))}
+		t := Todo{Class: "held", What: Of(cmp.Or(whose[o.Subject].words, "Mail by the site "), Named(o.Name), " is suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "See the site"))}
 		switch {
 		case o.Subject == "site" || o.Subject == "domain" && !may:
 		case may:
@@ -297,11 +302,37 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 			t.Link = Of(To(SearchURL(Term(map[string]string{"login": "login", "sender": "from"}[o.Subject], o.Name)+" is:open"), "See the messages"))
 		}
 		if o.Why != "" {
-			t.Text = Of(" by ", Named(o.By), " ", c.Since(o.At.Time), ": ", Said(o.Why))
+			t.Text = Of(" by ", Named(o.By), " ", c.Since(o.At.Time), ": ", Quoted(o.Why))
 		}
 		all = append(all, t)
 	}
+	return append(all, reroutes(c, s)...)
+}
+
+// reroutes are the domains whose mail goes where somebody has said.
+func reroutes(c Clock, s *api.Sites) (all []Todo) {
+	for i := range s.Reroutes {
+		r := &s.Reroutes[i]
+		all = append(all, Todo{
+			Class: "held", What: Of("Mail to ", Named(r.Domain), " is rerouted"), Text: Of(" ", rerouting(c, r)), Link: Of(To(SiteURL(r.Domain), "See the site")),
+		})
+	}
 	return all
+}
+
+// rerouting says where to, by whom and why.
+func rerouting(c Clock, r *api.Reroute) Line {
+	l := Of("to ", Named(strings.Join(r.Hosts, ", ")), " by ", Named(r.By))
+	if r.At != nil {
+		l = Of(l, " ", c.Since(r.At.Time))
+	}
+	if r.Until != nil {
+		l = Of(l, ", until ", c.At(r.Until.Time))
+	}
+	if r.Why != "" {
+		l = Of(l, ": ", Quoted(r.Why))
+	}
+	return l
 }
 
 // refuses says in two words what a site does, by its last failure, "host: reply".

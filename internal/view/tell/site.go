@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"quorumta/internal/admin/api"
 )
@@ -40,8 +42,8 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	}
 	sites := slices.Clone(s.Sites)
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
-		if (a.Suspended == nil) != (b.Suspended == nil) {
-			if a.Suspended != nil {
+		if fails(&a) != fails(&b) {
+			if fails(&a) {
 				return -1
 			}
 			return 1
@@ -51,12 +53,16 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	for i := range sites {
 		x := &sites[i]
 		state, why := siteState(c, x)
+		waits := Messages(uint64(x.Waiting))
+		if n := waitsAt(x, s.Sites, b); n > 0 {
+			waits = Some(n, "recipient", "recipients")
+		}
 		out.Rows = append(out.Rows, SiteRow{
-			Name: Of(Leading(SiteURL(x.Key), SiteName(x.Key, x.Hosts))), State: state, Why: why, Waiting: Count(uint64(x.Waiting)),
+			Name: Of(Leading(sitePage(x.Key, x.Hosts), SiteName(x.Key, x.Hosts))), State: state, Why: why, Waiting: waits,
 			Connections: connections(x), Rules: strings.Join(x.Rules, ", "),
 		})
 	}
-	out.Note = Of(all.silent(), " Nodes know the sites that they have mail or connections for.")
+	out.Note = Of(all.silent(), " Nodes know the sites that they have mail or connections for.", counted(c, b))
 	return out
 }
 
@@ -66,6 +72,8 @@ func siteState(c Clock, x *api.Site) (State, Line) {
 		return State("Suspended/held"), nil
 	case x.Suspended != nil:
 		return State("Fails/failed"), Of(", next attempt ", c.In(x.Suspended.Time))
+	case fails(x):
+		return State("Fails/failed"), Of(" ", c.Since(x.Failing.Time))
 	}
 	return State("Works/delivered"), nil
 }
@@ -94,6 +102,8 @@ type Site struct {
 	Headline, More Line
 	Acts           []Button
 	Replies        []Replies
+	// Sample says of which messages they are, if not of all.
+	Sample string
 	// Silent stands in the place of replies where there are none.
 	Silent Line
 	Day    *Chart
@@ -123,17 +133,67 @@ type Limit struct{ Node, Connections, Waiting, Gone string }
 // SiteKnown is what the page of a site is made of.
 type SiteKnown struct {
 	Name string
+	// Term finds its mail in a search: by the recipients' domain, or by the host that was tried.
+	Term string
 	// Nodes are what they know of it, Open what of its mail waits, as a search finds it.
 	Nodes Everywhere
 	Open  *api.Search
-	// Outcomes are those of the domain, where the name is one, and Waiting is what waits for it.
+	// Outcomes are those of the domain, where the name is one. Backlog is what waits for all domains.
 	Outcomes *api.OutcomeList
-	Waiting  *api.Waiting
+	Backlog  *api.Backlog
+	// Day is what came and went in the last 24 hours.
+	Day *api.Chart
+}
+
+// Of says whether the name is taken for a "domain" or for a "host".
+func (k *SiteKnown) Of() string {
+	if strings.HasPrefix(k.Term, "host:") {
+		return "host"
+	}
+	return "domain"
+}
+
+// waiting is what waits for the domain, or for the domains that were last tried at the host.
+func (k *SiteKnown) waiting() (sum api.Waiting) {
+	if k.Backlog == nil {
+		return sum
+	}
+	host := k.Of() == "host"
+	for _, w := range k.Backlog.Domains {
+		if host && strings.EqualFold(w.Host, k.Name) || !host && strings.EqualFold(w.Domain, k.Name) {
+			if sum.Recipients == 0 || w.Oldest.Before(sum.Oldest.Time) {
+				sum.Oldest = w.Oldest
+			}
+			sum.Recipients += w.Recipients
+		}
+	}
+	return sum
+}
+
+// quiet is the headline of a site for which no waiting mail was found. It takes mail only if the last
+// hour in which it was tried shows that.
+func quiet(k *SiteKnown) Line {
+	if k.Open == nil || len(k.Open.Missing) > 0 {
+		return Of("Not all is known of ", Named(k.Name), " at the moment")
+	}
+	var last api.Outcomes
+	if k.Outcomes != nil {
+		for _, h := range k.Outcomes.Hours {
+			last = cmp.Or(h.Outcomes, last)
+		}
+	}
+	switch {
+	case last.Delivered > 0:
+		return Of(Named(k.Name), " takes mail")
+	case last.Failed+last.Expired > 0:
+		return Of("The last mail to ", Named(k.Name), " has failed")
+	}
+	return Of("No mail waits for ", Named(k.Name))
 }
 
 // SiteOf tells what is wrong at a site. may: the reader may act.
 func SiteOf(c Clock, k *SiteKnown, may bool) Site {
-	out := Site{Headline: Of(Named(k.Name), " takes mail")}
+	out := Site{Headline: quiet(k)}
 	n := uint64(0)
 	var oldest time.Time
 	if k.Open != nil {
@@ -148,7 +208,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	out.Limits = limits(k.Nodes)
 	for i := range all.Sites {
 		x := &all.Sites[i]
-		if x.Suspended != nil && rests == nil {
+		if fails(x) && rests == nil {
 			rests = x
 		}
 		for _, h := range x.Hosts {
@@ -160,9 +220,14 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 		}
 	}
 	out.Replies, out.Silent = grouped(c, k), Of("No mail waits because of an answer of theirs.")
+	if k.Open != nil && k.Open.Cursor != "" {
+		out.Sample = "Of the newest " + Messages(n) + "."
+	}
 	switch {
 	case len(all.Orders) > 0:
 		out.Headline = Of("Mail to ", Named(k.Name), " is suspended")
+	case len(all.Reroutes) > 0 && rests == nil:
+		out.Headline = Of("Mail to ", Named(k.Name), " is rerouted")
 	case rests != nil:
 		out.Headline = Of(Named(k.Name), " ", refuses(rests.Why))
 		if rests.Failing != nil {
@@ -179,7 +244,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	}
 	out.More = siteMore(c, k, n, oldest, rests)
 	out.Acts = siteActs(k, len(all.Orders) > 0, n, may)
-	out.Day, _ = day(c, k.Outcomes, nil)
+	out.Day = day(c, k.Of(), k.Day)
 	out.Orders = orders(c, all)
 	return out
 }
@@ -207,19 +272,21 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 			waits = " wait"
 		}
 		l = Of(Messages(n), waits, ", the oldest for ", c.Ago(oldest), ".")
-		switch {
-		case k.Open.Cursor != "" && k.Waiting != nil:
-			l = Of("Mail for ", Some(uint64(k.Waiting.Recipients), "recipient", "recipients"), " waits, the oldest for ", c.Ago(k.Waiting.Oldest.Time), ".")
+		switch w := k.waiting(); {
+		case k.Open.Cursor != "" && w.Recipients > 0:
+			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " waits, the oldest for ", c.Ago(w.Oldest.Time), ".", counted(c, k.Backlog))
 		case k.Open.Cursor != "":
 			l = Of("More than ", Messages(n), " wait.")
 		}
 	} else if k.Open == nil || len(k.Open.Missing) > 0 {
 		l = Of("How much waits for it is not known at the moment.")
+	} else if rests != nil && rests.Waiting > 0 {
+		l = Of("Mail waits for it that was not tried yet.")
 	}
 	if k.Open != nil && len(k.Open.Missing) > 0 {
 		l = Of(l, " Something may be missing: ", Named(strings.Join(k.Open.Missing, "; ")), ".")
 	}
-	if rests != nil {
+	if rests != nil && rests.Suspended != nil {
 		l = Of(l, " One is tried ", c.In(rests.Suspended.Time), "; when that goes, all go.")
 	}
 	return l
@@ -227,7 +294,7 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 
 func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	name := k.Name
-	query := escape(Term("to", name) + " is:open")
+	query := escape(k.Term + " is:open")
 	if may {
 		if n > 0 {
 			acts = append(acts, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
@@ -237,7 +304,9 @@ func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 		} else {
 			acts = append(acts, Button{Name: "Suspend…", To: SiteURL(name) + "/suspend"})
 		}
-		if n > 0 {
+		if k.Of() == "domain" && !strings.ContainsAny(name, " :") {
+			acts = append(acts, Button{Name: "Reroute…", To: SiteURL(name) + "/reroute"})
+		} else if n > 0 {
 			acts = append(acts, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
 		}
 	}
@@ -247,7 +316,7 @@ func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	case n > 0:
 		acts = append(acts, Button{Name: "See the " + Messages(n), To: "/messages?q=" + query})
 	}
-	return acts
+	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), name, "day")})
 }
 
 // grouped counts the last answers about the mail that waits.
@@ -267,10 +336,13 @@ func grouped(c Clock, k *SiteKnown) (rows []Replies) {
 		if m.Reply == "" {
 			continue
 		}
-		g := groups[m.Reply]
+		alike := address.ReplaceAllString(m.Reply, "…@…")
+		g := groups[alike]
 		if g == nil {
 			g = &group{reply: m.Reply}
-			groups[m.Reply] = g
+			groups[alike] = g
+		} else if g.reply != m.Reply {
+			g.reply = alike
 		}
 		g.n++
 		if m.Replied != nil && m.Replied.After(g.last) {
@@ -290,16 +362,25 @@ func grouped(c Clock, k *SiteKnown) (rows []Replies) {
 		for _, h := range g.hosts {
 			hosts = append(hosts, Named(h))
 		}
-		query := SearchURL(Term("to", k.Name) + " is:open " + Term("reply", firstWords(g.reply)))
+		query := SearchURL(k.Term + " is:open" + replyTerms(g.reply))
 		rows = append(rows, Replies{State: deferred, Text: Of(replyText("", g.reply)), Hosts: list(fewNames, hosts), Times: Of(To(query, Count(g.n))), Last: c.At(g.last)})
 	}
 	return rows
 }
 
-// firstWords are enough of a reply to find it again.
-func firstWords(reply string) string {
-	words := strings.Fields(reply)
-	return strings.Join(words[:min(len(words), 6)], " ")
+// address finds addresses in a reply.
+var address = regexp.MustCompile(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
+
+// replyTerms are enough of a reply to find it again: the first words before its addresses, and behind.
+func replyTerms(reply string) (terms string) {
+	parts := strings.Split(reply, "…@…")
+	for _, part := range parts[:min(len(parts), 2)] {
+		words := strings.Fields(part)
+		if first := strings.Join(words[:min(len(words), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
+			terms += " " + Term("reply", first)
+		}
+	}
+	return terms
 }
 
 // orders are what people and answers have ordered.
@@ -310,9 +391,12 @@ func orders(c Clock, s *api.Sites) (all []Line) {
 			l = Of(l, ", until ", c.At(o.Until.Time))
 		}
 		if o.Why != "" {
-			l = Of(l, ": ", Said(o.Why))
+			l = Of(l, ": ", Quoted(o.Why))
 		}
 		all = append(all, l)
+	}
+	for i := range s.Reroutes {
+		all = append(all, Of("Rerouted ", rerouting(c, &s.Reroutes[i])))
 	}
 	for _, x := range s.Lessons {
 		var about struct {
@@ -320,10 +404,10 @@ func orders(c Clock, s *api.Sites) (all []Line) {
 			Scale              float64
 		}
 		_ = json.Unmarshal(x.Lesson, &about)
-		l := Of("Slowed down by the rule ", Named(about.Rule), " ", c.Since(x.At.Time), ", after ", Said(about.Reply))
+		l := Of("Slowed down by the rule ", Named(about.Rule), " ", c.Since(x.At.Time), ", after ", Quoted(about.Reply))
 		switch {
 		case about.Avoid != "":
-			l = Of("Gets no mail from ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after ", Said(about.Reply))
+			l = Of("Gets no mail from ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after ", Quoted(about.Reply))
 		case about.Scale > 0 && about.Reply == "":
 			l = Of("Takes mail well: its limits are ", strconv.Itoa(int(100*about.Scale)), " % of those of ", Named(about.Rule), " ", c.Since(x.At.Time))
 		}

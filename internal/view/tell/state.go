@@ -25,6 +25,8 @@ const (
 	bounced   State = "Bounced/failed"
 	cameBack  State = "Bounced later/failed"
 	complaint State = "Complaint/failed"
+	refused   State = "Refused/failed"
+	putOff    State = "Try later/deferred"
 	held      State = "Held/held"
 	released  State = "Released/plain"
 	removed   State = "Removed/plain"

@@ -58,7 +58,7 @@ var broken = map[string]string{
 // replyText is what came back: a server's reply as it stands, or what happened instead.
 func replyText(kind, reply string) any {
 	if code.MatchString(reply) {
-		return Said(reply)
+		return Quoted(reply)
 	}
 	if why := failed[kind]; why != "" {
 		return why
@@ -71,5 +71,5 @@ func replyText(kind, reply string) any {
 	if reply == "" {
 		return "no answer"
 	}
-	return Said(reply)
+	return Quoted(reply)
 }

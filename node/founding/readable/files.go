@@ -21,17 +21,21 @@ import (
 )
 
 // closedFiles are lines about files and folders that a configuration names and who may not read,
-// each with what mends it. Those below the folders of skipped are left out.
-func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string) {
+// each with what mends it. Those below the folders of skipped are left out. file reports whether
+// one of them is no folder.
+func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string, file bool) {
 	for _, path := range named(f) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(path, dir+"/") }) {
 			continue
 		}
 		if commands := mend(path, who, name); len(commands) > 0 {
 			lines = append(lines, fmt.Sprintf("%s cannot be read by %s, as which the node runs: %s", path, name, strings.Join(commands, " && ")))
+			if info, err := os.Stat(path); err == nil && !info.IsDir() {
+				file = true
+			}
 		}
 	}
-	return lines
+	return lines, file
 }
 
 // named are the files and folders that are there and that the node reads: the configuration's own,

@@ -38,9 +38,9 @@ func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
 		return nil, false
 	}
 	if notStarted(folder, f.Data, who) {
-		return closedFiles(f, who, name, folder, f.Data), false
+		return closedFiles(f, who, name, folder, f.Data)
 	}
-	closed = closedFiles(f, who, name)
+	closed, _ = closedFiles(f, who, name)
 	said, err := checked(ctx, f, who)
 	if err != nil {
 		said += err.Error()

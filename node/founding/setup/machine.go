@@ -20,8 +20,6 @@ type Machine struct {
 	Home
 	// User runs the node.
 	User string
-	// Aliases is the machine's alias file, "" where there is none.
-	Aliases string
 }
 
 // Home is what the package has made for a node: State, a folder for its data and for mailboxes,

@@ -30,8 +30,9 @@ func TestMachine(t *testing.T) {
 			}
 			m := Machine{
 				Plan:     Plan{Dir: filepath.Join(dir, "etc"), Nodes: MachineNode("127.0.0.1", 7900), Domain: "localdomain", Now: time.Now()},
-				Hostname: "web1.corp.example", User: "nobody", Home: Home{State: filepath.Join(dir, "state"), Run: filepath.Join(dir, "run")}, Aliases: aliases,
+				Hostname: "web1.corp.example", User: "nobody", Home: Home{State: filepath.Join(dir, "state"), Run: filepath.Join(dir, "run")},
 			}
+			m.Aliases = aliases
 			change(&m)
 			path, err := m.Write()
 			if err != nil {

@@ -36,6 +36,10 @@ type Plan struct {
 	// Postmaster gets the mail of the machines' accounts. Without one a Machine keeps that mail in
 	// mailboxes, and other nodes route it as all mail.
 	Postmaster string
+	// Mailboxes has a single node without a Postmaster keep that mail as a Machine does.
+	Mailboxes bool
+	// Aliases is the alias file of a Machine, or for Mailboxes; "" where there is none.
+	Aliases string
 	// Trust are the networks that may relay, beside loopback where the nodes
 	// are on loopback.
 	Trust []netip.Prefix

@@ -241,3 +241,18 @@ func TestPostmasterGetsTheMailOfAllMachines(t *testing.T) {
 		}
 	}
 }
+
+func TestASingleNodeMayHaveMailboxes(t *testing.T) {
+	p := plan(t)
+	p.Nodes, p.Mailboxes, p.Aliases = p.Nodes[:1], true, "/etc/aliases"
+	if err := Write(p); err != nil {
+		t.Fatal(err)
+	}
+	f, err := config.Load(filepath.Join(p.Dir, "n1", "quorumta.yaml"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := f.Routers; len(r) != 5 || r[0].Name != "aliases" || r[1].Name != "accounts" {
+		t.Errorf("%+v", r)
+	}
+}

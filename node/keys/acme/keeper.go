@@ -382,7 +382,7 @@ func (k *Keeper) publish(ctx context.Context, c challenge) error {
 	for _, x := range k.o.Node.Nodes() {
 		if x.Alive && x.Name != k.o.Node.Name() {
 			telling.Go(func() {
-				if err := jsoncall.Call(k.o.Node.Call).Ask(ctx, x.Name, methodAnswer, c, &struct{}{}); err != nil {
+				if err := jsoncall.Call(k.o.Node.Call).Do(ctx, x.Name, methodAnswer, c, &struct{}{}); err != nil {
 					k.o.Log.Warn("a node does not answer the CA", "member", x.Name, "error", err)
 				}
 			})

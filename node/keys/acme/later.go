@@ -18,6 +18,10 @@ const (
 	// mostAnswers is how many failures in a row an order takes from a CA that does not say when
 	// to come again.
 	mostAnswers = 4
+	// mostNonces is how often in a row a request is repeated, after noncePause, because the CA does not
+	// take its nonce (RFC 8555, section 6.5). That is no failure of the CA, and any request may meet it.
+	mostNonces = 20
+	noncePause = 100 * time.Millisecond
 	// mostLater bounds what a CA may ask for: its limits last a week at most.
 	mostLater = 7 * 24 * time.Hour
 )
@@ -47,6 +51,8 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	after := retryAfter(r.Header, time.Now())
 	switch {
+	case r.StatusCode == http.StatusBadRequest && n <= mostNonces: // the client repeats no other request that gets 400
+		return noncePause
 	case after > worthWaiting || n > mostAnswers || r.StatusCode == http.StatusTooManyRequests && after == 0:
 		return 0
 	case after > 0:

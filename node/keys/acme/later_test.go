@@ -92,6 +92,17 @@ func TestCASaysToComeAgain(t *testing.T) {
 	}
 }
 
+// A CA may refuse any nonce, and several in a row.
+func TestRefusedNoncesAreNoFailures(t *testing.T) {
+	refused := &http.Response{StatusCode: http.StatusBadRequest}
+	if got := backoff(mostAnswers+1, nil, refused); got <= 0 || got > time.Second {
+		t.Errorf("after %d nonces the order waits %s", mostAnswers+1, got)
+	}
+	if got := backoff(mostNonces+1, nil, refused); got != 0 {
+		t.Errorf("an order goes on for ever, every %s", got)
+	}
+}
+
 func TestPauses(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, x := range []struct {

@@ -253,7 +253,7 @@ func (e *Exchange) askToBegin(ctx context.Context, name string, ca []byte) (b be
 }
 
 func (e *Exchange) call(ctx context.Context, node, method string, request, answer any) error {
-	return jsoncall.Call(e.Node.Call).Ask(ctx, node, method, request, answer)
+	return jsoncall.Call(e.Node.Call).Do(ctx, node, method, request, answer)
 }
 
 // CA is the newest CA that the members trust, PEM.

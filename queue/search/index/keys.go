@@ -32,7 +32,7 @@ const (
 )
 
 // format is the number of this format.
-const format = "3"
+const format = "4"
 
 func shardKey(row byte, shard uint16) []byte {
 	return binary.BigEndian.AppendUint16([]byte{row}, shard)

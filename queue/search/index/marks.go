@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"quorumta/internal/mail"
+	"quorumta/internal/mail/encoded"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 )
@@ -24,6 +25,7 @@ const (
 	ofHost      = 'h' // address and name
 	ofLogin     = 'l'
 	ofApp       = 'a'
+	ofTag       = 't' // its name, and that with its text
 	ofState     = 'i' // how it has ended, for somebody
 )
 
@@ -142,7 +144,7 @@ func (m *marker) born(e *event.Accepted) {
 		m.address(ofRecipient, e.Envelope.Recipients[i].Address)
 	}
 	m.add(ofHeaderID, words.PlainID(e.HeaderID))
-	m.each(ofSubject, e.Subject)
+	m.each(ofSubject, encoded.Words(e.Subject))
 	m.add(ofClient, e.Client.IP)
 	m.name(ofClient, e.Client.Name)
 	if e.Client.Helo != e.Client.Name {
@@ -150,6 +152,11 @@ func (m *marker) born(e *event.Accepted) {
 	}
 	m.add(ofLogin, mail.Fold(e.Client.Login))
 	m.add(ofApp, mail.Fold(e.Application.Name))
+	for _, tag := range e.Application.Tags {
+		for _, text := range words.TagTexts(tag) {
+			m.add(ofTag, text)
+		}
+	}
 }
 
 func (m *marker) attempt(a *event.Attempt) {
@@ -197,13 +204,13 @@ func Clauses(q words.Query) []Clause {
 }
 
 // atBirth are the kinds of terms that are about Accepted alone.
-var atBirth = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App}
+var atBirth = []words.Kind{words.From, words.Subject, words.HeaderID, words.Client, words.Login, words.App, words.Tag}
 
 // places are where a term may find its text.
 var places = map[words.Kind][]byte{
 	words.Address: {ofSender, ofRecipient, ofHeaderID}, words.Place: {ofSender, ofRecipient, ofClient, ofHost},
 	words.HeaderID: {ofHeaderID}, words.To: {ofRecipient}, words.From: {ofSender}, words.Host: {ofHost}, words.Client: {ofClient},
-	words.Login: {ofLogin}, words.App: {ofApp},
+	words.Login: {ofLogin}, words.App: {ofApp}, words.Tag: {ofTag},
 	words.Text: {ofSubject, ofReply}, words.Subject: {ofSubject}, words.Reply: {ofReply},
 }
 

@@ -117,7 +117,7 @@ func cutKey(s string) (key, text string) {
 }
 
 // keys are those that a word may have, in the order in which they are told.
-var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", "app", "is", "since", "until"}
+var keys = []string{"to", "from", "subject", "host", "reply", "client", "login", "app", "tag", "is", "since", "until"}
 
 // meant are keys of other programs, and ours.
 var meant = map[string]string{
@@ -143,6 +143,8 @@ func keyed(w word, now time.Time) (Term, error) {
 		return spoken(kind, w.text)
 	case Login, App:
 		return Term{Kind: kind, Text: mail.Fold(w.text)}, nil
+	case Tag:
+		return Term{Kind: kind, Text: strings.ToLower(w.text)}, nil
 	case Is:
 		return state(w.text)
 	}
@@ -166,7 +168,7 @@ func orPoint(hint string) string {
 // examples show how a key is used.
 var examples = map[string]string{
 	"to": "to:maria@campus.example", "from": "from:shop.example", "subject": `subject:"Invoice 2217"`, "host": "host:mx1.campus.example",
-	"reply": `reply:"mailbox is full"`, "client": "client:192.0.2.14", "login": "login:lena", "app": "app:shop", "is": "is:deferred",
+	"reply": `reply:"mailbox is full"`, "client": "client:192.0.2.14", "login": "login:lena", "app": "app:shop", "tag": "tag:order=77", "is": "is:deferred",
 	"since": "since:2d", "until": "until:12-16",
 }
 
@@ -234,8 +236,11 @@ func state(text string) (Term, error) {
 	if name == "in flight" { // as the queue's list has it
 		name = Sending
 	}
-	if !slices.Contains(append(States(), Open, Ended), name) {
-		return Term{}, mistake("there is no state %q. The states are %s; open and ended stand for some of them", text, strings.Join(States(), ", "))
+	if name == "rejected" {
+		name = Refused
+	}
+	if !slices.Contains(append(States(), Open, Ended, Refused), name) {
+		return Term{}, mistake("there is no state %q. The states are %s; open and ended stand for some of them, and refused finds what was not accepted", text, strings.Join(States(), ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }

@@ -136,7 +136,7 @@ func TestTextsAreComparedInOneForm(t *testing.T) {
 	for text, want := range map[string]string{
 		"452 4.2.2 Mailbox full.": "452 4.2.2 mailbox full",
 		"  Re: [x]  ":             "re x",
-		"Überweisung 12:30 Uhr!":  "überweisung 12:30 uhr",
+		"Überweisung 12:30 Uhr!":  "uberweisung 12:30 uhr",
 		"…":                       "",
 	} {
 		if got := string(AppendPlain([]byte("x "), text)); got != "x "+want {

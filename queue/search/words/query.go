@@ -27,6 +27,7 @@ const (
 	Client  Kind = "client"
 	Login   Kind = "login"
 	App     Kind = "app"
+	Tag     Kind = "tag" // of an application: its name, or name=text
 	Is      Kind = "is"
 )
 
@@ -108,6 +109,14 @@ const (
 	Open  = "open"
 	Ended = "ended"
 )
+
+// Refused is the state of what was refused at the door. No message has it.
+const Refused = "refused"
+
+// OnlyRefused reports whether no message fits, since refusals are asked for.
+func (q Query) OnlyRefused() bool {
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused})
+}
 
 // IsIn reports whether a state is one that a term's text stands for.
 func IsIn(state, text string) bool {

@@ -8,7 +8,7 @@ import (
 // meanings are what the kinds of terms say to people.
 var meanings = map[Kind]string{
 	Address: "sender or recipient ", Place: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
-	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "app ", Is: "",
+	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "app ", Tag: "tag ", Is: "",
 }
 
 // String says what the term was understood as, with times in the zone of its times.
@@ -18,7 +18,7 @@ func (t Term) String() string {
 	case Accepted:
 		said = "accepted " + during(t.From, t.Until)
 	case Text, Subject, Reply:
-		said = meanings[t.Kind] + `"` + t.Text + `"`
+		said = meanings[t.Kind] + `"` + joined(t.Text) + `"`
 	case From:
 		said = meanings[From] + t.Text
 		if t.Text == "<>" {
@@ -55,7 +55,11 @@ func during(from, until time.Time) string {
 func (q Query) Says() []string {
 	said := make([]string, 0, len(q.Terms))
 	for _, t := range q.Terms {
-		said = append(said, strings.TrimSpace(t.String()))
+		text := strings.TrimSpace(t.String())
+		if t.Kind == Accepted && q.OnlyRefused() {
+			text = strings.Replace(text, "accepted ", "", 1)
+		}
+		said = append(said, text)
 	}
 	return said
 }

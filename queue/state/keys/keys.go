@@ -13,7 +13,7 @@ import (
 // they stand for; ids are their 20 characters.
 //
 //	a                    counters, newest time, days with closed history
-//	c id part(4)         content of an upload or of an open message
+//	c id part(4)         content of an upload, of an open message, or that is kept
 //	d due-ms(8) id       due index, no value
 //	e era(4) due-ms(8) id  due index of the messages that are free in the era
 //	h id record(4)       history of an open message, from record 1
@@ -28,6 +28,7 @@ import (
 //	u id                 upload
 //	w day(4) application(8) index(8) n(4)  place of an event of an application's message
 //	x day(4) id          closed history: all records of a message
+//	y ended-ms(8) id     ended message whose content is kept: its number of parts
 //
 // What a prefix stands for and how its key is built may never change; rows are
 // described in package state.
@@ -47,6 +48,7 @@ const (
 	Upload  = 'u'
 	Told    = 'w'
 	Closed  = 'x'
+	Kept    = 'y'
 )
 
 // IDLength is the length of a message's id in a key, in bytes.
@@ -102,14 +104,19 @@ func (k *Buffer) Closed(day uint32, id mail.MessageID) []byte {
 	return append(b, id...)
 }
 
+// Kept is the key of a message that ended at a time, and whose content is kept.
+func (k *Buffer) Kept(ended time.Time, id mail.MessageID) []byte {
+	return append(binary.BigEndian.AppendUint64(append(k.b[:0], Kept), uint64(max(ended.UnixMilli(), 0))), id...)
+}
+
 // Again is the key of what a client may submit again. It is short enough for package recent,
 // which expects times at the end of long ones.
 func (k *Buffer) Again(generation byte, key [16]byte) []byte {
 	return append(append(k.b[:0], Again, generation), key[:]...)
 }
 
-// Told is the key of the n-th event of an entry that an application is told of.
-func (k *Buffer) Told(day uint32, application, index uint64, n uint32) []byte {
+// ApplicationEvent is the key of the n-th event of an entry that an application is told of.
+func (k *Buffer) ApplicationEvent(day uint32, application, index uint64, n uint32) []byte {
 	b := binary.BigEndian.AppendUint32(append(k.b[:0], Told), day)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, application), index)
 	return binary.BigEndian.AppendUint32(b, n)
@@ -140,12 +147,12 @@ func ClosedKey(day uint32, id mail.MessageID) []byte { return new(Buffer).Closed
 // AgainKey is Buffer.Again, to be kept.
 func AgainKey(generation byte, key [16]byte) []byte { return new(Buffer).Again(generation, key) }
 
-// ToldKey is Buffer.Told, to be kept.
+// ToldKey is Buffer.ApplicationEvent, to be kept.
 func ToldKey(day uint32, application, index uint64, n uint32) []byte {
-	return new(Buffer).Told(day, application, index, n)
+	return new(Buffer).ApplicationEvent(day, application, index, n)
 }
 
-// ParseDue reads the time and the id of a key of a due index.
+// ParseDue reads the time and the id of a key of a due index, or of kept content.
 func ParseDue(k []byte) (due time.Time, id mail.MessageID) {
 	k = k[len(k)-8-IDLength:]
 	ms := binary.BigEndian.Uint64(k)

@@ -38,12 +38,12 @@ func TestRelease(t *testing.T) {
 		{"HOLDFOR=1 HOLDFOR=2", "501 5.5.4 A parameter", time.Time{}},
 		{"HOLDFOREVER=1", "555 5.5.4", time.Time{}},
 	} {
-		told(t, c.said, offers, c.refused)
+		wantReply(t, c.said, offers, c.refused)
 		if _, wishes, refused := Mail(c.said, offers, now); refused == nil && !wishes.Release.Equal(c.release) {
 			t.Errorf("%s: released at %v", c.said, wishes.Release)
 		}
 		if !strings.HasPrefix(c.said, "HOLDFOREVER") {
-			told(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 A parameter")
+			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 A parameter")
 		}
 	}
 	if got := offers.Extensions(now); len(got) != 1 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" {
@@ -63,16 +63,16 @@ func TestPriority(t *testing.T) {
 		}
 	}
 	for _, said := range []string{"MT-PRIORITY=10", "MT-PRIORITY=-10", "MT-PRIORITY=300", "MT-PRIORITY=x", "MT-PRIORITY=+1", "MT-PRIORITY"} {
-		told(t, said, offers, "501 5.5.4 MT-PRIORITY")
-		told(t, said, Offers{}, "555 5.5.4")
+		wantReply(t, said, offers, "501 5.5.4 MT-PRIORITY")
+		wantReply(t, said, Offers{}, "555 5.5.4")
 	}
 	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 2 || got[1] != "MT-PRIORITY" {
 		t.Error(got)
 	}
 }
 
-// told checks that a client is told one of the replies.
-func told(t *testing.T, said string, offers Offers, want ...string) {
+// wantReply checks that a client is told one of the replies.
+func wantReply(t *testing.T, said string, offers Offers, want ...string) {
 	t.Helper()
 	_, _, refused := Mail(said, offers, now)
 	got := ""
@@ -108,7 +108,7 @@ func TestBy(t *testing.T) {
 		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.DeliverBy != want {
 			t.Errorf("%s: %+v, %v", said, wishes.DeliverBy, refused)
 		}
-		told(t, said[strings.Index(strings.ToUpper(said), "BY"):], Offers{}, "555 5.5.4")
+		wantReply(t, said[strings.Index(strings.ToUpper(said), "BY"):], Offers{}, "555 5.5.4")
 	}
 	for said, refusal := range map[string]string{
 		"BY=59;R":              "555 5.5.4 The time of BY",
@@ -129,7 +129,7 @@ func TestBy(t *testing.T) {
 		"BY=-5;NT HOLDFOR=1":   "501 5.5.4 BY ends before",
 		"BY=10;N HOLDUNTIL=" + now.Add(time.Minute).Format(time.RFC3339): "501 5.5.4 BY ends before",
 	} {
-		told(t, said, offers, refusal)
+		wantReply(t, said, offers, refusal)
 	}
 	if got := offers.Extensions(now); len(got) != 2 || got[1] != "DELIVERBY 60" {
 		t.Error(got)

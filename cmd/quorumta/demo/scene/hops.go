@@ -23,6 +23,7 @@ const (
 	Strict  = "mailhub.example" // knows few people
 	Away    = "partner.example" // refuses connections
 	Leisure = "slow.example"    // takes a long time
+	Listed  = "prizes.example"  // is refused by the relay
 )
 
 // Hops is a next hop for all domains but one, for which there is none.
@@ -64,12 +65,14 @@ func (h *Hops) Run(ctx context.Context) {
 	_ = h.server.Serve(h.at) // it ends with Close alone
 }
 
-// Edit has a node of the cluster send the scene's mail there.
+// Edit has a node of the cluster send the scene's mail there, keep its content, and refuse who is Listed.
 func (h *Hops) Edit(config []byte) []byte {
 	routers := fmt.Sprintf(`
   - {name: away, if: rcpt.domain == %q, hosts: [%q]}
   - {name: scene, if: 'rcpt.domain in [%q, %q, %q, %q]', hosts: [%q]}
 `, Away, h.away, Well, Full, Strict, Leisure, h.at.Addr())
+	config = bytes.Replace(config, []byte("history: 7d"), []byte("history: 7d, content: 1d"), 1)
+	config = bytes.Replace(config, []byte("\n  rcpt:"), fmt.Appendf(nil, "\n  rcpt:\n    - {name: listed, if: sender.domain == %q, do: reject}\n#", Listed), 1)
 	i := bytes.Index(config, []byte("\nrouters:"))
 	if i < 0 {
 		return config

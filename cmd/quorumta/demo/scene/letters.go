@@ -27,6 +27,7 @@ var letters = []Letter{
 	{"lena@" + Well, []string{"ann@" + Leisure}, "The plan for the fair"},
 	{"billing@" + Well, []string{"accounts@" + Away}, "Reminder: invoice 2188"},
 	{"ann@" + Full, []string{"tom@" + Well}, "Lunch?"},
+	{"offers@" + Listed, []string{"tom@" + Well}, "You have won"},
 }
 
 // Write has people write to the nodes, now one and now another, until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"quorumta/internal/textfile"
@@ -15,7 +16,12 @@ const (
 	answersFile  = "update-exim4.conf.conf"
 	templateFile = "exim4.conf.template"
 	localMacros  = "exim4.conf.localmacros"
+	// ownFile is read in the place of all others, where it is there.
+	ownFile = "exim4.conf"
 )
+
+// kinds are those of configurations that the answers count for. With "none" the parts stand as they are.
+var kinds = []string{"internet", "smarthost", "satellite", "local"}
 
 // sections are the folders of conf.d, in order.
 var sections = []string{"main", "acl", "router", "transport", "retry", "rewrite", "auth"}
@@ -38,6 +44,9 @@ func (r *reader) debian(path string) (is bool, err error) {
 	if err != nil {
 		return filepath.Base(path) == answersFile, err // a template alone is a file as others
 	}
+	if own := filepath.Join(folder, ownFile); exists(own) {
+		return true, r.include(own, 0)
+	}
 	answers := map[string]string{}
 	for _, m := range answer.FindAllStringSubmatch(string(text), -1) {
 		answers[m[1]] = strings.TrimSpace(m[2] + m[3] + m[4])
@@ -47,7 +56,9 @@ func (r *reader) debian(path string) (is bool, err error) {
 			return true, err
 		}
 	}
-	r.defineMacros(answers)
+	if slices.Contains(kinds, strings.ToLower(answers["dc_eximconfig_configtype"])) {
+		r.defineMacros(answers)
+	}
 	if answers["dc_use_split_config"] != "true" {
 		return true, r.include(filepath.Join(folder, templateFile), 0)
 	}

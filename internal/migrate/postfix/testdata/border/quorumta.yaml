@@ -31,7 +31,7 @@ filters:
 policy:
   rcpt:
     - name: bare HELO (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !client.helo.contains(".")'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
       reply: 504 5.5.2 HELO needs a full name
     - name: "sender's domain (smtp)"
@@ -40,39 +40,39 @@ policy:
       reply: "550 5.1.8 ${sender.domain} takes no mail"
     - {name: sender (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.senders.find(sender), final: false}
     - name: relay (smtp)
-      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !(rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains)'
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !((rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
       do: defer
       reply: 454 4.7.1 Relay access denied
+    - name: client without a name (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.name == ""'
+      do: defer
+      reply: "450 4.7.25 ${client.ip} has no name"
+    - {name: client (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.odd.find(client.ip), final: false}
+    - name: zen.example (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("zen.example", client.ip) != ""'
+      do: reject
+      reply: "554 5.7.1 ${client.ip} is listed at zen.example"
+    - name: new.example (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("new.example", client.ip) != ""'
+      do: reject
+      reply: "554 5.7.1 ${client.ip} is listed at new.example"
+      dry_run: true
+    - name: report to several (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && sender.address == "" && message.recipients > 0'
+      do: reject
+      reply: 550 5.5.3 A report has one recipient
+    - name: policy service (smtp)
+      if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")'
+      verdict: 'policy_service("127.0.0.1:10023")'
+      final: false
     - {name: unknown (smtp), if: 'client.listener == "smtp"', verdict: rcpt.refusal}
     - name: unknown relay recipient (smtp)
       if: 'client.listener == "smtp" && rcpt.domain in lists.relay_domains && !(lookups.people.find(rcpt) != "" || lookups.alumni.find(rcpt) != "")'
       do: reject
       reply: 550 5.1.1 User unknown in relay recipient table
-    - {name: mynetworks (smtp), if: 'client.listener == "smtp" && client.ip in nets.mynetworks', do: accept}
-    - name: client without a name (smtp)
-      if: 'client.listener == "smtp" && client.name == ""'
-      do: defer
-      reply: "450 4.7.25 ${client.ip} has no name"
-    - {name: client (smtp), if: 'client.listener == "smtp"', verdict: lookups.odd.find(client.ip), final: false}
-    - {name: client OK (smtp), if: 'client.listener == "smtp" && lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")', do: accept}
-    - name: zen.example (smtp)
-      if: 'client.listener == "smtp" && dnsbl("zen.example", client.ip) != ""'
-      do: reject
-      reply: "554 5.7.1 ${client.ip} is listed at zen.example"
-    - name: new.example (smtp)
-      if: 'client.listener == "smtp" && dnsbl("new.example", client.ip) != ""'
-      do: reject
-      reply: "554 5.7.1 ${client.ip} is listed at new.example"
-      dry_run: true
-    - name: report to several (smtp)
-      if: 'client.listener == "smtp" && sender.address == "" && message.recipients > 0'
-      do: reject
-      reply: 550 5.5.3 A report has one recipient
-    - {name: policy service (smtp), if: 'client.listener == "smtp"', verdict: 'policy_service("127.0.0.1:10023")', final: false}
-    - {name: policy service OK (smtp), if: 'client.listener == "smtp" && policy_service("127.0.0.1:10023").matches(r"(?i)^(ok|permit)\b")', do: accept}
     - {name: rest (smtp), if: 'client.listener == "smtp"', do: accept}
     - name: bare HELO (submission)
-      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !client.helo.contains(".")'
+      if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
       reply: 504 5.5.2 HELO needs a full name
     - name: "sender's domain (submission)"

@@ -20,7 +20,7 @@ policy:
   rcpt:
     - {name: unknown, verdict: rcpt.refusal}
     - name: unknown local recipient
-      if: 'rcpt.domain in lists.mydestination && !((rcpt.domain in lists.mydestination2 ? lookups.passwd.find(rcpt) : lookups.passwd2.find(rcpt)) != "" || lookups.nobody_has_this_file.find(rcpt) != "" || (rcpt.address == "boss@office.example" ? "ceo@office.example" : "") != "")'
+      if: 'rcpt.domain in lists.mydestination && !(rcpt.local.lowerAscii() in ["postmaster", "mailer-daemon"]) && !((rcpt.domain in lists.mydestination2 ? lookups.passwd.find(rcpt) : lookups.passwd2.find(rcpt)) != "" || lookups.nobody_has_this_file.find(rcpt) != "" || (rcpt.address == "boss@office.example" ? "ceo@office.example" : "") != "")'
       do: reject
       reply: 550 5.1.1 User unknown in local recipient table
     - name: recipient
@@ -28,7 +28,7 @@ policy:
       final: false
     - {name: mynetworks, if: client.ip in nets.mynetworks, do: accept}
     - name: relay
-      if: "!(rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains)"
+      if: '!((rcpt.domain in lists.mydestination || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
       do: reject
       reply: 554 5.7.1 Relay access denied
     - {name: rest, do: accept}
@@ -42,6 +42,8 @@ transports:
         user: '${lookups.sasl_passwd.get(site.hosts + ["smtp.provider.example:submission"]).split(":", 2)[0]}'
         password: '${lookups.sasl_passwd.get(site.hosts + ["smtp.provider.example:submission"]).split(":", 2)[1]}'
         over: tls
+        optional: true
+        per_host: true
   - {name: mailboxes, lmtp: {socket: /var/spool/postfix/private/dovecot-lmtp}}
 routers:
   - name: aliases

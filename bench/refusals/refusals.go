@@ -1,0 +1,193 @@
+// Package refusals measures what it costs to keep a flood of refusals, and how soon one of them is found.
+package refusals
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"net/textproto"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"quorumta/bench/load"
+	"quorumta/bench/trial"
+)
+
+// Command is bench refusals.
+type Command struct {
+	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
+	Nodes  int           `help:"Nodes." default:"3"`
+	Count  int64         `help:"Refusals, each of another sender." default:"1000000"`
+	Rounds int           `help:"Rounds of relaying, each without refusals and with so many an hour." default:"7"`
+	For    time.Duration `help:"Length of each half of a round." default:"5s"`
+}
+
+// The verdict: what the refusals may take of the disks and of the relay rate, and how long a search may.
+const (
+	mostBytes = 100_000_000
+	mayLose   = 0.03
+	mayTake   = time.Second
+)
+
+// Run measures, prints, and fails where a bound is not kept.
+func (c *Command) Run(ctx context.Context) error {
+	dir, err := os.MkdirTemp("", "refusals-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
+		return bytes.Replace(config, []byte("\n  rcpt:"), []byte("\n  rcpt:\n    - {name: unknown, if: 'rcpt.domain == \"us.example\"', do: reject}\n#"), 1)
+	}})
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	if err := refuse(ctx, t.Cluster.Nodes[0].SMTP, func() (string, bool) { return "ann@partner.example", false }); err != nil {
+		return err
+	}
+	before := processorTime(t)
+	if err := flood(ctx, t, c.Count, 0); err != nil {
+		return err
+	}
+	each := (processorTime(t) - before) / time.Duration(c.Count)
+	found, err := search(ctx, t)
+	if err != nil {
+		return err
+	}
+	size := sizeOf(t)
+	fmt.Printf("%d refusals take %.1f MB on all disks, and %v of processor time each\nthe one before them is found after %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
+	kept, err := c.relay(ctx, t)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("beside so many an hour the relay rate is %.1f %% of that without (median of %d)\n", 100*kept, c.Rounds)
+	if size > mostBytes || found > mayTake || kept < 1-mayLose {
+		return errors.New("the refusals cost too much")
+	}
+	return nil
+}
+
+// refuse has recipients refused, on a connection for each ten. next gives their senders, until it says
+// that there are no more.
+func refuse(ctx context.Context, node string, next func() (from string, more bool)) error {
+	for more := true; more && ctx.Err() == nil; {
+		conn, err := textproto.Dial("tcp", node)
+		if err != nil {
+			return err
+		}
+		expect := func(code int, format string, args ...any) {
+			if err == nil && format != "" {
+				err = conn.PrintfLine(format, args...)
+			}
+			if err == nil {
+				_, _, err = conn.ReadResponse(code)
+			}
+		}
+		expect(220, "")
+		expect(250, "EHLO %08x.example", rand.Uint32())
+		for i := 0; i < 10 && more; i++ {
+			var from string
+			from, more = next()
+			expect(250, "MAIL FROM:<%s>\r\nRCPT TO:<%08x@us.example>\r\nRSET", from, rand.Uint32())
+			expect(550, "")
+			expect(250, "")
+		}
+		if expect(221, "QUIT"); errors.Join(err, conn.Close()) != nil {
+			return fmt.Errorf("be refused by %s: %w", node, err)
+		}
+	}
+	return nil
+}
+
+// flood has so many refused by all nodes, with a pause between two; 0: as fast as they do it.
+func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration) error {
+	var all errgroup.Group
+	var done atomic.Int64
+	began := time.Now()
+	for _, node := range slices.Repeat(t.Cluster.SMTP(), 2) {
+		all.Go(func() error {
+			return refuse(ctx, node, func() (string, bool) {
+				n := done.Add(1)
+				time.Sleep(time.Until(began.Add(time.Duration(n) * pause)))
+				return fmt.Sprintf("%010x@%08x.example", rand.Uint64()>>24, rand.Uint32()), n < count
+			})
+		})
+	}
+	return all.Wait()
+}
+
+// search is how long the command takes that finds the partner's refusal.
+func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
+	time.Sleep(2 * time.Second) // until all is in files
+	var times []time.Duration
+	for i := range 5 {
+		var found struct{ Refused struct{ Refusals []struct{} } }
+		began := time.Now()
+		if err := t.Cluster.Nodes[i%len(t.Cluster.Nodes)].Query(ctx, &found, "search", "partner.example", "is:refused"); err != nil {
+			return 0, err
+		}
+		if times = append(times, time.Since(began)); len(found.Refused.Refusals) != 1 {
+			return 0, errors.New("the partner's refusal is not found")
+		}
+	}
+	slices.Sort(times)
+	return times[len(times)/2], nil
+}
+
+// relay is the share of the relay rate that is left beside a flood.
+func (c *Command) relay(ctx context.Context, t *trial.Trial) (float64, error) {
+	var shares []float64
+	for round := range c.Rounds {
+		var relayed [2]float64 // without and with
+		for _, with := range []int{round % 2, 1 - round%2} {
+			beside, stop := context.WithCancel(ctx)
+			var flooding errgroup.Group
+			if with == 1 {
+				flooding.Go(func() error { return flood(beside, t, c.Count, time.Hour/time.Duration(c.Count)) })
+			}
+			before := t.Sink.Stats().Messages
+			_, err := t.Load(ctx, load.Options{Duration: c.For})
+			relayed[with] = float64(t.Sink.Stats().Messages - before)
+			stop()
+			if err := errors.Join(err, flooding.Wait()); err != nil {
+				return 0, err
+			}
+		}
+		shares = append(shares, relayed[1]/relayed[0])
+	}
+	fmt.Printf("rounds: %.3f\n", shares)
+	slices.Sort(shares)
+	return shares[len(shares)/2], nil
+}
+
+func processorTime(t *trial.Trial) (all time.Duration) {
+	for _, n := range t.Cluster.Nodes {
+		used, _ := n.CPU() // a node that is gone fails the flood
+		all += used
+	}
+	return all
+}
+
+// sizeOf is what the refusals and their counts take on all disks.
+func sizeOf(t *trial.Trial) (size int64) {
+	for _, n := range t.Cluster.Nodes {
+		for _, folder := range []string{"refused", "stats"} {
+			_ = filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data", folder), func(path string, _ fs.DirEntry, _ error) error {
+				if info, err := os.Stat(path); err == nil {
+					size += info.Size()
+				}
+				return nil
+			})
+		}
+	}
+	return size
+}

@@ -1,0 +1,220 @@
+package replay
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/bench/proc"
+	"quorumta/bench/trial"
+)
+
+// Foretold is bench foretold: the same mail is sent under a configuration and under changes of it, and what
+// clients are told and next hops get is compared with the forecast of each change.
+type Foretold struct {
+	Binary   string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
+	Nodes    int    `help:"Nodes." default:"3"`
+	Changes  int    `help:"Changes of the configuration." default:"20"`
+	Messages int    `help:"Messages that are sent under each." default:"400"`
+	Seed     uint64 `help:"Draws mail and changes." default:"1"`
+}
+
+// Score counts decisions: those that were foretold to change, that were listed as unknown, and that came out
+// otherwise than foretold.
+type Score struct{ Decisions, Changed, Unknown, Wrong int }
+
+// Run measures, prints, and fails where a decision is not as foretold.
+func (c *Foretold) Run(ctx context.Context) error {
+	dir, err := os.MkdirTemp("", "foretold-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(dir) }()
+	s, err := c.Measure(ctx, dir, os.Stdout)
+	if err != nil {
+		return err
+	}
+	fmt.Printf("of %d decisions %d were foretold to change, and %d were listed as unknown; %d are not as foretold\n", s.Decisions, s.Changed, s.Unknown, s.Wrong)
+	if s.Wrong > 0 {
+		return errors.New("a forecast was wrong")
+	}
+	return nil
+}
+
+// bed is a cluster between clients and next hops.
+type bed struct {
+	*trial.Trial
+	hops *hops
+	mail []letter
+	// first is the configuration that is changed; until is when the last mail was sent under it.
+	first rules
+	until time.Time
+	// config is the first node's file, as it was before a push.
+	config []byte
+}
+
+// Measure does that with a cluster below a folder, and says what each change has come to.
+func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all Score, err error) {
+	random := rand.New(rand.NewPCG(c.Seed, 0))
+	b := &bed{mail: letters(random, c.Messages)}
+	if b.hops, err = listen(3); err != nil {
+		return all, err
+	}
+	defer b.hops.close()
+	b.first = firstRules(b.hops.addresses)
+	b.Trial, err = trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
+		return withRules(config, b.first.String())
+	}})
+	if err != nil {
+		return all, err
+	}
+	defer b.Close()
+	if err := b.upgraded(ctx); err != nil {
+		return all, err
+	}
+	before, err := b.send(ctx)
+	b.until = time.Now().Truncate(time.Second).Add(time.Second) // commands name whole seconds
+	time.Sleep(time.Until(b.until))
+	for n := 0; n < c.Changes && err == nil; n++ {
+		var s Score
+		changed, what := b.first.changed(random, n, b.hops.addresses)
+		s, err = b.try(ctx, changed, before, out)
+		fmt.Fprintf(out, "%s: %+v\n", what, s)
+		all = Score{all.Decisions + s.Decisions, all.Changed + s.Changed, all.Unknown + s.Unknown, all.Wrong + s.Wrong}
+	}
+	return all, err
+}
+
+// upgraded waits until a new cluster records all that its program knows.
+func (b *bed) upgraded(ctx context.Context) error {
+	return trial.Wait(ctx, "the newest level", 100*time.Millisecond, func() (bool, error) {
+		for _, n := range b.Cluster.Nodes {
+			var u struct{ Level, Newest int }
+			if n.Query(ctx, &u, "cluster", "upgrade", "status") != nil || u.Level < u.Newest {
+				return false, nil
+			}
+		}
+		return true, nil
+	})
+}
+
+// written is a file with the first node's configuration, and other rules.
+func (b *bed) written(r rules) (string, error) {
+	node := b.Cluster.Nodes[0]
+	path := filepath.Join(filepath.Dir(node.Config), "new.yaml")
+	if b.config == nil {
+		var err error
+		if b.config, err = os.ReadFile(node.Config); err != nil {
+			return "", err
+		}
+	}
+	return path, os.WriteFile(path, withRules(b.config, r.String()), 0o600)
+}
+
+// try has a change foretold, pushes it, sends the mail again, and returns to the first configuration.
+func (b *bed) try(ctx context.Context, changed rules, before outcomes, out io.Writer) (s Score, err error) {
+	node := b.Cluster.Nodes[0]
+	path, err := b.written(changed)
+	if err != nil {
+		return s, err
+	}
+	lines, err := node.Command(ctx, "cluster", "config", "diff", path, "--details", "--since", "1h", "--until", b.until.Format(inCommands))
+	if err != nil {
+		return s, err
+	}
+	foretold := map[string]decision{}
+	for d := json.NewDecoder(bytes.NewReader(lines)); d.More(); {
+		var one decision
+		if err := d.Decode(&one); err != nil {
+			return s, err
+		}
+		if mark := markOf(one.Recipient); mark != "" {
+			foretold[mark] = one
+		}
+	}
+	if _, err := node.Command(ctx, "cluster", "config", "push", path); err != nil {
+		return s, err
+	}
+	after, err := b.send(ctx)
+	if err == nil {
+		path, err = b.written(b.first)
+	}
+	if err == nil {
+		_, err = node.Command(ctx, "cluster", "config", "push", path)
+	}
+	return score(before, after, foretold, out), err
+}
+
+// decision is a line of cluster config diff --details.
+type decision struct {
+	Recipient, Unknown string
+	Before, After      *fate
+}
+
+type fate struct {
+	Do, Sender string
+	Unseen     bool
+	Header     []string
+	To         []struct{ Address, Via string }
+}
+
+// outcome is a fate as clients and next hops see it.
+func (f *fate) outcome() string {
+	seen := []string{map[string]string{"accept": "2", "hold": "2", "discard": "2", "defer": "4", "reject": "5"}[f.Do]}
+	for _, to := range f.To {
+		if f.Do == "accept" && to.Via != "" && markOf(to.Address) != "" {
+			seen = append(seen, arrival(to.Via, f.Sender, to.Address, slices.Contains(f.Header, addedField)))
+		}
+	}
+	slices.Sort(seen)
+	return strings.Join(seen, "; ")
+}
+
+// score compares what happened with what was foretold, and prints what differs.
+func score(before, after outcomes, foretold map[string]decision, out io.Writer) (s Score) {
+	for mark := range before {
+		was, is := before.of(mark), after.of(mark)
+		wantWas, want := was, was
+		d, listed := foretold[mark]
+		s.Decisions++
+		switch {
+		case d.Unknown != "", listed && d.After.Unseen && is != d.After.outcome():
+			s.Unknown++
+			continue
+		case listed:
+			s.Changed++
+			wantWas, want = d.Before.outcome(), d.After.outcome()
+		}
+		if was != wantWas || is != want {
+			s.Wrong++
+			fmt.Fprintf(out, "  %s: %q and then %q were foretold, and it was %q and then %q\n", mark, wantWas, want, was, is)
+		}
+	}
+	return s
+}
+
+// send sends the mail, one message after the other, and waits until all is delivered that can be.
+func (b *bed) send(ctx context.Context) (outcomes, error) {
+	seen := outcomes{}
+	nodes := b.Cluster.SMTP()
+	for i, l := range b.mail {
+		if err := l.send(nodes[i%len(nodes)], seen); err != nil {
+			return nil, err
+		}
+	}
+	err := trial.Wait(ctx, "an empty queue", 100*time.Millisecond, func() (bool, error) {
+		var c proc.Count
+		return b.Cluster.Query(ctx, &c, "queue", "count") == nil && c.Due+c.InFlight+c.Deferred == 0, nil
+	})
+	b.hops.take(seen)
+	return seen, err
+}

@@ -1,0 +1,195 @@
+package replay
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/textproto"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	gosmtp "github.com/emersion/go-smtp"
+)
+
+// What mail is drawn from.
+var (
+	senders  = []string{"erp@corp.example", "news@corp.example", "ann@corp.example", "bob@old.example", "shop@partner.example", "x@spam.example"}
+	domains  = []string{"bank.example", "campus.example", "corp.example", "old.example", "else.example", "closed.example"}
+	subjects = []string{"Invoice 12", "Offer of the week", "Minutes", "You have won"}
+	files    = []string{"", "", "report.pdf", "setup.exe", "list.xlsm"}
+)
+
+// addedField is the one that rules add.
+const addedField = "X-Checked: yes"
+
+// letter is a message, and who sends it.
+type letter struct {
+	client   byte // the end of its address on loopback
+	from     string
+	to       []string
+	content  string
+	announce bool
+}
+
+// mark is in the address of each recipient, whatever rules make of that.
+var mark = regexp.MustCompile(`r\d+x\d`)
+
+func markOf(address string) string { return mark.FindString(address) }
+
+func one[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
+
+func letters(random *rand.Rand, n int) (all []letter) {
+	for i := range n {
+		l := letter{client: byte(1 + random.IntN(6)), from: one(random, senders), announce: random.IntN(2) == 0}
+		for j := range one(random, []int{1, 1, 1, 2, 4}) {
+			l.to = append(l.to, fmt.Sprintf("%sr%dx%d@%s", one(random, []string{"", "", "", "team-"}), i, j, one(random, domains)))
+		}
+		l.content = fmt.Sprintf("From: %s\r\nSubject: %s\r\nX-Team: %s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n%s", l.from,
+			one(random, subjects), one(random, []string{"north", "south"}), strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
+		if name := one(random, files); name != "" {
+			l.content += "--b\r\nContent-Disposition: attachment; filename=" + name + "\r\n\r\ndata\r\n"
+		}
+		l.content += "--b--\r\n"
+		all = append(all, l)
+	}
+	return all
+}
+
+// outcomes are what became of recipients, by their marks: the first digit of the reply, and each arrival.
+type outcomes map[string][]string
+
+func (o outcomes) of(mark string) string {
+	return strings.Join(slices.Sorted(slices.Values(o[mark])), "; ")
+}
+
+func arrival(hop, from, to string, added bool) string {
+	return fmt.Sprintf("at %s from %s to %s, with a field: %t", hop, from, to, added)
+}
+
+// send sends it to a node, and notes what each recipient is told in the end.
+func (l *letter) send(node string, seen outcomes) error {
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, l.client)}}
+	conn, err := d.Dial("tcp", node)
+	if err != nil {
+		return err
+	}
+	c := textproto.NewConn(conn)
+	defer c.Close()
+	say := func(line string) (class int) {
+		if err == nil && line != "" {
+			err = c.PrintfLine("%s", line)
+		}
+		if err == nil {
+			class, _, err = c.ReadResponse(0)
+		}
+		return class / 100
+	}
+	mail := "MAIL FROM:<" + l.from + ">"
+	if l.announce {
+		mail += " SIZE=" + strconv.Itoa(len(l.content))
+	}
+	class := say("")
+	for _, line := range []string{"EHLO client.example", mail} {
+		if class == 2 {
+			class = say(line)
+		}
+	}
+	told := slices.Repeat([]int{class}, len(l.to))
+	for i := 0; class == 2 && i < len(l.to); i++ {
+		told[i] = say("RCPT TO:<" + l.to[i] + ">")
+	}
+	if slices.Contains(told, 2) && say("DATA") == 3 {
+		class = say(l.content + ".")
+	}
+	for i, to := range l.to {
+		if told[i] == 2 {
+			told[i] = class
+		}
+		seen[markOf(to)] = []string{strconv.Itoa(told[i])}
+	}
+	return err
+}
+
+// hops are next hops that note what they get.
+type hops struct {
+	addresses []string
+	servers   []*gosmtp.Server
+
+	mu  sync.Mutex
+	got outcomes
+}
+
+func listen(n int) (*hops, error) {
+	h := &hops{got: outcomes{}}
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			h.close()
+			return nil, err
+		}
+		address := l.Addr().String()
+		s := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return &hop{hops: h, address: address}, nil }))
+		h.addresses, h.servers = append(h.addresses, address), append(h.servers, s)
+		go func() { _ = s.Serve(l) }() // it ends with close
+	}
+	return h, nil
+}
+
+func (h *hops) close() {
+	for _, s := range h.servers {
+		_ = s.Close() // nothing is kept
+	}
+}
+
+// take adds what has arrived since the last time.
+func (h *hops) take(into outcomes) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for mark, arrivals := range h.got {
+		into[mark] = append(into[mark], arrivals...)
+	}
+	clear(h.got)
+}
+
+// hop is a session with one of them.
+type hop struct {
+	*hops
+	address, from string
+	to            []string
+}
+
+// Mail implements gosmtp.Session.
+func (h *hop) Mail(from string, _ *gosmtp.MailOptions) error {
+	h.from, h.to = from, nil
+	return nil
+}
+
+// Rcpt implements gosmtp.Session.
+func (h *hop) Rcpt(to string, _ *gosmtp.RcptOptions) error {
+	h.to = append(h.to, to)
+	return nil
+}
+
+// Data implements gosmtp.Session.
+func (h *hop) Data(r io.Reader) error {
+	content, err := io.ReadAll(r)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, to := range h.to {
+		if mark := markOf(to); mark != "" && err == nil {
+			h.got[mark] = append(h.got[mark], arrival(h.address, h.from, to, bytes.Contains(content, []byte(addedField))))
+		}
+	}
+	return err
+}
+
+// Reset implements gosmtp.Session.
+func (*hop) Reset() {}
+
+// Logout implements gosmtp.Session.
+func (*hop) Logout() error { return nil }

@@ -1,0 +1,134 @@
+package clustering
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config/part"
+	"quorumta/node/rules"
+)
+
+type diffCmd struct {
+	console.Target
+	File    string `arg:"" help:"The file." type:"existingfile"`
+	Number  uint64 `help:"Compare it with this one; without it, with the newest."`
+	Since   string `help:"Play the mail since then through what the node has and through the file, and say what would change: 24h, 9:30, wed." placeholder:"TIME"`
+	Until   string `help:"Play the mail until then." placeholder:"TIME"`
+	Details bool   `help:"With --since: print each decision that changes or is unknown, one JSON object a line."`
+}
+
+// Run prints the difference. Secrets stay away, so that a difference in them alone is told.
+func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
+	_, shared, err := part.Read(c.File)
+	if err != nil {
+		return err
+	}
+	switch {
+	case c.Since != "" && c.Number != 0:
+		return console.UsageError{Text: "--since compares with what the node has: leave out --number"}
+	case c.Since != "":
+		return c.forecast(ctx, s, shared)
+	case c.Until != "" || c.Details:
+		return console.UsageError{Text: "--until and --details go with --since"}
+	}
+	text, err := rules.Conceal(shared.Text)
+	if err != nil {
+		return err
+	}
+	show := func(client *api.Client, ctx context.Context) (*api.ShownConfiguration, error) {
+		return client.ShowConfiguration(ctx, c.Number)
+	}
+	return console.Query(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
+		name := "what the node runs"
+		if shown.Pushed.Number != 0 {
+			name = fmt.Sprint("configuration ", shown.Pushed.Number)
+		}
+		changes := udiff.Unified(name, c.File, shown.Text, string(text))
+		if changes == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
+			changes = "secrets differ, and nothing else\n"
+		}
+		_, err := io.WriteString(s.Out, changes)
+		return err
+	})
+}
+
+// progressEvery is how often a long forecast says how far it is.
+const progressEvery = 5 * time.Second
+
+// forecast has mail played through a shared part, and prints what would change.
+func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared part.Part) error {
+	since, until, err := console.Between(c.Since, c.Until, time.Now())
+	if err != nil {
+		return err
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	out := bufio.NewWriter(s.Out)
+	lines, told := json.NewEncoder(out), time.Now()
+	var result *api.Forecast
+	err = client.Forecast(ctx, api.ForecastRequest{Text: string(shared.Text), Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
+		if result = p.Forecast; p.Reached != nil && time.Since(told) >= progressEvery {
+			told = time.Now()
+			fmt.Fprintln(s.Err, "played until", p.Reached.Local().Format(time.DateTime))
+		}
+		for i := range p.Decisions {
+			if err := lines.Encode(&p.Decisions[i]); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	switch {
+	case err != nil && pushedPlace.MatchString(err.Error()):
+		err = errors.New(placed(err.Error(), shared))
+	case err == nil && result == nil:
+		err = errors.New("the node has ended before the forecast did")
+	case err != nil, c.Details:
+	case c.JSON:
+		err = console.PrintJSON(out, result)
+	default:
+		tellForecast(out, result)
+	}
+	return errors.Join(err, out.Flush())
+}
+
+// tellForecast prints the difference of the texts, and what comes of it.
+func tellForecast(w io.Writer, f *api.Forecast) {
+	if f.Diff != "" {
+		fmt.Fprintln(w, f.Diff)
+	}
+	fmt.Fprintf(w, "Played since %s: %s\n", f.Since.Local().Format(time.DateTime), f.Summary)
+	for _, section := range []struct {
+		title   string
+		effects []api.Effect
+	}{{"WOULD CHANGE", f.Changes}, {"NOBODY CAN TELL", f.Unknowns}} {
+		if len(section.effects) > 0 {
+			fmt.Fprintln(w, "\n"+section.title)
+		}
+		for _, e := range section.effects {
+			fmt.Fprintln(w, console.OneLine(e.Text))
+			for _, d := range e.Examples {
+				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "refused "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Words(e.Kind)))
+			}
+		}
+	}
+	if len(f.Notes) > 0 {
+		fmt.Fprintln(w)
+	}
+	for _, note := range f.Notes {
+		fmt.Fprintln(w, console.OneLine(note))
+	}
+}

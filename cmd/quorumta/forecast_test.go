@@ -1,0 +1,201 @@
+package main_test
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/bench/load"
+	"quorumta/bench/proc"
+	"quorumta/bench/replay"
+	"quorumta/bench/trial"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
+)
+
+// Clients are told, and next hops get, what the forecasts of changes have said.
+func TestChangesDoWhatIsForetold(t *testing.T) {
+	t.Parallel()
+	c := replay.Foretold{Binary: binary, Nodes: 1, Changes: 8, Messages: 60, Seed: 3}
+	s, err := c.Measure(t.Context(), t.TempDir(), t.Output())
+	if err != nil || s.Wrong > 0 || s.Changed < 50 || s.Unknown > s.Decisions/10 {
+		t.Errorf("%+v, %v", s, err)
+	}
+}
+
+// newestLevel waits until a new cluster records all that its program knows.
+func newestLevel(t *testing.T, c *proc.Cluster) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		waitFor(t, "the newest level", func(ctx context.Context) bool {
+			var u api.Upgrade
+			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == event.Newest
+		})
+	}
+}
+
+const loopbackRule = "    - {name: loopback, if: client.ip in nets.loopback, do: accept}\n"
+
+// The command and the view say what would change, by cause, and what the record cannot tell. The view pushes it.
+func TestForecastIsTold(t *testing.T) {
+	t.Parallel()
+	tr := try(t, trial.Options{Nodes: 1, Edit: func(_ string, config []byte) []byte {
+		return fmt.Appendf(config, "view: {listen: '%s', tls: off}\n", proc.Spare(config))
+	}})
+	n := tr.Cluster.Nodes[0]
+	newestLevel(t, tr.Cluster)
+	for i, from := range []string{"erp@corp.example", "erp@corp.example", "ann@corp.example", "bob@corp.example"} {
+		if err := submit(n.SMTP, from, fmt.Sprint(i, "@bank.example"), "Subject: <b>Invoice</b>\r\nX-Team: north\r\n\r\nx\r\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	emptied(t, tr)
+	text, _ := os.ReadFile(changed(t, n.Config, "routers:", "routers:\n  - {name: bank, if: 'rcpt.domain == \"bank.example\"', hosts: [mx2.bank.example]}\n#"))
+	path := t.TempDir() + "/new.yaml"
+	text = []byte(replaceOnce(t, string(text), loopbackRule, loopbackRule+`  content:
+    - {name: invoices, if: 'sender.local == "erp" && header["Subject"].contains("Invoice")', do: reject}
+    - {name: team, if: 'header["X-Team"] == "south" && sender.local == "bob"', do: reject, on_error: skip}
+`))
+	if err := os.WriteFile(path, append(text, "freeze: {auto_thaw: 1h}\n"...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"4 messages and 0 refusals. Of 4 decisions, 3 would change, and of 1 nobody can tell.",
+		"2 recipients at bank.example of erp@corp.example would be refused instead of taken: rule invoices, in place of rule loopback.",
+		"1 recipient at bank.example of ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, in place of router smarthost.",
+		`1 recipient at bank.example of bob@corp.example: the record lacks header["x-team"].`, "not played: freeze.", "name: invoices",
+	}
+	said := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
+	v := entered(t, n.Config)
+	text, _ = os.ReadFile(path)
+	page, at := v.post("/config/try", url.Values{"text": {string(text)}, "since": {"1h"}})
+	waitFor(t, "the forecast", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push it") })
+	for _, words := range want {
+		if !strings.Contains(said, words) || !strings.Contains(page, words) {
+			t.Errorf("%q is missing:\n%s\n%s", words, said, page)
+		}
+	}
+	refused(t, 1, "new.yaml:", "cluster", "config", "diff", changed(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
+	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "waits to be confirmed") {
+		t.Fatal(page)
+	}
+	v.post("/config/confirm", url.Values{"number": {fmt.Sprint(status(t, n.Config).Unconfirmed.Number)}})
+	if s := status(t, n.Config); s.Unconfirmed != nil || runBy(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
+		t.Errorf("after the push: %+v", s)
+	}
+	if page, _ = v.post(at, nil); !strings.Contains(page, "Somebody else was quicker") {
+		t.Errorf("what was tried before another push: %s", page)
+	}
+}
+
+func emptied(t *testing.T, tr *trial.Trial) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := tr.WaitEmpty(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// visitor is an administrator in the view.
+type visitor struct {
+	t    *testing.T
+	http *http.Client
+	base string
+}
+
+func entered(t *testing.T, config string) *visitor {
+	link := regexp.MustCompile(`(http://[^/]+)/\S+`).FindStringSubmatch(must(t, "view", "--config", config))
+	jar, _ := cookiejar.New(nil)
+	v := &visitor{t, &http.Client{Jar: jar}, link[1]}
+	v.text(v.http.Get(link[0]))
+	return v
+}
+
+// text is what a page says, and where it is.
+func (v *visitor) text(r *http.Response, err error) (text, at string) {
+	v.t.Helper()
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	defer r.Body.Close()
+	page, _ := io.ReadAll(r.Body)
+	return html.UnescapeString(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(string(page), "")), r.Request.URL.Path
+}
+
+func (v *visitor) get(path string) string {
+	text, _ := v.text(v.http.Get(v.base + path))
+	return text
+}
+
+func (v *visitor) post(path string, form url.Values) (text, at string) {
+	return v.text(v.http.PostForm(v.base+path, form))
+}
+
+// A push returns to what was before where nobody confirms it, and where it refuses all mail: then also when
+// the node dies that has pushed it. One that is confirmed stays.
+func TestPushTakesItselfBack(t *testing.T) {
+	t.Parallel()
+	tr := try(t, trial.Options{Nodes: 3})
+	first, other := tr.Cluster.Nodes[0], tr.Cluster.Nodes[1]
+	newestLevel(t, tr.Cluster)
+	original := status(t, first.Config).Nodes[0].Configuration.Digest
+	runs := func(digest, nodes, why string) func(context.Context) bool {
+		return func(ctx context.Context) bool {
+			var s api.Status
+			return other.Query(ctx, &s, "cluster", "status") == nil && strings.HasSuffix(runBy(s), nodes) && s.Configurations[len(s.Configurations)-1].Digest == digest &&
+				s.Unconfirmed != nil && strings.Contains(s.Unconfirmed.TakenBack, why)
+		}
+	}
+	harmless := changed(t, first.Config, "warn_after: [4h]", "warn_after: [5h]")
+	shut := changed(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
+	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // it may be back before the command ends
+	waitFor(t, "the first push to end", runs(original, "n1 n2 n3 ", "in time"))
+	refused(t, 1, "was taken back", "cluster", "config", "confirm", "--config", other.Config)
+
+	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
+	refused(t, 1, "not confirmed yet", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
+	must(t, "cluster", "config", "back", "--config", first.Config)
+	waitFor(t, "the second push to end", runs(original, "n1 n2 n3 ", "has said so"))
+
+	l, err := tr.NewLoad(load.Options{Sessions: 6, Rate: 30})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, enough := context.WithCancel(t.Context())
+	loaded := make(chan load.Report, 1)
+	go func() { loaded <- l.Run(ctx) }()
+	defer func() { enough(); <-loaded }()
+	flows := func() {
+		then := l.Report().Acknowledged
+		waitFor(t, "mail to flow", func(context.Context) bool { return l.Report().Acknowledged > then+40 })
+	}
+	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
+	flows()
+	must(t, "cluster", "config", "confirm", "--config", first.Config)
+	confirmed := status(t, first.Config).Nodes[0].Configuration.Digest
+
+	go func() { _, _ = first.Command(ctx, "cluster", "config", "push", shut, "--confirm", "10m", "--force") }()
+	waitFor(t, "mail to be refused", func(context.Context) bool { return l.Report().Permanent > 0 })
+	began := time.Now()
+	first.Kill()
+	waitFor(t, "the push that refuses all to end", runs(confirmed, "n2 n3 ", "were refused"))
+	t.Logf("back after %v", time.Since(began))
+	flows()
+	if err := first.Start(); err != nil {
+		t.Fatal(err)
+	}
+	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were refused"))
+	if said := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(said, "cluster config confirm") || !strings.Contains(said, "nobody has confirmed it") {
+		t.Error(said)
+	}
+}

@@ -1,0 +1,91 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+)
+
+// Audit lists what operators did.
+type Audit struct {
+	console.Target
+	Since string   `help:"From then on: 2h, 9:30, yesterday, 12-16." placeholder:"TIME"`
+	Until string   `help:"Until then." placeholder:"TIME"`
+	Limit int      `help:"Acts at most, the newest first." default:"50"`
+	Words []string `arg:"" optional:"" help:"What has to stand in an act: a name, an id, a command." placeholder:"WORD"`
+}
+
+// Run prints a row for each act.
+func (c *Audit) Run(ctx context.Context, s console.Streams) error {
+	q, now := api.AuditRequest{Words: strings.Join(c.Words, " ")}, time.Now()
+	var err error
+	if q.Since, q.Until, err = console.Between(c.Since, c.Until, now); err != nil {
+		return err
+	}
+	if c.Limit < 1 {
+		return console.UsageError{Text: "--limit is 1 at least"}
+	}
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	all := &api.Audit{Acts: []api.AuditedAct{}, More: true}
+	for all.More && len(all.Acts) < c.Limit {
+		q.Limit = min(1000, c.Limit-len(all.Acts))
+		page, err := client.Audit(ctx, q)
+		if err != nil {
+			return err
+		}
+		page.Acts = append(all.Acts, page.Acts...)
+		if all = page; all.More {
+			q.Until = &all.Acts[len(all.Acts)-1].At
+		}
+	}
+	if c.JSON {
+		return console.PrintJSON(s.Out, all)
+	}
+	return printActs(s, all, now)
+}
+
+func printActs(s console.Streams, all *api.Audit, now time.Time) error {
+	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	if len(all.Acts) > 0 {
+		fmt.Fprintln(w, "WHEN\tWHO\tWHAT\tTO WHAT\tWHY")
+	}
+	for i := range all.Acts {
+		a := &all.Acts[i]
+		what, touched := a.What, strings.Join(a.Touched[:min(len(a.Touched), 2)], ", ")
+		if a.How != "" {
+			what += " (" + a.How + ")"
+		}
+		if a.Error != "" {
+			what += ", not done: " + a.Error
+		}
+		if a.Count > min(len(a.Touched), 2) {
+			touched = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, touched), ": ")
+		}
+		fmt.Fprint(w, short(a.At.Local(), now))
+		for _, text := range []string{a.By, what, touched, a.Why} {
+			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
+		}
+		fmt.Fprintln(w)
+	}
+	err := w.Flush()
+	for _, why := range all.Missing {
+		fmt.Fprintln(s.Err, "some may be missing:", why)
+	}
+	switch {
+	case all.More:
+		fmt.Fprintln(s.Err, "there are older ones: raise --limit, or say --until")
+	case len(all.Acts) == 0:
+		fmt.Fprintln(s.Err, "none found")
+	}
+	return err
+}

@@ -1,0 +1,74 @@
+package messages
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/cmd/quorumta/messages/tables"
+	"quorumta/internal/admin/api"
+)
+
+// progressEvery is how often a long export says how far it is.
+const progressEvery = 5 * time.Second
+
+// export writes the events of a time as a table. A file in Parquet that is not whole cannot be opened.
+func (c *Events) export(ctx context.Context, s console.Streams, client *api.Client, q api.EventsRequest) error {
+	switch {
+	case c.Follow:
+		return console.UsageError{Text: "a table has an end: leave out --follow. To keep a copy up to date, see \"The past as tables\" in the manual"}
+	case c.ID != "" || c.Recipient != "" || c.Sender != "" || c.Deliveries:
+		return console.UsageError{Text: "--format writes all events between --since and --until: choose among them in your query"}
+	case c.Format == "parquet" && s.Binary == nil:
+		return console.UsageError{Text: "parquet is not for a terminal: add > events.parquet"}
+	}
+	if now := time.Now(); q.Until == nil || q.Until.After(now) {
+		q.Until = &api.Time{Time: now}
+	}
+	if c.Format == "parquet" {
+		s.Out = s.Binary
+	}
+	out := bufio.NewWriterSize(s.Out, 256<<10)
+	table, rows, told := tables.New(c.Format, out), 0, time.Now()
+	write := func(e *api.Numbered) error {
+		if rows++; rows%1000 == 0 && time.Since(told) >= progressEvery {
+			told = time.Now()
+			fmt.Fprintln(s.Err, rows, "events so far")
+		}
+		return table.Write(e)
+	}
+	if !c.Refused {
+		if err := eachPage(ctx, client, api.EventPageRequest{Since: q.Since, Until: q.Until}, write); err != nil {
+			return err
+		}
+	}
+	// Refusals are those of the nodes that answer. What is written is whole without the others, and that is said.
+	q.Refused = true
+	missing := client.Events(ctx, q, func(e *api.Event) error { return write(&api.Numbered{Event: *e}) })
+	return errors.Join(table.Close(), out.Flush(), missing)
+}
+
+// eachPage calls f for the events of all pages.
+func eachPage(ctx context.Context, client *api.Client, q api.EventPageRequest, f func(*api.Numbered) error) error {
+	for {
+		page, err := client.EventPage(ctx, q)
+		if err != nil {
+			return err
+		}
+		if len(page.Missing) > 0 {
+			return fmt.Errorf("%w: the table is not whole: %s", api.ErrNoMajority, strings.Join(page.Missing, "; "))
+		}
+		for i := range page.Events {
+			if err := f(&page.Events[i]); err != nil {
+				return err
+			}
+		}
+		if q.Cursor, q.Since = page.Cursor, nil; !page.More {
+			return nil
+		}
+	}
+}

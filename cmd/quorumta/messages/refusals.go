@@ -1,0 +1,81 @@
+package messages
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+)
+
+// fewRefusals is how many are listed beside messages.
+const fewRefusals = 10
+
+// refusals finds those that fit the search: all that were asked for, or a few beside its first messages.
+// Beside messages it is nil where there are none, and where the node does not know of refusals.
+func (c *Search) refusals(ctx context.Context, client *api.Client, alone bool) (*api.Refusals, error) {
+	q := api.SearchRequest{Query: c.text(), Cursor: c.Cursor, Zone: console.Zone(), Limit: min(c.Limit, fewRefusals)}
+	if !alone {
+		if c.Cursor != "" {
+			return nil, nil
+		}
+		found, err := client.Refusals(ctx, q)
+		if err != nil || len(found.Refusals)+len(found.Missing) == 0 {
+			return nil, nil
+		}
+		return found, nil
+	}
+	for all := []api.Refusal{}; ; {
+		q.Limit = min(1000, c.Limit-len(all))
+		page, err := client.Refusals(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		all, q.Cursor = append(all, page.Refusals...), page.Cursor
+		if page.Refusals = all; page.Cursor == "" || len(all) >= c.Limit {
+			return page, nil
+		}
+	}
+}
+
+// printRefusals prints a table, and says what is not in it. Beside messages it goes where remarks go:
+// scripts read the table of messages.
+func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.Time) error {
+	out := s.Err
+	if alone {
+		out = s.Out
+	}
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	if len(found.Refusals) > 0 {
+		fmt.Fprintln(w, "REFUSED\tTIMES\tCLIENT\tFROM\tTO\tRULE\tREPLY")
+	}
+	for i := range found.Refusals {
+		r := &found.Refusals[i]
+		fmt.Fprintf(w, "%s\t%d", short(r.At.Local(), now), r.Count)
+		for _, text := range []string{strings.TrimSpace(r.Client + " " + cmp.Or(r.Login, r.ClientName, r.Helo)), r.From, strings.Join(r.To, ", "), r.Rule, r.Reply} {
+			fmt.Fprint(w, "\t", console.OneLine(cmp.Or(text, "-")))
+		}
+		fmt.Fprintln(w)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	for _, why := range found.Missing {
+		fmt.Fprintln(s.Err, "missing:", why)
+	}
+	switch {
+	case found.Cursor != "" && alone:
+		fmt.Fprintf(s.Err, "more: --cursor %s\n", found.Cursor)
+	case found.Cursor != "":
+		fmt.Fprintln(s.Err, "more were refused: add is:refused")
+	case alone && len(found.Refusals) == 0 && found.Since != nil:
+		fmt.Fprintf(s.Err, "none found; refusals are kept since %s\n", short(found.Since.Local(), now))
+	case alone && len(found.Refusals) == 0:
+		fmt.Fprintln(s.Err, "none found")
+	}
+	return nil
+}

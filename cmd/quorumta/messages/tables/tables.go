@@ -1,0 +1,172 @@
+// Package tables writes events as rows of one table, in Parquet, CSV or JSON. It is apart from the commands
+// since the reference is written of its columns, too.
+package tables
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/textfile"
+)
+
+// Writer writes a table, which is whole after Close.
+type Writer interface {
+	Write(*api.Numbered) error
+	Close() error
+}
+
+// New begins a table in a format: parquet, csv or json.
+func New(format string, to io.Writer) Writer {
+	switch format {
+	case "parquet":
+		return newParquet(to)
+	case "csv":
+		w := &csvWriter{Writer: csv.NewWriter(to)}
+		for _, c := range Columns {
+			w.cells = append(w.cells, c.Name)
+		}
+		_ = w.Writer.Write(w.cells) // an error stays until Close
+		return w
+	}
+	return jsonWriter{to}
+}
+
+// null reports whether a column says nothing of an event.
+func null(value any) bool {
+	switch v := value.(type) {
+	case time.Time:
+		return v.IsZero()
+	case []string:
+		return len(v) == 0
+	}
+	return value == "" || value == int64(0)
+}
+
+// jsonWriter writes an object a line, without the keys of what is null.
+type jsonWriter struct{ to io.Writer }
+
+// Write implements Writer.
+func (w jsonWriter) Write(e *api.Numbered) error {
+	r, line := rowOf(e), []byte{'{'}
+	for _, c := range Columns {
+		value := c.of(r)
+		if null(value) {
+			continue
+		}
+		if t, ok := value.(time.Time); ok {
+			value = stamp(t)
+		}
+		text, err := json.Marshal(value)
+		if err != nil {
+			return err
+		}
+		line = append(append(append(strconv.AppendQuote(line, c.Name), ':'), text...), ',')
+	}
+	_, err := w.to.Write(append(line[:len(line)-1], '}', '\n'))
+	return err
+}
+
+// Close implements Writer.
+func (jsonWriter) Close() error { return nil }
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// csvWriter writes texts so that a spreadsheet takes none for a formula.
+type csvWriter struct {
+	*csv.Writer
+	cells []string
+}
+
+// Write implements Writer.
+func (w *csvWriter) Write(e *api.Numbered) error {
+	r := rowOf(e)
+	for i, c := range Columns {
+		value := c.of(r)
+		switch v := value.(type) {
+		case string:
+			w.cells[i] = textfile.Cell(v)
+		case int64:
+			w.cells[i] = strconv.FormatInt(v, 10)
+		case time.Time:
+			w.cells[i] = stamp(v)
+		case []string:
+			w.cells[i] = textfile.Cell(strings.Join(v, " "))
+		}
+		if null(value) {
+			w.cells[i] = ""
+		}
+	}
+	return w.Writer.Write(w.cells)
+}
+
+// Close implements Writer.
+func (w *csvWriter) Close() error {
+	w.Flush()
+	return w.Error()
+}
+
+// rowsOfGroup is how many rows are in memory before they are written.
+const rowsOfGroup = 100_000
+
+// parquetWriter has the columns in the order of their names.
+type parquetWriter struct {
+	file    *parquet.GenericWriter[any]
+	columns []*Column
+	values  parquet.Row
+}
+
+func newParquet(to io.Writer) *parquetWriter {
+	group, named := parquet.Group{}, map[string]*Column{}
+	for i, c := range Columns {
+		named[c.Name], group[c.Name] = &Columns[i], map[Type]parquet.Node{
+			Text: parquet.Optional(parquet.String()), Number: parquet.Optional(parquet.Int(64)),
+			Time: parquet.Optional(parquet.Timestamp(parquet.Millisecond)), List: parquet.List(parquet.String()),
+		}[c.Type]
+	}
+	schema := parquet.NewSchema("event", group)
+	w := &parquetWriter{file: parquet.NewGenericWriter[any](to, schema, parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(rowsOfGroup))}
+	for _, path := range schema.Columns() {
+		w.columns = append(w.columns, named[path[0]])
+	}
+	return w
+}
+
+// Write implements Writer.
+func (w *parquetWriter) Write(e *api.Numbered) error {
+	r := rowOf(e)
+	w.values = w.values[:0]
+	for i, c := range w.columns {
+		value := c.of(r)
+		if null(value) {
+			w.values = append(w.values, parquet.NullValue().Level(0, 0, i))
+			continue
+		}
+		switch v := value.(type) {
+		case string:
+			w.values = append(w.values, parquet.ByteArrayValue([]byte(v)).Level(0, 1, i))
+		case int64:
+			w.values = append(w.values, parquet.Int64Value(v).Level(0, 1, i))
+		case time.Time:
+			w.values = append(w.values, parquet.Int64Value(v.UnixMilli()).Level(0, 1, i))
+		case []string:
+			for n, text := range v {
+				w.values = append(w.values, parquet.ByteArrayValue([]byte(text)).Level(min(n, 1), 1, i))
+			}
+		default:
+			return errors.New("the column " + c.Name + " has a value of no type")
+		}
+	}
+	_, err := w.file.WriteRows([]parquet.Row{w.values})
+	return err
+}
+
+// Close implements Writer.
+func (w *parquetWriter) Close() error { return w.file.Close() }

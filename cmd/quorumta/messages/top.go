@@ -1,0 +1,55 @@
+package messages
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/api"
+)
+
+// Top lists who had most mail.
+type Top struct {
+	console.Target
+	By    string `help:"sender, login, client or app; or where mail went: domain, host." enum:"sender,login,client,app,domain,host" default:"sender"`
+	Last  string `help:"hour, day or week." enum:"hour,day,week" default:"hour"`
+	Order string `help:"recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time." enum:"recipients,messages,bytes,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
+	Limit int    `help:"Names at most." default:"20"`
+}
+
+// Run prints a row for each name.
+func (c *Top) Run(ctx context.Context, s console.Streams) error {
+	client, err := c.Dial()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	top, err := client.Top(ctx, api.TopRequest{By: c.By, Last: c.Last, Order: c.Order, Limit: c.Limit})
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return console.PrintJSON(s.Out, top)
+	}
+	if len(top.Rows) == 0 {
+		fmt.Fprintf(s.Err, "no %s has had mail since %s\n", c.By, short(top.Since.Local(), time.Now()))
+		return nil
+	}
+	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tHALF WITHIN")
+	for _, r := range top.Rows {
+		took := "-"
+		if r.HalfWithinMS > 0 {
+			took = (time.Duration(r.HalfWithinMS) * time.Millisecond).String()
+		}
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n",
+			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, took)
+	}
+	if top.Partial {
+		defer fmt.Fprintln(s.Err, "there were too many names to count all: small numbers may be too low")
+	}
+	return w.Flush()
+}

@@ -1,0 +1,77 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"quorumta/internal/dns"
+)
+
+// mostSilence is how long the name servers may fail, with no answer in between, before they are not
+// asked any more. Else each domain of a log would cost a time-out.
+const mostSilence = 20 * time.Second
+
+// resolver notes where the name servers do not answer. It is a route.Resolver.
+type resolver struct {
+	*dns.Resolver
+
+	mu sync.Mutex
+	// failed is set by a question without an answer.
+	failed bool
+	// silence is the time that was spent on such questions since the last answer.
+	silence time.Duration
+}
+
+// lookUp asks one question, unless the name servers are given up.
+func (r *resolver) lookUp(question func() error) error {
+	r.mu.Lock()
+	givenUp := r.silence > mostSilence
+	r.mu.Unlock()
+	began, err := time.Now(), dns.ErrTemporary
+	if !givenUp {
+		err = question()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if errors.Is(err, dns.ErrTemporary) || errors.Is(err, context.DeadlineExceeded) {
+		r.failed, r.silence = true, r.silence+time.Since(began)
+	} else {
+		r.silence = 0
+	}
+	return err
+}
+
+// hasFailed reports whether a question had no answer since the last call.
+func (r *resolver) hasFailed() (failed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	failed, r.failed = r.failed, false
+	return failed
+}
+
+// LookupMX implements route.Resolver.
+func (r *resolver) LookupMX(ctx context.Context, domain string) (all []dns.MX, from dns.Origin, err error) {
+	err = r.lookUp(func() error { all, from, err = r.Resolver.LookupMX(ctx, domain); return err })
+	return all, from, err
+}
+
+// LookupHost implements route.Resolver.
+func (r *resolver) LookupHost(ctx context.Context, name string) (all []netip.Addr, from dns.Origin, err error) {
+	err = r.lookUp(func() error { all, from, err = r.Resolver.LookupHost(ctx, name); return err })
+	return all, from, err
+}
+
+// LookupNamed implements route.Resolver.
+func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.Named, err error) {
+	err = r.lookUp(func() error { host, err = r.Resolver.LookupNamed(ctx, name); return err })
+	return host, err
+}
+
+// TakesMail reports whether a domain can get mail.
+func (r *resolver) TakesMail(ctx context.Context, domain string) (takes bool, err error) {
+	err = r.lookUp(func() error { takes, err = r.Resolver.TakesMail(ctx, domain); return err })
+	return takes, err
+}

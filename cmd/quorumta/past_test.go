@@ -1,0 +1,199 @@
+package main_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"encoding/csv"
+	"fmt"
+	"maps"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/parquet-go/parquet-go"
+	_ "modernc.org/sqlite" // for the copy
+
+	"quorumta/bench/load"
+	"quorumta/bench/proc"
+	"quorumta/bench/sink"
+	"quorumta/bench/trial"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/need"
+)
+
+// exportedRow is some columns of the table of events.
+type exportedRow struct {
+	Number     string   `parquet:"number,optional" json:"number"`
+	Event      string   `parquet:"event,optional" json:"event"`
+	Subject    string   `parquet:"subject,optional" json:"subject"`
+	Recipients []string `parquet:"recipients,list" json:"recipients"`
+}
+
+func jsonRows(t *testing.T, text string) (rows []exportedRow) {
+	for line := range strings.Lines(text) {
+		rows = append(rows, exportedRow{})
+		decode(t, line, &rows[len(rows)-1])
+	}
+	return rows
+}
+
+func byEvent(rows []exportedRow) map[string]int {
+	counts := map[string]int{}
+	for _, r := range rows {
+		counts[r.Event]++
+	}
+	return counts
+}
+
+// Who keeps a copy has each event once, though it is killed ten times, and nodes are. The tables have them too.
+func TestThePastAsTables(t *testing.T) {
+	t.Parallel()
+	python := need.Program(t, "python3", "python3")
+	tr := try(t, trial.Options{Nodes: 3})
+	nodes, dir := tr.Cluster.Nodes, t.TempDir()
+	newestLevel(t, tr.Cluster)
+	must(t, "cluster", "token", "--role", "look", "--name", "copy", "--dir", filepath.Join(dir, "token"), "--config", nodes[0].Config)
+	var admins []string
+	for _, n := range nodes {
+		admins = append(admins, adminAddress(t, n.Config))
+	}
+	copied := func() (numbers []string) {
+		db, err := sql.Open("sqlite", filepath.Join(dir, "copy.db")+"?_pragma=busy_timeout(5000)")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		var all string
+		_ = db.QueryRow("select group_concat(number, ' ') from events").Scan(&all) // at first there is no table
+		return slices.Sorted(slices.Values(strings.Fields(all)))
+	}
+	follow := func(i int) (kill func()) {
+		cmd := exec.CommandContext(t.Context(), python, slices.Concat([]string{"../../deploy/examples/copy-events.py", filepath.Join(dir, "token"), filepath.Join(dir, "copy.db")}, admins[i%3:], admins[:i%3])...)
+		cmd.Stderr = t.Output()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		return func() { _, _ = cmd.Process.Kill(), cmd.Wait() }
+	}
+	ctx, enough := context.WithCancel(t.Context())
+	loaded := make(chan error, 1)
+	go func() {
+		_, err := tr.Load(ctx, load.Options{Sessions: 6, Rate: 40, Recipients: 2, Size: 1000})
+		loaded <- err
+	}()
+	for i := range 10 {
+		before, kill := len(copied()), follow(i)
+		waitFor(t, "the copy to grow", func(context.Context) bool { return len(copied()) > before })
+		if i == 3 || i == 7 { // the node that it asks
+			nodes[i%3].Kill()
+			before = len(copied())
+			waitFor(t, "the copy to grow without its node", func(context.Context) bool { return len(copied()) > before+100 })
+			restarted(t, nodes[i%3])
+		}
+		kill()
+	}
+	defer follow(0)()
+	if enough(); <-loaded != nil || submit(nodes[0].SMTP, "a@corp.example", "b@corp.example", "Subject: =1+1\r\n\r\n") != nil {
+		t.Fatal("no mail")
+	}
+	_ = submit(nodes[0].SMTP, "a@corp.example", "no address", "")
+	emptied(t, tr)
+	numbers := sameInAllFormats(t, nodes[1])
+	waitFor(t, "the copy to be whole", func(context.Context) bool { return len(copied()) >= len(numbers) })
+	if got := copied(); !slices.Equal(got, numbers) || len(slices.Compact(got)) != len(numbers) {
+		t.Errorf("the copy has %d events, the history %d", len(got), len(numbers))
+	}
+}
+
+func restarted(t *testing.T, n *proc.Node) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := n.Start(); err != nil || n.WaitReady(ctx) != nil {
+		t.Fatal(n.Name, "does not start", err)
+	}
+}
+
+// sameInAllFormats compares the tables in all formats with what events prints, and returns the numbers in them.
+func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
+	t.Helper()
+	events := func(flags ...string) string {
+		return must(t, append([]string{"events", "--since", "1h", "--config", n.Config}, flags...)...)
+	}
+	want, rows := byEvent(jsonRows(t, events())), jsonRows(t, events("--format", "json"))
+	file := []byte(events("--format", "parquet"))
+	read, err := parquet.Read[exportedRow](bytes.NewReader(file), int64(len(file)))
+	if err != nil || !maps.Equal(byEvent(read), want) || !maps.Equal(byEvent(rows), want) || want["refused"] == 0 || want["delivered"] < 100 {
+		t.Errorf("events has %v, JSON %v, Parquet %v: %v", want, byEvent(rows), byEvent(read), err)
+	}
+	if !slices.ContainsFunc(read, func(r exportedRow) bool {
+		return r.Subject == "=1+1" && slices.Equal(r.Recipients, []string{"b@corp.example"})
+	}) {
+		t.Error("Parquet lacks a subject, or its recipient")
+	}
+	text := events("--format", "csv")
+	if cells, err := csv.NewReader(strings.NewReader(text)).ReadAll(); err != nil || len(cells) != len(rows)+1 || !strings.Contains(text, ",'=1+1,") {
+		t.Errorf("CSV has %d rows of %d, or a formula: %v", len(cells)-1, len(rows), err)
+	}
+	for _, r := range rows {
+		if r.Event != "refused" {
+			numbers = append(numbers, r.Number)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
+// The queue is told as it was, with why its messages waited, after they have gone.
+func TestQueueAsOfThen(t *testing.T) {
+	t.Parallel()
+	tr := try(t, trial.Options{Nodes: 1, Sink: sink.Mode{Action: sink.Defer}})
+	n := tr.Cluster.Nodes[0]
+	list := func(flags ...string) (l api.List) {
+		decode(t, must(t, append([]string{"queue", "list", "--json", "--config", n.Config}, flags...)...), &l)
+		return l
+	}
+	for i := range 3 {
+		if err := submit(n.SMTP, "a@corp.example", fmt.Sprint(i, "@b.example"), "Subject: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	waitFor(t, "all to be deferred", func(context.Context) bool { return len(list("--state", "deferred").Messages) == 3 })
+	id := string(list().Messages[1].ID)
+	must(t, "queue", "hold", id, "--why", "a look at it", "--config", n.Config)
+	was, then := list(), time.Now().Truncate(time.Second).Add(time.Second)
+	at := then.Format("2006-01-02T15:04:05")
+	time.Sleep(time.Until(then) + 10*time.Millisecond) // commands name whole seconds
+	if err := tr.Sink.SetMode(sink.Mode{}); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "queue", "release", id, "--config", n.Config)
+	must(t, "queue", "retry", "--all", "--config", n.Config)
+	emptied(t, tr)
+
+	got := list("--at", at, "--limit", "2")
+	got.Messages = append(got.Messages, list("--at", at, "--cursor", got.Cursor).Messages...)
+	for i := range got.Messages {
+		r := &got.Messages[i].Recipients[0]
+		if held := got.Messages[i].Held; !held && (r.Waits == nil || r.Waits.For != "time" || !strings.Contains(r.Waits.Why, r.Reply)) {
+			t.Errorf("%+v waited for %+v", r, r.Waits)
+		}
+		r.Waits = nil
+	}
+	if !reflect.DeepEqual(got.Messages, was.Messages) {
+		t.Errorf("it was\n%+v, and is told as\n%+v", was.Messages, got.Messages)
+	}
+	if said := must(t, "queue", "show", id, "--at", at, "--config", n.Config); !strings.Contains(said, "a look at it") || strings.Contains(said, "delivered") {
+		t.Error(said)
+	}
+	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {
+		t.Error("a selection, or another time")
+	}
+	refused(t, 1, "reaches back to", "queue", "list", "--at", "30d", "--config", n.Config)
+	refused(t, 1, "had not come then", "queue", "show", id, "--at", "1h", "--config", n.Config)
+}

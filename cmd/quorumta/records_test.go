@@ -1,0 +1,196 @@
+package main_test
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	gosmtp "github.com/emersion/go-smtp"
+
+	"quorumta/bench/proc"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
+)
+
+// keeping is a cluster of three that keeps content, refuses one sender, and sends to a host which
+// knows no "bad" recipient and puts "later" ones off.
+func keeping(t *testing.T) (*proc.Cluster, *customs) {
+	t.Helper()
+	hop := new(customs)
+	server := gosmtp.NewServer(hop)
+	server.Domain = "next.example"
+	return started(t, proc.Options{Nodes: 3, Smarthost: listen(t, server), Edit: func(_ string, config []byte) []byte {
+		text := replaceOnce(t, string(config), "history: 7d", "history: 7d, content: 1h")
+		return []byte(replaceOnce(t, text, "\n  rcpt:", "\n  rcpt:\n    - {name: strangers, if: sender.domain == \"partner.example\", do: reject}\n#"))
+	}}), hop
+}
+
+// handIn gives a node a message, and returns its id.
+func handIn(t *testing.T, n *proc.Node, from, text string, to ...string) string {
+	t.Helper()
+	d := talk(t, n.SMTP)
+	d.command("MAIL FROM:<"+from+">", 250)
+	for _, address := range to {
+		d.command("RCPT TO:<"+address+">", 250)
+	}
+	d.command("DATA", 354)
+	said := d.command(text+"\r\n.", 250)
+	return said[strings.LastIndexByte(said, ' ')+1:]
+}
+
+// ended waits until a message has ended, and returns what is known of it.
+func ended(t *testing.T, n *proc.Node, id string) (show api.Show) {
+	t.Helper()
+	waitFor(t, id+" to end", func(context.Context) bool {
+		show = api.Show{}
+		decode(t, eventually(t, n, "queue", "show", id, "--json"), &show)
+		return show.Message == nil
+	})
+	return show
+}
+
+// TestRecords: one cluster shows all that is kept beside the history, and has most of it after a node's death.
+func TestRecords(t *testing.T) {
+	t.Parallel()
+	c, hop := keeping(t)
+	first, second := c.Nodes[0], c.Nodes[1]
+	settles(t, second.Config, 3, 3, 3)
+	refusalsAreFound(t, first, second)
+	waitFor(t, "the new cluster to write its newest events", func(context.Context) bool {
+		var u upgrade
+		decode(t, eventually(t, first, "cluster", "upgrade", "status", "--json"), &u)
+		return u.Level == event.Newest
+	})
+	sendsAgain(t, first, second, hop)
+	reroutesADomain(t, first, second)
+	for range 3 {
+		handIn(t, first, "Shop@us.example", "Subject: waits\r\n\r\nx", "later@slow.example")
+	}
+	client := api.DialSocket(filepath.Join(filepath.Dir(second.Config), "admin.sock"))
+	defer client.Close()
+	waitFor(t, "the queue of the domain to be counted", func(ctx context.Context) bool {
+		chart, err := client.Chart(ctx, api.ChartRequest{Of: "domain", Name: "slow.example", Last: "hour"})
+		return err == nil && chart.Total.Deferred == 3 && chart.Points[59].Queue != nil && *chart.Points[59].Queue == 3
+	})
+	first.Kill()
+
+	var top api.Top
+	decode(t, eventually(t, second, "top", "--by", "sender", "--last", "day", "--json"), &top)
+	var rows []string
+	for _, r := range top.Rows {
+		rows = append(rows, fmt.Sprint(r.Name, " ", r.Messages, r.Recipients, r.Delivered, r.Failed, r.Refused))
+	}
+	if want := []string{
+		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",
+	}; !slices.Equal(rows, want) {
+		t.Errorf("the senders are %q, want %q", rows, want)
+	}
+	var audit api.Audit
+	decode(t, eventually(t, second, "audit", "--json"), &audit)
+	var acts []string
+	for _, a := range slices.Backward(audit.Acts) {
+		acts = append(acts, fmt.Sprintf("%s at %s: %s, %t", a.What, a.Node, a.Why, a.Error == ""))
+	}
+	if want := []string{
+		"queue resend at n1: a typing error, true", "queue remove at n1: junk, true", "queue resend at n1: , false",
+		"site reroute at n1: , false", "site reroute at n1: they move, true", "site reroute at n2: , true",
+	}; !slices.Equal(acts, want) {
+		t.Errorf("the acts are %q, want %q", acts, want)
+	}
+	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "missing: what n1 has refused") {
+		t.Errorf("of the dead node's refusals: %s", said)
+	}
+	eventually(t, second, "events", "--since", "1h")
+	refused(t, 1, "what n1 has refused", "events", "--refused", "--config", second.Config)
+}
+
+func refusalsAreFound(t *testing.T, at, other *proc.Node) {
+	t.Helper()
+	d := talk(t, at.SMTP)
+	d.command("MAIL FROM:<big@big.example> SIZE=999999999999", 552)
+	d.command("RCPT TO:<follows@x.example>", 503)
+	d.command("MAIL FROM:<Ann@partner.example>", 250)
+	d.command("RCPT TO:<maria@x.example>", 550)
+	d.command("RCPT TO:<lena@x.example>", 550)
+	d.command("DATA", 554)
+	var found struct{ Refused api.Refusals }
+	decode(t, must(t, "search", "is:refused", "--json", "--config", other.Config), &found)
+	var all []string
+	for _, r := range found.Refused.Refusals {
+		all = append(all, fmt.Sprintf("%s %s %s %s %v %s %.3s", r.Node, r.Stage, r.Client, r.From, r.To, r.Rule, r.Reply))
+	}
+	if want := []string{
+		"n1 rcpt 127.0.0.1 Ann@partner.example [lena@x.example] strangers 550", "n1 rcpt 127.0.0.1 Ann@partner.example [maria@x.example] strangers 550",
+		"n1 mail 127.0.0.1 big@big.example []  552",
+	}; !slices.Equal(all, want) {
+		t.Errorf("refused are %q, want %q", all, want)
+	}
+	if _, said, _ := command(t, "search", "maria@x.example", "--config", other.Config); !strings.Contains(said, "strangers") {
+		t.Errorf("a search for the recipient says %s", said)
+	}
+	if events := eventually(t, other, "events", "--sender", "partner.example"); strings.Count(events, `"event":"refused"`) != 2 {
+		t.Errorf("the events of the sender are %s", events)
+	}
+}
+
+func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
+	t.Helper()
+	id := handIn(t, at, "me@us.example", "Subject: again\r\n\r\n"+great+"the end", "ok@x.example", "bad@x.example")
+	if ended(t, other, id).KeptUntil == nil {
+		t.Error("its content is not kept")
+	}
+	var made api.Resent
+	decode(t, must(t, "queue", "resend", id, "--to", "good@x.example", "--why", "a typing error", "--json", "--config", at.Config), &made)
+	if born := ended(t, other, string(made.ID)).History[0]; string(born.ResentOf) != id || born.Why != "a typing error" || !slices.Equal(born.To, []string{"good@x.example"}) {
+		t.Errorf("the new message begins with %+v, %+v", born, born.Born)
+	}
+	var copies []string
+	for _, text := range hop.texts() {
+		if strings.HasSuffix(text, "the end\r\n") {
+			copies = append(copies, text)
+		}
+	}
+	if len(copies) != 2 || copies[0] != copies[1] {
+		t.Errorf("%d copies have arrived, or they differ", len(copies))
+	}
+	junk := handIn(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
+	must(t, "queue", "remove", junk, "--why", "junk", "--config", at.Config)
+	refused(t, 1, "is not kept", "queue", "resend", junk, "--config", at.Config)
+}
+
+// reroutesADomain: the order is given at one node, and holds for mail that comes to another one later.
+func reroutesADomain(t *testing.T, at, other *proc.Node) {
+	t.Helper()
+	elsewhere := new(customs)
+	server := gosmtp.NewServer(elsewhere)
+	server.Domain = "elsewhere.example"
+	refused(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
+	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
+	waitFor(t, "the other node to know it", func(context.Context) bool {
+		// A site that the node sends to makes the first column wider.
+		words := strings.Fields(must(t, "site", "list", "--config", other.Config))
+		return strings.Contains(strings.Join(words, " "), "domain new.example rerouted")
+	})
+	time.Sleep(time.Second) // delivery looks at orders ten times a second
+	ended(t, other, handIn(t, other, "me@us.example", "Subject: rerouted\r\n\r\nx", "ann@NEW.example"))
+	must(t, "site", "reroute", "new.example", "--clear", "--config", other.Config)
+	time.Sleep(time.Second)
+	ended(t, other, handIn(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
+	if got := elsewhere.texts(); len(got) != 1 || !strings.Contains(got[0], "Subject: rerouted") {
+		t.Errorf("the other host has %q", got)
+	}
+}
+
+// texts are the contents of what has arrived.
+func (o *office) texts() (all []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.got {
+		all = append(all, p.content)
+	}
+	return all
+}

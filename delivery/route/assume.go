@@ -1,0 +1,72 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/mail"
+	"quorumta/internal/policy"
+)
+
+// Assumption is a router that takes a recipient if the DNS has its hosts.
+type Assumption struct {
+	Router string
+	Rcpt   mail.Address
+	// MX: the hosts are those of the recipient's domain. MayPass: without them another router is asked.
+	MX, MayPass bool
+}
+
+// assumed is the decision of a router with hosts where none is looked up. Its target is Named, and the Key
+// names them for people.
+func (w *walk) assumed(r *router, rcpt mail.Address) Decision {
+	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
+		return deferred(r.Name, "4.3.5", err.Error())
+	}
+	via := w.described[r]
+	if via == "" { // texts have made it
+		via = r.describe()
+	}
+	return Decision{Kind: Deliver, Router: r.Name, Target: Target{Key: via, Transport: r.Transport, Named: true}}
+}
+
+// describe says where a router sends mail, and how, where that is not as usual.
+func (r *router) describe() string {
+	var ways []string
+	for i := range r.waysOut {
+		way := r.waysOut[i].describe()
+		if weight := r.Find.WaysOut[i].Weight; weight > 0 {
+			way += fmt.Sprint(" with weight ", weight)
+		}
+		ways = append(ways, way)
+	}
+	if len(ways) > 0 {
+		return strings.Join(ways, ", or ")
+	}
+	if r.MX {
+		ways = append(ways, strings.TrimSuffix(fmt.Sprint("their MX at port ", r.Port), " at port 25"))
+	}
+	for _, group := range slices.Concat(r.groups, r.fallback) {
+		names := make([]string, len(group))
+		for i, e := range group {
+			names[i] = strings.Replace(strings.TrimSuffix(e.String(), ":25"), ":25/mx", "/mx", 1)
+		}
+		slices.Sort(names)
+		ways = append(ways, strings.Join(names, " and "))
+	}
+	text := strings.Join(ways, ", then ")
+	if r.Transport != "smtp" {
+		text += " by transport " + r.Transport
+	}
+	if r.TLS != TLSTry {
+		text += " with tls: " + string(r.TLS)
+	}
+	return text
+}
+
+// Ends routes the recipient of the facts through all aliases, and calls f for each who gets its mail or
+// fails. Where nobody does, the decision is of the kind Expand.
+func (t *Table) Ends(ctx context.Context, facts *policy.Facts, f func(Request, Decision)) error {
+	return (&preview{end: f}).follow(ctx, t, Request{Facts: facts})
+}

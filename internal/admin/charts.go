@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/audit"
+	"quorumta/internal/refusals"
+	"quorumta/internal/stats"
+)
+
+// Records are what a node keeps beside the history of messages. A field that is nil is not kept.
+type Records struct {
+	Stats    *stats.Keeper
+	Refusals *refusals.Log
+	Audit    *audit.Trail
+}
+
+// OfferRecords lets the server answer from them. It is called before Serve.
+func (s *Server) OfferRecords(r Records) { s.records = r }
+
+// span finds the time that a request means.
+func (s *Server) span(last string) (stats.Span, error) {
+	span, ok := stats.SpanOf(cmp.Or(last, "day"))
+	switch {
+	case s.records.Stats == nil:
+		return span, refused("this node counts nothing")
+	case !ok:
+		return span, invalid("mail is not counted for the last %q: hour, day and week are", last)
+	}
+	return span, nil
+}
+
+func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
+	span, err := s.span(q.Last)
+	if err != nil {
+		return nil, err
+	}
+	kind, ok := stats.KindOf(q.Of)
+	if !ok || (q.Of == "") != (q.Name == "") {
+		return nil, invalid("a chart is of all mail, or of a domain, host, client, login, sender or app with its name")
+	}
+	series, err := s.records.Stats.Series(ctx, stats.NameOf(kind, q.Name), span)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.Chart{StepSeconds: int(span.Step / time.Second), AsOf: api.Time{Time: series.AsOf}, Partial: series.Partial}
+	var total stats.Row
+	for i := range series.Rows {
+		r := &series.Rows[i]
+		p := api.Point{At: api.Time{Time: series.Since.Add(time.Duration(i) * span.Step)}, Counts: countsOf(r)}
+		if r[stats.Sampled] > 0 {
+			p.Queue = &r[stats.Queue]
+		}
+		out.Points = append(out.Points, p)
+		total.Add(r)
+	}
+	out.Total = countsOf(&total)
+	return out, nil
+}
+
+// countsOf is a row as the API has it; nil is one of zeros.
+func countsOf(r *stats.Row) api.Counts {
+	if r == nil {
+		return api.Counts{}
+	}
+	return api.Counts{
+		Messages: r[stats.Messages], Recipients: r[stats.Recipients], Bytes: r[stats.Bytes], Delivered: r[stats.Delivered], Deferred: r[stats.Deferred],
+		Failed: r[stats.Failed], Refused: r[stats.Refused], Bounces: r[stats.Bounces], Complaints: r[stats.Complaints],
+		HalfWithinMS: r.Within(0.5).Milliseconds(), MostWithinMS: r.Within(0.95).Milliseconds(),
+	}
+}
+
+// orders are what a list can be sorted by. A host is given no recipients: it counts by those that were tried.
+var orders = map[string]func(*api.Counts) uint64{
+	"recipients": func(c *api.Counts) uint64 { return cmp.Or(c.Recipients, c.Delivered+c.Failed) },
+	"messages":   func(c *api.Counts) uint64 { return c.Messages },
+	"bytes":      func(c *api.Counts) uint64 { return c.Bytes },
+	"refused":    func(c *api.Counts) uint64 { return c.Refused },
+	"deferred":   func(c *api.Counts) uint64 { return c.Deferred },
+	"failed":     func(c *api.Counts) uint64 { return c.Failed },
+	"bounces":    func(c *api.Counts) uint64 { return c.Bounces },
+	"complaints": func(c *api.Counts) uint64 { return c.Complaints },
+	"time":       func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) },
+}
+
+func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
+	span, err := s.span(q.Last)
+	kind, ok := stats.KindOf(q.By)
+	order := orders[cmp.Or(q.Order, "recipients")]
+	switch {
+	case err != nil:
+		return nil, err
+	case !ok || kind == stats.All:
+		return nil, invalid("mail is not counted by %q: login, client, sender, app, domain and host are", q.By)
+	case order == nil:
+		return nil, invalid("%q is no order: recipients, messages, bytes, refused, deferred, failed, bounces, complaints and time are", q.Order)
+	case q.Limit < 0 || q.Limit > most:
+		return nil, invalid("a limit is 1 to %d", most)
+	}
+	totals, err := s.records.Stats.Totals(ctx, kind, span)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.Top{Rows: []api.TopRow{}, Since: api.Time{Time: totals.Since}, AsOf: api.Time{Time: totals.AsOf}, Partial: totals.Partial}
+	for name, r := range totals.Now {
+		row := api.TopRow{Name: name, Counts: countsOf(r)}
+		if totals.Before != nil {
+			row.Before = new(countsOf(totals.Before[name]))
+		}
+		if row.Counts != (api.Counts{}) { // else its mail has only waited
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	slices.SortFunc(out.Rows, func(a, b api.TopRow) int {
+		return cmp.Or(cmp.Compare(order(&b.Counts), order(&a.Counts)), cmp.Compare(b.Recipients, a.Recipients), cmp.Compare(b.Refused, a.Refused), cmp.Compare(a.Name, b.Name))
+	})
+	out.Names = len(out.Rows)
+	out.Rows = out.Rows[:min(len(out.Rows), cmp.Or(q.Limit, 20))]
+	return out, nil
+}

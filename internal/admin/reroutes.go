@@ -1,0 +1,60 @@
+package admin
+
+import (
+	"context"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/mail"
+	"quorumta/queue"
+)
+
+// reroutes are the orders about a domain; about all for "".
+func (s *Server) reroutes(domain string) (list []api.Reroute) {
+	for _, n := range s.queue.Notes(s.sites.Reroutes) {
+		if name := strings.TrimPrefix(n.Key, s.sites.Reroutes); domain == "" || name == mail.Fold(domain) {
+			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Why: n.Why, At: maybe(n.At), Until: maybe(n.Until)})
+		}
+	}
+	return list
+}
+
+// checkHosts fails for hosts to which no mail could go.
+func (s *Server) checkHosts(hosts []string) error {
+	for _, host := range hosts {
+		if len(strings.Fields(host)) != 1 {
+			return invalid("%q is no host", host)
+		}
+		if s.sites.CheckHost == nil {
+			continue
+		}
+		if err := s.sites.CheckHost(host); err != nil {
+			return invalid("%s: %v", host, err)
+		}
+	}
+	return nil
+}
+
+func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, error) {
+	by, domain := attributed(ctx, q.By), mail.Fold(q.Domain)
+	a, err := mail.ParseAddress("postmaster@" + domain)
+	switch {
+	case by == "":
+		return nil, invalid("say by whom: it goes on record")
+	case s.sites.Reroutes == "":
+		return nil, invalid("this node does not deliver")
+	case err != nil || a.Domain == "" || strings.Contains(domain, "@"):
+		return nil, invalid("%q is no domain", q.Domain)
+	}
+	if err := s.checkHosts(q.Hosts); err != nil {
+		return nil, err
+	}
+	n := queue.Note{Key: s.sites.Reroutes + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Why}
+	if len(q.Hosts) == 0 {
+		return s.endOrder(ctx, n.Key, by, q.Why)
+	}
+	if q.Until != nil {
+		n.Until = q.Until.Time
+	}
+	return &api.Done{Count: 1}, s.queue.NoteBy(ctx, n)
+}

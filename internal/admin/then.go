@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// The queue as it was, by the history.
+
+// reached fails for a time of which the history cannot tell.
+func (s *Server) reached(at time.Time) error {
+	if at.After(s.queue.Time().Add(skew)) {
+		return invalid("%s is yet to come", at.UTC().Format(time.RFC3339))
+	}
+	if begins := s.queue.HistoryBegins(); at.Before(begins) {
+		return refused("the history reaches back to %s; keep.history says how far", begins.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, error) {
+	at := q.At.Time
+	if err := s.reached(at); err != nil {
+		return nil, err
+	}
+	if q.Restored {
+		return nil, invalid("which messages waited after a restore is in no history: leave out the state, or the time")
+	}
+	if _, err := mail.ParseMessageID(q.Cursor); q.Cursor != "" && err != nil {
+		return nil, invalid("%q is no cursor: use that of the page before", q.Cursor)
+	}
+	list, page, err := s.queue.ListAt(ctx, at, queue.Selection(q.Selection), q.Cursor, q.Limit)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.List{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
+	for _, was := range list {
+		out.Messages = append(out.Messages, messageAt(was, at))
+	}
+	return out, nil
+}
+
+// showAt is a message and its history up to a time.
+func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time) (*api.Show, error) {
+	if len(records) == 0 {
+		return nil, refused("nothing is on record of %s: it is no id of this cluster, or older than keep.history", id)
+	}
+	if at.After(s.queue.Time().Add(skew)) {
+		return nil, s.reached(at)
+	}
+	if records[0].At.After(at) {
+		return nil, refused("%s had not come then: it came at %s", id, records[0].At.Format(time.RFC3339))
+	}
+	out := &api.Show{History: []api.Event{}}
+	if m, open := state.Then(records, at); open {
+		out.Message = new(messageAt(queue.Was{Message: m, Records: records}, at))
+	}
+	to := recipients(records)
+	for _, r := range records {
+		if !r.At.After(at) {
+			out.History = append(out.History, flatten(r, to)...)
+		}
+	}
+	return out, nil
+}
+
+// messageAt is a message as it was, and why its recipients waited.
+func messageAt(was queue.Was, at time.Time) api.Message {
+	out := message(was.Message, at)
+	for i := range was.Recipients {
+		r, w := &was.Recipients[i], &api.Waits{}
+		switch {
+		case r.Phase == state.InFlight:
+			w.For = "answer"
+		case r.Phase != state.Pending || was.Held:
+			continue
+		case r.Due.After(at) && r.Tries == 0 && r.Due.Equal(was.Accepted.Due):
+			w.For, w.Until = "date", maybe(r.Due)
+		case r.Due.After(at):
+			w.For, w.Until, w.Why = "time", maybe(r.Due), putOff(was.Records, uint32(i), at)
+		default:
+			w.For, w.Why = "sweep", triedNext(was.Records, uint32(i), at)
+		}
+		out.Recipients[i].Waits = w
+	}
+	return out
+}
+
+// putOff is why a recipient was last put off before a time.
+func putOff(records []state.Record, n uint32, at time.Time) (why string) {
+	for _, r := range records {
+		if r.At.After(at) {
+			break
+		}
+		switch e := r.Event.(type) {
+		case *event.Deferred:
+			if slices.Contains(e.Recipients, n) {
+				why = strings.TrimPrefix(e.Attempt.Host+": "+reply(e.Attempt.Reply), ": ")
+			}
+		case *event.Returned:
+			if slices.Contains(e.Recipients, n) {
+				why = e.Why
+			}
+		}
+	}
+	return why
+}
+
+// triedNext says when a recipient that was due had its turn. What it waited for meanwhile is on no record.
+func triedNext(records []state.Record, n uint32, at time.Time) string {
+	for _, r := range records {
+		if !r.At.After(at) {
+			continue
+		}
+		switch e := r.Event.(type) {
+		case *event.Claimed:
+			if slices.Contains(e.Recipients, n) {
+				return "it was tried " + r.At.Sub(at).Round(time.Second/10).String() + " later"
+			}
+		case *event.Deferred:
+			if slices.Contains(e.Recipients, n) {
+				return "it was put off " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + reply(e.Attempt.Reply)
+			}
+		}
+	}
+	return "it has not been tried since: its site may be suspended, or at a limit"
+}

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"quorumta/queue"
+)
+
+// cancel answers MessageCancel. To say it again gives the same answer.
+func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
+	shown, err := s.show(ctx, &Show{ID: q.ID}) // it finds the application's own alone
+	if err != nil {
+		return nil, err
+	}
+	if shown.Message.State != "ended" {
+		err = s.o.Queue.Operate(ctx, queue.ActRemove, shown.Message.ID, "application "+callerOf(ctx).application, "cancelled")
+		if err != nil && !errors.Is(err, queue.ErrNotFound) {
+			return nil, err
+		}
+		if shown, err = s.show(ctx, &Show{ID: q.ID}); err != nil {
+			return nil, err
+		}
+	}
+	switch {
+	case shown.Message.State != "ended":
+		return nil, fault(connect.CodeUnavailable, "the message is cancelled, and who has got it is not known yet: say it again")
+	case !slices.ContainsFunc(shown.History, func(e Event) bool { return e.Event.Event == "removed" }):
+		return nil, fault(connect.CodeFailedPrecondition, "the message has ended already: MessageShow says how")
+	}
+	return &Cancelled{TooLate: reached(shown.History)}, nil
+}
+
+// reached are the recipients who have got a message, or may have: an attempt is in doubt, or has no end.
+func reached(history []Event) []string {
+	got, doubted := map[string]bool{}, map[string]bool{}
+	for _, e := range history {
+		switch e.Event.Event {
+		case "claimed", "delivered":
+			got[e.Recipient] = true
+		case "in_doubt":
+			doubted[e.Recipient] = true
+		case "returned", "deferred", "failed", "expired":
+			delete(got, e.Recipient)
+		}
+	}
+	maps.Copy(got, doubted)
+	return append([]string{}, slices.Sorted(maps.Keys(got))...)
+}

@@ -1,0 +1,46 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	admin "quorumta/internal/admin/api"
+)
+
+const (
+	// countTime is after how long a count answers with what it has, and a cursor.
+	countTime = 10 * time.Second
+	// mostGroups is with how many groups it does.
+	mostGroups = 10_000
+)
+
+// countMessages answers MessageCount.
+func (s *Server) countMessages(ctx context.Context, q *Count) (*Counted, error) {
+	out, groups := &Counted{Groups: []Group{}, Cursor: q.Cursor}, map[string]Group{}
+	for began := time.Now(); ; {
+		found, err := s.o.Search(ctx, callerOf(ctx).application, admin.SearchRequest{Query: q.Query, Cursor: out.Cursor, Limit: mostListed})
+		if err != nil {
+			return nil, err
+		}
+		for i := range found.Messages {
+			m := &found.Messages[i]
+			g, known := groups[m.Tags[q.ByTag]]
+			if !known {
+				g = Group{Text: m.Tags[q.ByTag], States: map[string]int{}}
+			}
+			g.Messages++
+			g.States[m.State]++
+			groups[g.Text] = g
+		}
+		out.Missing = slices.Compact(slices.Sorted(slices.Values(append(out.Missing, found.Missing...))))
+		if out.Cursor = found.Cursor; out.Cursor == "" || time.Since(began) > countTime || len(groups) >= mostGroups {
+			break
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(groups)) {
+		out.Groups = append(out.Groups, groups[text])
+	}
+	return out, nil
+}

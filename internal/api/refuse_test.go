@@ -1,0 +1,68 @@
+package api
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	admin "quorumta/internal/admin/api"
+)
+
+// Every error is JSON in the API's own words, and reaches a client that reads only when it has sent all.
+func TestErrorsCanBeRead(t *testing.T) {
+	s, err := New(Options{
+		Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewServer(s.Handler())
+	defer server.Close()
+	const send, plain = "POST /v1/MessageSend", "application/json"
+	for _, x := range []struct{ call, kind, body, want string }{
+		{"POST /v1/Send", plain, "{}", "there is no such method"}, {"GET /v1/MessageSend", plain, "", "by POST"},
+		{send, "application/x-www-form-urlencoded", "{}", "Content-Type"},
+		{send, plain, "", "it is empty"}, {send, plain, `{"to":[}`, "at octet 8"}, {send, plain, `[]`, "the request: an object is expected"},
+		{send, plain, `{"to":"a@x.example"}`, "to: a list is expected"}, {send, plain, `{"to":["a",1]}`, "to[1]: a text is expected"},
+		{send, plain, `{"tags":{"order":77}}`, "tags.order: a text is expected"}, {send, plain, `{"send_at":"noon"}`, "send_at: a time"},
+		{send, plain, `{"attachments":[{},{"name":"a.pdf","content":""}]}`, `attachments[1].content: unknown field; the fields are name, type, data, content_id (in "a.pdf")`},
+		{send, plain, strings.Repeat(" ", 30<<20), "at most 5242880 are taken"}, {"POST /v1/MessageShow", plain, strings.Repeat(" ", 1<<20), "at most 65536"},
+	} {
+		conn, err := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var f Failure
+		var r *http.Response
+		if _, err = fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: x\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s", x.call, x.kind, len(x.body), x.body); err == nil {
+			r, err = http.ReadResponse(bufio.NewReader(conn), nil)
+		}
+		if err == nil {
+			err = json.NewDecoder(r.Body).Decode(&f)
+		}
+		if err != nil || f.Code == "" || !strings.Contains(f.Message, x.want) {
+			t.Errorf("%s %.60s: %+v, %v", x.call, x.body, f, err)
+		}
+		_ = conn.Close()
+	}
+}
+
+func TestWhoMayHaveGotACancelledMessage(t *testing.T) {
+	var history []Event
+	for e := range strings.SplitSeq("claimed a,deferred a,claimed b,delivered b,claimed c,in_doubt c,claimed c,deferred c,claimed d,removed ", ",") {
+		name, who, _ := strings.Cut(e, " ")
+		history = append(history, Event{Event: admin.Event{Event: name, Recipient: who}})
+	}
+	if got := reached(history); !slices.Equal(got, []string{"b", "c", "d"}) {
+		t.Error(got)
+	}
+}

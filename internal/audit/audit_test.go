@@ -1,0 +1,97 @@
+package audit
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// board keeps notes as the queue does, and counts how often it was written to.
+type board struct {
+	mu     sync.Mutex
+	values map[string]string
+	writes int
+}
+
+func (b *board) Note(_ context.Context, key, value string, _ time.Time) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.values[key] = value
+	b.writes++
+	return nil
+}
+
+func (b *board) Unnote(_ context.Context, key, _, _ string) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.values, key)
+	return nil
+}
+
+func (b *board) EachNote(prefix string, f func(key, value string, until time.Time)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, key := range slices.Sorted(maps.Keys(b.values)) {
+		if strings.HasPrefix(key, prefix) {
+			f(key, b.values[key], time.Time{})
+		}
+	}
+}
+
+// trails are those of two nodes.
+func trails() (here, there *Trail, b *board) {
+	b = &board{values: map[string]string{}}
+	log := slog.New(slog.DiscardHandler)
+	return New("n1", b, time.Now, log), New("n2", b, time.Now, log), b
+}
+
+func TestActOnManyMessagesIsOneRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there, b := trails()
+		for i := range 5000 {
+			time.Sleep(time.Millisecond)
+			here.Add(t.Context(), Act{By: "lena", What: "queue hold", Why: "junk", Touched: []string{fmt.Sprint("m", i)}, Count: 1})
+		}
+		if list := here.List(time.Time{}, time.Time{}); len(list) != 1 || list[0].Count != 5000 {
+			t.Errorf("at once, its own node has %+v", list)
+		}
+		time.Sleep(time.Millisecond)
+		here.Add(t.Context(), Act{By: "ann", What: "queue hold", Why: "junk", Touched: []string{"other"}, Count: 1})
+		time.Sleep(time.Minute)
+		here.Add(t.Context(), Act{By: "lena", What: "queue hold", Why: "junk", Touched: []string{"later"}, Count: 1})
+		list := there.List(time.Time{}, time.Time{})
+		if len(list) != 3 || list[2].Count != 5000 || len(list[2].Touched) != mostTouched || list[2].Node != "n1" || list[1].By != "ann" || b.writes > 10 {
+			t.Errorf("after %d writes: %+v", b.writes, list)
+		}
+		if since := there.List(time.Now().Add(-time.Second), time.Time{}); len(since) != 1 || len(there.List(time.Time{}, since[0].At)) != 2 {
+			t.Errorf("of the last second: %+v", since)
+		}
+	})
+}
+
+func TestActsOnMailPushNoOthersOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		here, there, _ := trails()
+		here.Add(t.Context(), Act{By: "eve", What: "cluster token"})
+		long := strings.Repeat("ä", 5000)
+		for i := range 900 {
+			time.Sleep(time.Millisecond)
+			here.Add(t.Context(), Act{By: long, What: "queue retry", Why: fmt.Sprint(i, long), How: long, Error: long})
+		}
+		size := 0
+		for _, n := range here.all(mailPrefix) {
+			size += len(n.Key) + len(n.Value)
+		}
+		list := there.List(time.Time{}, time.Time{})
+		if size > mostBytes || len(list) == 901 || list[len(list)-1].By != "eve" || !strings.HasPrefix(list[0].Why, "899ä") {
+			t.Errorf("%d acts in %d octets, the oldest by %.10s, the newest %.10s", len(list), size, list[len(list)-1].By, list[0].Why)
+		}
+	})
+}

@@ -1,0 +1,31 @@
+package policy
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+// Whatever strangers write comes back as it was, and stands in no other input.
+func TestInputsKeepAnyText(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	text := func() (s string) {
+		for range random.IntN(8) {
+			s += []string{"&", "=", "%", "%41", "\t", "\n", "\x00", "\xff", "ü", "size", "+", " "}[random.IntN(12)]
+		}
+		return s
+	}
+	for range 2000 {
+		name, first, second := "a"+text(), text(), text()
+		in := Inputs("").With(name, first).With("size", second)
+		a, _ := in.Get(name)
+		b, kept := in.Get("size")
+		if _, other := in.Get("siz"); a != first || b != second || !kept || other || !utf8.ValidString(string(in)) || strings.ContainsAny(string(in), "\t\n\x00") {
+			t.Fatalf("%q=%q and %q are %q", name, first, second, in)
+		}
+	}
+	if in := Inputs("").With("long", strings.Repeat("%", MostInputs/2)); in != "" {
+		t.Errorf("%d octets are kept", len(in))
+	}
+}

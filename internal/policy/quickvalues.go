@@ -1,0 +1,165 @@
+package policy
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+
+	"quorumta/internal/mail"
+	"quorumta/internal/policy/origin"
+)
+
+// quickText is a text in an expression, as quickBool is a condition.
+type quickText func(*Facts) (text string, ok bool)
+
+// mostQuick is the length of the longest field, pattern or text to match that goes without the
+// interpreter, which alone limits what an expression costs.
+const mostQuick = 256
+
+// empty reports whether the text is certainly "", with marks or without. So says a table of most addresses.
+func (t quickText) empty(f *Facts) bool {
+	if t == nil {
+		return false
+	}
+	text, ok := t(f)
+	return ok && text == ""
+}
+
+// quickText is nil for what is left to the interpreter.
+func (e *Env) quickText(x ast.Expr) quickText {
+	switch x.Kind() {
+	case ast.LiteralKind:
+		if text, ok := x.AsLiteral().(types.String); ok {
+			return func(*Facts) (string, bool) { return string(text), true }
+		}
+	case ast.IdentKind:
+		if x.AsIdent() == askName {
+			return func(f *Facts) (string, bool) { return f.ClientName, f.ClientName != "" }
+		}
+		if fact := quickTextFact(x.AsIdent()); fact != nil {
+			return func(f *Facts) (string, bool) { return fact(f), true }
+		}
+	case ast.SelectKind:
+		if s := x.AsSelect(); origin.IsVars(s.Operand(), nil) && !s.IsTestOnly() {
+			name := s.FieldName()
+			return func(f *Facts) (string, bool) { return Plain(f.Vars.Get(name)), true }
+		}
+	case ast.CallKind:
+		return e.quickCall(x.AsCall())
+	}
+	return nil
+}
+
+// quickTextFact is nil for a name that stands for no text that is there. Of AddressFacts the address is
+// shown as the recipient, which those do not have.
+func quickTextFact(name string) func(*Facts) string {
+	switch group, part, _ := strings.Cut(name, "."); group {
+	case "address":
+		return textFacts["rcpt."+cmp.Or(part, "address")]
+	case "from":
+		return func(f *Facts) string { return string(addressPart(f.author(), name)) }
+	}
+	return textFacts[name]
+}
+
+// quickNumber is nil for what is left to the interpreter.
+func (e *Env) quickNumber(x ast.Expr) func(*Facts) (n int64, ok bool) {
+	if n, ok := x.AsLiteral().(types.Int); ok {
+		return func(*Facts) (int64, bool) { return int64(n), true }
+	}
+	switch x.AsIdent() {
+	case "message.size":
+		return func(f *Facts) (int64, bool) { return f.Size, true }
+	case "message.recipients":
+		return func(f *Facts) (int64, bool) { return int64(f.Recipients), true }
+	}
+	if call := x.AsCall(); call.FunctionName() == "size" && len(call.Args()) == 1 {
+		if text := e.quickText(call.Args()[0]); text != nil {
+			return func(f *Facts) (int64, bool) {
+				s, ok := text(f)
+				return int64(utf8.RuneCountInString(s)), ok
+			}
+		}
+	}
+	return nil
+}
+
+// quickCall is a text that a function gives.
+func (e *Env) quickCall(call ast.CallExpr) quickText {
+	switch name := call.FunctionName(); name {
+	case foldText, senderKey:
+		inner, change := e.quickText(call.Args()[0]), mail.Fold
+		if name == senderKey {
+			change = orNull
+		}
+		if inner != nil {
+			return func(f *Facts) (string, bool) {
+				text, ok := inner(f)
+				return change(text), ok
+			}
+		}
+	case operators.Index:
+		if field, ok := call.Args()[1].AsLiteral().(types.String); ok && call.Args()[0].AsIdent() == "header" {
+			return quickField(strings.ToLower(string(field)))
+		}
+	case "lowerAscii":
+		if inner := e.quickText(call.Target()); inner != nil {
+			return func(f *Facts) (string, bool) {
+				text, ok := inner(f)
+				return strings.ToLower(text), ok && !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+			}
+		}
+	case askFind, askGet:
+		target := call.Target()
+		if len(call.Args()) != 1 || target.Kind() != ast.IdentKind {
+			return nil
+		}
+		of := strings.TrimPrefix(target.AsIdent(), "lookups.")
+		table, key := e.lookups[of], e.quickText(call.Args()[0])
+		if table != nil && key != nil {
+			return func(f *Facts) (string, bool) {
+				x, ok := quickLook(f, table, question{what: name, of: of}, key)
+				return Plain(x.text), ok
+			}
+		}
+	}
+	return nil
+}
+
+// quickField is a field of the header.
+func quickField(name string) quickText {
+	return func(f *Facts) (text string, ok bool) {
+		var err error
+		switch {
+		case f.Field != nil:
+			text, _, err = f.Field(name)
+		case f.Header != nil:
+			var all map[string]string
+			all, err = f.Header()
+			text = all[name]
+		}
+		return text, err == nil && len(text) <= mostQuick
+	}
+}
+
+// quickLook asks a table that does not wait.
+func quickLook(f *Facts, b *binding[Table], q question, key quickText) (x answer, ok bool) {
+	table := b.to.Load()
+	if q.key, ok = key(f); !ok || table == nil || (*table).Waits() {
+		return answer{}, false
+	}
+	if q.key == "" {
+		return answer{}, true
+	}
+	ctx := context.Background()
+	if f.Inquiry != nil {
+		ctx = f.Inquiry.ctx
+	}
+	x = look(ctx, b, q)
+	return x, x.err == nil
+}

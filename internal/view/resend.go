@@ -1,0 +1,83 @@
+package view
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/mail"
+	"quorumta/internal/view/tell"
+)
+
+// previewResend asks whether a message that has ended is to be sent again, and to whom.
+func (s *Server) previewResend(v *visit) (page, error) {
+	id, seen := mail.MessageID(v.PathValue("id")), seenNow()
+	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
+	if err != nil {
+		return page{}, err
+	}
+	if show.KeptUntil == nil {
+		return problem(http.StatusConflict, "This message cannot be sent again", "It is still in the queue, or its content is not kept."), nil
+	}
+	born := show.History[0].Born // or nothing would be kept
+	to, hint := tell.MessageOf(v.clock, id, show, false).Lost.Addresses, "Those for whom it has failed, one in a line."
+	if len(to) == 0 {
+		to, hint = born.To, "Those whom it came for, one in a line. Who has it already gets it twice."
+	}
+	f := form{
+		Question: tell.Of("Send this message again?"), Means: "It becomes a new message with the same content and sender. This cannot be undone.",
+		To: v.URL.EscapedPath(), Back: tell.MessageURL(string(id)), Leave: "Leave it", Button: "Send it again", Hidden: []field{seen},
+		Facts: []tell.Fact{{Word: "Subject", Text: tell.Of(tell.Named(cmp.Or(born.Subject, "none")))}, {Word: "From", Text: tell.Of(tell.Named(born.From))}},
+		Fields: []field{
+			{Name: "recipients", Label: "Who is to get it?", Hint: hint + " Change an address, add one or take one out.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
+			{Name: "why", Label: "Why?", Hint: "It goes on record.", Needed: true},
+		},
+		Record: tell.Of("The new message has on record that ", v.who.Name, " did it, and why."),
+	}
+	f.Facts = append(f.Facts, resent(v)...)
+	return page{name: "act", title: "Send again", here: "Messages", main: f}, nil
+}
+
+// resent says who has sent the message of a page again, if somebody has.
+func resent(v *visit) []tell.Fact {
+	last := resentLast(v, nil)
+	if last == nil {
+		return nil
+	}
+	made := tell.MessageURL(last.Touched[len(last.Touched)-1])
+	return []tell.Fact{{Word: "Sent again", Text: tell.Of("by ", tell.Named(last.By), " ", v.clock.In(last.At.Time), ": ", tell.To(made, "the new message"))}}
+}
+
+// resentLast is the last time that somebody sent the message of a page again, since a time if that is
+// not nil.
+func resentLast(v *visit, since *api.Time) *api.AuditedAct {
+	id := v.PathValue("id")
+	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Words: "resend " + id})
+	for i := 0; err == nil && i < len(all.Acts); i++ {
+		if a := &all.Acts[i]; a.Error == "" && len(a.Touched) > 0 && a.Touched[0] == id {
+			return a
+		}
+	}
+	return nil
+}
+
+// resend sends it again, and goes on to the new message. A form that is sent twice does so once.
+func (s *Server) resend(v *visit) (page, error) {
+	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: lines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
+	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {
+		return problem(http.StatusBadRequest, "Say to whom, and why", "Go back, and fill it in."), nil
+	}
+	s.resending.Lock()
+	defer s.resending.Unlock()
+	if seen, ok := seenAt(v); ok {
+		if other := resentLast(v, &api.Time{Time: seen}); other != nil {
+			return problem(http.StatusConflict, "It was sent again already", other.By+" has done so since your page was made: "+other.Why, "Nothing was done. Look at it, and decide again."), nil
+		}
+	}
+	made, err := v.api.Resend(v.Context(), q)
+	if err != nil {
+		return page{}, err
+	}
+	return page{to: tell.MessageURL(string(made.ID))}, nil
+}

@@ -1,0 +1,69 @@
+package applications_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+)
+
+type batchSent struct {
+	Results []struct {
+		ID                   string
+		Repeated, Suppressed bool
+	}
+	Failed int
+}
+
+const batch = `{"key":"spring","from":"a@x.example","subject":"For {{name}}","html":"<img src='cid:logo'>Dear {{ name }}","tags":{"campaign":"Spring"},
+"attachments":[{"name":"logo.png","content_id":"logo","data":"iVBORw=="}],"recipients":[
+{"to":"ann@y.example","values":{"name":"Ann <b>"},"tags":{"variant":"a"}},{"to":"max@y.example","values":{"name":"Max"}},{"to":"nobody@y.example","values":{"name":"{{name}}"}}]}`
+
+func TestBatchesAndLaterMail(t *testing.T) {
+	h := inHouse(t, 1, "")
+	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"max@y.example"}`)
+	for change, words := range map[[2]string]string{
+		{`"name":"Max"`, `"nam":"Max"`}: "recipients[1].values: name is missing", {"max@", "ann@"}: "recipients[1].to: an earlier",
+		{"max@y.example", "max"}: "recipients[1].to: no domain", {"iVBORw==", "-"}: `attachments[0].data: base64`,
+	} {
+		h.refused("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
+	}
+	first, again := must[batchSent](h, "shop", "MessageSendBatch", batch), must[batchSent](h, "shop", "MessageSendBatch", batch)
+	if r := first.Results; first.Failed != 0 || r[0].ID == "" || r[0].Repeated || !r[1].Suppressed || !again.Results[0].Repeated || again.Results[0].ID != r[0].ID {
+		t.Fatalf("%+v, then %+v", first, again)
+	}
+	const want = `{"groups":[{"text":"","messages":1,"states":{"failed":1}},{"text":"a","messages":1,"states":{"delivered":1}}]}`
+	waits(t, "both are counted", func() bool {
+		return string(h.refused("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
+	})
+	if h.with("Subject: For Ann <b>\r\n") != 1 || h.with("Dear Ann &lt;b&gt;") != 1 || h.with("To: <ann@y.example>\r\n") != 1 || h.with("max@") != 0 {
+		t.Errorf("%q", h.got)
+	}
+	h.refused("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
+	h.refused("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has ended")
+	h.sendsLater()
+}
+
+// sendsLater has one message wait until it is cancelled, and another one until its time.
+func (h *house) sendsLater() {
+	h.t.Helper()
+	message := func(text string, at time.Time) string {
+		return fmt.Sprintf(`{"from":"a@x.example","to":["b@y.example"],"text":%q,"send_at":%q}`, text, at.Format(time.RFC3339Nano))
+	}
+	h.refused("shop", "MessageSend", message("x", time.Now().AddDate(0, 2, 0)), http.StatusBadRequest, "send_at")
+	never := `{"id":"` + must[sent](h, "shop", "MessageSend", message("never", time.Now().AddDate(0, 0, 7))).ID + `"}`
+	soon := time.Now().Add(time.Second).Truncate(time.Millisecond)
+	must[sent](h, "shop", "MessageSend", message("in a second", soon))
+	waits(h.t, "it arrives", func() bool { return h.with("in a second") == 1 })
+	if time.Now().Before(soon) {
+		h.t.Error("it has come too early")
+	}
+	h.refused("crm", "MessageCancel", never, http.StatusNotFound)
+	for range 2 {
+		h.refused("shop", "MessageCancel", never, http.StatusOK, `"too_late":[]`)
+	}
+	if h.with("never") != 0 {
+		h.t.Error("what was cancelled has arrived")
+	}
+}

@@ -1,0 +1,52 @@
+package applications_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"quorumta/internal/need"
+)
+
+// TestExamplesOfTheAPI runs the examples of docs/api.md as they stand there, but that events are
+// posted to a server of this test.
+func TestExamplesOfTheAPI(t *testing.T) {
+	need.Program(t, "curl", "curl")
+	languages := map[string][]string{
+		"sh": {"sh", "-c"}, "python": {need.Program(t, "python3", "python3"), "-c"}, "js": {need.Program(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
+	}
+	page, err := os.ReadFile("../../docs/api.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := httptest.NewTLSServer(&receiver{})
+	t.Cleanup(server.Close)
+	h := inHouse(t, 1, "")
+	ran := map[string]int{}
+	for _, block := range regexp.MustCompile("(?s)```(sh|python|js)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		if block[1] == "sh" && !strings.HasPrefix(block[2], "curl ") {
+			continue
+		}
+		script, program := strings.ReplaceAll(block[2], "https://shop.example/mail-events", server.URL), languages[block[1]]
+		cmd := exec.CommandContext(t.Context(), program[0], append(program[1:], script)...)
+		cmd.Env = append(os.Environ(), "API="+h.urls[0], "KEY="+h.keys["shop"], "no_proxy=127.0.0.1")
+		out, err := cmd.CombinedOutput()
+		var answer map[string]any
+		if err != nil || json.Unmarshal(out, &answer) != nil || bytes.Contains(out, []byte(`"code"`)) || len(answer) == 0 {
+			t.Errorf("%s\n%s, %v", script, out, err)
+		}
+		ran[block[1]]++
+	}
+	if ran["sh"] < 5 || ran["python"] == 0 || ran["js"] == 0 {
+		t.Errorf("these examples were found: %v", ran)
+	}
+	document, err := exec.CommandContext(t.Context(), "curl", "-sS", h.urls[0]+"/v1/openapi.json").Output()
+	if err != nil || !json.Valid(document) || !bytes.Contains(document, []byte("/v1/MessageSend")) {
+		t.Errorf("%.200s, %v", document, err)
+	}
+}

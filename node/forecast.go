@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/delivery/route"
+	"quorumta/internal/admin/api"
+	"quorumta/internal/config"
+	"quorumta/internal/mail"
+	"quorumta/internal/policy"
+	"quorumta/node/applications"
+	"quorumta/node/counting"
+	"quorumta/node/forecast"
+	"quorumta/node/rules"
+	"quorumta/smtp"
+)
+
+// played are the keys of a configuration whose changes a forecast shows.
+var played = []string{"nets", "lists", "limits", "filters", "policy", "rates", "priorities", "lookups", "logins", "routers", "rewrites", "srs", "batv", "postmaster"}
+
+// Before a push that is to be confirmed, the mail of the last lookBack is played for lookTime at most.
+const (
+	lookBack = time.Hour
+	lookTime = 3 * time.Second
+)
+
+// forecast plays mail that is on record through this node's file, and through that with another shared part.
+func (n *node) forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
+	if !n.pushes.forecasting.TryLock() {
+		return nil, errors.New("this node is playing mail for somebody else: wait for that, or ask another node")
+	}
+	defer n.pushes.forecasting.Unlock()
+	o := forecast.Options{Since: q.Since.Time, Until: n.queue.Time(), Tell: tell, Details: q.Details}
+	if q.Until != nil && q.Until.Before(o.Until) {
+		o.Until = q.Until.Time
+	}
+	return n.play(ctx, []byte(q.Text), o)
+}
+
+// foretell says what a configuration that is about to be pushed will refuse, and not deliver.
+func (n *node) foretell(ctx context.Context, text []byte) (*api.Forecast, error) {
+	now := n.queue.Time()
+	return n.play(ctx, text, forecast.Options{Since: now.Add(-lookBack), Until: now, Most: lookTime, Tell: func(*api.ForecastPart) error { return nil }})
+}
+
+func (n *node) play(ctx context.Context, text []byte, o forecast.Options) (*api.Forecast, error) {
+	today, tomorrow, diff, err := n.pushes.Beside(text)
+	if err != nil {
+		return nil, err
+	}
+	var done [2]func()
+	if o.Today, done[0], err = n.playable(today); err != nil {
+		return nil, fmt.Errorf("this node's own configuration: %w", err)
+	}
+	defer done[0]()
+	if o.Tomorrow, done[1], err = n.playable(tomorrow); err != nil {
+		return nil, err
+	}
+	defer done[1]()
+	o.Queue, o.Refusals = n.queue, n.records.Refusals
+	f, err := forecast.Run(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	f.Diff, f.Notes = diff, append(f.Notes, n.unplayed(today, tomorrow, o.Since)...)
+	return f, nil
+}
+
+// unplayed says what a forecast leaves out.
+func (n *node) unplayed(today, tomorrow *config.File, since time.Time) (notes []string) {
+	all := changes(today, tomorrow)
+	if keys := slices.DeleteFunc(slices.Clone(all), func(key string) bool { return slices.Contains(played, key) }); len(keys) > 0 {
+		notes = append(notes, "Changes to these keys are not played: "+strings.Join(keys, ", ")+".")
+	}
+	if slices.Contains(all, "rates") || slices.Contains(all, "limits") {
+		notes = append(notes, "Rates count from nothing at the beginning. Limits on connections, failed logins and failures are not played.")
+	}
+	if rules.Discards(today) {
+		notes = append(notes, "Messages that rules have discarded for all their recipients are on no record.")
+	}
+	if begins := n.queue.HistoryBegins(); since.Before(begins) {
+		notes = append(notes, "The history is whole from "+begins.UTC().Format(time.RFC3339)+" on.")
+	}
+	if kept := time.Duration(n.file.Keep.Refused); n.queue.Time().Sub(since) > kept {
+		notes = append(notes, "Refusals are kept for less than that time: keep.refused.")
+	}
+	if today.Digest() != n.pushes.Own().Digest {
+		notes = append(notes, "This node's file was changed and not reloaded. It is played as it stands.")
+	}
+	return notes
+}
+
+// playable makes of a file what mail is played through, with tables of its own, until done is called.
+func (n *node) playable(f *config.File) (c *forecast.Configuration, done func(), err error) {
+	m := &makers{}
+	around := surroundings{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
+	made, err := m.of(f, around)
+	if m.resolver != nil {
+		m.resolver.Close() // nobody asks it
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	done = made.drop
+	p, err := policyOf(f)
+	if err == nil {
+		p.Looks.Filters, err = rules.Filters(f, around.log)
+	}
+	if err != nil {
+		done()
+		return nil, nil, err
+	}
+	made.logins.Lend()
+	p.Logins = m.logins
+	o := smtp.Options{Hostname: f.Hostname, Limits: limitsOf(f), Policy: p, Postmaster: mail.Address(f.Postmaster), Listeners: applications.Listener(f)}
+	for _, l := range slices.Concat(f.Listeners, n.programs) {
+		o.Listeners = append(o.Listeners, listenerOf(f, &l))
+	}
+	c = &forecast.Configuration{File: f, SMTP: o, Tables: made.opened.Tables, Sources: func(routers *route.Table) policy.Sources {
+		return sourcesOf(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, around.log)
+	}}
+	c.Bound = func(p *smtp.Policy, now func() time.Time) error {
+		counters, err := counting.AloneAt(now)
+		if err == nil {
+			err = counting.Bound(p, f, counters)
+		}
+		p.Rcpt = n.acceptPrograms(p.Rcpt)
+		return err
+	}
+	return c, done, nil
+}

@@ -1,0 +1,229 @@
+package forecast
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"quorumta/internal/admin/api"
+	"quorumta/queue"
+	"quorumta/queue/event"
+)
+
+const (
+	// mostEffects is how many are told apart; examples is how many decisions each names.
+	mostEffects = 200
+	examples    = 3
+	// mostNames is how many domains or senders a sentence names.
+	mostNames = 3
+)
+
+// tally adds up the decisions.
+type tally struct {
+	api.Forecast
+	effects map[change]*effect
+	// details are the decisions that change or are unknown, since they were last taken.
+	details      []api.Decision
+	keepsDetails bool
+	// otherwise counts mail that today's configuration does not treat as it was treated.
+	otherwise int
+	// taken and refused are recipients on record, and moved how many more would be refused.
+	taken, refused, moved int
+	// delivered and undelivered are first attempts on record, and stuck how many more would not be delivered.
+	delivered, undelivered, stuck int
+}
+
+// effect is the decisions of one change.
+type effect struct {
+	api.Effect
+	// domains and senders have one more than mostNames at most.
+	domains, senders []string
+	last             *recorded
+}
+
+// message counts one that was accepted.
+func (t *tally) message(h *queue.History) {
+	t.Messages++
+	if a := h.Accepted(); a.Client.Listener != "" {
+		t.taken += len(a.Envelope.Recipients)
+	}
+	for _, r := range h.Records {
+		delivered, undelivered := event.FirstAttempt(r.Event)
+		t.delivered, t.undelivered = t.delivered+delivered, t.undelivered+undelivered
+	}
+}
+
+func (t *tally) refusal(count int) { t.Refusals, t.refused = t.Refusals+count, t.refused+count }
+
+// lacks counts decisions of some mail that cannot be played at all.
+func (t *tally) lacks(m *recorded, n int, what string) {
+	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
+	d := decisionOf(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
+	d.Unknown = what
+	t.count(change{kind: unknown, what: what}, m, &d, n)
+	if t.keepsDetails {
+		t.details = append(t.details, d)
+	}
+}
+
+func decisionOf(m *recorded, to string) api.Decision {
+	d := api.Decision{At: api.Time{Time: m.At}, Client: m.Client.IP, From: m.Sender(), Recipient: to}
+	if m.history != nil {
+		d.ID = string(m.history.Records[0].ID)
+	}
+	return d
+}
+
+// add compares what both sides make of some mail.
+func (t *tally) add(m *recorded, before, after []fate) {
+	t.Decisions += len(before)
+	if b := &before[0]; b.unknown == "" && refuses(&b.Fate) != (m.history == nil) {
+		t.otherwise++
+	}
+	for i := range before {
+		b, a := &before[i], &after[i]
+		lacking := cmp.Or(a.unknown, b.unknown)
+		changes := []change{{kind: unknown, what: lacking}}
+		if lacking == "" {
+			if changes = compare(&b.Fate, &a.Fate); len(changes) == 0 {
+				continue
+			}
+		}
+		d := decisionOf(m, b.address)
+		if b.unknown == "" {
+			d.Before = &b.Fate
+		}
+		if a.unknown == "" {
+			d.After = &a.Fate
+		}
+		if d.Unknown = lacking; lacking != "" {
+			t.Unknown++
+		} else {
+			t.Changed++
+			t.moved += one(refuses(d.After)) - one(refuses(d.Before))
+			t.stuck += stuck(d.After) - stuck(d.Before)
+		}
+		for _, c := range changes {
+			t.count(c, m, &d, 1)
+		}
+		if t.keepsDetails {
+			t.details = append(t.details, d)
+		}
+	}
+}
+
+func one(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// stuck counts those whom the routers defer or fail.
+func stuck(f *api.Fate) (n int) {
+	for i := range f.To {
+		n += one(f.To[i].Reply != "")
+	}
+	return n
+}
+
+// count adds decisions to the effect of a change.
+func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
+	if t.effects == nil {
+		t.effects = map[change]*effect{}
+	}
+	if t.effects[c] == nil && len(t.effects) >= mostEffects {
+		c = change{kind: c.kind, what: "would change in still other ways"}
+		if c.kind == unknown {
+			c.what = "still other things"
+		}
+	}
+	e := t.effects[c]
+	if e == nil {
+		e = &effect{Effect: api.Effect{Kind: c.kind, Before: c.before, After: c.after}}
+		t.effects[c] = e
+	}
+	e.Decisions += n
+	if e.last != m {
+		if e.last, e.Messages = m, e.Messages+1; len(e.Examples) < examples {
+			e.Examples = append(e.Examples, *d)
+		}
+	}
+	e.domains = named(e.domains, strings.ToLower(d.Recipient[strings.LastIndexByte(d.Recipient, '@')+1:]))
+	e.senders = named(e.senders, cmp.Or(d.From, d.Client))
+}
+
+func named(list []string, name string) []string {
+	if len(list) > mostNames || slices.Contains(list, name) {
+		return list
+	}
+	return append(list, name)
+}
+
+// forecast is the result.
+func (t *tally) forecast() *api.Forecast {
+	f := &t.Forecast
+	f.Changes, f.Unknowns = []api.Effect{}, []api.Effect{}
+	for c, e := range t.effects {
+		if e.Text = e.sentence(c); c.kind == unknown {
+			f.Unknowns = append(f.Unknowns, e.Effect)
+		} else {
+			f.Changes = append(f.Changes, e.Effect)
+		}
+	}
+	for _, list := range [][]api.Effect{f.Changes, f.Unknowns} {
+		slices.SortFunc(list, func(a, b api.Effect) int { return cmp.Or(b.Decisions-a.Decisions, strings.Compare(a.Text, b.Text)) })
+	}
+	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change, and of %s nobody can tell.",
+		some(f.Messages, "message"), some(f.Refusals, "refusal"), some(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
+	share := func(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
+	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
+	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}
+	f.After = api.Shares{Refused: share(t.refused+t.moved, asked), Undelivered: share(t.undelivered+t.stuck, tried)}
+	if t.otherwise > 0 {
+		f.Notes = append(f.Notes, fmt.Sprintf("Today's configuration takes or refuses %s otherwise than the record has it: rules or tables were others then, "+
+			"or a limit had counted more. The changes are those from today's.", some(t.otherwise, "message")))
+	}
+	return f
+}
+
+// some is a number of things: "1 message", "1,204 messages".
+func some(n int, thing string) string {
+	if n != 1 {
+		thing += "s"
+	}
+	return humanize.Comma(int64(n)) + " " + thing
+}
+
+// sentence says an effect.
+func (e *effect) sentence(c change) string {
+	who := some(e.Decisions, "recipient")
+	switch {
+	case slices.Equal(e.domains, []string{""}):
+		who = some(e.Decisions, "attempt")
+	case len(e.domains) <= mostNames:
+		who += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
+	}
+	if len(e.senders) == 1 && e.senders[0] != "" {
+		who += " of " + e.senders[0]
+	}
+	if e.Messages != e.Decisions && c.kind != unknown {
+		who += " (" + some(e.Messages, "message") + ")"
+	}
+	if c.kind == unknown {
+		return who + ": the record lacks " + c.what + "."
+	}
+	text := who + " " + c.what
+	switch {
+	case c.after == "" && c.before == "":
+		return text + "."
+	case c.before == c.after, c.before == "":
+		return text + ": " + c.after + "."
+	case c.after == "":
+		return text + ": without " + c.before + "."
+	}
+	return text + ": " + c.after + ", in place of " + c.before + "."
+}

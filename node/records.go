@@ -1,0 +1,76 @@
+package node
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin"
+	"quorumta/internal/audit"
+	"quorumta/internal/refusals"
+	"quorumta/internal/stats"
+	"quorumta/queue/call"
+	"quorumta/smtp"
+)
+
+// wireRecords makes what the node keeps beside the history of messages: counts, refusals, and the acts of
+// operators.
+func (n *node) wireRecords() {
+	f := n.file
+	n.records = admin.Records{
+		Stats: stats.New(stats.Options{
+			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
+			Others: n.othersAlive, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+		}),
+		Refusals: refusals.New(refusals.Options{
+			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Keep: time.Duration(f.Keep.Refused),
+			Written: func() { n.records.Stats.SaveRefused() }, Others: n.others, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+		}),
+		Audit: audit.New(f.Node, n.queue, n.queue.Time, n.log),
+	}
+	for _, methods := range []map[string]call.Handler{n.records.Stats.Handlers(), n.records.Refusals.Handlers()} {
+		for method, h := range methods {
+			n.cluster.Handle(method, h)
+		}
+	}
+	n.admin.OfferRecords(n.records)
+}
+
+// others are the other members, and whether they live.
+func (n *node) others() map[string]bool {
+	all := map[string]bool{}
+	for _, m := range n.cluster.Nodes() {
+		if m.Name != n.file.Node {
+			all[m.Name] = m.Alive
+		}
+	}
+	return all
+}
+
+func (n *node) othersAlive() []string {
+	all := n.others()
+	maps.DeleteFunc(all, func(_ string, alive bool) bool { return !alive })
+	return slices.Collect(maps.Keys(all))
+}
+
+// refused keeps a refusal, and counts it.
+func (n *node) refused(r smtp.Refusal) {
+	c := &r.Client
+	if r.Inputs != "" || r.Stage == "auth" {
+		n.pushes.Refused()
+	}
+	n.records.Refusals.Add(refusals.Refusal{
+		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
+		Caller: refusals.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
+	})
+	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
+	for _, to := range r.To {
+		at := strings.LastIndexByte(to, '@')
+		if domain := stats.NameOf(stats.Domain, to[at+1:]); at >= 0 && !slices.Contains(names, domain) {
+			names = append(names, domain)
+		}
+	}
+	n.records.Stats.Refused(names...)
+}

@@ -1,0 +1,113 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
+
+	"quorumta/internal/config"
+	"quorumta/internal/config/part"
+	"quorumta/node/rules"
+)
+
+// checkHere reads a shared part over, beside this node's own.
+func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err error) {
+	r.writing.Lock()
+	defer r.writing.Unlock()
+	shared, err := part.Parse(c.Text)
+	if err != nil {
+		return out, err
+	}
+	node, _, err := part.Read(r.o.File)
+	if err != nil {
+		return out, fmt.Errorf("this node's own file cannot be read: %w", err)
+	}
+	text, first := part.Merge(node, shared, "as it is being read over")
+	path := r.pushedPath()
+	err = replace(r.o.File, path, text)
+	if err == nil {
+		err = writable(r.o.File)
+	}
+	defer func() { _ = os.Remove(path) }()
+	if err != nil {
+		return out, fmt.Errorf("the node cannot write its configuration, which has to belong to its user: %w", err)
+	}
+	found := r.o.Check(ctx, path)
+	for line := range strings.Lines(found.Said) {
+		out.Said = append(out.Said, placed(strings.TrimSpace(line), path, r.o.File, first, node))
+	}
+	out.Wrong, out.Stops = found.Wrong, found.Stops
+	return out, nil
+}
+
+// pushedPath is that of the node's file with another shared part, while that is looked at.
+func (r *Rollout) pushedPath() string {
+	return filepath.Join(filepath.Dir(r.o.File), "."+filepath.Base(r.o.File)+".pushed")
+}
+
+// Beside loads this node's file as it is, and as a push of a text would make it; nothing is written. diff is
+// how their shared parts differ, without secrets. A place in the text stands in an error as pushed:LINE:COLUMN.
+func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string, err error) {
+	shared, err := part.Parse(text)
+	if err != nil {
+		return nil, nil, "", err
+	}
+	if len(shared.Text) == 0 {
+		return nil, nil, "", errNothingShared
+	}
+	node, own, err := part.Read(r.o.File)
+	if err == nil {
+		today, err = config.Load(r.o.File, r.o.Node.Name())
+	}
+	if err != nil {
+		return nil, nil, "", fmt.Errorf("this node's own file cannot be read: %w", err)
+	}
+	merged, first := part.Merge(node, shared, "as it is being played")
+	if tomorrow, err = config.LoadText(merged, r.pushedPath(), r.o.Node.Name()); err != nil {
+		return nil, nil, "", errors.New(placed(err.Error(), r.pushedPath(), r.o.File, first, node))
+	}
+	before, err := rules.Conceal(own.Text)
+	after, also := rules.Conceal(shared.Text)
+	return today, tomorrow, udiff.Unified("what the node has", "the new one", string(before), string(after)), errors.Join(err, also)
+}
+
+// writable reports why a file, or what a link leads to, cannot be replaced.
+func writable(path string) error {
+	real, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(real), ".pushed")
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(f.Name()))
+}
+
+// placed gives a complaint about the merged file the place where that was written: in the
+// node's own file, or in the text that was pushed, whose first line is the first there.
+func placed(line, path, file string, first int, node part.Part) string {
+	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
+	return place.ReplaceAllStringFunc(line, func(found string) string {
+		m := place.FindStringSubmatch(found)
+		at, _ := strconv.Atoi(m[1])
+		column, _ := strconv.Atoi(m[2])
+		switch {
+		case at == 0:
+			return file
+		case at >= first:
+			return fmt.Sprintf("pushed:%d:%d", at-first+1, column)
+		}
+		if origin, ok := node.Origin(at, column); ok {
+			return origin
+		}
+		return file
+	})
+}

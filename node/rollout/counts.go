@@ -1,0 +1,165 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorumta/cluster/jsoncall"
+	"quorumta/internal/admin/api"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// What becomes of mail under a configuration that is not confirmed.
+
+const (
+	methodCounts = "configuration.counts"
+	// margin is how much more of all mail than was foretold may be refused, or not delivered.
+	margin = 0.1
+	// least is how many have to be, and sure by how many standard deviations they must exceed their share.
+	least = 10
+	sure  = 3
+	// Counts are of the last minute, in steps.
+	steps = 6
+	step  = 10 * time.Second
+)
+
+// mostShare is the share at which a push is taken back. To lose half of the mail that got through is too
+// much, whatever was foretold.
+func mostShare(before, foretold float64) float64 {
+	return math.Round(1000*min(foretold+margin, (1+before)/2)) / 1000
+}
+
+// outcomes are recipients that were taken and refused, and first attempts for those.
+type outcomes struct {
+	Taken       int `json:"taken"`
+	Refused     int `json:"refused"`
+	Delivered   int `json:"delivered"`
+	Undelivered int `json:"undelivered"`
+}
+
+func (o *outcomes) add(more outcomes) {
+	o.Taken, o.Refused = o.Taken+more.Taken, o.Refused+more.Refused
+	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
+}
+
+// beyond says which share is exceeded by more than chance; "" where none is.
+func (o outcomes) beyond(most api.Shares) string {
+	exceeds := func(bad, good int, share float64) bool {
+		all := float64(bad + good)
+		return bad >= least && float64(bad) > all*share+sure*math.Sqrt(all*share*(1-share))
+	}
+	switch {
+	case exceeds(o.Refused, o.Taken, most.Refused):
+		return fmt.Sprintf("%d of %d recipients were refused, and %.0f %% may be", o.Refused, o.Refused+o.Taken, 100*most.Refused)
+	case exceeds(o.Undelivered, o.Delivered, most.Undelivered):
+		return fmt.Sprintf("%d of %d first attempts were deferred or failed, and %.0f %% may", o.Undelivered, o.Undelivered+o.Delivered, 100*most.Undelivered)
+	}
+	return ""
+}
+
+// counts are this node's outcomes while it runs such a configuration.
+type counts struct {
+	// number is the configuration's; 0 while nothing is counted.
+	number atomic.Uint64
+
+	mu    sync.Mutex // guards the rest
+	since time.Time
+	last  [steps]struct {
+		step int64
+		outcomes
+	}
+}
+
+// follow has the node count while it runs a configuration that is not confirmed.
+func (c *counts) follow(w watched, runs string) {
+	number := uint64(0)
+	if w.open() && runs == w.Digest {
+		number = w.pushed.Number
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.number.Swap(number) != number {
+		clear(c.last[:])
+		c.since = time.Unix(w.Since, 0)
+	}
+}
+
+func (c *counts) addLocked(more outcomes) {
+	now := time.Now().UnixNano() / int64(step)
+	x := &c.last[now%steps]
+	if x.step != now {
+		x.step, x.outcomes = now, outcomes{}
+	}
+	x.add(more)
+}
+
+// of are the outcomes of the last minute under a configuration.
+func (c *counts) of(_ context.Context, number uint64) (sum outcomes, _ error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.last {
+		if c.number.Load() == number && time.Now().UnixNano()/int64(step)-x.step < steps {
+			sum.add(x.outcomes)
+		}
+	}
+	return sum, nil
+}
+
+// Refused counts a refusal that the configuration has caused. It waits for nothing.
+func (r *Rollout) Refused() {
+	if c := &r.counts; c.number.Load() != 0 {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.addLocked(outcomes{Refused: 1})
+	}
+}
+
+// Folded counts what this node has taken and tried, among the records of an entry. It waits for nothing.
+func (r *Rollout) Folded(records []state.Record) {
+	c := &r.counts
+	if c.number.Load() == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var more outcomes
+	name := r.o.Node.Name()
+	for i := range records {
+		e := records[i].Event
+		if records[i].ID.Time().Before(c.since) {
+			continue // a backlog says nothing of the new configuration's share
+		}
+		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
+			more.Taken += len(a.Envelope.Recipients)
+		} else if a := event.AttemptOf(e); a != nil && a.Node == name {
+			delivered, undelivered := event.FirstAttempt(e)
+			more.add(outcomes{Delivered: delivered, Undelivered: undelivered})
+		}
+	}
+	c.addLocked(more)
+}
+
+// countAll adds up the outcomes of the nodes that answer soon.
+func (r *Rollout) countAll(ctx context.Context, number uint64) (sum outcomes) {
+	ctx, cancel := context.WithTimeout(ctx, watchEvery)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, n := range r.o.Node.Nodes() {
+		asking.Go(func() {
+			var theirs outcomes
+			if n.Alive && jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCounts, number, &theirs) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				sum.add(theirs)
+			}
+		})
+	}
+	asking.Wait()
+	return sum
+}

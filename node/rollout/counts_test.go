@@ -1,0 +1,28 @@
+package rollout
+
+import (
+	"strings"
+	"testing"
+
+	"quorumta/internal/admin/api"
+)
+
+func TestWhenAPushIsTakenBack(t *testing.T) {
+	for _, x := range []struct {
+		before, foretold float64
+		bad, good        int
+		back             bool
+	}{
+		{0, 0, 9, 0, false}, {0, 0, 10, 0, true}, {0, 0, 100, 900, false}, {0, 0, 150, 850, true},
+		{0, 0.3, 300, 700, false}, {0, 0.3, 500, 500, true}, // what was foretold may be
+		{0, 1, 10, 0, true}, {0.9, 1, 200, 0, true}, // but not all mail
+		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // where most is junk anyway
+	} {
+		share := mostShare(x.before, x.foretold)
+		refused := outcomes{Refused: x.bad, Taken: x.good}.beyond(api.Shares{Refused: share})
+		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.beyond(api.Shares{Undelivered: share})
+		if strings.Contains(refused, "refused") != x.back || strings.Contains(deferred, "deferred") != x.back {
+			t.Errorf("%+v: %q, %q", x, refused, deferred)
+		}
+	}
+}

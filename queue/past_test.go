@@ -1,0 +1,76 @@
+package queue_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"quorumta/internal/mail"
+	"quorumta/queue"
+)
+
+// Who asks one node after the other for what is new gets each record once: also from nodes without a replica,
+// within one millisecond, in the middle of a long history, and while a node dies.
+func TestNewsComeOnce(t *testing.T) {
+	inWorldOf(t, []string{"n1", "n2", "n3", "n4"}, 2, func(t *testing.T, w *world) {
+		since, marks, got := time.Now(), map[uint16]queue.Mark{}, map[string]int{}
+		asked := 0
+		ask := func() (more bool) {
+			names := w.running()
+			asked++
+			page, err := w.nodes[names[asked%len(names)]].queue.News(t.Context(), marks, since, time.Time{})
+			for _, n := range page.List {
+				for i := n.First; i < n.End; i++ {
+					got[fmt.Sprint(n.History.Records[0].ID, i)]++
+				}
+			}
+			return err != nil || page.More || len(page.Silent) > 0
+		}
+		var ids []mail.MessageID
+		submit := func(n int) {
+			for range n {
+				w.within(time.Minute, "a message is taken", func() bool {
+					id, err := w.trySubmit(w.nodes["n1"], 10)
+					if err == nil {
+						ids = append(ids, id)
+					}
+					return err == nil
+				})
+			}
+		}
+		submit(1100) // more than a page
+		for round := range 24 {
+			submit(round % 3)
+			if round%2 == 0 {
+				_ = w.nodes["n1"].queue.Operate(t.Context(), []queue.Act{queue.ActHold, queue.ActRemove}[round%4/2], ids[round], "op", "test") // a leader may be missing
+			}
+			if round == 8 {
+				w.kill("n2")
+			}
+			time.Sleep(time.Duration(round%4) * 300 * time.Millisecond)
+			ask()
+		}
+		time.Sleep(10 * time.Second)
+		for range 8 {
+			for ask() {
+			}
+		}
+		var listed []mail.MessageID
+		records := 0
+		stale, err := w.nodes["n4"].queue.Histories(t.Context(), queue.Span{}, func(h *queue.History) error {
+			listed, records = append(listed, h.Records[0].ID), records+len(h.Records)
+			for i := range h.Records {
+				if n := got[fmt.Sprint(h.Records[0].ID, i)]; n != 1 {
+					t.Errorf("record %d of %s came %d times", i, h.Records[0].ID, n)
+				}
+			}
+			return nil
+		})
+		slices.Sort(ids)
+		missing := slices.DeleteFunc(ids, func(id mail.MessageID) bool { _, there := slices.BinarySearch(listed, id); return there })
+		if err != nil || len(stale)+len(missing) > 0 || !slices.IsSorted(listed) || records != len(got) || records < len(listed)+6 {
+			t.Errorf("%d records came, of %d in %d histories; missing are %v; %v, %v", len(got), records, len(listed), missing, stale, err)
+		}
+	})
+}

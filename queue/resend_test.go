@@ -1,0 +1,88 @@
+package queue
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"quorumta/internal/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// hasContent reports whether the replica has content of a message.
+func (h *house) hasContent(id mail.MessageID) (has bool) {
+	_ = h.shards.View(id.Shard(), func(r state.Reader) { _, has = state.Content(r, id, 0) })
+	return has
+}
+
+// returned is a message that has ended, since an operator has sent it back.
+func (h *house) returned(s Submission) mail.MessageID {
+	h.t.Helper()
+	u, err := h.Begin(h.t.Context(), received)
+	if err == nil {
+		_, err = u.Write([]byte("Subject: x\r\n\r\nx\r\n"))
+	}
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	id, err := u.Commit(s)
+	if err := errors.Join(err, h.Bounce(h.t.Context(), id, nil, "op", "")); err != nil {
+		h.t.Fatal(err)
+	}
+	return id
+}
+
+// PROTOCOL 55.
+func TestKeptContentEnds(t *testing.T) {
+	for name, level := range map[string]int{"in time": event.Newest, "at once before the upgrade is finished": event.KeptContent - 1} {
+		t.Run(name, func(t *testing.T) {
+			keep := time.Second
+			if level < event.KeptContent {
+				keep = time.Hour
+			}
+			h := open(t, 1, Options{KeepContent: keep, UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})
+			h.office()
+			id := h.returned(submission("a@b.example"))
+			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
+			if _, err := h.Resend(t.Context(), id, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// A message goes again as it went: with the changes to its header, and with what rules have said of each.
+func TestResend(t *testing.T) {
+	h := open(t, 1, Options{KeepContent: time.Hour, UploadTimeout: 400 * time.Millisecond})
+	h.office()
+	s := asked()
+	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
+	id := h.returned(s)
+	time.Sleep(300 * time.Millisecond) // for the sweep, which leaves it
+	for want, to := range map[string][]mail.Address{
+		"a@b.example [{folder junk}] false;b@b.example [] false;": nil,
+		"c@b.example [] false;a@b.example [{folder junk}] false;": {{Local: "c", Domain: "b.example"}, {Local: "a", Domain: "b.example"}},
+	} {
+		made, err := h.Resend(t.Context(), id, to, "op", "asked for")
+		if err != nil {
+			t.Fatal(err)
+		}
+		m, _, err := h.Show(t.Context(), made)
+		text, _, unread := h.Text(t.Context(), made, 1000)
+		if err != nil || unread != nil {
+			t.Fatal(err, unread)
+		}
+		got := ""
+		for i, r := range m.Recipients {
+			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
+		}
+		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.Resent{Of: id, By: "op", Why: "asked for"}) {
+			t.Errorf("%s, want %s; %q; %+v", got, want, text, m.Accepted.Resent)
+		}
+		if _, err := h.Resend(t.Context(), made, nil, "op", ""); !errors.Is(err, ErrNotResent) {
+			t.Errorf("one that is open: %v", err)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package smtp_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+
+	"quorumta/internal/filter"
+	"quorumta/internal/policy"
+	"quorumta/smtp"
+)
+
+// Rules that are tried on past mail get the answers that the DNS and the filters gave then, and what the
+// header had. Nobody is asked again, and what was not kept is named.
+func TestReplayAnswersFromTheRecord(t *testing.T) {
+	env, err := policy.New(policy.Names{Filters: []string{"look"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	refusing := func(expr string) smtp.ContentRules {
+		c, err := env.Condition(expr, policy.ContentFacts()...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return smtp.ContentRules{{Name: "tried", If: c, Do: policy.Reject, Skip: true}}
+	}
+	asked := 0
+	look := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
+		asked++
+		return filter.Finding{Score: 4.5, Found: "a&b=c %"}, nil
+	}}
+	var live smtp.Options
+	refusals := make(chan smtp.Refusal, 1)
+	h := open(t, func(o *smtp.Options) {
+		o.Policy.Looks = smtp.Looks{Filters: filter.Chain{{Name: "look", Filter: look}}, Kept: []string{policy.Authors, "x-absent", "x-team"}}
+		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
+		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { asked++; return "listed\n", nil }
+		o.Refused = func(r smtp.Refusal) { refusals <- r }
+		live = *o
+	})
+	const content = "From: Eve <eve@example.net>\r\nX-Team: north\r\nX-Team: south\r\nX-Other: yes\r\nContent-Type: text/plain; name=a.exe\r\n\r\nx\r\n"
+	c := h.dial()
+	c.hear("220")
+	c.command("EHLO x", "250")
+	a := h.accepted(idOf(t, c.to(content, "250", "b")))
+	c.to(content+strings.Repeat("x\r\n", 200), "550", "b")
+	r := <-refusals
+	taken := smtp.Recorded{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.Inputs(a.Inputs)}
+	refused, whole := smtp.Recorded{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}, taken
+	whole.Content = func(int64) (io.Reader, error) { return strings.NewReader(content), nil }
+	asked = 0
+	for _, x := range []struct {
+		mail       *smtp.Recorded
+		expr, want string
+	}{
+		{&taken, `dnsbl("bl.example", client.ip) == "listed\n"`, "reject"}, {&taken, `dnsbl("other.example", client.ip) != ""`, `dnsbl("other.example")`},
+		{&taken, `filters.look.score > 4 && filters.look.found == "a&b=c %"`, "reject"}, {&taken, `filters.look.score > 5`, "accept"},
+		{&taken, `header["X-Team"] == "north, south" && !("X-Absent" in header) && from == "eve@example.net"`, "reject"},
+		{&taken, `parts.exists(p, p.extension == "exe")`, "reject"}, {&taken, fmt.Sprint("message.size == ", len(content)), "reject"},
+		{&taken, `header["X-Other"] == "yes"`, `header["x-other"]`}, {&taken, `header["X-Other"] == "yes" && sender.local == "z"`, "accept"},
+		{&taken, `header.exists(name, name == "x-other")`, "all of the header"}, {&taken, `spf.result == "fail"`, "spf.result"},
+		{&taken, `client.name == ""`, "reject"}, // filters are told the name, so that it was asked for
+		{&whole, `header["X-Other"] == "yes" && header.exists(name, name == "x-other")`, "reject"},
+		{&refused, `message.size > 500`, "reject"}, {&refused, `message.size > 5000`, "accept"},
+	} {
+		o := live
+		o.Policy.Content = refusing(x.expr)
+		replayer, err := smtp.NewReplayer(o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := replayer.Play(t.Context(), x.mail).Named[0]
+		if got := string(n.Do) + n.Unknown; got != x.want || asked > 0 {
+			t.Errorf("%s: %+v, want %s; %d questions", x.expr, n, x.want, asked)
+		}
+	}
+}

@@ -1,0 +1,238 @@
+package smtp
+
+import (
+	"bufio"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"quorumta/internal/filter"
+	"quorumta/internal/mail"
+	fields "quorumta/internal/mail/header"
+	"quorumta/internal/policy"
+	"quorumta/queue/event"
+)
+
+// How a Replayer does without the content, and without filters.
+
+// beforeContent ends a transaction of which one refused recipient is on record. Where a filter has
+// refused that, it does so again if it is still asked.
+func (r *Replayer) beforeContent(s *session) Named {
+	refused := r.mail.Refused
+	chain, err := r.shown(s)
+	if err != nil {
+		return r.outcome(s, s.undecided(stageFilters, err))
+	}
+	if !slices.ContainsFunc(chain, func(f filter.Named) bool { return f.Name == refused.Rule }) {
+		return accepted()
+	}
+	d := policy.Decision{Do: policy.Defer, Rule: refused.Rule, Reply: parseReply(refused.Reply)}
+	if d.Reply.Code >= 500 {
+		d.Do = policy.Reject
+	}
+	return Named{Decision: d}
+}
+
+// parseReply reads a reply that we have written.
+func parseReply(text string) mail.Reply {
+	digits, rest, _ := strings.Cut(text, " ")
+	code, _ := strconv.Atoi(digits)
+	return mail.Reply{Code: code, Text: rest}
+}
+
+// content does what Data and submit do, in their order.
+func (r *Replayer) content(s *session, out *Replayed) Named {
+	t, most := s.tx, s.port.wire.Load().MaxMessage
+	_, whole := r.Past.Inputs.Get(inSize)
+	t.size = r.number(inSize)
+	switch {
+	case t.size > most, r.number(inOver) >= most:
+		return tooLarge()
+	case !whole:
+		return Named{Unknown: "the content, which did not come to its end"}
+	}
+	noAuthor := false
+	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope}
+	r.inform(m.Facts, &noAuthor)
+	err := s.prioritise(t, m.Facts)
+	if err == nil {
+		err = s.countRest(t)
+	}
+	if err == nil && s.client.Login != "" && len(s.port.Logins) > 0 {
+		if m.header, err = r.authors(); err == nil {
+			err = s.authored(m)
+		}
+	}
+	if err == nil {
+		err = r.filtered(s, m)
+	}
+	if err == nil {
+		err = s.decideContent(t, m)
+	}
+	if noAuthor {
+		return Named{Unknown: "from"}
+	}
+	if err == nil {
+		out.markDiscarded(t)
+	}
+	return r.outcome(s, err)
+}
+
+// markDiscarded notes the recipients who were taken, and whom rules for content have left out.
+func (p *Replayed) markDiscarded(t *transaction) {
+	if t.policy.Content == nil || t.recorded.gone == "" {
+		return
+	}
+	left := make([]bool, len(p.Named))
+	for i := range t.envelope.Recipients {
+		if n := Origin(&t.envelope.Recipients[i]); n >= 0 {
+			left[n] = true
+		}
+	}
+	for i := range p.Named {
+		if n := &p.Named[i]; n.Do == policy.Accept && !left[i] {
+			n.Do, n.Rule = policy.Discard, t.recorded.gone
+		}
+	}
+}
+
+// inform has the facts tell what is kept of the content. An expression cannot fail for want of the
+// author: noAuthor is set then.
+func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
+	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is gone") })
+	f.Header = sync.OnceValues(func() (map[string]string, error) {
+		h, err := r.header("all of the header")
+		return fields.Texts(h.Bytes()), err
+	})
+	f.Field = func(name string) (string, bool, error) {
+		if text, kept := r.Past.Inputs.Get(inField + name); kept {
+			return strings.TrimPrefix(text, ":"), text != "", nil
+		}
+		if subject := r.mail.Subject; name == "subject" && asWritten(subject) {
+			return strings.TrimSpace(subject), true, nil
+		}
+		if r.mail.Content == nil {
+			return "", false, r.Past.Miss("header[" + strconv.Quote(name) + "]")
+		}
+		all, err := f.Header()
+		text, there := all[name]
+		return text, there, err
+	}
+	f.Author = func() mail.Address {
+		h, err := r.authors()
+		*noAuthor = *noAuthor || err != nil
+		return author(h)
+	}
+}
+
+// asWritten reports whether a subject on record is certainly what rules have seen: it was neither cut,
+// nor decoded, nor folded in another way. One that is decoded for its length has more than 60 octets.
+func asWritten(subject string) bool {
+	const surelyWhole = 60
+	return subject != "" && len(subject) <= surelyWhole && !eightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
+}
+
+// open reads the content as the client has sent it; what names the loss where it is gone.
+func (r *Replayer) open(what string) (io.Reader, error) {
+	if r.mail.Content != nil {
+		if content, err := r.mail.Content(r.number(inSize)); err == nil {
+			return content, nil
+		}
+	}
+	return nil, r.Past.Miss(what)
+}
+
+func (r *Replayer) header(what string) (fields.Header, error) {
+	content, err := r.open(what)
+	if err != nil {
+		return nil, err
+	}
+	return fields.Read(bufio.NewReader(content), mostHeader)
+}
+
+// authors is a header that has the From fields.
+func (r *Replayer) authors() (fields.Header, error) {
+	text, kept := r.Past.Inputs.Get(inAuthors)
+	if !kept {
+		return r.header("from")
+	}
+	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), mostHeader)
+	return append(fields.Header{}, h...), err
+}
+
+// shown are the filters that would see the mail.
+func (r *Replayer) shown(s *session) (chain filter.Chain, err error) {
+	for _, f := range r.looks.Filters {
+		holds := false
+		for i := 0; !holds && i < len(s.tx.envelope.Recipients); i++ {
+			holds, err = f.If.Eval(s.facts(s.tx.envelope.Recipients[i].Address))
+			if err != nil && (!f.Skip || policy.NotKept(err)) {
+				return nil, err
+			}
+		}
+		if holds && (f.Most == 0 || s.tx.size <= f.Most) {
+			chain = append(chain, f)
+		}
+	}
+	return chain, nil
+}
+
+// filtered has the filters that would see the mail say what they said.
+func (r *Replayer) filtered(s *session, m *Mail) error {
+	chain, err := r.shown(s)
+	if err != nil {
+		return s.undecided(stageFilters, err)
+	}
+	said, _ := r.Past.Inputs.Get(inVerdict)
+	verdict := strings.SplitN(said, "\n", 3)
+	for _, f := range chain {
+		text, kept := r.Past.Inputs.Get(inFilter + f.Name)
+		if !kept || f.Filter == nil {
+			return s.undecided(stageFilters, r.Past.Miss("the answer of the filter "+f.Name))
+		}
+		score, found, _ := strings.Cut(text, " ")
+		n, _ := strconv.ParseFloat(score, 64) // we have written it
+		if m.Facts.Content.Filters == nil {
+			m.Facts.Content.Filters = map[string]policy.Found{}
+		}
+		m.Facts.Content.Filters[f.Name] = policy.Found{Score: n, Found: found}
+		if len(verdict) == 3 && verdict[0] == f.Name {
+			return r.obey(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
+		}
+	}
+	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // those behind it were not asked
+		return s.undecided(stageFilters, r.Past.Miss("the answers of the filters behind "+verdict[0]))
+	}
+	return nil
+}
+
+// obey does what a filter has decided.
+func (r *Replayer) obey(s *session, d *policy.Decision) error {
+	switch d.Do {
+	case policy.Reject, policy.Defer:
+		if err := complete(stageContent, d); err != nil {
+			return err
+		}
+		return s.refuse(stageFilters, d, "")
+	case policy.Discard:
+		s.tx.addRule(d.Rule)
+		return errDiscarded
+	case policy.Hold:
+		s.tx.treated.List = append(s.tx.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
+	}
+	return nil
+}
+
+// routed are the facts of the message as routers see them, without a recipient.
+func (r *Replayer) routed(s *session) *policy.Facts {
+	f := s.facts(mail.Address{})
+	f.Fields = policy.Fields{Name: s.clientName}
+	r.inform(f, new(bool))
+	f.Content, f.Author = nil, nil
+	if f.Size = r.mail.Stored; f.Size == 0 { // it was refused
+		f.Size = max(s.tx.size, s.tx.announced)
+	}
+	return f
+}
