@@ -4,6 +4,7 @@
 package need
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,6 +18,7 @@ import (
 // script asks for the modules of its language.
 func Program(t testing.TB, debian, name string, try ...string) string {
 	t.Helper()
+	note(t)
 	for _, dir := range []string{"", "/usr/sbin/", "/usr/local/sbin/"} {
 		path, err := exec.LookPath(dir + name)
 		if err != nil {
@@ -42,6 +44,7 @@ func Python(t testing.TB, debian string, modules ...string) string {
 // User is a user that a Debian package makes.
 func User(t testing.TB, debian, name string) *user.User {
 	t.Helper()
+	note(t)
 	u, err := user.Lookup(name)
 	if err != nil {
 		Absent(t, fmt.Sprintf("needs the user %s of the Debian package %s", name, debian))
@@ -64,4 +67,23 @@ func Absent(t testing.TB, why string) {
 		t.Fatal(why)
 	}
 	t.Skip(why)
+}
+
+// note adds the test's name to the file that NEED_LIST names, if any. So CI knows which tests
+// must skip on a machine without the packages.
+func note(t testing.TB) {
+	t.Helper()
+	path := os.Getenv("NEED_LIST")
+	if path == "" {
+		return
+	}
+	name, _, _ := strings.Cut(t.Name(), "/")
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
+	if err == nil {
+		_, err = fmt.Fprintln(f, name)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }

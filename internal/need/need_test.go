@@ -1,6 +1,8 @@
 package need
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -54,5 +56,15 @@ func TestPresence(t *testing.T) {
 	})
 	if o.skipped+o.failed != "" {
 		t.Error(o.skipped, o.failed)
+	}
+}
+
+func TestWhoAsksIsListed(t *testing.T) {
+	list := filepath.Join(t.TempDir(), "needs")
+	t.Setenv("NEED_LIST", list)
+	t.Run("part", func(t *testing.T) { Program(t, "dash", "sh") })
+	User(t, "base-passwd", "root")
+	if got, err := os.ReadFile(list); err != nil || string(got) != strings.Repeat(t.Name()+"\n", 2) {
+		t.Errorf("the list is %q, %v", got, err)
 	}
 }
