@@ -58,6 +58,22 @@ func TestFoldIsTheSameHoweverBatched(t *testing.T) {
 	})
 }
 
+// A long batch is not taken for an entry that is stuck.
+func TestEachEntryHasItsOwnAge(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+		var logs []*raft.Log
+		for i := uint64(2); i < 5; i++ {
+			logs = append(logs, &raft.Log{Index: i, Term: 3, Type: raft.LogCommand, Data: []byte("slow")})
+		}
+		go all[0].g.fsm.ApplyBatch(logs)
+		time.Sleep(7 * time.Second)
+		if age := all[0].g.fsm.Age(); age != time.Second {
+			t.Errorf("a second into the third entry the age is %v", age)
+		}
+		time.Sleep(3 * time.Second)
+	})
+}
+
 // The running digest tells what was folded, in what order and with what
 // results (PROTOCOL 23).
 func TestRunningDigestTellsWhatWasFolded(t *testing.T) {

@@ -262,9 +262,13 @@ func (g *Group) Row(key []byte) []byte {
 	return row
 }
 
-// DiskAge is how long the oldest write or apply under way has been waiting.
+// DiskAge is how long the oldest write or fold under way has been waiting for the disk.
 func (g *Group) DiskAge() time.Duration {
-	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), g.fsm.Age())
+	fold := g.fsm.Age()
+	if fold > 0 && fold < stuckFold { // on a busy machine it may just wait for a processor
+		fold = min(fold, g.o.State.OldestRead())
+	}
+	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), fold)
 }
 
 // Owes reports whether something is not synced yet that this replica has appended as
@@ -274,6 +278,9 @@ func (g *Group) Owes() bool { return g.o.Entries.Synced() != math.MaxUint64 }
 // silent reports whether this replica must fall silent as a leader, so that
 // others elect (PROTOCOL 30).
 func (g *Group) silent() bool { return g.DiskAge() > SlowDisk && !g.o.Excused() }
+
+// stuckFold is from when on the fold of an entry counts as a disk that hangs, whatever it waits for.
+const stuckFold = 5 * time.Second
 
 // SlowDisk is from what age of a write on a disk is slow.
 const SlowDisk = time.Second

@@ -36,11 +36,15 @@ type sum struct {
 func (s *sum) Restored() { s.restored.Add(1) }
 
 func (s *sum) Apply(view View, batch Batch, e Entry) []Result {
-	if string(e.Data) == "panic" {
+	switch string(e.Data) {
+	case "panic":
 		panic("as told")
-	}
-	if string(e.Data) == "slow" {
+	case "slow":
 		time.Sleep(3 * time.Second)
+	case "stuck":
+		time.Sleep(2 * stuckFold)
+	case "read":
+		view.Get([]byte("before"))
 	}
 	batch.Set(e.Data, []byte("1"))
 	return []Result{Result(len(e.Data))}

@@ -151,11 +151,9 @@ func TestSilentWhileSlow(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		excused := false
 		b.g.o.Excused = func() bool { return excused }
-		folded := make(chan struct{})
-		go func() {
-			defer close(folded)
-			b.g.fsm.Apply(&raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: []byte("slow")})
-		}()
+		b.disk.begin()
+		written := make(chan error)
+		go func() { written <- b.o.Entries.SetUint64([]byte("test"), 1) }()
 		time.Sleep(SlowDisk / 2)
 		if b.g.silent() {
 			t.Error("silent before a second has passed")
@@ -167,7 +165,10 @@ func TestSilentWhileSlow(t *testing.T) {
 		if excused = true; b.g.silent() {
 			t.Error("silent with everybody else")
 		}
-		<-folded
+		b.disk.end()
+		if err := <-written; err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -24,12 +24,18 @@ type hang struct {
 	now atomic.Pointer[chan struct{}]
 	// unread is how often the data of a snapshot cannot be opened.
 	unread atomic.Int32
+	// reads has reads of tables wait instead.
+	reads atomic.Bool
 }
 
 var _ errorfs.Injector = (*hang)(nil)
 
 func (h *hang) MaybeError(op errorfs.Op) error {
-	if waits := h.now.Load(); waits != nil && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
+	hangs := op.Kind.ReadOrWrite() == errorfs.OpIsWrite
+	if h.reads.Load() {
+		hangs = op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".sst")
+	}
+	if waits := h.now.Load(); waits != nil && hangs {
 		<-*waits
 	}
 	if op.Kind == errorfs.OpOpen && strings.HasSuffix(op.Path, ".data") && h.unread.Add(-1) >= 0 {
@@ -104,6 +110,37 @@ func TestHungDiskOffersTheOffice(t *testing.T) {
 		first.disk.end()
 		wait(t, "it follows when its disk is well", func() bool { return first.has("after") && first.g.Leader() == next.o.Self })
 	})
+}
+
+// A fold that lacks processor time says nothing about the disk. One that waits for a read
+// does, and one that does not end is given up like a disk that hangs.
+func TestWhichFoldsAreTheDisksFault(t *testing.T) {
+	for _, c := range []struct {
+		entry string
+		after time.Duration
+		slow  bool
+	}{
+		{"slow", 2 * time.Second, false},
+		{"read", 2 * time.Second, true},
+		{"stuck", stuckFold + time.Second, true},
+	} {
+		t.Run(c.entry, func(t *testing.T) {
+			hung(t, func(t *testing.T, _ []*bench, first *bench) {
+				if err := first.store.FlushState(); err != nil {
+					t.Fatal(err)
+				}
+				first.disk.reads.Store(true)
+				if c.entry == "read" {
+					first.disk.begin()
+				}
+				first.write(c.entry)
+				time.Sleep(c.after)
+				if age := first.g.DiskAge(); age > SlowDisk != c.slow || first.g.fsm.Age() == 0 {
+					t.Errorf("the disk's age is %v, that of the fold %v", age, first.g.fsm.Age())
+				}
+			})
+		})
+	}
 }
 
 // Where the disks of others hang as well nobody could be elected: the leader

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -91,6 +92,9 @@ func (st *State) Restoring() bool { return st.head.Load().Restoring }
 // Oldest is how long the oldest commit under way has been waiting, in
 // nanoseconds; 0 if none is (PROTOCOL 30).
 func (st *State) Oldest() int64 { return int64(st.writes.Oldest()) }
+
+// OldestRead is how long the oldest read of a file has been waiting, for whichever shard; 0 if none is.
+func (st *State) OldestRead() time.Duration { return st.store.reads.Oldest() }
 
 // Durable is the index that the state survives a crash with at least.
 func (st *State) Durable() uint64 {

@@ -79,6 +79,7 @@ type Store struct {
 	dead   chan struct{}         // closed when cause is set
 	wedged atomic.Bool           // a commit panicked; Pebble keeps its lock
 	stalls atomic.Int64
+	reads  raftlog.Stopwatch
 	// syncing are the commits that nobody waits for.
 	syncing sync.WaitGroup
 	recent  int64 // bytes of decoded entries that all logs keep together
@@ -138,7 +139,7 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.o.FS = s.ballast.FS()
+	s.o.FS = filesystem.TimeReads(s.ballast.FS(), s.reads.Start)
 	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recent, minCache))
 	defer s.cache.Unref() // the Pebbles hold their own references
 	if err := s.openPebbles(); err != nil {

@@ -60,7 +60,7 @@ type FSM struct {
 	failed atomic.Bool
 
 	epoch time.Time    // what since counts from
-	since atomic.Int64 // when the fold under way began; 0 while none is
+	since atomic.Int64 // when the fold of the entry at hand began; 0 while there is none
 
 	// newest is the newest committed configuration that came in an entry.
 	newest atomic.Pointer[Configuration]
@@ -119,7 +119,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		return answers
 	}
 	start := time.Now()
-	f.since.Store(max(int64(start.Sub(f.epoch)), 1))
+	f.beginEntry()
 	defer f.since.Store(0)
 	if err := f.fold(logs, answers); err != nil {
 		f.fail(err)
@@ -129,7 +129,9 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	return answers
 }
 
-// Age is how long the fold under way has taken.
+func (f *FSM) beginEntry() { f.since.Store(max(int64(time.Since(f.epoch)), 1)) }
+
+// Age is how long the fold of the entry at hand has taken; 0 while none is folded.
 func (f *FSM) Age() time.Duration {
 	since := f.since.Load()
 	if since == 0 {
@@ -162,6 +164,9 @@ func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 	for i, l := range logs {
 		if l.Index <= applied {
 			continue // replayed: its effects are in the state
+		}
+		if pending {
+			f.beginEntry()
 		}
 		at, applied, term, pending = l, l.Index, l.Term, true
 		switch place, isCheckpoint := checkpoint.In(l); {

@@ -5,6 +5,7 @@
 //
 //   - Reserve has files for the storage when clients have used up all that may be open.
 //   - Ballast.FS gives up a file that is kept for it when the disk is full, and tries again.
+//   - TimeReads tells when a read hangs.
 //   - ReportBlobs tells of a blob file that cannot be written before Pebble panics.
 //   - ForgetBlobs keeps what is hardly read again out of the page cache (log only).
 //   - WriteAhead makes the syncs of a write-ahead log cheaper (log only).

@@ -57,3 +57,36 @@ func (f timed) time(sync func() error) error {
 	}
 	return err
 }
+
+// TimeReads is the file system, which calls start before it opens a file or reads at an offset, and what
+// that returns afterwards.
+func TimeReads(fs vfs.FS, start func() (stop func())) vfs.FS { return timedReads{fs, start} }
+
+type timedReads struct {
+	vfs.FS
+	start func() (stop func())
+}
+
+// Unwrap implements vfs.FS.
+func (t timedReads) Unwrap() vfs.FS { return t.FS }
+
+// Open implements vfs.FS.
+func (t timedReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	defer t.start()()
+	f, err := t.FS.Open(name, o...)
+	if err != nil {
+		return nil, err
+	}
+	return timedReader{f, t.start}, nil
+}
+
+type timedReader struct {
+	vfs.File
+	start func() (stop func())
+}
+
+// ReadAt implements vfs.File.
+func (f timedReader) ReadAt(b []byte, at int64) (int, error) {
+	defer f.start()()
+	return f.File.ReadAt(b, at)
+}
