@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"syscall"
 
@@ -66,7 +67,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 		return nil, fmt.Errorf("open %s: %w", what, err)
 	}
 	o.FS = filesystem.Watch(o.FS, func(l filesystem.Length) { m.Raise(l.Number, uint64(l.Bytes)) })
-	db, err := pebble.Open(dir, o)
+	db, err := s.openOrGiveUp(dir, o)
 	if errors.Is(err, syscall.EAGAIN) { // of its lock
 		return nil, inUse(s.o.Dir)
 	}
@@ -74,6 +75,33 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 		return nil, fmt.Errorf("open %s in %s: %w", what, dir, s.named(what, err))
 	}
 	return db, nil
+}
+
+// ErrNoFlush says that a store was given up while it was opened. It keeps its lock until the process ends.
+var ErrNoFlush = errors.New("the newest entries of the log cannot be written to a table")
+
+// openOrGiveUp is pebble.Open, which waits for a flush and repeats it for ever where it fails. That
+// cannot be called off: so the goroutine of the flush is ended, and the one that waits is left behind.
+func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) {
+	type result struct {
+		db  *pebble.DB
+		err error
+	}
+	var opened atomic.Bool
+	done := make(chan result, 1)
+	o.EventListener.FlushEnd = func(i pebble.FlushInfo) {
+		if i.Err != nil && !opened.Load() && (s.Err() != nil || errors.Is(i.Err, syscall.ENOSPC)) {
+			done <- result{err: fmt.Errorf("%w: %w", ErrNoFlush, i.Err)}
+			runtime.Goexit()
+		}
+	}
+	go func() {
+		db, err := pebble.Open(dir, o)
+		opened.Store(true)
+		done <- result{db, err}
+	}()
+	r := <-done
+	return r.db, r.err
 }
 
 // Raise has files written in the format of the level from now on, which older programs may

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"errors"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -129,5 +131,35 @@ func TestFullDisk(t *testing.T) {
 	store(t, l, entries(2, 20, 1, 100_000)...)
 	if u := s.Usage(); u.Full == 0 || s.Err() != nil {
 		t.Errorf("full %d times: %v", u.Full, s.Err())
+	}
+}
+
+// A store that cannot write what its log has replayed says so, and loses nothing by that.
+func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
+	for _, file := range []string{".sst", "MANIFEST"} {
+		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
+			t.Run(file+" "+cause.Error(), func(t *testing.T) {
+				mem := vfs.NewCrashableMem()
+				s := open(t, mem)
+				store(t, logOf(t, s), entries(1, 5, 1, 100)...)
+				mem = mem.CrashClone(vfs.CrashCloneCfg{})
+				shut(t, s)
+				o := options(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, file) {
+						return cause
+					}
+					return nil
+				})))
+				o.Fatal = func(error) {}
+				if _, err := Open(o); !errors.Is(err, cause) {
+					t.Fatalf("it ends with %v", err)
+				}
+				s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}))
+				defer shut(t, s)
+				if last, _ := logOf(t, s).LastIndex(); last != 5 {
+					t.Errorf("the log ends at %d", last)
+				}
+			})
+		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/cluster/store"
 	"quorumta/delivery"
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
@@ -179,6 +180,10 @@ func (c *Cluster) Start(name string) {
 	p, err := c.open(m)
 	if err != nil && m.disk.Filled() {
 		c.log.note("%s does not start, for its disk is full: %v", name, err)
+		if errors.Is(err, store.ErrNoFlush) { // the process ends, and its lock with it
+			c.log.leftBehind.Store(true)
+			m.disk = m.disk.PowerLoss(100, c.random)
+		}
 		return
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type diary struct {
 	leaderless bool // messages went elsewhere than where they would be known again
 	complaints []string
 	heard      func(on, shard, message string) // nil: nobody listens
+	// leftBehind says that a store was given up, whose goroutines never end.
+	leftBehind atomic.Bool
 }
 
 const (
