@@ -143,6 +143,7 @@ func (n *Node) openStores(shard ShardID) (spec group.Options, err error) {
 		Failed:        n.err,
 		Joining:       func() bool { return n.identity.Stage(shard) == identity.Blank },
 		Joined:        func() error { return n.identity.Set(identity.Held, shard) },
+		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
 		Framed:        func() bool { return n.atlas.Now().Level >= framedLevel },
 		Peers:         groupPeers{n},
@@ -223,4 +224,10 @@ func (n *Node) openAll() error {
 		n.ready = append(n.ready, spec)
 	}
 	return nil
+}
+
+// assigned reports whether the map gives a shard to a node.
+func (n *Node) assigned(shard ShardID, id raft.ServerID) bool {
+	s, _ := n.atlas.Now().Shard(shard)
+	return slices.Contains(s.Replicas, string(id))
 }

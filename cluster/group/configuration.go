@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/fold"
+	"quorumta/cluster/group/journal"
 )
 
 // split tells the voters from the others.
@@ -49,6 +50,17 @@ func (r *replica) voters() []raft.ServerID {
 
 // member reports whether the replica is in the newest configuration.
 func (r *replica) member(id raft.ServerID) bool { return slices.ContainsFunc(r.latest(), is(id)) }
+
+// newVoter reports whether a candidate may have got its vote by entries that this replica lacks: it has
+// a longer log, and the map gives it the shard (PROTOCOL 56). now is nil before Raft is there.
+func (r *replica) newVoter(now *raft.Raft, candidate raft.ServerID, end journal.Position) bool {
+	if now == nil || r.g.o.Assigned == nil {
+		return false
+	}
+	voters, _ := split(now.GetConfiguration().Configuration().Servers)
+	own := r.end()
+	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.Assigned(candidate)
+}
 
 // Configuration is who replicates the shard by the newest configuration that
 // this replica knows to be committed, and the index of its entry; both are zero

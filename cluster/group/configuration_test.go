@@ -391,3 +391,37 @@ func TestSnapshotForWhoComesBack(t *testing.T) {
 		})
 	}
 }
+
+// A voter that was away while another one was added votes for that one when the leader is lost:
+// together they are a majority, and the new one alone has all of the log (PROTOCOL 56).
+func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
+	for _, assigned := range []bool{true, false} {
+		t.Run(fmt.Sprint("assigned ", assigned), func(t *testing.T) {
+			growing(t, 4, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+				first, added := leader(t, all), all[3]
+				others := except(all[:3], first)
+				away, removed := others[0], others[1]
+				wait(t, "all have a log", func() bool { return away.g.Status().Last > 1 })
+				away.unassigned.Store(!assigned)
+				for _, b := range except(all, away) {
+					net.Cut(away.name, b.name)
+				}
+				add(t, all, added)
+				drop(t, all, removed, first)
+				if err := first.put("last"); err != nil {
+					t.Fatal(err)
+				}
+				first.end()
+				removed.end()
+				net.Heal()
+				time.Sleep(30 * time.Second)
+				if _, leads := added.g.Term(); leads != assigned {
+					t.Fatalf("the new voter leads: %t", leads)
+				}
+				if assigned && !away.has("last") {
+					t.Error("what was committed has not reached the voter that was away")
+				}
+			})
+		})
+	}
+}

@@ -62,6 +62,8 @@ type Options struct {
 	// snapshot. What it notes must be durable when it returns: from then on an
 	// empty log is a lost one. Nil: Joining's side has noted it already.
 	Joined func() error
+	// Assigned reports whether the cluster's map gives the shard to a node (PROTOCOL 56). Nil: to none.
+	Assigned func(raft.ServerID) bool
 	// Connect opens the stream layer of one opening of the group; lost is
 	// called when a peer's connection to us breaks, and does not block.
 	Connect func(lost func(peer string)) *wire.Layer

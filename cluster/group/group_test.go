@@ -89,7 +89,9 @@ type bench struct {
 	g       *Group
 	machine *sum
 	passive bool
-	stop    func()
+	// unassigned says that its map gives the shard to nobody.
+	unassigned atomic.Bool
+	stop       func()
 }
 
 // inBubble runs f with the replicas of one shard, none of which runs yet.
@@ -164,6 +166,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	if last, _ := b.o.Entries.Tail(); last == 0 && slices.Contains(founders, name) {
 		must(Bootstrap(b.o, servers))
 	}
+	b.o.Assigned = func(raft.ServerID) bool { return !b.unassigned.Load() }
 	b.o.Joining = func() bool { return !slices.Contains(founders, name) }
 	b.g, err = New(b.o)
 	must(err)

@@ -124,6 +124,9 @@ func (g *Group) open() (*replica, error) {
 		Send:     g.sender(r.agent),
 		Traced:   g.traced,
 		Log:      config.Logger,
+		NewVoter: func(id raft.ServerID, term, index uint64) bool {
+			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
+		},
 	})
 	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool {
 		now := started.Load()

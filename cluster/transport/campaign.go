@@ -89,6 +89,23 @@ func (t *Transport) note(rpc raft.RPC) {
 	}
 }
 
+// introduce has Raft hear a candidate that is no voter in this replica's configuration (PROTOCOL 56).
+// Raft looks for the ID of a request in its configuration, and uses the address for all else: so the
+// request gets this replica's own ID.
+func (t *Transport) introduce(rpc raft.RPC) {
+	as := func(h *raft.RPCHeader, term, index uint64) {
+		if t.o.NewVoter != nil && t.o.NewVoter(raft.ServerID(h.ID), term, index) {
+			h.ID = t.header().ID
+		}
+	}
+	switch req := rpc.Command.(type) {
+	case *raft.RequestPreVoteRequest:
+		as(&req.RPCHeader, req.LastLogTerm, req.LastLogIndex)
+	case *raft.RequestVoteRequest:
+		as(&req.RPCHeader, req.LastLogTerm, req.LastLogIndex)
+	}
+}
+
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if args.LeadershipTransfer && args.Term != t.campaigns.granted.Load() {

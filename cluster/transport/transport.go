@@ -59,6 +59,9 @@ type Options struct {
 	// Blank tells whether the replica has nothing yet: it knows no
 	// configuration to judge a candidate by, and gives no vote.
 	Blank func() bool
+	// NewVoter reports whether a candidate, whose log ends there, may have got its vote by entries that
+	// this replica lacks. Nil: never.
+	NewVoter func(candidate raft.ServerID, term, index uint64) bool
 	// Member reports whether the peer is in the shard's newest configuration.
 	Member func(peer raft.ServerID) bool
 	// Holds reports whether the replica's log has the entry, or its snapshot
@@ -299,6 +302,7 @@ func (t *Transport) guard(rpc raft.RPC) {
 		return
 	}
 	t.note(rpc)
+	t.introduce(rpc)
 	t.give(rpc)
 }
 

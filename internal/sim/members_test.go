@@ -333,6 +333,9 @@ func (c *Cluster) newest() (m control.Map) {
 // present incarnations, and as many as there should be.
 func (c *Cluster) placed() error {
 	m := c.newest()
+	if len(m.Members) == 0 {
+		return errors.New("no node runs")
+	}
 	want := cmp.Or(m.WantShards, len(slices.DeleteFunc(slices.Clone(m.Members), isWitness)))
 	if got := len(slices.DeleteFunc(slices.Clone(m.Shards), func(s control.Shard) bool { return s.Retiring })); got != want {
 		return fmt.Errorf("%d shards take mail instead of %d", got, want)
