@@ -357,6 +357,7 @@ func (c *Cluster) Close() {
 		c.Stop(name)
 	}
 	c.graves.Wait()
+	time.Sleep(time.Minute) // a dial goes on after its call, until its own time is up
 }
 
 // Leader is the name of the node that holds the shard's office, or any that
