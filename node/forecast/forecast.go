@@ -5,22 +5,17 @@ package forecast
 
 import (
 	"context"
-	"fmt"
-	"io"
-	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
+	"quorumta/internal/fault"
 	"quorumta/internal/mail"
-	"quorumta/internal/policy"
 	"quorumta/internal/refusals"
 	"quorumta/queue"
 	"quorumta/queue/event"
-	"quorumta/queue/search/words"
 	"quorumta/smtp"
 )
 
@@ -46,6 +41,11 @@ type recorded struct {
 	report  *event.Accepted
 	// greylisted says of the keys that today's configuration asks for whether they were new.
 	greylisted map[string]bool
+	// count is for how many refusals it stands. unplayable says that what rules were shown is not on record.
+	count      int
+	unplayable bool
+	// fates are what the sides make of it: today's, and the other one.
+	fates [2][]fate
 }
 
 // takenBy is the router that the history names for a recipient's delivery; "" where it has none.
@@ -73,21 +73,19 @@ func (m *recorded) takenBy(to mail.Address) string {
 	return ""
 }
 
-// run is one forecast.
+// run is one forecast. The record is read, played through today's configuration, and played through the
+// other one and added up: each by a goroutine, which hands the mail on in batches.
 type run struct {
 	Options
 	sides [2]*side
+	// tally and told, which is when the run has last said how far it is, belong to the last goroutine.
 	tally tally
-	// now is the time of the mail at hand, which never goes back.
-	now time.Time
-	// began is when the run began, worked when it has last rested, told when it has last said how far it is.
-	began, worked, told time.Time
-	played              int
+	told  time.Time
 }
 
 // Run plays the mail, and returns what would change.
 func Run(ctx context.Context, o Options) (*api.Forecast, error) {
-	r := &run{Options: o, began: time.Now(), worked: time.Now(), told: time.Now()}
+	r := &run{Options: o, told: time.Now()}
 	r.tally.keepsDetails = o.Details
 	forgetOtherFilters(o.Today.File, o.Tomorrow)
 	for i, c := range []*Configuration{o.Today, o.Tomorrow} {
@@ -96,35 +94,46 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 			return nil, err
 		}
 	}
-	refused := o.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: o.Since, Until: o.Until}}})
-	refusal := func(one *refusals.Refusal) error { return r.refusal(ctx, one) }
-	stale, err := o.Queue.Histories(ctx, queue.Span{From: queue.FirstID(o.Since), Before: queue.FirstID(o.Until)}, func(h *queue.History) error {
-		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), refusal); err != nil {
+	var missing []string
+	read, played := make(chan []*recorded, ahead), make(chan []*recorded, ahead)
+	err := together(ctx,
+		func(ctx context.Context) (err error) {
+			defer close(read)
+			missing, err = (&reader{Options: o, out: read}).read(ctx)
 			return err
-		}
-		return r.message(ctx, h)
-	})
-	if err == nil && !r.late() {
-		err = refused.Until(ctx, time.Time{}, refusal)
-	}
-	if err == queue.ErrEnough {
-		err = nil
-	}
-	if err == nil && len(r.tally.details) > 0 {
-		err = r.sendPart()
-	}
+		},
+		func(ctx context.Context) error {
+			defer close(played)
+			return r.playToday(ctx, read, played)
+		},
+		func(ctx context.Context) error { return r.playTomorrow(ctx, played) },
+	)
 	if err != nil {
 		return nil, err
 	}
 	f := r.tally.forecast()
-	f.Since, f.Until = api.Time{Time: o.Since}, api.Time{Time: o.Until}
-	if len(stale) > 0 {
-		f.Notes = append(f.Notes, "The newest mail may be missing: no leader is in reach for shards "+strings.Trim(fmt.Sprint(stale), "[]")+".")
-	}
-	for _, node := range slices.Sorted(maps.Keys(refused.Missing)) {
-		f.Notes = append(f.Notes, "Missing: "+refused.Missing[node].Error()+".")
-	}
+	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, append(f.Notes, missing...)
 	return f, nil
+}
+
+// together runs the steps beside each other. The first that fails or panics ends the others.
+func together(ctx context.Context, steps ...func(context.Context) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	var all fault.Group
+	for _, step := range steps {
+		all.Go(func() {
+			err := context.Canceled // unless the step returns
+			defer func() {
+				if err != nil {
+					stop(err)
+				}
+			}()
+			err = step(ctx)
+		})
+	}
+	all.Wait()
+	return context.Cause(ctx)
 }
 
 // forgetOtherFilters marks the filters of a configuration that are others than those of their names today.
@@ -140,105 +149,58 @@ func forgetOtherFilters(today *config.File, c *Configuration) {
 	}
 }
 
-// message plays one that was accepted.
-func (r *run) message(ctx context.Context, h *queue.History) error {
-	a := h.Accepted()
-	if a.Resent.Of != "" {
-		return nil // no rule has decided about it
-	}
-	m := &recorded{history: h, Recorded: smtp.Recorded{
-		At: h.Records[0].At, Node: a.Submitter.Node, Client: a.Client, Stage: "data", From: a.Envelope.From.String(),
-		To: make([]string, len(a.Envelope.Recipients)), Inputs: policy.Inputs(a.Inputs), Subject: a.Subject, Stored: a.Size,
-	}}
-	for i := range m.To {
-		m.To[i] = a.Envelope.Recipients[i].Address.String()
-	}
-	r.tally.message(h)
-	switch {
-	case a.Inputs != "" && r.Queue.HasContent(h):
-		m.Content = func(size int64) (io.Reader, error) { return r.Queue.Sent(ctx, h, size) }
-	case a.Inputs != "":
-	case a.Client.Listener == "":
-		m.report = a
-	default:
-		r.tally.lacks(m, len(m.To), "what rules were shown, since the mail came before the last upgrade was finished")
-		return r.rest(ctx)
-	}
-	return r.play(ctx, m)
-}
-
-// refusal plays one, unless no configuration would have changed it.
-func (r *run) refusal(ctx context.Context, one *refusals.Refusal) error {
-	if one.Inputs == "" {
-		return nil
-	}
-	m := &recorded{Recorded: smtp.Recorded{
-		At: one.At, Node: one.Node, Stage: one.Stage, From: one.From, To: one.To, Inputs: policy.Inputs(one.Inputs),
-		Client: event.Client{IP: one.Client, Name: one.Name, Helo: one.Helo, Login: one.Login, Listener: one.Listener},
-	}}
-	m.Refused.Rule, m.Refused.Reply = one.Rule, one.Reply
-	r.tally.refusal(one.Count)
-	if one.Count > 1 {
-		r.tally.lacks(m, one.Count-1, "the recipients of refusals that came in floods, and were only counted")
-	}
-	return r.play(ctx, m)
-}
-
-func (r *run) play(ctx context.Context, m *recorded) error {
-	if m.At.Before(r.now) {
-		m.At = r.now
-	}
-	r.now = m.At
-	before, err := r.sides[0].play(ctx, m)
-	if err != nil {
-		return err
-	}
-	after, err := r.sides[1].play(ctx, m)
-	if err != nil {
-		return err
-	}
-	r.tally.add(m, before, after)
-	return r.rest(ctx)
-}
-
-const (
-	// stint is how many messages are played between two looks at the clock.
-	stint = 64
-	// easy is how long clients may wait for the queue before a forecast gives way to them. It rests at most
-	// mostRest times as long as it has worked.
-	easy     = 50 * time.Millisecond
-	mostRest = 9
-	// mostDetails is how many decisions wait to be told.
-	mostDetails = 1000
-)
-
-// rest gives way to mail, and says how far the run is.
-func (r *run) rest(ctx context.Context) error {
-	if r.played++; r.played%stint != 0 && len(r.tally.details) < mostDetails {
-		return nil
-	}
-	if r.late() {
-		return queue.ErrEnough
-	}
-	if strain := r.Queue.Strain(); strain > easy {
-		select {
-		case <-time.After(min(time.Since(r.worked)*min(strain/easy, mostRest), time.Second)):
-		case <-ctx.Done():
-			return ctx.Err()
+// playToday plays the first side. It comes first since the other one learns from it what greylisting knew.
+func (r *run) playToday(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
+	for batch := range in {
+		for _, m := range batch {
+			if m.fates[0], err = r.sides[0].play(ctx, m); err != nil {
+				return err
+			}
+		}
+		if err := handOn(ctx, out, batch); err != nil {
+			return err
 		}
 	}
-	var err error
-	if time.Since(r.told) >= time.Second || len(r.tally.details) >= mostDetails {
-		err = r.sendPart()
-	}
-	r.worked = time.Now()
-	return err
+	return nil
 }
 
-func (r *run) late() bool { return r.Most > 0 && time.Since(r.began) > r.Most }
+// mostDetails is how many decisions wait to be told.
+const mostDetails = 1000
 
-func (r *run) sendPart() error {
-	part := &api.ForecastPart{Reached: &api.Time{Time: r.now}, Decisions: r.tally.details}
+// playTomorrow plays the second side, adds up, and says how far the run is.
+func (r *run) playTomorrow(ctx context.Context, in <-chan []*recorded) (err error) {
+	var reached time.Time
+	for batch := range in {
+		due := time.Since(r.told) >= time.Second
+		for _, m := range batch {
+			if m.fates[1], err = r.sides[1].play(ctx, m); err != nil {
+				return err
+			}
+			r.tally.add(m)
+			if reached = m.At; due || len(r.tally.details) >= mostDetails {
+				if due, err = false, r.sendPart(reached); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	if len(r.tally.details) > 0 && ctx.Err() == nil {
+		return r.sendPart(reached)
+	}
+	return nil
+}
+
+func (r *run) sendPart(reached time.Time) error {
+	part := &api.ForecastPart{Reached: &api.Time{Time: reached}, Decisions: r.tally.details}
 	r.told, r.tally.details = time.Now(), nil
 	return r.Tell(part)
+}
+
+func handOn(ctx context.Context, out chan<- []*recorded, batch []*recorded) error {
+	select {
+	case out <- batch:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }

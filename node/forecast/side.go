@@ -144,6 +144,9 @@ type fate struct {
 
 // play has the mail taken and routed, and returns a fate for each recipient that its client has named.
 func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
+	if m.unplayable {
+		return nil, nil
+	}
 	s.mail = m
 	var p *smtp.Replayed
 	if m.report != nil {

@@ -56,7 +56,20 @@ func (t *tally) message(h *queue.History) {
 	}
 }
 
-func (t *tally) refusal(count int) { t.Refusals, t.refused = t.Refusals+count, t.refused+count }
+// add counts mail that both sides have had.
+func (t *tally) add(m *recorded) {
+	if t.Refusals, t.refused = t.Refusals+m.count, t.refused+m.count; m.history != nil {
+		t.message(m.history)
+	}
+	if m.count > 1 {
+		t.lacks(m, m.count-1, "the recipients of refusals that came in floods, and were only counted")
+	}
+	if m.unplayable {
+		t.lacks(m, len(m.To), "what rules were shown, since the mail came before the last upgrade was finished")
+		return
+	}
+	t.compare(m, m.fates[0], m.fates[1])
+}
 
 // lacks counts decisions of some mail that cannot be played at all.
 func (t *tally) lacks(m *recorded, n int, what string) {
@@ -77,8 +90,8 @@ func decisionOf(m *recorded, to string) api.Decision {
 	return d
 }
 
-// add compares what both sides make of some mail.
-func (t *tally) add(m *recorded, before, after []fate) {
+// compare counts what differs in what the sides make of some mail.
+func (t *tally) compare(m *recorded, before, after []fate) {
 	t.Decisions += len(before)
 	if b := &before[0]; b.unknown == "" && refuses(&b.Fate) != (m.history == nil) {
 		t.otherwise++
