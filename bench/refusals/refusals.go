@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"net/textproto"
 	"os"
@@ -26,8 +27,8 @@ type Command struct {
 	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes  int           `help:"Nodes." default:"3"`
 	Count  int64         `help:"Refusals, each of another sender." default:"1000000"`
-	Rounds int           `help:"Rounds of relaying, each without refusals and with so many an hour." default:"7"`
-	For    time.Duration `help:"Length of each half of a round." default:"5s"`
+	Rounds int           `help:"Rounds of relaying, each without refusals and with so many an hour." default:"80"`
+	For    time.Duration `help:"Length of each half of a round." default:"1500ms"`
 }
 
 // The verdict: what the refusals may take of the disks and of the relay rate, and how long a search may.
@@ -65,11 +66,11 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	size := sizeOf(t)
 	fmt.Printf("%d refusals take %.1f MB on all disks, and %v of processor time each\nthe one before them is found after %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
-	kept, err := c.relay(ctx, t)
+	kept, doubt, err := c.relay(ctx, t)
 	if err != nil {
 		return err
 	}
-	fmt.Printf("beside so many an hour the relay rate is %.1f %% of that without (median of %d)\n", 100*kept, c.Rounds)
+	fmt.Printf("beside so many an hour the relay rate is %.1f %% of that without (standard error %.1f, %d rounds)\n", 100*kept, 100*doubt, c.Rounds)
 	if size > mostBytes || found > mayTake || kept < 1-mayLose {
 		return errors.New("the refusals cost too much")
 	}
@@ -143,30 +144,45 @@ func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	return times[len(times)/2], nil
 }
 
-// relay is the share of the relay rate that is left beside a flood.
-func (c *Command) relay(ctx context.Context, t *trial.Trial) (float64, error) {
-	var shares []float64
-	for round := range c.Rounds {
-		var relayed [2]float64 // without and with
-		for _, with := range []int{round % 2, 1 - round%2} {
-			beside, stop := context.WithCancel(ctx)
-			var flooding errgroup.Group
-			if with == 1 {
-				flooding.Go(func() error { return flood(beside, t, c.Count, time.Hour/time.Duration(c.Count)) })
-			}
-			before := t.Sink.Stats().Messages
-			_, err := t.Load(ctx, load.Options{Duration: c.For})
-			relayed[with] = float64(t.Sink.Stats().Messages - before)
-			stop()
-			if err := errors.Join(err, flooding.Wait()); err != nil {
-				return 0, err
-			}
+// relay is the share of the relay rate that is left beside a flood, and the standard error of that. The
+// rate swings by a tenth within seconds, so one load goes on through many short rounds.
+func (c *Command) relay(ctx context.Context, t *trial.Trial) (share, doubt float64, err error) {
+	sending, enough := context.WithCancel(ctx)
+	sent := make(chan error, 1)
+	go func() {
+		_, err := t.Load(sending, load.Options{})
+		sent <- err
+	}()
+	time.Sleep(2 * time.Second) // until it flows
+	var without, lost, squares float64
+	for round := 0; round < c.Rounds && err == nil; round++ {
+		var rates [2]float64 // without and with
+		first := rand.IntN(2)
+		for _, with := range []int{first, 1 - first} {
+			var failed error
+			rates[with], failed = c.rate(ctx, t, with == 1)
+			err = errors.Join(err, failed)
 		}
-		shares = append(shares, relayed[1]/relayed[0])
+		d := rates[0] - rates[1]
+		without, lost, squares = without+rates[0], lost+d, squares+d*d
 	}
-	fmt.Printf("rounds: %.3f\n", shares)
-	slices.Sort(shares)
-	return shares[len(shares)/2], nil
+	enough()
+	n := float64(c.Rounds)
+	return 1 - lost/without, math.Sqrt((squares-lost*lost/n)*n/max(n-1, 1)) / without, errors.Join(err, <-sent)
+}
+
+// rate is how many messages a second are relayed during half a round.
+func (c *Command) rate(ctx context.Context, t *trial.Trial, flooded bool) (float64, error) {
+	beside, stop := context.WithCancel(ctx)
+	var flooding errgroup.Group
+	if flooded {
+		flooding.Go(func() error { return flood(beside, t, c.Count, time.Hour/time.Duration(c.Count)) })
+	}
+	began, before := time.Now(), t.Sink.Stats().Messages
+	time.Sleep(c.For)
+	rate := float64(t.Sink.Stats().Messages-before) / time.Since(began).Seconds()
+	stop()
+	return rate, errors.Join(flooding.Wait(), ctx.Err())
 }
 
 func processorTime(t *trial.Trial) (all time.Duration) {
