@@ -47,7 +47,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 		m.told = func(x rules.Step) { t.policy.Explain(name, x) }
 	}
 	began, asked := s.server.o.Now(), time.Now()
-	d, err := within(ctx, t.policy.StageTime, stage, m)
+	d, err := s.within(ctx, stage, m)
 	if err == nil {
 		instead := d.IfTaken
 		if name == stageRcpt { // whom no rule takes is refused
@@ -128,14 +128,17 @@ func (s *session) delay(ctx context.Context, most time.Duration) {
 	}
 }
 
-// within has a stage decide in a time; rules never wait, but for names that have a time of
+// within has a stage decide in its time; rules never wait, but for names that have a time of
 // their own.
-func within(ctx context.Context, most time.Duration, stage Stage, m *Mail) (Decision, error) {
+func (s *session) within(ctx context.Context, stage Stage, m *Mail) (Decision, error) {
 	switch stage.(type) {
 	case Rules, ContentRules:
 		return stage.Decide(ctx, m)
 	}
-	ctx, cancel := context.WithTimeout(ctx, most)
+	if s.visit.replayed {
+		return stage.Decide(ctx, m)
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.tx.policy.StageTime)
 	defer cancel()
 	return stage.Decide(ctx, m)
 }

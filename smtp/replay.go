@@ -37,6 +37,9 @@ type Recorded struct {
 	Stored  int64
 	// Content reads the last so many octets of what is stored; nil where that is gone.
 	Content func(size int64) (io.Reader, error)
+
+	// author is the one in From, once it is read.
+	author *mail.Address
 }
 
 // Sender is the one that the client has named.
@@ -196,8 +199,7 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	r.mail, r.Past = m, policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true}}
-	r.inform(out.Facts, new(bool))
-	out.Facts.Content, out.Facts.Author = nil, nil
+	r.informOfHeader(out.Facts)
 	for i, to := range a.Envelope.Recipients {
 		out.Named = append(out.Named, Named{Address: m.To[i], Decision: accepted().Decision})
 		out.Recipients = append(out.Recipients, mail.Recipient{Address: to.Address, Original: originType + ";" + strconv.Itoa(i)})
@@ -217,7 +219,7 @@ func (p *Replayed) rest(end Named) {
 // session is that of the client on record.
 func (r *Replayer) session(ctx context.Context, p *port) *session {
 	m := r.mail
-	v := &visit{}
+	v := &visit{replayed: true}
 	v.addr, _ = netip.ParseAddr(m.Client.IP) // programs have none
 	s := &session{server: r.server, port: p, conn: wire.Recorded(withVisit(ctx, v), m.Client.Login), visit: v}
 	s.client = event.Client{IP: m.Client.IP, Listener: m.Client.Listener}

@@ -102,6 +102,23 @@ func (p *Replayed) markDiscarded(t *transaction) {
 // author: noAuthor is set then.
 func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is gone") })
+	r.informOfHeader(f)
+	f.Author = func() mail.Address {
+		if r.mail.author == nil {
+			h, err := r.authors()
+			a := author(h)
+			if err != nil {
+				*noAuthor = true
+				return a
+			}
+			r.mail.author = &a
+		}
+		return *r.mail.author
+	}
+}
+
+// informOfHeader has the facts tell what is kept of the header.
+func (r *Replayer) informOfHeader(f *policy.Facts) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := r.header("all of the header")
 		return fields.Texts(h.Bytes()), err
@@ -119,11 +136,6 @@ func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 		all, err := f.Header()
 		text, there := all[name]
 		return text, there, err
-	}
-	f.Author = func() mail.Address {
-		h, err := r.authors()
-		*noAuthor = *noAuthor || err != nil
-		return author(h)
 	}
 }
 
@@ -229,8 +241,7 @@ func (r *Replayer) obey(s *session, d *policy.Decision) error {
 func (r *Replayer) routed(s *session) *policy.Facts {
 	f := s.facts(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
-	r.inform(f, new(bool))
-	f.Content, f.Author = nil, nil
+	r.informOfHeader(f)
 	if f.Size = r.mail.Stored; f.Size == 0 { // it was refused
 		f.Size = max(s.tx.size, s.tx.announced)
 	}

@@ -35,6 +35,7 @@ type verdict struct {
 
 func (s *session) note(v verdict) {
 	switch t := s.tx; {
+	case s.visit.replayed:
 	case t.trace != nil:
 		s.trace(t.trace.ctx, v)
 	case len(t.verdicts) < tracedVerdicts:

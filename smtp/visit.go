@@ -15,6 +15,8 @@ import (
 type visit struct {
 	addr netip.Addr
 	app  *caller.Application // nil unless it has come by the API
+	// replayed: it is one of the past, for which nobody waits and of which there is no trace.
+	replayed bool
 	// said and vars are what rules have said of all its mail when it began, and met is how
 	// they met the client: what they hold or discard is all of it.
 	said []rules.Said

@@ -11,7 +11,8 @@ const buckets = 256
 // bucketOf is the bucket of a key.
 func bucketOf(k Key) int {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(k.Set + "\x00" + k.Name))
+	var room [128]byte
+	_, _ = h.Write(append(append(append(room[:0], k.Set...), 0), k.Name...))
 	sum := h.Sum32()
 	return int((sum ^ sum>>16) % buckets)
 }

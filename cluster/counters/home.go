@@ -146,6 +146,9 @@ func (r *record) see(o *op, a *answer, now int64) (change record) {
 
 // replicate tells the partners of what has changed, and returns when they know it, or do not answer.
 func (c *Counters) replicate(ctx context.Context, v *view, news []copied) {
+	if len(news) == 0 {
+		return
+	}
 	byNode := map[Member][]copied{}
 	for _, x := range news {
 		if m, ok := v.partner(bucketOf(x.Key), c.o.Node); ok {

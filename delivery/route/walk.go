@@ -103,7 +103,9 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 		return deferred(r.Name, "4.3.5", "the condition of router "+r.Name+" failed")
 	}
 	if !takes {
-		w.skipped(r, "if: "+r.If.String()+" is false")
+		if w.Explain {
+			w.skipped(r, "if: "+r.If.String()+" is false")
+		}
 		return Decision{Kind: decline}
 	}
 	if r.onlyJournals() {

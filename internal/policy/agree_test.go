@@ -55,7 +55,8 @@ func (r conditions) atom() string {
 	case 7:
 		return r.text() + ".matches(" + r.one(`"^[a-z]+1$"`, `"(?i)boss"`, `""`, `"ä"`, `client.login`) + ")"
 	case 0:
-		return r.one(`client.tls`, `message.report`, `client.ip in nets.office`, `client.ip in nets.away`, `rcpt.known`, `message.size > 4000`, `true`, `false`, `int(client.helo) == 1`)
+		return r.one(`client.tls`, `message.report`, `client.ip in nets.office`, `client.ip in nets.away`, `rcpt.known`, `message.size > 4000`, `true`, `false`, `int(client.helo) == 1`,
+			`cidr("10.20.0.0/16").containsIP(client.ip)`, `cidr("2001:db8::/32").containsIP(client.ip)`, `cidr(client.helo).containsIP(client.ip)`)
 	case 1:
 		return r.text() + r.one(" == ", " != ") + r.text()
 	case 2:

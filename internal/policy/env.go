@@ -34,6 +34,8 @@ type Env struct {
 	nets    map[string]*binding[NetSet]
 	lists   map[string]*binding[NameSet]
 	lookups map[string]*binding[Table]
+	// hostname is the constant of that name.
+	hostname string
 	// lookupType is what CEL takes lookups.NAME for.
 	lookupType *cel.Type
 	// conditions is the environment of Condition, messages that of
@@ -91,7 +93,7 @@ func NewEnv(nets map[string][]netip.Prefix, lists map[string][]string) (*Env, er
 func New(n Names) (*Env, error) {
 	e := &Env{
 		nets: map[string]*binding[NetSet]{}, lists: map[string]*binding[NameSet]{}, lookups: map[string]*binding[Table]{},
-		lookupType: cel.ObjectType("lookup", traits.ContainerType),
+		hostname: n.Hostname, lookupType: cel.ObjectType("lookup", traits.ContainerType),
 	}
 	netType, listType := cel.ObjectType("net", traits.ContainerType), cel.ObjectType("names", traits.ContainerType)
 	named, names, err := e.named(n, netType, listType)

@@ -71,11 +71,17 @@ func (in Inputs) And(more Inputs) Inputs {
 // Get is the first input of a name.
 func (in Inputs) Get(name string) (text string, kept bool) {
 	name = escaped(name)
-	for one := range strings.SplitSeq(string(in), "&") {
-		if len(one) > len(name) && one[len(name)] == '=' && one[:len(name)] == name {
-			text, err := url.PathUnescape(one[len(name)+1:])
+	for rest := string(in); rest != ""; {
+		if len(rest) > len(name) && rest[len(name)] == '=' && rest[:len(name)] == name {
+			text, _, _ = strings.Cut(rest[len(name)+1:], "&")
+			text, err := url.PathUnescape(text)
 			return text, err == nil
 		}
+		next := strings.IndexByte(rest, '&')
+		if next < 0 {
+			break
+		}
+		rest = rest[next+1:]
 	}
 	return "", false
 }

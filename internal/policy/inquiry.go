@@ -71,7 +71,7 @@ type Asked struct {
 
 // NewInquiry begins a transaction; each question may take most.
 func NewInquiry(ctx context.Context, most time.Duration, s *Sources) *Inquiry {
-	i := &Inquiry{ctx: ctx, most: most, answers: map[question]answer{}, silent: map[question]error{}}
+	i := &Inquiry{ctx: ctx, most: most}
 	if s != nil {
 		i.sources = *s
 	}
@@ -111,6 +111,9 @@ var errItself = errors.New("the answer hangs on itself")
 
 // resolve finds the answer to a question, and remembers it.
 func (i *Inquiry) resolve(q question, a *asking) {
+	if i.answers == nil { // most transactions ask nothing
+		i.answers, i.silent = map[question]answer{}, map[question]error{}
+	}
 	whom := question{what: q.what, of: q.of}
 	if err := i.silent[whom]; err != nil {
 		i.answers[q] = answer{err: err}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,8 +58,24 @@ func (e *Env) quickly(x ast.Expr) quickBool {
 		return e.quickSearch(call, strings.HasSuffix)
 	case "contains":
 		return e.quickSearch(call, strings.Contains)
+	case "containsIP":
+		return quickNet(call)
 	}
 	return nil
+}
+
+// quickNet asks whether the client is in a net that is written in the condition.
+func quickNet(call ast.CallExpr) quickBool {
+	net := call.Target().AsCall()
+	if net.FunctionName() != "cidr" || call.Args()[0].AsIdent() != "client.ip" {
+		return nil
+	}
+	written, _ := net.Args()[0].AsLiteral().(types.String)
+	prefix, err := netip.ParsePrefix(string(written))
+	if err != nil || prefix.Addr().Is4In6() {
+		return nil
+	}
+	return func(f *Facts) (bool, bool) { return prefix.Contains(f.ClientIP.Unmap()), true }
 }
 
 // quickFact is a condition that is a fact.

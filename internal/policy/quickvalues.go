@@ -41,6 +41,9 @@ func (e *Env) quickText(x ast.Expr) quickText {
 		if x.AsIdent() == askName {
 			return func(f *Facts) (string, bool) { return f.ClientName, f.ClientName != "" }
 		}
+		if x.AsIdent() == "hostname" {
+			return func(*Facts) (string, bool) { return e.hostname, true }
+		}
 		if fact := quickTextFact(x.AsIdent()); fact != nil {
 			return func(f *Facts) (string, bool) { return fact(f), true }
 		}

@@ -144,8 +144,10 @@ func (t *Template) fill(f *Facts, program func(part) *program, escape func(befor
 
 // value is what one of the part's programs gives, written out.
 func (p part) value(f *Facts, program *program) (string, error) {
-	if p.quick.empty(f) {
-		return "", nil
+	if p.quick != nil {
+		if text, ok := p.quick(f); ok && (text == "" || program == p.program) { // it has no marks
+			return text, nil
+		}
 	}
 	value, err := program.eval((*activation)(f))
 	if err != nil {

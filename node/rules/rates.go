@@ -38,14 +38,19 @@ func rate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 		if err != nil {
 			return x, fmt.Errorf("%s: %w", l.Key, err)
 		}
-		x.Limits = append(x.Limits, rates.Limit{What: rates.What(l.Key), Of: func(f *policy.Facts) (rates.Bound, error) {
+		of := func(f *policy.Facts) (rates.Bound, error) {
 			said, err := text.Eval(f)
 			if err != nil {
 				return rates.Bound{}, err
 			}
 			b, err := l.Parse(said)
 			return rates.Bound(b), err
-		}})
+		}
+		if text.Constant() {
+			bound, err := of(nil)
+			of = func(*policy.Facts) (rates.Bound, error) { return bound, err }
+		}
+		x.Limits = append(x.Limits, rates.Limit{What: rates.What(l.Key), Of: of})
 	}
 	if strings.Contains(r.Reply.Text, "${") {
 		if x.Words, err = env.Template(r.Reply.Text, groups...); err != nil {

@@ -50,7 +50,7 @@ type Gone struct {
 func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told func(Step)) (Judgement, error) {
 	d := &round{rules: rules, told: told}
 	if len(l.Recipients) > 1 {
-		d.known = make([]map[string]answer, len(rules))
+		d.known = make([]map[string]*answer, len(rules))
 	}
 	var j Judgement
 	var unknown error

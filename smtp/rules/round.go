@@ -18,7 +18,7 @@ type round struct {
 	told  func(Step)
 	// known has what rules have said to which all recipients are the same, by the variables
 	// that they saw. It is nil where there is one recipient alone.
-	known []map[string]answer
+	known []map[string]*answer
 }
 
 // answer is what a rule says about mail.
@@ -53,6 +53,8 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 		r := &d.rules[i]
 		a, again := d.evaluate(i, f, seen)
 		switch {
+		case a == nil:
+			continue
 		case a.err != nil && !r.skips(a.err):
 			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, a.err)
 		case !again && a.err != nil:
@@ -65,7 +67,7 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 		if a.err != nil || !a.holds || r.Try {
 			continue // a rule that fails has had no effect at all
 		}
-		if o.take(&a); len(a.said.Handling.Vars) > 0 {
+		if o.take(a); len(a.said.Handling.Vars) > 0 {
 			f.Vars, seen = o.Vars, d.vars(o.Vars)
 		}
 		if a.decision.Do != "" {
@@ -112,8 +114,9 @@ func (o *Outcome) take(a *answer) {
 	}
 }
 
-// evaluate asks the i-th rule, unless it has said already what it says of this recipient.
-func (d *round) evaluate(i int, f *policy.Facts, seen string) (a answer, again bool) {
+// evaluate asks the i-th rule, unless it has said already what it says of this recipient. The
+// answer is nil where it does not hold.
+func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again bool) {
 	r := &d.rules[i]
 	once := d.known != nil && !r.Own
 	if once {
@@ -124,12 +127,15 @@ func (d *round) evaluate(i int, f *policy.Facts, seen string) (a answer, again b
 	a = r.evaluate(f)
 	if once {
 		if d.known[i] == nil {
-			d.known[i] = map[string]answer{}
+			d.known[i] = map[string]*answer{}
 		}
 		d.known[i][seen] = a
 	}
 	if d.told != nil {
-		step := Step{Rule: r.Name, Holds: a.holds, Decision: a.shown(), Err: a.err}
+		step := Step{Rule: r.Name}
+		if a != nil {
+			step.Holds, step.Decision, step.Err = a.holds, a.shown(), a.err
+		}
 		if d.known != nil && r.Own {
 			step.Rcpt = f.Rcpt
 		}

@@ -102,9 +102,14 @@ func Decide(rules []Rule, f *policy.Facts, told func(Step)) (Outcome, error) {
 	return (&round{rules: rules, told: told}).decide(f)
 }
 
-// evaluate has a rule say what it says. It changes nothing.
-func (r *Rule) evaluate(f *policy.Facts) (a answer) {
-	if a.holds, a.err = r.If.Eval(f); a.err != nil || !a.holds {
+// evaluate has a rule say what it says. It changes nothing. Most rules do not hold: that is nil.
+func (r *Rule) evaluate(f *policy.Facts) *answer {
+	holds, err := r.If.Eval(f)
+	if err == nil && !holds {
+		return nil
+	}
+	a := &answer{holds: holds, err: err}
+	if err != nil {
 		return a
 	}
 	if a.said, a.delay, a.err = r.Effects.eval(f); a.err != nil {
@@ -115,7 +120,7 @@ func (r *Rule) evaluate(f *policy.Facts) (a answer) {
 	f.Vars = f.Vars.And(a.said.Handling.Vars) // its verdict sees what it sets
 	if r.Verdict == nil {
 		a.decision, a.err = r.own(f)
-	} else if err := r.act(f, &a); err != nil {
+	} else if err := r.act(f, a); err != nil {
 		a.decision, a.err = policy.Decision{Rule: r.Name}, fmt.Errorf("verdict: %w", err)
 	}
 	f.Vars = before
