@@ -146,16 +146,17 @@ func (r *record) see(o *op, a *answer, now int64) (change record) {
 
 // replicate tells the partners of what has changed, and returns when they know it, or do not answer.
 func (c *Counters) replicate(ctx context.Context, v *view, news []copied) {
-	if len(news) == 0 {
-		return
-	}
 	byNode := map[Member][]copied{}
 	for _, x := range news {
-		if m, ok := v.partner(bucketOf(x.Key), c.o.Node); ok {
+		at := bucketOf(x.Key)
+		if m, ok := v.partner(at, c.o.Node); ok {
 			byNode[m] = append(byNode[m], x)
 		} else {
-			c.toldOnly(bucketOf(x.Key), "")
+			c.toldOnly(at, "")
 		}
+	}
+	if len(byNode) == 0 {
+		return
 	}
 	var telling sync.WaitGroup
 	for m, list := range byNode {

@@ -17,16 +17,17 @@ import (
 type AddressFacts struct {
 	*Facts
 	Address mail.Address
+	// quick is the memory of forQuick.
+	quick Facts
 }
 
 // forQuick are the facts as quickTextFact wants them.
 func (f *AddressFacts) forQuick() *Facts {
-	facts := Facts{}
-	if f.Facts != nil {
-		facts = *f.Facts
+	if f.quick = (Facts{}); f.Facts != nil {
+		f.quick = *f.Facts
 	}
-	facts.Rcpt = f.Address
-	return &facts
+	f.quick.Rcpt = f.Address
+	return &f.quick
 }
 
 // AddressCondition is a compiled condition over AddressFacts, safe for

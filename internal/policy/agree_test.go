@@ -28,7 +28,7 @@ func (r conditions) text() string {
 }
 
 func (r conditions) number() string {
-	return r.one(`message.size`, `message.recipients`, `0`, `4`, `-1`, `size(`+r.text()+`)`, `size([1])`)
+	return r.one(`message.size`, `message.recipients`, `0`, `4`, `-1`, `size(`+r.text()+`)`, `size([1])`, `client.ip.family()`)
 }
 
 // header gives the facts one, in one of the ways to ask for it, or one that cannot be had.
@@ -124,7 +124,7 @@ func TestAllWaysAgree(t *testing.T) {
 		}
 		f := w.facts
 		f.Helo, f.Login, f.TLS = r.one("app1", "1", "corp.example"), r.one("", "robot"), r.IntN(2) == 0
-		f.ClientIP = netip.MustParseAddr(r.one("10.20.30.40", "::ffff:10.20.30.40", "192.0.2.1"))
+		f.ClientIP = netip.MustParseAddr(r.one("10.20.30.40", "::ffff:10.20.30.40", "192.0.2.1", "2001:db8::1"))
 		f.Sender = mail.Address{}
 		if r.IntN(3) > 0 {
 			f.Sender = mail.Address{Local: r.one("Boss", "x"), Domain: r.one("corp.example", "bad.example")}

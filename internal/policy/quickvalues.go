@@ -81,12 +81,20 @@ func (e *Env) quickNumber(x ast.Expr) func(*Facts) (n int64, ok bool) {
 	case "message.recipients":
 		return func(f *Facts) (int64, bool) { return int64(f.Recipients), true }
 	}
-	if call := x.AsCall(); call.FunctionName() == "size" && len(call.Args()) == 1 {
+	switch call := x.AsCall(); {
+	case call.FunctionName() == "size" && len(call.Args()) == 1:
 		if text := e.quickText(call.Args()[0]); text != nil {
 			return func(f *Facts) (int64, bool) {
 				s, ok := text(f)
 				return int64(utf8.RuneCountInString(s)), ok
 			}
+		}
+	case call.FunctionName() == "family" && call.Target().AsIdent() == "client.ip":
+		return func(f *Facts) (int64, bool) {
+			if f.ClientIP.Unmap().Is4() {
+				return 4, true
+			}
+			return 6, f.ClientIP.IsValid()
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ const (
 	ahead = 16
 	// easy is how long clients may wait for the queue before a forecast gives way to them. It rests at most
 	// mostRest times as long as it has worked.
-	easy     = 100 * time.Millisecond
+	easy     = 200 * time.Millisecond
 	mostRest = 9
 )
 
