@@ -177,6 +177,20 @@ func TestLeaderWithHungDisk(t *testing.T) {
 	})
 }
 
+// A node that is told to stop would wait for its hung disk for ever, so it gives up all the same.
+func TestStopWithHungDisk(t *testing.T) {
+	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
+		disks["n1"].hang()
+		go func() { _ = w.try("n1", 1, "lost=1") }()
+		time.Sleep(3 * time.Second)
+		w.nodes["n1"].stop()
+		time.Sleep(time.Minute)
+		if w.fatal("n1") == nil {
+			w.t.Error("it still waits")
+		}
+	})
+}
+
 // A disk that is slow for a while costs the lead, not the node.
 func TestDiskRecovers(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*hanging) {

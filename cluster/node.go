@@ -183,11 +183,17 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, n.store.Hurry)()
 	n.replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.keep, n.peers.Run, n.controller.Run, n.reconcile, n.disk.Run, n.mover.Run, n.digests.Run, n.watchZones} {
+	for _, loop := range []func(context.Context){n.keep, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
 	}
+	// The watch of the disk ends last: replicas would wait for ever for one that hangs.
+	var watching sync.WaitGroup
+	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
+	watching.Go(func() { n.disk.Run(watchCtx) })
 	running.Wait()
 	n.replicas.Wait()
+	endWatch()
+	watching.Wait()
 	closePort()
 	return errors.Join(<-ended, n.health.whyEnded())
 }

@@ -240,6 +240,10 @@ func (c *Cluster) Stop(name string) {
 			c.log.complain("%s of %s: %v", r.name, name, r.err)
 		}
 	}
+	if c.machines[name].disk.Hangs() { // its last flush does not end, and somebody kills it
+		c.Crash(name)
+		return
+	}
 	c.machines[name].run.Store(nil)
 	if err := p.node.Close(); err != nil && p.fatal.Load() == nil {
 		c.log.complain("close %s: %v", name, err)

@@ -109,6 +109,13 @@ func (d *Disk) Hang() {
 	}
 }
 
+// Hangs reports whether Hang has come and Resume has not.
+func (d *Disk) Hangs() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.waits != nil
+}
+
 // Resume ends Hang.
 func (d *Disk) Resume() {
 	d.mu.Lock()
