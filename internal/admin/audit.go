@@ -118,7 +118,7 @@ func field(key string, value any) string {
 	case value == true:
 		return strings.ReplaceAll(key, "_", " ")
 	case key == "subject":
-		return "the " + plain(value)
+		return "as a " + plain(value)
 	case key == "until":
 		if t, err := time.Parse(time.RFC3339, plain(value)); err == nil {
 			return "until " + t.UTC().Format("2006-01-02 15:04 UTC")

@@ -157,7 +157,7 @@ func markup(l tell.Line) template.HTML {
 	for _, p := range l {
 		tag := tags[p.Kind]
 		text := html.EscapeString(tell.Visible(p.Text))
-		if p.Kind != tell.Words && p.Kind != tell.Link && p.Kind != tell.Reply {
+		if p.Kind != tell.Words && p.Kind != tell.Link && (p.Kind != tell.Reply || !strings.Contains(p.Text, " ")) {
 			text = string(breakable(p.Text))
 		}
 		text = tag[0] + text + tag[1]

@@ -64,7 +64,7 @@ func (t *telling) accepted(e *api.Event) {
 // client is who sent a message.
 func client(b *api.Born) Line {
 	l := Of(Named(b.Client))
-	if b.Helo != "" && b.Helo != b.Client {
+	if b.Helo != "" && b.Helo != b.Client && b.Helo != "["+b.Client+"]" {
 		l = Of(Named(b.Helo), " [", Named(b.Client), "]")
 	}
 	if b.Login != "" {

@@ -124,7 +124,7 @@ func TestSitesAreTheClusters(t *testing.T) {
 	for _, x := range SitesOf(noon(), all, nil, true).Todo {
 		todo = append(todo, x.What.String()+x.Text.String())
 	}
-	want := "mx.x.example refuses connections. 7 messages wait. Next attempt at 12:06.|Mail by the site mx.x.example is suspended by tom since 9:00: they move"
+	want := "mx.x.example refuses connections. At least 7 messages wait. Next attempt at 12:06.|Mail by the site mx.x.example is suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -71,9 +71,9 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 		m.unheard(f, birth(id, show))
 		switch {
 		case show.KeptUntil != nil:
-			m.More = Of(m.More, "It can be sent again until ", c.At(show.KeptUntil.Time), ".")
+			m.More = Of(closed(m.More), "It can be sent again until ", c.At(show.KeptUntil.Time), ".")
 		case len(m.Lost.Addresses) > 0:
-			m.More = Of(m.More, "To send it again takes its sender, ", Named(birth(id, show).From), ": its content is not kept.")
+			m.More = Of(closed(m.More), "To send it again takes its sender, ", Named(birth(id, show).From), ": its content is not kept.")
 		}
 	}
 	for _, one := range f.worstFirst() {
@@ -84,6 +84,17 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 	}
 	m.Answer = summary(c, id, show, f)
 	return m
+}
+
+// closed is a line behind which another sentence can begin.
+func closed(l Line) Line {
+	switch text := l.String(); {
+	case text == "", strings.HasSuffix(text, ". "):
+		return l
+	case strings.HasSuffix(text, "."):
+		return Of(l, " ")
+	}
+	return Of(l, ". ")
 }
 
 // ListFrom keeps one page of the recipients, which begins behind so many.
@@ -228,7 +239,7 @@ func comes(c Clock, m *api.Message) []Row {
 			rows = append(rows, Row{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
 		}
 	}
-	add(attempt, "Attempt", Of(list(fewNames, who), " again"))
+	add(attempt, "Attempt", Of("For ", list(fewNames, who)))
 	if m.From != "" && m.From != "<>" {
 		add(warning, "Warning", Of(Named(m.From), " is told that it is late"))
 		add(failure, "Failure", Of("If it still fails, it goes back to ", Named(m.From)))
@@ -328,7 +339,7 @@ func resting(why string) string {
 	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
 		return Why("", reply)
 	}
-	return "its server " + refuses(why)
+	return "the server " + refuses(why)
 }
 
 // others says what became of those that nothing waits for.
@@ -366,9 +377,9 @@ func coming(c Clock, open []*api.Recipient) Line {
 	case next == nil || !next.After(c.Now):
 		return nil
 	case last == nil:
-		return Of("It is tried again ", c.In(next.Time), ".")
+		return Of("The next attempt is ", c.In(next.Time), ".")
 	}
-	return Of("It is tried again ", c.In(next.Time), ", and given up ", c.In(last.Time), ".")
+	return Of("The next attempt is ", c.In(next.Time), ". It is given up ", c.In(last.Time), ".")
 }
 
 // endedHead is the headline of a message that is over.

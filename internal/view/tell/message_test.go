@@ -68,7 +68,7 @@ func TestAMessageThatWaits(t *testing.T) {
 	if got := m.Headline.String(); got != "Waits for maria@campus.example: the mailbox is full" {
 		t.Errorf("headline %q", got)
 	}
-	if got := m.More.String(); got != "The other 2 recipients have it. It is tried again at 12:31, and given up on Monday at 9:31." {
+	if got := m.More.String(); got != "The other 2 recipients have it. The next attempt is at 12:31. It is given up on Monday at 9:31." {
 		t.Errorf("more %q", got)
 	}
 	var rows []string
@@ -83,7 +83,7 @@ func TestAMessageThatWaits(t *testing.T) {
 9:31:19 Moved n1 goes on in place of n2
 9:31:20 Delivered tom@shop.example to mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4Xz1
 11:31:12 Deferred maria@campus.example, 3 more times since 9:46, with the same answer. Show each
-12:31 Attempt maria@campus.example again
+12:31 Attempt For maria@campus.example
 14:01 Warning billing@shop.example is told that it is late
 Mon 9:31 Failure If it still fails, it goes back to billing@shop.example`
 	if got := strings.Join(rows, "\n"); got != want {
@@ -110,9 +110,9 @@ func TestWhatARetryCameTo(t *testing.T) {
 
 func TestWhyASiteRests(t *testing.T) {
 	for why, want := range map[string]string{
-		"mx.x.example: connection refused":                              "its server refuses connections",
+		"mx.x.example: connection refused":                              "the server refuses connections",
 		"it is being tried; before: mx.x.example: 421 4.3.2 Not now":    "the server takes no mail at the moment",
-		"it is being tried; before: mx.x.example: dial tcp: no address": "its server cannot be reached",
+		"it is being tried; before: mx.x.example: dial tcp: no address": "the server cannot be reached",
 	} {
 		if got := resting(why); got != want {
 			t.Errorf("%s: %q, want %q", why, got, want)
@@ -157,5 +157,20 @@ func TestTimes(t *testing.T) {
 func TestNothingHides(t *testing.T) {
 	if got := Visible("invoice\u202efdp.exe\x07\tb\u200d"); got != "invoice‹202E›fdp.exe‹0007› b\u200d" {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestSentencesOfAnEndedMessageStandApart(t *testing.T) {
+	kept := at("18:00:00")
+	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "a@x.example", To: []string{"b@x.example"}}}
+	removed := api.Event{Event: "removed", At: at("09:31:12"), ID: id}
+	for want, last := range map[string]api.Event{
+		"queued as 4XyZ. It can be sent again":  tried("delivered", "09:31:12", "b@x.example", "mx.x.example", "250 queued as 4XyZ", "n1"),
+		"Nobody was told. It can be sent again": removed,
+	} {
+		m := MessageOf(noon(), id, &api.Show{History: []api.Event{born, last}, KeptUntil: &kept}, false)
+		if got := m.More.String(); !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
+		}
 	}
 }

@@ -285,7 +285,7 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 		case s.Waiting == 1:
 			t.Text = Of(t.Text, "1 message waits. ")
 		case s.Waiting > 1:
-			t.Text = Of(t.Text, Messages(uint64(s.Waiting)), " wait. ")
+			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " wait. ") // a node knows just those that are next in line
 		}
 		if s.Suspended != nil {
 			t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")

@@ -36,9 +36,9 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	out := Sites{Todo: failing(c, s, b, may)}
 	out.Headline = Of("Every site takes mail")
 	if n := len(out.Todo); n == 1 {
-		out.Headline = Of("One site needs somebody")
+		out.Headline = Of("One thing needs somebody")
 	} else if n > 1 {
-		out.Headline = Of(Word(n), " sites need somebody")
+		out.Headline = Of(Word(n), " things need somebody")
 	}
 	sites := slices.Clone(s.Sites)
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
@@ -56,6 +56,8 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 		waits := Messages(uint64(x.Waiting))
 		if n := waitsAt(x, s.Sites, b); n > 0 {
 			waits = Some(n, "recipient", "recipients")
+		} else if x.Waiting > 1 { // a node knows just those that are next in line
+			waits = "at least " + waits
 		}
 		out.Rows = append(out.Rows, SiteRow{
 			Name: Of(Leading(sitePage(x.Key, x.Hosts), SiteName(x.Key, x.Hosts))), State: state, Why: why, Waiting: waits,

@@ -20,9 +20,9 @@ var because = map[string]string{
 
 // failed are reasons by the kind of an error, where no server has given one.
 var failed = map[string]string{
-	"refused": "connection refused", "timeout_connect": "no answer", "connect": "cannot be reached", "timeout": "its server fell silent",
-	"lost": "its server ended the connection", "tls": "TLS failed", "tls_required": "its server offers no TLS", "routing": "no way is found",
-	"auth_failed": "its server does not know our login", "internal": "a fault of ours", "quota": "the mailbox is full",
+	"refused": "connection refused", "timeout_connect": "no answer", "connect": "cannot be reached", "timeout": "the server fell silent",
+	"lost": "the server ended the connection", "tls": "TLS failed", "tls_required": "the server offers no TLS", "routing": "no way is found",
+	"auth_failed": "the server does not know our login", "internal": "a fault of ours", "quota": "the mailbox is full",
 }
 
 var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
@@ -42,7 +42,7 @@ func Why(kind, reply string) string {
 	case strings.HasPrefix(reply, "5"):
 		return "refused"
 	case strings.HasPrefix(reply, "4"):
-		return "its server said to try later"
+		return "the server said to try later"
 	}
 	return "it failed"
 }

@@ -236,6 +236,9 @@ func state(text string) (Term, error) {
 	if name == "in flight" { // as the queue's list has it
 		name = Sending
 	}
+	if name == "waiting" { // as the view has it
+		name = Due
+	}
 	if name == "rejected" {
 		name = Refused
 	}

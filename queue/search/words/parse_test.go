@@ -61,6 +61,7 @@ func TestTheFormOfAWordSaysWhatItIs(t *testing.T) {
 		"login:Lena":                 "login lena",
 		"app:shop":                   "app shop",
 		"-is:delivered":              "not delivered",
+		"is:waiting":                 "due",
 		"is:in_flight":               "sending",
 		"is:in-doubt":                "in doubt",
 		`is:"in doubt"`:              "in doubt",
