@@ -146,8 +146,8 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 		if err := follower.o.Entries.DeleteRange(1, index); err != nil { // as its own snapshots do
 			t.Fatal(err)
 		}
-		if resp, err := send(index, term); err == nil && resp.Success {
-			t.Error("a snapshot before its own is installed")
+		if resp, err := send(index, term); err != nil || !resp.Success || follower.machine.restored.Load() > 0 {
+			t.Errorf("a snapshot before its own is refused, or installed: %+v, %v", resp, err)
 		}
 		sink, err := r.agent.Store().Create(1, last, term, raft.Configuration{}, 1, nil)
 		if err != nil {
@@ -197,4 +197,63 @@ func TestFailedRestoreIsDamage(t *testing.T) {
 		}
 		wait(t, "it stops", func() bool { return errors.Is(b.g.Err(), store.ErrDamaged) })
 	})
+}
+
+// A leader that has missed answers sends entries again that the follower has cut from its log
+// meanwhile. If it refused them, the leader would go back to a snapshot that is of no use either.
+func TestEntriesThatWereCutAreTakenAsKnown(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+		for _, b := range all {
+			b.o.TrailingBytes = 1
+			var err error
+			if b.g, err = New(b.o); err != nil {
+				t.Fatal(err)
+			}
+			b.run()
+		}
+		first := leader(t, all)
+		follower := except(all, first)[0]
+		put := func(keys ...string) {
+			for _, key := range keys {
+				if err := first.put(key); err != nil {
+					t.Fatal(err)
+				}
+				wait(t, "the follower has it", func() bool { return follower.has(key) })
+			}
+		}
+		put("a", "b", "c", "d", "e", "f", "g", "h")
+		follower.g.mustReplica(t).snapshot()
+		put("i", "j")
+		begin, _ := follower.o.Entries.FirstIndex()
+		last, _ := first.o.Entries.LastIndex()
+		var logs []*raft.Log
+		for i := uint64(3); i <= last; i++ {
+			logs = append(logs, new(raft.Log))
+			if err := first.o.Entries.GetLog(i, logs[i-3]); err != nil || begin < 7 {
+				t.Fatalf("the follower's log begins at %d: %v", begin, err)
+			}
+		}
+		trans, to, term := first.g.mustReplica(t).trans, follower.o.Self, logs[0].Term
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(first.o.Self), Addr: []byte(first.o.Self)}
+		for _, entries := range [][]*raft.Log{logs[1:3], logs[1:]} {
+			var resp raft.AppendEntriesResponse
+			req := &raft.AppendEntriesRequest{RPCHeader: header, Term: term, PrevLogEntry: 3, PrevLogTerm: term, Entries: entries, LeaderCommitIndex: last}
+			if err := trans.AppendEntries(to, raft.ServerAddress(to), req, &resp); err != nil || !resp.Success {
+				t.Errorf("%d entries: %+v, %v", len(entries), resp, err)
+			}
+		}
+		put("k")
+		if follower.machine.restored.Load() > 0 {
+			t.Error("the follower's state was replaced")
+		}
+	})
+}
+
+func (g *Group) mustReplica(t *testing.T) *replica {
+	t.Helper()
+	r, err := g.replica()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
 }

@@ -117,6 +117,7 @@ func (g *Group) open() (*replica, error) {
 		Blank:    g.blank,
 		Member:   r.member,
 		Holds:    g.has,
+		Snapshot: func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
 		Synced:   g.o.Entries.Synced,
 		Settle:   g.o.Entries.Settle,
 		Entry:    g.o.Entries.GetLog,

@@ -94,13 +94,13 @@ func (d *dialer) Close() error {
 }
 
 // settled answers a snapshot whose last entry this replica holds already, in
-// its log or as its own snapshot: it has everything up to there. Raft would
+// its log or in its own snapshot: it has everything up to there. Raft would
 // install it over what came after, and forget that. It comes when a leader has
 // missed an answer, or from a goroutine of the leader's that has outlived the
 // replica's removal and return within one term.
 func (t *Transport) settled(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || req.Term != t.o.Term() || !t.o.Holds(req.LastLogIndex, req.LastLogTerm) {
+	if !ok || req.Term != t.o.Term() || req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm) {
 		return false
 	}
 	t.relay.Go(func() {
@@ -108,4 +108,25 @@ func (t *Transport) settled(rpc raft.RPC) bool {
 		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: t.header(), Term: req.Term, Success: err == nil}, err)
 	})
 	return true
+}
+
+// behindSnapshot takes those entries out of an append that this replica has cut from its log. Raft
+// would look for them and refuse, however far the leader goes back. They are committed, so the
+// leader has the same, and there is nothing to compare (PROTOCOL 5).
+func (t *Transport) behindSnapshot(rpc raft.RPC) raft.RPC {
+	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if !ok || req.PrevLogEntry == 0 && len(req.Entries) == 0 {
+		return rpc
+	}
+	end := t.o.Snapshot()
+	if end == 0 || req.PrevLogEntry > end || t.o.Entry(req.PrevLogEntry, new(raft.Log)) == nil {
+		return rpc
+	}
+	rest := *req
+	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
+	if rest.Entries = req.Entries[min(end-req.PrevLogEntry, uint64(len(req.Entries))):]; len(rest.Entries) == 0 {
+		rest.LeaderCommitIndex = min(rest.LeaderCommitIndex, end) // what the log has beyond was not compared
+	}
+	rpc.Command = &rest
+	return rpc
 }

@@ -67,6 +67,8 @@ type Options struct {
 	// Holds reports whether the replica's log has the entry, or its snapshot
 	// ends there.
 	Holds func(index, term uint64) bool
+	// Snapshot is the index at which the replica's newest snapshot ends; 0 if it has none.
+	Snapshot func() uint64
 	// Synced is the index up to which the replica's log is synced, which may end
 	// behind that while it leads; Settle waits until all of it is, or never will be,
 	// or stop is closed.
@@ -303,7 +305,7 @@ func (t *Transport) guard(rpc raft.RPC) {
 	}
 	t.note(rpc)
 	t.introduce(rpc)
-	t.give(rpc)
+	t.give(t.behindSnapshot(rpc))
 }
 
 // sound reports whether the log is synced when an append comes, which may say of

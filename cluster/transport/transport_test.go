@@ -67,6 +67,7 @@ func open(t testing.TB, net *sim.Network, name string) (*wire.Port, *Transport) 
 		Grace:    time.Now().Add(time.Second),
 		Blank:    func() bool { return false },
 		Member:   func(raft.ServerID) bool { return true },
+		Snapshot: func() uint64 { return 0 },
 		Holds:    func(index, term uint64) bool { return index == 30 && term == 2 },
 		Synced:   func() uint64 { return math.MaxUint64 },
 		Settle:   func(<-chan struct{}) error { return nil },

@@ -101,6 +101,7 @@ func (w *town) open(name string, zone func(string) string) *Transport {
 		Patience: func() time.Duration { return time.Second },
 		Blank:    func() bool { return false },
 		Member:   func(raft.ServerID) bool { return true },
+		Snapshot: func() uint64 { return 0 },
 		Holds:    func(index, _ uint64) bool { return w.entry(name, index) != nil },
 		Entry: func(index uint64, to *raft.Log) error {
 			if e := w.entry(name, index); e != nil {
