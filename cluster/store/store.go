@@ -82,7 +82,6 @@ type Store struct {
 	reads  raftlog.Stopwatch
 	// syncing are the commits that nobody waits for.
 	syncing sync.WaitGroup
-	recent  int64 // bytes of decoded entries that all logs keep together
 
 	ballast *filesystem.Ballast
 	large   rows.Collector // the files of large values
@@ -123,7 +122,6 @@ func Open(o Options) (*Store, error) {
 	s := &Store{
 		o:      o,
 		dead:   make(chan struct{}),
-		recent: o.MemoryBytes / recentShare,
 		opened: opened{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
@@ -140,7 +138,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.o.FS = filesystem.TimeReads(s.ballast.FS(), s.reads.Start)
-	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recent, minCache))
+	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recent(), minCache))
 	defer s.cache.Unref() // the Pebbles hold their own references
 	if err := s.openPebbles(); err != nil {
 		return nil, errors.Join(err, s.closePebbles())
@@ -155,6 +153,9 @@ func Open(o Options) (*Store, error) {
 	s.ballast.Wait()
 	return s, nil
 }
+
+// recent is how many bytes of decoded entries all logs keep together.
+func (s *Store) recent() int64 { return s.o.MemoryBytes / recentShare }
 
 // FS is the file system of the store: writes take the ballast's room when the disk is full, and then
 // wait for some.
@@ -296,7 +297,7 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 		Commit: s.commit,
 		Soon:   s.commitSoon,
 		Fail:   func(err error) error { return s.failRead("log", shard, err) },
-		Recent: func() int64 { return s.recent / max(s.logCount.Load(), 1) },
+		Recent: func() int64 { return s.recent() / max(s.logCount.Load(), 1) },
 		Bulk:   s.large.Files,
 		Apart:  s.o.Apart,
 	})
