@@ -89,9 +89,15 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	}
 	var opened atomic.Bool
 	done := make(chan result, 1)
-	o.EventListener.FlushEnd = func(i pebble.FlushInfo) {
-		if i.Err != nil && !opened.Load() && (s.Err() != nil || errors.Is(i.Err, syscall.ENOSPC)) {
-			done <- result{err: fmt.Errorf("%w: %w", ErrNoFlush, i.Err)}
+	// The error of a flush is a failure if it comes to BackgroundError too: one that had nothing to write has
+	// an error as well.
+	var flushErr atomic.Pointer[error]
+	flushErr.Store(new(error))
+	o.EventListener.FlushEnd = func(i pebble.FlushInfo) { flushErr.Store(&i.Err) }
+	report := o.EventListener.BackgroundError
+	o.EventListener.BackgroundError = func(err error) {
+		if report(err); !opened.Load() && errors.Is(err, *flushErr.Load()) {
+			done <- result{err: fmt.Errorf("%w: %w", ErrNoFlush, err)}
 			runtime.Goexit()
 		}
 	}
