@@ -111,7 +111,11 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 			defer p.door.inside.Done()
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
-			asked <- f(ctx, p.node)
+			err := f(ctx, p.node)
+			if err == nil && p.dead.Load() { // it may have gone on with a disk that nobody will see
+				err = errors.New("the node has died before it answered")
+			}
+			asked <- err
 		}()
 		return false
 	}
