@@ -34,7 +34,7 @@ func alone(t *testing.T, seed uint64) {
 	for n := 1; ; n++ {
 		out, still, err := apart(t, seed, n > hanging)
 		others := othersLocks(out)
-		hangs := strings.Contains(out, "sim.(*Disk).wait")
+		hangs := strings.Contains(out, "sim.(*Disk).wait") || strings.Contains(out, "filesystem.await") // the latter for room
 		switch {
 		case still && n < stills && others == "" && hangs:
 			t.Log("time stood still: a disk hung under a lock; played again")
