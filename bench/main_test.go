@@ -2,29 +2,20 @@ package main
 
 import (
 	"errors"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
-)
 
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
+	"quorumta/internal/need"
+)
 
 // Straight from load to sink, nothing is lost but what the sink drops.
 func TestRunPassesVerdict(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
-		address := freeAddress(t)
+		address := need.Address(t).String()
 		c := runCmd{
 			loadFlags: loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
-			sinkFlags: sinkFlags{Listen: address, Control: freeAddress(t), Drop: drop},
+			sinkFlags: sinkFlags{Listen: address, Control: need.Address(t).String(), Drop: drop},
 			Settle:    100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ import (
 
 // steps runs a milter that writes down what it is told, and returns its port and the file.
 func steps(t *testing.T) (port, file string) {
-	python, port := need.Python(t, "python3-milter", "Milter"), filtertest.Port(t)
+	python, port := need.Python(t, "python3-milter", "Milter"), strconv.Itoa(need.Port(t))
 	file = filepath.Join(t.TempDir(), "steps")
 	filtertest.Run(t, python, "testdata/steps.py", port, file)
 	return port, file

@@ -2,9 +2,10 @@ package checked
 
 import (
 	"fmt"
-	"net"
 
 	"github.com/miekg/dns"
+
+	"quorumta/internal/need"
 )
 
 // records are the texts of the site's names.
@@ -20,17 +21,12 @@ func records(relay, author string) map[string]string {
 
 // startDNS answers by UDP and TCP, from memory: as fast as a resolver that has the answers.
 func (s *Site) startDNS(address string, texts map[string]string) error {
-	conn, err := net.ListenPacket("udp", address)
+	conn, l, err := need.BothPorts(address)
 	if err != nil {
 		return fmt.Errorf("open the DNS's port: %w", err)
 	}
-	s.close = append(s.close, conn.Close)
+	s.close = append(s.close, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()
-	l, err := net.Listen("tcp", s.DNS)
-	if err != nil {
-		return fmt.Errorf("open the DNS's port: %w", err)
-	}
-	s.close = append(s.close, l.Close)
 	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(reply(q, texts)) }) // who does not hear it asks again
 	go func() { _ = (&dns.Server{PacketConn: conn, Handler: answer}).ActivateAndServe() }()               // until Close
 	go func() { _ = (&dns.Server{Listener: l, Handler: answer}).ActivateAndServe() }()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"quorumta/bench/measure"
+	"quorumta/internal/need"
 )
 
 // Subject is one relay. One goroutine uses it.
@@ -117,10 +118,6 @@ func banner(ctx context.Context, address string) error {
 
 // FreeAddress is a port on loopback that nobody uses now.
 func FreeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", fmt.Errorf("draw a port: %w", err)
-	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	at, err := need.FreeAddress()
+	return at.String(), err
 }

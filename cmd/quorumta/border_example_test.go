@@ -6,11 +6,11 @@ import (
 	"io"
 	"net"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
 	"quorumta/internal/filter/filtertest"
+	"quorumta/internal/need"
 )
 
 // orchardZone is the DNS of the examples of this page.
@@ -72,7 +72,7 @@ func TestBorderExample(t *testing.T) {
 	t.Parallel()
 	var mail smarthost
 	behind := hopAt(t, &mail)
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t)))
+	address := need.Address(t).String()
 	spamd, clamd := spamdThatReads(t), clamdThatReads(t)
 	c := exampleNode(t, "border", map[string]string{
 		"example.zone": orchardZone, "domains": "orchard.example " + behind + "\ncider.example " + behind + "\n",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"net"
 	"net/smtp"
 	"os"
 	"os/exec"
@@ -505,12 +504,7 @@ func TestMalformedCommandLines(t *testing.T) {
 // TestNodeThatIsNotThere shows that a query to a node that is not there says so.
 func TestNodeThatIsNotThere(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	_ = l.Close()
+	address := need.Address(t).String()
 	out, err := exec.Command(binary, "cluster", "status", "--admin", address, "--credentials", t.TempDir()).CombinedOutput()
 	if err == nil {
 		t.Errorf("a cluster that is not there has a status: %s", out)

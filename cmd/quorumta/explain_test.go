@@ -2,7 +2,6 @@ package main_test
 
 import (
 	"context"
-	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/delivery/explain"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/need"
 )
 
 // TestEveryDecisionIsExplained: whichever node is asked, it says of a message that
@@ -18,12 +18,7 @@ import (
 // its sender hears of it, and by whose order it waits.
 func TestEveryDecisionIsExplained(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := l.Addr().String() // refuses connections
-	_ = l.Close()
+	dead := need.Address(t).String() // refuses connections
 	rows := `transports:
   - {name: nowhere, discard: {}}
   - {name: partner, smtp: {helo: '"out.us.example"'}}

@@ -5,12 +5,12 @@ import (
 	"io"
 	"net"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 
 	"quorumta/bench/proc"
 	"quorumta/internal/filter/filtertest"
+	"quorumta/internal/need"
 )
 
 // milterThatHolds wants messages held whose text is odd, and marks all others.
@@ -63,7 +63,7 @@ func TestGatewayExample(t *testing.T) {
 	var servers, barges, books, outside smarthost
 	routes := strings.NewReplacer("[mail.canal.example]", hopAt(t, &servers), "[barges.canal.example]", hopAt(t, &barges),
 		"[books.canal.example]:2525", hopAt(t, &books)).Replace(string(table))
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t)))
+	address := need.Address(t).String()
 	c := exampleNode(t, "gateway", map[string]string{"routes": routes}, func(config string) string {
 		config = replaceOnce(t, config, `address: ":25"`, `address: "`+address+`", proxy: balancer`)
 		config = replaceOnce(t, config, "nets: {", "nets: {balancer: [127.0.0.1], ")

@@ -111,7 +111,7 @@ func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ..
 		host, port, _ := net.SplitHostPort(relay)
 		relay = "[" + host + "]:" + port
 	}
-	port := freePort(t)
+	port := need.Port(t)
 	p := &postfix{conf: filepath.Join(dir, "conf"), address: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), maildir: filepath.Join(dir, "mail")}
 	writeFile(t, filepath.Join(p.conf, "main.cf"), smtptest.Override(fmt.Sprintf(postfixMain, dir, hostname, relay, domain, owner.Uid, tls), settings))
 	writeFile(t, filepath.Join(p.conf, "master.cf"), fmt.Sprintf(postfixMaster, port))
@@ -214,16 +214,6 @@ func writeFile(t *testing.T, path, text string) {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 // greets reports whether an SMTP server says 220.

@@ -8,9 +8,10 @@ import (
 	"net/smtp"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
+
+	"quorumta/internal/need"
 )
 
 const quayZones = `$ORIGIN example.
@@ -65,7 +66,7 @@ func TestSendmailExample(t *testing.T) {
 	}
 	var mail, docks smarthost
 	routes := strings.NewReplacer("[mail.quay.example]", hopAt(t, &mail), "[docks.quay.example]", hopAt(t, &docks)).Replace(string(table))
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t)))
+	address := need.Address(t).String()
 	c := exampleNode(t, "sendmail", map[string]string{
 		"example.zone": quayZones, "arpa.zone": quayClients, "mailertable": routes + "buyer.example " + "esmtp:" + hopAt(t, &docks) + "\n",
 	}, func(config string) string {

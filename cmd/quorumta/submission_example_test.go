@@ -8,10 +8,10 @@ import (
 	"net/textproto"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
+	"quorumta/internal/need"
 	"quorumta/smtp/smtptest"
 )
 
@@ -138,7 +138,7 @@ func TestSubmissionExample(t *testing.T) {
 	}
 	hop := &smarthost{}
 	next := runSmarthost(t, hop, nil)
-	starttls, implicit := net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t))), net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort(t)))
+	starttls, implicit := need.Address(t).String(), need.Address(t).String()
 	c := exampleNode(t, "submission", map[string]string{"logins": millLogins, "machines.pem": string(root)}, func(config string) string {
 		config = replaceOnce(t, config, `":587"`, `"`+starttls+`"`)
 		config = replaceOnce(t, config, `":465"`, `"`+implicit+`"`)

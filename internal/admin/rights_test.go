@@ -15,6 +15,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
+	"quorumta/internal/need"
 )
 
 // lines collects what is logged.
@@ -49,12 +50,7 @@ func (l *lines) has(all ...string) bool {
 func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) {
 	t.Helper()
 	ca = newAuthority(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address = l.Addr().String()
-	l.Close()
+	address = need.Address(t).String()
 	s := &Server{node: h.node, queue: h.queue}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

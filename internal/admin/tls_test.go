@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/need"
 )
 
 // authority signs certificates.
@@ -69,12 +70,7 @@ func TestMutualTLS(t *testing.T) {
 	h := open(t)
 	ours, theirs := newAuthority(t), newAuthority(t)
 	local := net.IPv4(127, 0, 0, 1)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
+	address := need.Address(t).String()
 	s := &Server{node: h.node, queue: h.queue}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
@@ -13,6 +12,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"quorumta/internal/need"
 
 	"github.com/miekg/dns"
 )
@@ -120,11 +121,7 @@ func record(text string) dns.RR {
 // serve starts the zone on UDP and TCP of one loopback port.
 func serve(t testing.TB, z *remote) netip.AddrPort {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	packets, err := net.ListenPacket("udp", listener.Addr().String())
+	packets, listener, err := need.BothPorts("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,11 +2,12 @@ package dns
 
 import (
 	"errors"
-	"net"
 	"net/netip"
 	"slices"
 	"testing"
 	"time"
+
+	"quorumta/internal/need"
 
 	"github.com/miekg/dns"
 )
@@ -201,11 +202,7 @@ func TestEDNSDroppedOnTheWay(t *testing.T) {
 // serveHandler starts a server like serve.
 func serveHandler(t testing.TB, h dns.Handler) netip.AddrPort {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	packets, err := net.ListenPacket("udp", listener.Addr().String())
+	packets, listener, err := need.BothPorts("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"quorumta/internal/filter"
 	"quorumta/internal/filter/clamd"
 	"quorumta/internal/filter/filtertest"
+	"quorumta/internal/need"
 )
 
 // hanging is a clamd that finds nothing, unless it hangs.
@@ -80,7 +81,7 @@ func TestNextServer(t *testing.T) {
 	var second hanging
 	gone := filtertest.Listen(t, func(net.Conn) {})
 	for range 3 {
-		f := clamd.New(filtertest.Options(t, time.Minute, filtertest.Closed(t), gone, filtertest.Listen(t, second.serve)))
+		f := clamd.New(filtertest.Options(t, time.Minute, need.Address(t).String(), gone, filtertest.Listen(t, second.serve)))
 		if _, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(message)); err != nil {
 			t.Error(err)
 		}

@@ -101,7 +101,7 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	if relay != "" {
 		host, to, _ = net.SplitHostPort(relay)
 	}
-	port, conf := freePort(t), filepath.Join(dir, "exim.conf")
+	port, conf := need.Port(t), filepath.Join(dir, "exim.conf")
 	more = append(more, "", "")
 	write(t, conf, without(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
 	start(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")

@@ -115,8 +115,8 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 			t.Fatal(err)
 		}
 	}
-	lmtp := freePort(t)
-	d.imap, d.pop3, d.Address = freePort(t), freePort(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
+	lmtp := need.Port(t)
+	d.imap, d.pop3, d.Address = need.Port(t), need.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
 	d.conf, d.said = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
 	write(t, filepath.Join(dir, "users"), "%s", rows.String())
 	write(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"quorumta/internal/need"
 )
 
 const postfixMain = `
@@ -85,7 +87,7 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	if host, port, err := net.SplitHostPort(relay); err == nil {
 		relay = "[" + host + "]:" + port
 	}
-	port, conf := freePort(t), filepath.Join(dir, "etc")
+	port, conf := need.Port(t), filepath.Join(dir, "etc")
 	write(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
 	write(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
 	stop := func() { _ = exec.Command("postfix", "-c", conf, "stop").Run() }

@@ -129,17 +129,6 @@ func write(t testing.TB, path, format string, args ...any) {
 	}
 }
 
-// freePort is a port of 127.0.0.1 that nobody listens on.
-func freePort(t testing.TB) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().(*net.TCPAddr).Port
-}
-
 // awaitGreeting waits until a server speaks.
 func awaitGreeting(t testing.TB, address string) {
 	t.Helper()

@@ -3,7 +3,6 @@ package called
 import (
 	"bytes"
 	"errors"
-	"net"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -237,12 +236,7 @@ func TestNodesElsewhere(t *testing.T) {
 	h := newHost(t)
 	node := &nodetest.Node{Most: 9}
 	address, _ := node.Start(t, "tcp", "127.0.0.1:0")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead := l.Addr().String()
-	_ = l.Close()
+	dead := need.Address(t).String()
 	h.configure("nodes: [" + dead + ", \"" + address + "\"]\ndomain: web1.corp.example\ndrop: drop\n")
 	for range 8 {
 		if status, _, said := h.call("sendmail -i -f ann bob", text); status != 0 {

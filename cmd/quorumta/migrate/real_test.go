@@ -26,12 +26,7 @@ import (
 func sink(t *testing.T) string {
 	t.Helper()
 	program := need.Program(t, "postfix", "smtp-sink")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	_ = l.Close()
+	address := need.Address(t).String()
 	cmd := exec.CommandContext(t.Context(), program, "-u", "nobody", address, "100")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -61,10 +60,10 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 	s := &Servers{dir: t.TempDir()}
 	port := uint16(53) // resolvers of C libraries ask no other
 	if os.Geteuid() != 0 {
-		port = free(t)
+		port = need.Address(t).Port()
 	}
 	s.Resolver = netip.AddrPortFrom(Address(), port)
-	source := free(t)
+	source := need.Address(t).Port()
 	delegations := ""
 	for _, z := range zones {
 		delegations += s.sign(t, z)
@@ -223,15 +222,4 @@ func (s *Servers) write(t testing.TB, name, text string) {
 	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// free is a port of 127.0.0.1 that nobody has.
-func free(t testing.TB) uint16 {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return netip.MustParseAddrPort(l.Addr().String()).Port()
 }

@@ -15,6 +15,7 @@ import (
 
 	"quorumta/internal/filter"
 	"quorumta/internal/mail"
+	"quorumta/internal/need"
 	"quorumta/internal/policy"
 )
 
@@ -139,7 +140,7 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 		}
 	}
 	t.Run("dead", func(t *testing.T) {
-		f := open(Options(t, timeout, Closed(t)))
+		f := open(Options(t, timeout, need.Address(t).String()))
 		if _, err := Show(t, f, Mail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrAway) {
 			t.Errorf("got %v", err)
 		}
@@ -153,15 +154,4 @@ func Faults(t *testing.T, open func(filter.ServersOptions) filter.Filter) {
 			t.Errorf("got %v", err)
 		}
 	})
-}
-
-// Closed is an address at which nobody listens.
-func Closed(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }

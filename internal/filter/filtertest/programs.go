@@ -2,7 +2,6 @@ package filtertest
 
 import (
 	"bytes"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,18 +14,6 @@ import (
 	"quorumta/internal/filter"
 	"quorumta/internal/need"
 )
-
-// Port is a free port of this machine.
-func Port(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return port
-}
 
 // Run runs a program until the test ends, with a folder for its temporary files that any user may
 // write to. What it has said is told where the test fails.

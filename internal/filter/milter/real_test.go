@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -45,7 +46,7 @@ func changed(t *testing.T, f filter.Finding, content string) string {
 
 // Sendmail's own library understands us, in all that it knows.
 func TestLibmilter(t *testing.T) {
-	python, port := need.Python(t, "python3-milter", "Milter"), filtertest.Port(t)
+	python, port := need.Python(t, "python3-milter", "Milter"), strconv.Itoa(need.Port(t))
 	filtertest.Run(t, python, "testdata/changes.py", port)
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 	filtertest.Answers(t, f)
@@ -76,7 +77,7 @@ func TestLibmilter(t *testing.T) {
 
 // What opendkim signs stays as it was signed, to the last blank.
 func TestOpenDKIM(t *testing.T) {
-	program, port, dir := need.Program(t, "opendkim", "opendkim"), filtertest.Port(t), t.TempDir()
+	program, port, dir := need.Program(t, "opendkim", "opendkim"), strconv.Itoa(need.Port(t)), t.TempDir()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +115,7 @@ func TestOpenDKIM(t *testing.T) {
 
 // rspamd's proxy is a milter, too: it refuses spam, and changes headers as its rules say.
 func TestRspamd(t *testing.T) {
-	port := filtertest.Port(t)
+	port := strconv.Itoa(need.Port(t))
 	filtertest.Rspamd(t, `worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
 		`rspamd_config:register_symbol{ name = "MARK", type = "postfilter", callback = function(task)
   task:set_milter_reply({ add_headers = { ["X-Looked-At"] = "yes" }, remove_headers = { ["X-Old"] = 0 } })

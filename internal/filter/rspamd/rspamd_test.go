@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"quorumta/internal/filter"
 	"quorumta/internal/filter/filtertest"
 	"quorumta/internal/mail"
+	"quorumta/internal/need"
 )
 
 func open(o filter.ServersOptions) filter.Filter { return New(o) }
@@ -95,7 +97,7 @@ func TestWhatIsTold(t *testing.T) {
 
 // rspamd itself, over HTTP. It needs no other service for its test of spam.
 func TestRspamd(t *testing.T) {
-	port := filtertest.Port(t)
+	port := strconv.Itoa(need.Port(t))
 	filtertest.Rspamd(t, `worker "normal" { bind_socket = "127.0.0.1:`+port+`"; count = 1; }`, "")
 	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
 	filtertest.Answers(t, f)

@@ -3,6 +3,7 @@ package spamd
 import (
 	"io"
 	"net"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -70,7 +71,7 @@ func TestWhatIsTold(t *testing.T) {
 
 // SpamAssassin itself knows the test for spam, and where a message comes from.
 func TestSpamAssassin(t *testing.T) {
-	program, port := need.Program(t, "spamd", "spamd"), filtertest.Port(t)
+	program, port := need.Program(t, "spamd", "spamd"), strconv.Itoa(need.Port(t))
 	need.Root(t, "spamd changes to another user")
 	filtertest.Run(t, program, "--local", "--nouser-config", "--username=nobody", "--max-children=1", "--listen=127.0.0.1:"+port)
 	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))

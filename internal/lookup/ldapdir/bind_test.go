@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"quorumta/internal/need"
+
 	"github.com/go-ldap/ldap/v3"
 )
 
@@ -55,7 +57,7 @@ func TestFits(t *testing.T) {
 	if got, err := fits(d.options(), "no name", "x"); err == nil || got {
 		t.Errorf("a name that is none: %t, %v", got, err)
 	}
-	o.Servers = []string{"ldap://" + silent(t), "ldap://" + free(t)}
+	o.Servers = []string{"ldap://" + silent(t), "ldap://" + need.Address(t).String()}
 	if got, err := fits(o, "cn=ann,"+suffix, "päss wörd"); err == nil || got {
 		t.Errorf("without a server: %t, %v", got, err)
 	}

@@ -39,21 +39,10 @@ const (
 	admin  = "cn=admin," + suffix
 )
 
-// free is a port that nobody listens at.
-func free(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 func open(t *testing.T) *directory {
 	t.Helper()
 	need.Program(t, "slapd", "slapd")
-	d := &directory{t: t, dir: t.TempDir(), clear: "ldap://" + free(t), secure: "ldaps://" + free(t)}
+	d := &directory{t: t, dir: t.TempDir(), clear: "ldap://" + need.Address(t).String(), secure: "ldaps://" + need.Address(t).String()}
 	d.socket = "ldapi://" + url.PathEscape(filepath.Join(d.dir, "ldapi"))
 	d.certificate()
 	config := fmt.Sprintf(`
@@ -214,7 +203,7 @@ func TestSlapd(t *testing.T) {
 		"starttls": func(o *Options) { o.StartTLS = true },
 		"ldaps":    func(o *Options) { o.Servers = []string{d.secure} },
 		"socket":   func(o *Options) { o.Servers = []string{d.socket} },
-		"second":   func(o *Options) { o.Servers = []string{"ldap://" + free(t), d.clear} },
+		"second":   func(o *Options) { o.Servers = []string{"ldap://" + need.Address(t).String(), d.clear} },
 		"parts":    func(o *Options) { o.Filter = "(&(uid=%u)(description=*@%d))" },
 	} {
 		o := ways[name]
@@ -256,7 +245,7 @@ func TestSlapdCannotTell(t *testing.T) {
 		"password":  {func(o *Options) { o.Password = "wrong" }, "Invalid Credentials"},
 		"anonymous": {func(o *Options) { o.BindDN = "" }, "refused: "},
 		"roots":     {func(o *Options) { o.Servers, o.TLS = []string{d.secure}, &tls.Config{} }, "certificate"},
-		"away":      {func(o *Options) { o.Servers = []string{"ldap://" + free(t)} }, "connection refused"},
+		"away":      {func(o *Options) { o.Servers = []string{"ldap://" + need.Address(t).String()} }, "connection refused"},
 	} {
 		o := d.options()
 		c.change(&o)

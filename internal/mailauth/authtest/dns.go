@@ -1,7 +1,6 @@
 package authtest
 
 import (
-	"net"
 	"net/netip"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/miekg/dns"
 
 	ours "quorumta/internal/dns"
+	"quorumta/internal/need"
 )
 
 // world answers for all names there are, by records; for names that begin with "broken." it
@@ -53,24 +53,9 @@ func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
 	_ = to.WriteMsg(r)
 }
 
-// listen opens an address for UDP and TCP. Of a port that the system chooses somebody may have
-// one half already.
-func listen(address string) (packets net.PacketConn, listener net.Listener, err error) {
-	for range 20 {
-		if packets, err = net.ListenPacket("udp", address); err != nil {
-			return nil, nil, err
-		}
-		if listener, err = net.Listen("tcp", packets.LocalAddr().String()); err == nil {
-			return packets, listener, nil
-		}
-		_ = packets.Close()
-	}
-	return nil, nil, err
-}
-
 // serve answers at an address, by UDP and TCP, until the servers are shut down.
 func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
-	packets, listener, err := listen(address)
+	packets, listener, err := need.BothPorts(address)
 	if err != nil {
 		return at, nil, err
 	}

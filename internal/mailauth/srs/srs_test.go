@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -125,7 +126,7 @@ func postsrsd(t *testing.T, secret string) (forward, reverse func(string) string
 	if err := os.WriteFile(file, []byte(secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ports := [2]string{freePort(t), freePort(t)}
+	ports := [2]string{strconv.Itoa(need.Port(t)), strconv.Itoa(need.Port(t))}
 	cmd := exec.Command(program, "-s", file, "-d", "srs.example", "-4", "-f", ports[0], "-r", ports[1])
 	cmd.Stderr = t.Output()
 	if err := cmd.Start(); err != nil {
@@ -136,17 +137,6 @@ func postsrsd(t *testing.T, secret string) (forward, reverse func(string) string
 		_ = cmd.Wait()
 	})
 	return asker(t, ports[0]), asker(t, ports[1])
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return port
 }
 
 // asker speaks the protocol of Postfix's tcp_table(5).

@@ -145,6 +145,9 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if len(old) == 0 {
 		old = [][]byte{e.Configured}
 	}
+	// Dates of rights and of a CA are whole seconds. The CA gets a new one, so that the list of
+	// rights shows every certificate from before the exchange as cut off.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	ca, err := authority.New(time.Now())
 	if err != nil {
 		return nil, err
