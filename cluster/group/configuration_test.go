@@ -402,6 +402,7 @@ func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
 				others := except(all[:3], first)
 				away, removed := others[0], others[1]
 				wait(t, "all have a log", func() bool { return away.g.Status().Last > 1 })
+				time.Sleep(time.Second) // or the append that waits in the cut connection may name the new voter
 				away.unassigned.Store(!assigned)
 				for _, b := range except(all, away) {
 					net.Cut(away.name, b.name)

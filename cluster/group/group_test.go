@@ -395,6 +395,7 @@ func TestFailedTransferEndsTheOffice(t *testing.T) {
 		from := leader(t, all)
 		to := all[(slices.Index(all, from)+1)%3]
 		term, _ := from.g.Term()
+		time.Sleep(time.Second) // the lead is offered to a follower that is known to have all
 		net.CutOneWay(to.name, from.name)
 		if err := from.g.Transfer(context.Background(), to.o.Self); err == nil {
 			if _, ok := from.g.Term(); ok {

@@ -105,26 +105,27 @@ func (g *Group) open() (*replica, error) {
 	r.asks = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
 	var started atomic.Pointer[raft.Raft] // requests may come before Raft is there
 	r.trans = transport.New(transport.Options{
-		Stream:   stream,
-		Framed:   g.o.Framed,
-		Lease:    r.lease,
-		Term:     func() uint64 { return termOf(started.Load()) },
-		Silent:   g.silent,
-		Passive:  g.modest,
-		Ahead:    g.ahead,
-		Patience: r.patience,
-		Grace:    r.grace,
-		Blank:    g.blank,
-		Member:   r.member,
-		Holds:    g.has,
-		Snapshot: func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
-		Synced:   g.o.Entries.Synced,
-		Settle:   g.o.Entries.Settle,
-		Entry:    g.o.Entries.GetLog,
-		Zones:    stream,
-		Send:     g.sender(r.agent),
-		Traced:   g.traced,
-		Log:      config.Logger,
+		Stream:    stream,
+		Framed:    g.o.Framed,
+		Lease:     r.lease,
+		Term:      func() uint64 { return termOf(started.Load()) },
+		Silent:    g.silent,
+		Passive:   g.modest,
+		Ahead:     g.ahead,
+		Patience:  r.patience,
+		Grace:     r.grace,
+		Blank:     g.blank,
+		Member:    r.member,
+		Holds:     g.has,
+		Snapshot:  func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
+		Synced:    g.o.Entries.Synced,
+		Settle:    g.o.Entries.Settle,
+		Entry:     g.o.Entries.GetLog,
+		Committed: func() uint64 { return commitOf(started.Load()) },
+		Zones:     stream,
+		Send:      g.sender(r.agent),
+		Traced:    g.traced,
+		Log:       config.Logger,
 		NewVoter: func(id raft.ServerID, term, index uint64) bool {
 			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
@@ -166,6 +167,14 @@ func termOf(r *raft.Raft) uint64 {
 		return 0
 	}
 	return r.CurrentTerm()
+}
+
+// commitOf is Raft's commit index; 0 before it is there.
+func commitOf(r *raft.Raft) uint64 {
+	if r == nil {
+		return 0
+	}
+	return r.CommitIndex()
 }
 
 // hurry has a replica that is the only voter take the lead at once: it need

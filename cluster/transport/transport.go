@@ -74,6 +74,8 @@ type Options struct {
 	// or stop is closed.
 	Synced func() uint64
 	Settle func(stop <-chan struct{}) error
+	// Committed is the index up to which Raft has found a majority.
+	Committed func() uint64
 	// Entry reads an entry of the log.
 	Entry func(index uint64, entry *raft.Log) error
 	// Zones knows who is in another zone; nil: nobody is.
@@ -152,6 +154,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err := t.mute(args.Term); err != nil {
 		return err
 	}
+	offered := len(args.Entries)
 	size := trim(args, t.rooms.of(id, appendLimit))
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.Synced()) // Raft counts us before we may be
 	t.contacts.acts(args.Term)
@@ -166,6 +169,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	t.rooms.noteReply(id, size, time.Since(sent), t.mayTake(id))
 	t.noteReply(id, args, resp, sent)
+	if resp.Success && len(args.Entries) == offered {
+		t.spare(id, args, size)
+	}
 	return nil
 }
 

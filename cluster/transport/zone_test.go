@@ -110,9 +110,10 @@ func (w *town) open(name string, zone func(string) string) *Transport {
 			}
 			return raft.ErrLogNotFound
 		},
-		Synced: func() uint64 { return 1 << 62 },
-		Settle: func(<-chan struct{}) error { return nil },
-		Traced: func([]*raft.Log) func(raft.RPCResponse) { return nil },
+		Synced:    func() uint64 { return 1 << 62 },
+		Committed: func() uint64 { return 0 },
+		Settle:    func(<-chan struct{}) error { return nil },
+		Traced:    func([]*raft.Log) func(raft.RPCResponse) { return nil },
 		Send: func(_ raft.ServerID, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 			return data, nil
 		},
