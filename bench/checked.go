@@ -9,7 +9,18 @@ import (
 	"quorumta/bench/checked"
 	"quorumta/bench/peers"
 	"quorumta/bench/subject"
+	"quorumta/bench/work"
 )
+
+// nameserver is where the site's DNS listens when Postfix asks it: resolv.conf knows no port.
+const nameserver = "127.0.0.78:53"
+
+// throughSite has a plan's clients and next hop be those of the site.
+func throughSite(p *work.Plan, site *checked.Site) (err error) {
+	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
+	p.Hop.TLS, err = site.Hop()
+	return err
+}
 
 // checkedCmd is bench checked.
 type checkedCmd struct {
@@ -27,7 +38,7 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	dns := "127.0.0.78:53" // resolv.conf knows no port
+	dns := nameserver
 	if c.Alone {
 		dns = "127.0.0.1:0"
 	}
@@ -37,8 +48,7 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 	}
 	defer site.Close()
 	p := c.plan()
-	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
-	if p.Hop.TLS, err = site.Hop(); err != nil {
+	if err := throughSite(&p, site); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {

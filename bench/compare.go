@@ -47,29 +47,31 @@ func (f gridFlags) plan() work.Plan {
 
 // compare carries a plan out, prints and writes.
 func (f gridFlags) compare(ctx context.Context, p work.Plan, bases ...string) error {
-	return f.compareAs(ctx, p, func(medians []work.Result) error { return work.Print(os.Stdout, medians, bases...) })
+	return f.compareAs(ctx, func(r work.Report) error { return work.Print(os.Stdout, r.Medians, bases...) }, p)
 }
 
-// compareAs is compare with a table of one's own.
-func (f gridFlags) compareAs(ctx context.Context, p work.Plan, table func(medians []work.Result) error) error {
+// compareAs is compare with a table of one's own, and for several plans.
+func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error, plans ...work.Plan) error {
 	dir, remove, err := workDir(f.Dir)
 	if err != nil {
 		return err
 	}
 	defer remove()
-	p.Dir = dir
 	report := work.Report{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost(),
 		Durable: map[string]string{}}
-	for _, k := range p.Kinds {
-		report.Durable[k.Name] = k.Durable
+	for i, p := range plans {
+		plans[i].Dir = dir
+		for _, k := range p.Kinds {
+			report.Durable[k.Name] = k.Durable
+		}
 	}
-	report.Results, err = work.Compare(ctx, p)
+	report.Results, err = work.Compare(ctx, plans...)
 	report.Took = time.Since(report.Started)
 	if len(report.Results) == 0 {
 		return errors.Join(err, errors.New("nothing was measured"))
 	}
 	report.Medians = work.Medians(report.Results)
-	err = errors.Join(err, table(report.Medians), writeOut(f.Out, report))
+	err = errors.Join(err, table(report), writeOut(f.Out, report))
 	if f.Out == "" {
 		return err
 	}

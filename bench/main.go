@@ -12,7 +12,7 @@
 //
 //	go build -o quorumta ./cmd/quorumta && go build -o bench.bin ./bench
 //	./bench.bin relay --binary ./quorumta --nodes 1,3 --floor --out docs/internals/performance/relay
-//	./bench.bin peers --binary ./quorumta --nodes 1,3 --sizes 1000,10000,100000,1000000 --rounds 5
+//	./bench.bin peers --binary ./quorumta --all --kept docs/internals/performance/all.json
 //	./bench.bin peers --binary ./quorumta --share 0.7 --of postfix
 //	./bench.bin submit --binary ./quorumta --nodes 1,3
 //	./bench.bin checked --binary ./quorumta

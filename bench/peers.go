@@ -22,6 +22,7 @@ import (
 type peersCmd struct {
 	clusterFlags
 	gridFlags
+	allFlags
 	Peer    []string `help:"A server; may be given again. None: all." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
 	Rooms   string   `help:"Where peers are installed, and stay so; not below /usr, /etc, /var or /run." type:"path"`
 	Share   float64  `help:"Offer all this share of what --of accepts at most, 0.7 say; 0: as fast as they go." default:"0"`
@@ -32,6 +33,9 @@ type peersCmd struct {
 
 // Run installs, proves, measures in turn, and compares with Postfix.
 func (c *peersCmd) Run(ctx context.Context) error {
+	if !c.All && (c.Older != "" || c.Kept != "") {
+		return errors.New("--older and --kept need --all")
+	}
 	if os.Geteuid() != 0 {
 		return errors.New("peers are installed in rooms of their own, which wants root")
 	}
@@ -39,9 +43,20 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.All {
+		return c.runAll(ctx, rooms)
+	}
 	p := c.plan()
 	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
-	p.Kinds = append(c.kinds(), floor.Kind(c.Held))
+	p.Kinds = append(append(c.kinds(), floor.Kind(c.Held)), c.install(ctx, rooms)...)
+	if err := c.prove(ctx, p.Kinds); err != nil {
+		return err
+	}
+	return c.compare(ctx, p, "postfix", "floor")
+}
+
+// install sets the peers up, and returns those with which that has worked.
+func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.Kind) {
 	if len(c.Peer) == 0 {
 		c.Peer = peers.Names()
 	}
@@ -52,12 +67,9 @@ func (c *peersCmd) Run(ctx context.Context) error {
 			fmt.Fprintf(os.Stderr, "%s is left out: %v\n", name, err)
 			continue
 		}
-		p.Kinds = append(p.Kinds, k)
+		kinds = append(kinds, k)
 	}
-	if err := c.prove(ctx, p.Kinds); err != nil {
-		return err
-	}
-	return c.compare(ctx, p, "postfix", "floor")
+	return kinds
 }
 
 // roomsDir is where peers are installed: dir, or with "" the user's cache.

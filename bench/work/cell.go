@@ -24,6 +24,8 @@ type Cell struct {
 	// Share is what that rate is of what one of the subjects relayed; 0 where the
 	// rate was not found that way.
 	Share float64 `json:"share,omitempty"`
+	// With says what else sets the cell apart from others of the same run.
+	With string `json:"with,omitempty"`
 }
 
 // String is the cell as tables call it.
@@ -34,6 +36,9 @@ func (c Cell) String() string {
 	}
 	if c.Rate > 0 {
 		s += fmt.Sprintf(" at %.0f/s", c.Rate)
+	}
+	if c.With != "" {
+		s += ", " + c.With
 	}
 	return s
 }

@@ -34,30 +34,38 @@ type Plan struct {
 	Say func(string)
 }
 
-// Compare carries the plan out. Within a round and a cell the kinds come one
-// directly after the other, in random order: what else happens on the machine
-// happens to all of them. A kind that fails is said and left out of that cell;
-// the error is ctx's alone.
-func Compare(ctx context.Context, p Plan) ([]Result, error) {
+// Compare carries plans out: in each round one after the other, for as many rounds as the first
+// says. Within a round and a cell the kinds come one directly after the other, in random order: what
+// else happens on the machine happens to all of them. A kind that fails is said and left out of that
+// cell; the error is ctx's alone.
+func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	var all []Result
-	for round := range max(1, p.Rounds) {
-		for _, c := range p.Cells {
-			c, err := p.offered(ctx, c)
-			if err != nil {
-				p.Say(err.Error())
-				continue
-			}
-			some := p.inTurn(ctx, round+1, c)
-			if c, ok := p.then(c, some); ok {
-				some = append(some, p.inTurn(ctx, round+1, c)...)
-			}
-			all = append(all, some...)
-			if ctx.Err() != nil {
-				return all, ctx.Err()
-			}
+	for round := range max(1, plans[0].Rounds) {
+		for _, p := range plans {
+			all = append(all, p.round(ctx, round+1)...)
 		}
 	}
 	return all, ctx.Err()
+}
+
+// round has all cells done once, until ctx ends.
+func (p Plan) round(ctx context.Context, round int) (all []Result) {
+	for _, c := range p.Cells {
+		if ctx.Err() != nil {
+			break
+		}
+		c, err := p.offered(ctx, c)
+		if err != nil {
+			p.Say(err.Error())
+			continue
+		}
+		some := p.inTurn(ctx, round, c)
+		if c, ok := p.then(c, some); ok {
+			some = append(some, p.inTurn(ctx, round, c)...)
+		}
+		all = append(all, some...)
+	}
+	return all
 }
 
 // inTurn has each kind do the cell, until ctx ends.
@@ -172,7 +180,11 @@ func middle(rs []Result, of func(Result) float64) float64 {
 	for _, r := range rs {
 		v = append(v, of(r))
 	}
-	slices.Sort(v)
+	return median(v)
+}
+
+func median(v []float64) float64 {
+	v = slices.Sorted(slices.Values(v))
 	if len(v)%2 == 0 {
 		return (v[len(v)/2-1] + v[len(v)/2]) / 2
 	}

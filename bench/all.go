@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"quorumta/bench/checked"
+	"quorumta/bench/floor"
+	"quorumta/bench/peers"
+	"quorumta/bench/subject"
+	"quorumta/bench/submission"
+	"quorumta/bench/work"
+)
+
+// allFlags are those of bench peers --all.
+type allFlags struct {
+	All   bool   `help:"Every cell of docs/internals/measurements.md, for three nodes, with a verdict. The cells say their own sizes and times. It takes 40 minutes."`
+	Older string `help:"With --all: another build of the program, which does every cell in turn with --binary." type:"existingfile"`
+	Kept  string `help:"With --all: the JSON of an earlier run, from --out, beside which each cell is judged." type:"existingfile"`
+}
+
+const (
+	// ours and older are the clusters of --binary and --older.
+	ours  = "quorumta-3"
+	older = "older"
+	// equalShare is what all are offered at equal load, of what Postfix accepts at most.
+	equalShare = 0.7
+)
+
+// fullLoad is the cell in which all peers are measured.
+func fullLoad() work.Cell { return work.Cell{Size: 10_000, Sessions: 50, PerConnection: 100} }
+
+// otherCells are those in which the two fastest peers are measured.
+func otherCells() (cells []work.Cell) {
+	for _, sessions := range []int{1, 10, 200, 1000} {
+		for _, carry := range []int{1, 100} {
+			cells = append(cells, work.Cell{Size: 10_000, Sessions: sessions, PerConnection: carry})
+		}
+	}
+	for _, size := range []int{1000, 100_000, 1_000_000} {
+		cells = append(cells, work.Cell{Size: size, Sessions: 50, PerConnection: 100})
+	}
+	return cells
+}
+
+// runAll does each cell once in every round, and prints where three nodes stand.
+func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
+	kept, err := readKept(c.Kept)
+	if err != nil {
+		return err
+	}
+	dir, remove, err := workDir(c.Dir)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	site, err := checked.New(dir, nameserver)
+	if err != nil {
+		return err
+	}
+	defer site.Close()
+	plans, err := c.allPlans(ctx, rooms, site)
+	if err != nil {
+		return err
+	}
+	standing := work.Standing{Subject: ours, Bases: []string{"postfix", "chasquid", "floor"}, Kept: kept}
+	if c.Older != "" {
+		standing.Older = older
+	}
+	return errors.Join(c.compareAs(ctx, func(r work.Report) error {
+		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
+		fmt.Println()
+		return errors.Join(err, standing.Print(os.Stdout, r.Results))
+	}, plans...), site.Verdict())
+}
+
+// readKept reads the results of an earlier run; "" has none.
+func readKept(path string) ([]work.Result, error) {
+	if path == "" {
+		return nil, nil
+	}
+	var r work.Report
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err == nil && !slices.ContainsFunc(r.Results, func(r work.Result) bool { return r.Subject == ours }) {
+		err = errors.New("it has no result of three nodes")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("--kept %s is not what bench peers --out writes: %w", path, err)
+	}
+	return r.Results, nil
+}
+
+// allPlans installs the peers, and returns the plans of all cells.
+func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Site) ([]work.Plan, error) {
+	others := c.install(ctx, rooms)
+	if !slices.ContainsFunc(others, func(k subject.Kind) bool { return k.Name == "postfix" }) {
+		return nil, errors.New("--all compares with Postfix, which is left out")
+	}
+	plain := append(c.builds(nil), floor.Kind(false))
+	with := func(names ...string) []subject.Kind {
+		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k subject.Kind) bool { return !slices.Contains(names, k.Name) })...)
+	}
+	full := c.short(with(peers.Names()...), "")
+	full.Kinds = append(full.Kinds, subject.Quorumta("quorumta-1", c.options(1)))
+	rest := c.short(with("postfix", "chasquid"), "")
+	rest.Cells = otherCells()
+	equal := c.short(with("postfix"), "equal load")
+	equal.Share, equal.Of = equalShare, "postfix"
+	logins, err := c.loginPlan(ctx, rooms, site.Site)
+	if err != nil {
+		return nil, err
+	}
+	everything := c.short(c.builds(site.Configure), "everything on")
+	everything.Warm *= 3 // each session of Postfix first starts a policy service in Python
+	if err := throughSite(&everything, site); err != nil {
+		return nil, err
+	}
+	postfix, err := peers.InstallChecked(ctx, rooms, site)
+	everything.Kinds = append(everything.Kinds, postfix)
+	return []work.Plan{full, rest, equal, logins, everything}, err
+}
+
+// loginPlan is the cell of bench submit.
+func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission.Site) (work.Plan, error) {
+	postfix, err := peers.InstallSubmission(ctx, rooms, site)
+	p := c.short(append(c.builds(site.Configure), postfix), "rules and logins")
+	p.Dial = site.Dial
+	return p, err
+}
+
+// short is a plan of one cell, the full load with something, in times that let all end within an hour.
+func (c *peersCmd) short(kinds []subject.Kind, with string) work.Plan {
+	p, cell := c.plan(), fullLoad()
+	cell.With = with
+	p.Kinds, p.Cells = kinds, []work.Cell{cell}
+	p.Warm, p.For, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
+	return p
+}
+
+// builds are the clusters of --binary and --older. site completes their configurations; nil: nothing does.
+func (c *peersCmd) builds(site func([]byte) []byte) []subject.Kind {
+	o := c.options(3)
+	if site != nil {
+		o = c.optionsFor(3, site)
+	}
+	kinds := []subject.Kind{subject.Quorumta(ours, o)}
+	if o.Binary = c.Older; o.Binary != "" {
+		kinds = append(kinds, subject.Quorumta(older, o))
+	}
+	return kinds
+}
