@@ -12,8 +12,9 @@ import (
 	"quorumta/bench/work"
 )
 
-// nameserver is where the site's DNS listens when Postfix asks it: resolv.conf knows no port.
-const nameserver = "127.0.0.78:53"
+// nameserver is where the site's DNS listens when Postfix asks it: resolv.conf knows no port. The DNS of
+// chasquid has the address before it.
+const nameserver = "127.0.0.79:53"
 
 // throughSite has a plan's clients and next hop be those of the site.
 func throughSite(p *work.Plan, site *checked.Site) (err error) {
