@@ -84,7 +84,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 	for n := range max(a.Parts, 1) {
 		part, err := q.part(ctx, a, n)
 		if err != nil {
-			return fmt.Errorf("%w: no node in reach has the content of %s; it is given up when disks are full", ErrNotResent, a.ID)
+			return fmt.Errorf("%w: no node in reach has the content of %s; it is given up when disks are full (%v)", ErrNotResent, a.ID, err)
 		}
 		hash.Write(part)
 		if _, err := to.Write(part); err != nil {

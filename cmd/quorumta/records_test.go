@@ -170,15 +170,18 @@ func reroutesADomain(t *testing.T, at, other *proc.Node) {
 	server.Domain = "elsewhere.example"
 	refused(t, 1, "a:b:c", "site", "reroute", "new.example", "--host", "a:b:c", "--config", at.Config)
 	must(t, "site", "reroute", "New.example.", "--host", listen(t, server), "--why", "they move", "--config", at.Config)
-	waitFor(t, "the other node to know it", func(context.Context) bool {
-		// A site that the node sends to makes the first column wider.
-		words := strings.Fields(must(t, "site", "list", "--config", other.Config))
-		return strings.Contains(strings.Join(words, " "), "domain new.example rerouted")
-	})
-	time.Sleep(time.Second) // delivery looks at orders ten times a second
+	known := func(rerouted bool) {
+		waitFor(t, "the other node to know it", func(context.Context) bool {
+			// A site that the node sends to makes the first column wider.
+			words := strings.Fields(must(t, "site", "list", "--config", other.Config))
+			return strings.Contains(strings.Join(words, " "), "domain new.example rerouted") == rerouted
+		})
+		time.Sleep(time.Second) // delivery looks at orders ten times a second
+	}
+	known(true)
 	ended(t, other, handIn(t, other, "me@us.example", "Subject: rerouted\r\n\r\nx", "ann@NEW.example"))
 	must(t, "site", "reroute", "new.example", "--clear", "--config", other.Config)
-	time.Sleep(time.Second)
+	known(false)
 	ended(t, other, handIn(t, other, "me@us.example", "Subject: back\r\n\r\nx", "ann@new.example"))
 	if got := elsewhere.texts(); len(got) != 1 || !strings.Contains(got[0], "Subject: rerouted") {
 		t.Errorf("the other host has %q", got)
