@@ -347,6 +347,7 @@ func (s *Site) connected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open++
+	s.opened++
 	if s.missed {
 		s.back, s.missed = s.set.o.Now(), false
 	}

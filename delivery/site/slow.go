@@ -12,6 +12,8 @@ type slowness struct {
 	// if it has not; it may have so many again from exceed on.
 	refused int
 	exceed  time.Time
+	// opened counts all connections that it has had.
+	opened uint64
 }
 
 const (
@@ -45,6 +47,22 @@ func (s *Site) Open() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.open
+}
+
+// CountOpen begins to count connections. most says how many were open at the same time since then, at
+// least: another one may have come and gone in between.
+func (s *Site) CountOpen() (most func() int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	open, opened := s.open, s.opened
+	return func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.opened != opened {
+			return max(open, s.open, 2) // with that of the caller
+		}
+		return open
+	}
 }
 
 // Fewer notes that a host has refused one of so many connections that were open, when that

@@ -22,7 +22,7 @@ func (w *worker) actionAfter(verdicts []outcome.Verdict) known.Action {
 }
 
 // isOneTooMany reports whether the host may take the message over another connection: it had so
-// many when the message was begun.
+// many while the message was sent.
 func isOneTooMany(do known.Action, open int) bool {
 	return (do == known.FewerConnections || do == known.FewerOrNextHost) && open > 1
 }

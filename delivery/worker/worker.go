@@ -215,7 +215,7 @@ func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 		if w.conn == nil && !w.connect(ctx, a, j) {
 			return false
 		}
-		open := w.lane.Site.Open()
+		most := w.lane.Site.CountOpen()
 		res, err := w.send(ctx, a)
 		var failure site.Failure
 		if err != nil {
@@ -233,7 +233,7 @@ func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 			w.disconnect()
 			continue
 		}
-		if open = max(open, w.lane.Site.Open()); isOneTooMany(do, open) {
+		if open := most(); isOneTooMany(do, open) {
 			w.giveWay(ctx, a, j, verdicts, open, err != nil)
 			return false
 		}
