@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -102,7 +103,13 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 		}
 	}
 	go func() {
+		o.FileCache = pebble.NewFileCache(runtime.GOMAXPROCS(0), pebble.FileCacheSize(o.MaxOpenFiles))
 		db, err := pebble.Open(dir, o)
+		if errors.Is(err, syscall.ENOSPC) {
+			// It may still read a table that it has just written, and panics if the cache is closed.
+			time.Sleep(time.Second)
+		}
+		o.FileCache.Unref()
 		opened.Store(true)
 		done <- result{db, err}
 	}()

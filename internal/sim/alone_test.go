@@ -34,7 +34,7 @@ func alone(t *testing.T, seed uint64) {
 	for n := 1; ; n++ {
 		out, still, err := apart(t, seed, n > hanging)
 		others := othersLocks(out)
-		hangs := strings.Contains(out, "sim.(*Disk).wait") || strings.Contains(out, "filesystem.await") // the latter for room
+		hangs := diskWait.MatchString(out)
 		switch {
 		case still && n < stills && others == "" && hangs:
 			t.Log("time stood still: a disk hung under a lock; played again")
@@ -79,6 +79,9 @@ func apart(t *testing.T, seed uint64, sleepless bool) (out string, still bool, e
 		}
 	}
 }
+
+// diskWait finds a write that waits for a disk that hangs, or for room.
+var diskWait = regexp.MustCompile(`sim\.\(\*Disk\)\.wait|filesystem\.(await|patient\.)`)
 
 // diskLock finds that Lock was called where locks are held over a write to the disk:
 // by Pebble, also when a condition of its own has come to be, and where we put writes

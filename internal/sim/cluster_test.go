@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -178,7 +179,7 @@ func (c *Cluster) Start(name string) {
 		return
 	}
 	p, err := c.open(m)
-	if err != nil && m.disk.Filled() {
+	if err != nil && (m.disk.Filled() || errors.Is(err, syscall.ENOSPC)) { // it may have room again by now
 		c.log.note("%s does not start, for its disk is full: %v", name, err)
 		if errors.Is(err, store.ErrNoFlush) { // the process ends, and its lock with it
 			c.log.leftBehind.Store(true)
