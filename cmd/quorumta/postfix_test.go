@@ -245,11 +245,11 @@ func waitFor(t *testing.T, what string, yes func(context.Context) bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !yes(ctx) {
+	for began := time.Now(); !yes(ctx); began = time.Now() {
+		// A question that starts the program would else keep a core from the nodes that it waits for.
+		pause := min(max(3*time.Since(began), 20*time.Millisecond), 250*time.Millisecond)
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			t.Fatalf("waited in vain for %s", what)
 		}
