@@ -105,7 +105,7 @@ func (s *Source) Policy(ctx context.Context, domain string) Answer {
 	have, ok := s.remembered(ctx, domain, id)
 	if id != "" && !(ok && have.ID == id) {
 		var fresh Remembered
-		if fresh, err = s.once(ctx, domain, id); err == nil {
+		if fresh, err = s.once(ctx, domain, id, have); err == nil {
 			return Answer{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
@@ -146,13 +146,17 @@ func (s *Source) remembered(ctx context.Context, domain, id string) (Remembered,
 
 // once fetches the policy of an id: one fetch at a time for a domain, and none
 // soon after one that failed. A caller that gives up does not take the others
-// with it: one of them fetches.
-func (s *Source) once(ctx context.Context, domain, id string) (Remembered, error) {
+// with it: one of them fetches. seen is what the caller has found in memory.
+func (s *Source) once(ctx context.Context, domain, id string, seen Remembered) (Remembered, error) {
 	for {
 		s.mu.Lock()
 		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < restAfterFailure {
 			s.mu.Unlock()
 			return Remembered{}, last.err
+		}
+		if now, ok := s.memory.Load(ctx, domain); ok && now.ID == id && (seen.ID != id || now.Fetched.After(seen.Fetched)) && s.o.Now().Before(now.Until) {
+			s.mu.Unlock()
+			return now, nil // a fetch has ended since
 		}
 		f := s.flights[domain]
 		if f == nil {
@@ -237,7 +241,7 @@ func (s *Source) refresh(ctx context.Context, domain string) {
 	}
 	id, err := s.announced(ctx, domain)
 	if err == nil {
-		_, err = s.once(ctx, domain, id)
+		_, err = s.once(ctx, domain, id, have)
 	}
 	// RFC 8461, section 3.3: whoever runs the relay should hear of it.
 	if err != nil && have.Policy.Mode != None && ctx.Err() == nil {
