@@ -130,10 +130,8 @@ func (g *Group) open() (*replica, error) {
 			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
 	})
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool {
-		now := started.Load()
-		return now != nil && now.State() == raft.Leader
-	}, Needed: g.keeps(&started)}
+	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Needed: g.keeps(&started),
+		Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.o.Entries, r.agent.Store(), r.trans); err != nil {
 		r.agent.Close()
 		_ = r.trans.Close()
@@ -168,6 +166,9 @@ func termOf(r *raft.Raft) uint64 {
 	}
 	return r.CurrentTerm()
 }
+
+// isLeader reports whether Raft is there, and leads.
+func isLeader(r *raft.Raft) bool { return r != nil && r.State() == raft.Leader }
 
 // commitOf is Raft's commit index; 0 before it is there.
 func commitOf(r *raft.Raft) uint64 {

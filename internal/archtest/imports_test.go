@@ -20,7 +20,7 @@ var arrows = map[string][]string{
 	"queue/state":        {"queue/event", "queue/event/codec", "internal/mail"},
 	"queue/event":        {"internal/mail"},
 	"cluster":            {"cluster/"},
-	"bench":              {"bench/"},
+	"bench":              {"bench/", "internal/need"},
 	"bench/history":      {"cluster/store/", "queue/event", "queue/state", "queue/state/", "internal/mail"},
 	"deploy":             {},
 	"internal/mail":      {},
