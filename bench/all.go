@@ -19,7 +19,7 @@ import (
 
 // allFlags are those of bench peers --all.
 type allFlags struct {
-	All   bool   `help:"Every cell of docs/internals/measurements.md, for three nodes, with a verdict. The cells say their own sizes and times. It takes 40 minutes."`
+	All   bool   `help:"Every cell of docs/internals/measurements.md, for three nodes, with a verdict. The cells say their own sizes and times. It takes some 40 minutes."`
 	Older string `help:"With --all: another build of the program, which does every cell in turn with --binary." type:"existingfile"`
 	Kept  string `help:"With --all: the JSON of an earlier run, from --out, beside which each cell is judged." type:"existingfile"`
 }
