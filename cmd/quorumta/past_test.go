@@ -123,7 +123,8 @@ func restarted(t *testing.T, n *proc.Node) {
 func sameInAllFormats(t *testing.T, n *proc.Node) (numbers []string) {
 	t.Helper()
 	events := func(flags ...string) string {
-		return must(t, append([]string{"events", "--since", "1h", "--config", n.Config}, flags...)...)
+		// Leads go home after the restarts, and the command says to ask again meanwhile.
+		return eventually(t, n, append([]string{"events", "--since", "1h"}, flags...)...)
 	}
 	want, rows := byEvent(jsonRows(t, events())), jsonRows(t, events("--format", "json"))
 	file := []byte(events("--format", "parquet"))

@@ -376,6 +376,15 @@ func TestActs(t *testing.T) {
 		at := s.URL(s.alive()) + x.at
 		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
 		b.see("by root since")
+		var shown string
+		b.do(chromedp.Evaluate("location.pathname + location.search", &shown))
+		for _, n := range s.Cluster.Nodes { // any of them may deliver it
+			if n.Running() {
+				b.do(chromedp.Navigate(s.URL(n) + shown))
+				b.see("by root since")
+			}
+		}
+		time.Sleep(time.Second) // delivery looks at orders ten times a second
 		page := b.deliver(s, x.to)
 		b.do(chromedp.Navigate(page))
 		b.see("its mail is suspended")
