@@ -75,8 +75,21 @@ func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
 	return errors.Join(c.compareAs(ctx, func(r work.Report) error {
 		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
 		fmt.Println()
-		return errors.Join(err, standing.Print(os.Stdout, r.Results))
+		return errors.Join(err, standing.Print(os.Stdout, r.Results), allMeasured(plans, r.Results))
 	}, plans...), site.Verdict())
+}
+
+// allMeasured fails where three nodes lack a round of a cell, for the table would look whole without it.
+func allMeasured(plans []work.Plan, results []work.Result) error {
+	var errs []error
+	for _, p := range plans {
+		for _, c := range p.Cells {
+			if got, want := len(work.Speeds(results, c, ours, "postfix")), max(1, p.Rounds); got < want {
+				errs = append(errs, fmt.Errorf("%s: %d of %d rounds were measured beside Postfix; the lines above say who was left out", c, got, want))
+			}
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // readKept reads the results of an earlier run; "" has none.

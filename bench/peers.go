@@ -36,6 +36,9 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if !c.All && (c.Older != "" || c.Kept != "") {
 		return errors.New("--older and --kept need --all")
 	}
+	if c.All && (c.Held || c.Share != 0 || c.Rate != 0) {
+		return errors.New("--all has cells of its own: leave out --held, --share and --rate")
+	}
 	if os.Geteuid() != 0 {
 		return errors.New("peers are installed in rooms of their own, which wants root")
 	}
