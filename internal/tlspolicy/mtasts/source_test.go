@@ -318,6 +318,17 @@ func TestOneFetchAtATime(t *testing.T) {
 	}
 }
 
+// Who has found no policy just before a fetch ended does not fetch it again.
+func TestAFetchThatHasJustEndedCounts(t *testing.T) {
+	w := newWorld(t, "mta-sts.example.com")
+	s := w.source(nil)
+	w.publish("1", serve("enforce", "a.example.com"))
+	w.expect(t, s, "first", "a.example.com", nil)
+	if got, err := s.once(t.Context(), "example.com", "1", Remembered{}); err != nil || got.ID != "1" || w.fetched.Load() != 1 {
+		t.Errorf("%+v, %v, after %d fetches", got, err, w.fetched.Load())
+	}
+}
+
 func TestMemoryIsBounded(t *testing.T) {
 	var m Memory
 	now := time.Now()
