@@ -105,12 +105,12 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	go func() {
 		o.FileCache = pebble.NewFileCache(runtime.GOMAXPROCS(0), pebble.FileCacheSize(o.MaxOpenFiles))
 		db, err := pebble.Open(dir, o)
+		opened.Store(true)
 		if errors.Is(err, syscall.ENOSPC) {
 			// It may still read a table that it has just written, and panics if the cache is closed.
 			time.Sleep(time.Second)
 		}
 		o.FileCache.Unref()
-		opened.Store(true)
 		done <- result{db, err}
 	}()
 	r := <-done
