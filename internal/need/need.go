@@ -1,6 +1,7 @@
 // Package need asks for what a test needs beyond Go, by trying it. Where it is
 // absent the test skips and names the Debian package that brings it; where CI is
-// true, which has them all installed, the test fails.
+// true, which has them all installed, the test fails. It also gives tests and benches ports that
+// nobody else gets.
 package need
 
 import (
