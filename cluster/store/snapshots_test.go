@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
@@ -299,4 +300,49 @@ func renamed(t testing.TB, b []byte, applied uint64) []byte {
 		t.Fatal(err)
 	}
 	return out.Bytes()
+}
+
+// slowLabels is a file system that makes no label until it is let.
+type slowLabels struct {
+	vfs.FS
+	came, let chan struct{}
+}
+
+func (s slowLabels) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.Contains(name, ".label") {
+		s.came <- struct{}{}
+		<-s.let
+	}
+	return s.FS.Create(name, c)
+}
+
+// Every append that a follower takes reads the label. It does not wait while the next label is
+// written, and gets none that is not durable.
+func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
+	disk := slowLabels{vfs.NewMem(), make(chan struct{}), make(chan struct{})}
+	s := open(t, disk)
+	defer shut(t, s)
+	st, n := stateOf(t, s), snapshotsOf(t, s)
+	if err := errors.Join(st.RaiseApplied(12, 3), s.FlushState()); err != nil {
+		t.Fatal(err)
+	}
+	sink, closed, read := create(t, n, 12), make(chan error), make(chan uint64, 1)
+	go func() { closed <- sink.Close() }()
+	<-disk.came
+	go func() { index, _ := n.Label(); read <- index }()
+	select {
+	case index := <-read:
+		if index != 0 {
+			t.Errorf("label %d before it is durable", index)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("the reader waits for the disk")
+	}
+	close(disk.let)
+	if err := <-closed; err != nil {
+		t.Fatal(err)
+	}
+	if index, _ := n.Label(); index != 12 {
+		t.Errorf("label %d when it is durable", index)
+	}
 }

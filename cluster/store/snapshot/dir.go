@@ -9,6 +9,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -16,12 +17,12 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // dir is the directory of one shard. It is not safe for concurrent use, except
-// for OpenData, Incoming, Fetched, Take and what Receive returns.
+// for Newest, OpenData, Incoming, Fetched, Take and what Receive returns.
 type dir struct {
 	fs     vfs.FS
 	path   string
 	seq    uint64
-	newest *Label // nil: none
+	newest atomic.Pointer[Label] // nil: none
 }
 
 // incomingName is the file that a snapshot is fetched to.
@@ -63,12 +64,14 @@ func (d *dir) load() error {
 	}
 	keep := map[string]bool{incomingName: true}
 	if id != "" {
-		if d.newest, err = d.read(id); err != nil {
+		newest, err := d.read(id)
+		if err != nil {
 			return fmt.Errorf("%s: %w", d.file(id+labelSuffix), err)
 		}
-		d.seq = d.newest.Seq
+		d.newest.Store(newest)
+		d.seq = newest.Seq
 		keep[id+labelSuffix] = true
-		keep[id+dataSuffix] = d.newest.Kind == Received
+		keep[id+dataSuffix] = newest.Kind == Received
 	}
 	for _, name := range names {
 		if keep[name] {
@@ -105,7 +108,8 @@ func (d *dir) read(id string) (*Label, error) {
 }
 
 // Newest is the newest label; nil if there is none. It must not be changed.
-func (d *dir) Newest() *Label { return d.newest }
+// It does not wait while the next one is written.
+func (d *dir) Newest() *Label { return d.newest.Load() }
 
 // Next is the sequence of a new snapshot.
 func (d *dir) Next() uint64 {
@@ -119,8 +123,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 	if err := d.write(l); err != nil {
 		return nil, fmt.Errorf("write snapshot label: %w", err)
 	}
-	old := d.newest
-	d.newest = l
+	old := d.newest.Swap(l)
 	if old == nil {
 		return nil, nil
 	}

@@ -62,7 +62,7 @@ type Options struct {
 // newest is kept.
 type Store struct {
 	o  Options
-	mu sync.Mutex // guards dir
+	mu sync.Mutex // is held by who changes dir, over its syncs
 
 	dir *dir
 }
@@ -81,7 +81,7 @@ func New(o Options) (*Store, error) {
 // Resume goes on after a restart. It reports whether there is a snapshot, and fails with
 // ErrLineage when the state is not the one that a marker speaks of.
 func (s *Store) Resume() (some bool, err error) {
-	l := s.current()
+	l := s.dir.Newest()
 	switch {
 	case l == nil:
 		return false, nil
@@ -121,13 +121,6 @@ func (s *Store) pending(l *Label) bool {
 	return s.o.State.Restoring() || l.Index > applied || s.o.State.Lineage() != l.Lineage
 }
 
-// current is the newest label; nil if there is none.
-func (s *Store) current() *Label {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.dir.Newest()
-}
-
 // Create implements raft.SnapshotStore. The sink becomes a marker if nothing is
 // written to it before Close, which the state must be durable for: RaiseApplied
 // and FlushState come first. Otherwise it becomes a received snapshot, whose
@@ -152,7 +145,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 // List implements raft.SnapshotStore: the newest, if there is one. The size of
 // a marker is known only to Open.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
-	l := s.current()
+	l := s.dir.Newest()
 	if l == nil {
 		return nil, nil
 	}
@@ -164,7 +157,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 // applied (PROTOCOL 5). The size is exact. The reader must be closed; it pins
 // what the state deletes meanwhile.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	l := s.current()
+	l := s.dir.Newest()
 	if l == nil || l.ID() != id {
 		return nil, nil, fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
 	}
@@ -195,7 +188,7 @@ func (s *Store) Incoming() (vfs.FS, string) { return s.o.FS, s.dir.Incoming() }
 // Received is the newest received snapshot that was not restored yet, if its
 // label is above what the state has applied or a restore was cut off.
 func (s *Store) Received() (id string, index, term uint64, ok bool) {
-	l := s.current()
+	l := s.dir.Newest()
 	if l == nil || !s.pending(l) {
 		return "", 0, 0, false
 	}
@@ -206,7 +199,7 @@ func (s *Store) Received() (id string, index, term uint64, ok bool) {
 // received, and its data are still here: it may be restored, whatever the state
 // has applied. A leader that missed the answer sends it once more.
 func (s *Store) HasData(id string) bool {
-	l := s.current()
+	l := s.dir.Newest()
 	return l != nil && l.ID() == id && l.Kind == Received
 }
 
@@ -231,7 +224,7 @@ func (s *Store) Restored(id string) error {
 
 // Label is index and term of the newest snapshot; zeros if there is none.
 func (s *Store) Label() (index, term uint64) {
-	l := s.current()
+	l := s.dir.Newest()
 	if l == nil {
 		return 0, 0
 	}
