@@ -28,8 +28,8 @@ type Options struct {
 	Ages func() []Age
 	// Slow is from what age on the disk is slow.
 	Slow time.Duration
-	// Excused reports that a majority of the members has slow disks: then none
-	// gives up, or a storage fail-over would stop all of them.
+	// Excused reports that writes wait for room, or that a majority of the members has
+	// slow disks, as in a storage fail-over. Such time does not count towards giving up.
 	Excused func() bool
 	// Fail is called when the node gives up.
 	Fail func(error)
@@ -54,11 +54,12 @@ type Age struct {
 type Watch struct {
 	o Options
 	meters
-	pace   pace
-	slow   atomic.Bool
-	slower atomic.Bool
-	low    atomic.Bool // what was last told of the free space
-	space  atomic.Pointer[space]
+	pace    pace
+	slow    atomic.Bool
+	slower  atomic.Bool
+	low     atomic.Bool // what was last told of the free space
+	space   atomic.Pointer[space]
+	excused time.Time // when a slow disk was last excused; of Run alone
 }
 
 // meters are the instruments. slow, slower and lack are 1 while it is so.
@@ -168,7 +169,11 @@ func (w *Watch) look(ctx context.Context) {
 		}
 		w.meters.slow.Record(ctx, is, w.dir())
 	}
-	if (leading > leaderPatience || oldest > followerPatience) && !w.o.Excused() {
+	if slow && w.o.Excused() {
+		w.excused = time.Now()
+	}
+	counted := time.Since(w.excused)
+	if min(leading, counted) > leaderPatience || min(oldest, counted) > followerPatience {
 		w.o.Fail(fmt.Errorf("a write has been hanging for %s; check the disk below %s", oldest, w.o.Dir))
 	}
 }

@@ -1,0 +1,42 @@
+package disk
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+)
+
+// A write that has waited for room, or while most disks hung, needs a moment to end when that is
+// over. The node's patience begins then.
+func TestExcusedTimeDoesNotCount(t *testing.T) {
+	for leads, patience := range map[bool]time.Duration{true: leaderPatience, false: followerPatience} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			var failed atomic.Bool
+			w, err := New(Options{
+				Ages:    func() []Age { return []Age{{Age: time.Since(began), Leads: leads}} },
+				Slow:    time.Second,
+				Excused: func() bool { return time.Since(began) <= time.Minute },
+				Fail:    func(error) { failed.Store(true) },
+				Free:    func() uint64 { return 0 },
+				Others:  func() []time.Duration { return nil },
+				Log:     slog.New(slog.DiscardHandler),
+				Meter:   noop.Meter{},
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			go w.Run(t.Context())
+			if time.Sleep(time.Minute + patience - time.Second); failed.Load() {
+				t.Errorf("leads %t: it gives up before its patience is over", leads)
+			}
+			if time.Sleep(2 * time.Second); !failed.Load() {
+				t.Errorf("leads %t: it does not give up", leads)
+			}
+		})
+	}
+}
