@@ -10,7 +10,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/cluster"
 	"quorumta/internal/sim"
 )
 
@@ -34,111 +33,21 @@ func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{}, vfs.ErrUnsupported
 }
 
-// hanging is a file system whose writes and syncs wait while it hangs.
-type hanging struct {
-	vfs.FS
-	mu    sync.Mutex
-	waits chan struct{} // closed when it hangs no longer; nil while it does not
-	sync  time.Duration // how long each sync takes
-}
-
-// slow has each sync take so long.
-func (h *hanging) slow(sync time.Duration) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.sync = sync
-}
-
-func (h *hanging) spin() {
-	h.wait()
-	h.mu.Lock()
-	takes := h.sync
-	h.mu.Unlock()
-	time.Sleep(takes)
-}
-
-func (h *hanging) hang() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.waits = make(chan struct{})
-}
-
-func (h *hanging) resume() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.waits != nil {
-		close(h.waits)
-		h.waits = nil
-	}
-}
-
-func (h *hanging) wait() {
-	h.mu.Lock()
-	waits := h.waits
-	h.mu.Unlock()
-	if waits != nil {
-		<-waits
-	}
-}
-
-func (h *hanging) wrap(f vfs.File, err error) (vfs.File, error) {
-	if err != nil {
-		return nil, err
-	}
-	return &hangingFile{f, h}, nil
-}
-
-func (h *hanging) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return h.wrap(h.FS.Create(name, c))
-}
-
-func (h *hanging) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return h.wrap(h.FS.OpenReadWrite(name, c, o...))
-}
-
-func (h *hanging) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return h.wrap(h.FS.ReuseForWrite(from, to, c))
-}
-
-type hangingFile struct {
-	vfs.File
-	fs *hanging
-}
-
-func (f *hangingFile) Write(p []byte) (int, error) {
-	f.fs.wait()
-	return f.File.Write(p)
-}
-
-func (f *hangingFile) Sync() error {
-	f.fs.spin()
-	return f.File.Sync()
-}
-
-func (f *hangingFile) SyncData() error {
-	f.fs.spin()
-	return f.File.SyncData()
-}
-
-func (f *hangingFile) SyncTo(n int64) (bool, error) {
-	f.fs.wait()
-	return f.File.SyncTo(n)
-}
-
-// inHangingWorld runs f with nodes whose disks can hang.
-func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*hanging)) {
-	disks := map[string]*hanging{}
-	tune := func(name string, o *cluster.Options) {
-		disks[name] = &hanging{FS: o.FS}
-		o.FS = disks[name]
-	}
-	inTunedWorld(t, 3, 1, tune, func(w *world) {
-		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
-		time.Sleep(3 * time.Second)
-		f(w, disks)
-		for _, d := range disks {
-			d.resume()
-		}
+// inHangingWorld runs f with nodes whose disks it may slow down or hang.
+func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*memDisk)) {
+	sim.Apart(t, func(int) {
+		inWorld(t, 3, 1, func(w *world) {
+			disks := map[string]*memDisk{}
+			for name, m := range w.nodes {
+				disks[name] = m.fs
+			}
+			w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
+			time.Sleep(3 * time.Second)
+			f(w, disks)
+			for _, d := range disks {
+				d.Resume()
+			}
+		})
 	})
 }
 
@@ -152,8 +61,8 @@ func (w *world) fatal(name string) error {
 // A leader whose disk hangs falls silent, so that the others elect, and ends
 // when it lasts (PROTOCOL 30, hashicorp/raft#503).
 func TestLeaderWithHungDisk(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
-		disks["n1"].hang()
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
+		disks["n1"].Hang()
 		start := time.Now()
 		go func() { _ = w.try("n1", 1, "lost=1") }()
 		w.within(6*time.Second, "another leads", func() bool {
@@ -179,8 +88,8 @@ func TestLeaderWithHungDisk(t *testing.T) {
 
 // A node that is told to stop would wait for its hung disk for ever, so it gives up all the same.
 func TestStopWithHungDisk(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
-		disks["n1"].hang()
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
+		disks["n1"].Hang()
 		go func() { _ = w.try("n1", 1, "lost=1") }()
 		time.Sleep(3 * time.Second)
 		w.nodes["n1"].stop()
@@ -193,13 +102,13 @@ func TestStopWithHungDisk(t *testing.T) {
 
 // A disk that is slow for a while costs the lead, not the node.
 func TestDiskRecovers(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
-		disks["n1"].hang()
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
+		disks["n1"].Hang()
 		go func() { _ = w.try("n1", 1, "unknown=1") }()
 		w.within(6*time.Second, "another leads", func() bool {
 			return slices.ContainsFunc([]string{"n2", "n3"}, func(n string) bool { _, ok := w.node(n).Term(1); return ok })
 		})
-		disks["n1"].resume()
+		disks["n1"].Resume()
 		w.within(time.Second, "n1 is well", func() bool { return w.node("n1").Healthy() })
 		w.put(1, "a=1")
 		w.within(10*time.Second, "n1 has it", func() bool { _, ok := w.get("n1", 1, "a"); return ok })
@@ -212,12 +121,12 @@ func TestDiskRecovers(t *testing.T) {
 
 // A follower's hung disk disturbs nobody, and it has thirty seconds.
 func TestFollowerWithHungDisk(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		name := "n3"
 		if w.node("n1").ControlStatus().Leader == name {
 			name = "n2" // who leads the control group is no follower
 		}
-		disks[name].hang()
+		disks[name].Hang()
 		start := time.Now()
 		for range 20 {
 			if err := w.try("n1", 1, "a=1"); err != nil {
@@ -234,9 +143,9 @@ func TestFollowerWithHungDisk(t *testing.T) {
 
 // A storage fail-over that stops the disks of a majority must not end them.
 func TestMajorityOfHungDisks(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
-		disks["n1"].hang()
-		disks["n2"].hang()
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
+		disks["n1"].Hang()
+		disks["n2"].Hang()
 		go func() { _ = w.try("n1", 1, "unknown=1") }()
 		time.Sleep(60 * time.Second)
 		for _, name := range w.names {
@@ -244,8 +153,8 @@ func TestMajorityOfHungDisks(t *testing.T) {
 				w.t.Errorf("%s: %v", name, err)
 			}
 		}
-		disks["n1"].resume()
-		disks["n2"].resume()
+		disks["n1"].Resume()
+		disks["n2"].Resume()
 		w.put(1, "a=1")
 		time.Sleep(5 * time.Second)
 		w.equal(1, w.names...)
@@ -255,9 +164,9 @@ func TestMajorityOfHungDisks(t *testing.T) {
 // Leads move away from a node whose disk is much slower than those of the others, and come back
 // when it is as good again.
 func TestLeadsLeaveASlowerDisk(t *testing.T) {
-	inHangingWorld(t, func(w *world, disks map[string]*hanging) {
+	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		for _, d := range disks {
-			d.slow(2 * time.Millisecond)
+			d.Slow(2 * time.Millisecond)
 		}
 		ctx, stop := context.WithCancel(w.t.Context())
 		var writing sync.WaitGroup
@@ -273,13 +182,13 @@ func TestLeadsLeaveASlowerDisk(t *testing.T) {
 		if leader := w.leader(1); leader != "n1" {
 			t.Errorf("%s leads while all disks are alike", leader)
 		}
-		disks["n1"].slow(60 * time.Millisecond)
+		disks["n1"].Slow(60 * time.Millisecond)
 		w.within(30*time.Second, "another leads", func() bool { return w.leader(1) != "n1" && w.leader(1) != "" })
 		time.Sleep(2 * time.Minute)
 		if leader := w.leader(1); leader == "n1" {
 			t.Error("the lead comes back to the slow disk")
 		}
-		disks["n1"].slow(2 * time.Millisecond)
+		disks["n1"].Slow(2 * time.Millisecond)
 		w.within(3*time.Minute, "n1 leads again", func() bool { return w.leader(1) == "n1" })
 		stop()
 		writing.Wait()

@@ -11,7 +11,9 @@ import (
 
 // A node that is cut off while its disk has no octet left, not even those that it had kept, waits
 // for room. It takes part again when there is some.
-func TestANodeWithoutAnyRoomWaits(t *testing.T) {
+func TestANodeWithoutAnyRoomWaits(t *testing.T) { sim.Apart(t, func(int) { withoutAnyRoom(t) }) }
+
+func withoutAnyRoom(t *testing.T) {
 	disks := map[string]*sim.Disk{}
 	tune := func(name string, o *cluster.Options) {
 		disks[name] = sim.NewDisk()
@@ -38,7 +40,13 @@ func TestANodeWithoutAnyRoomWaits(t *testing.T) {
 		}
 		w.put(1, "c=1")
 		disks["n1"].Empty()
-		w.within(30*time.Second, "it catches up", func() bool { _, has := w.get("n1", 1, "c"); return has })
+		w.within(30*time.Second, "it catches up", func() bool {
+			if err := w.fatal("n1"); err != nil {
+				w.t.Fatalf("it ends when there is room: %v", err)
+			}
+			_, has := w.get("n1", 1, "c")
+			return has
+		})
 		w.equal(1, w.names...)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/mail"
+	"quorumta/internal/sim"
 	"quorumta/queue/state"
 )
 
@@ -63,17 +64,19 @@ func (w *world) once(m *member, taken []mail.MessageID) {
 
 // A node whose disk hangs takes mail all the same: the others have it on their disks.
 func TestANodeWhoseDiskHangsTakesMail(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		time.Sleep(5 * time.Second) // of virtual time: each leads a shard
-		m := w.nodes["n1"]
-		taken := w.clients(m, func() {
-			time.Sleep(time.Second)
-			m.disk.Hang()
-			time.Sleep(8 * time.Second)
-			m.disk.Resume()
-			time.Sleep(3 * time.Second)
+	sim.Apart(t, func(int) {
+		inWorld(t, func(t *testing.T, w *world) {
+			time.Sleep(5 * time.Second) // of virtual time: each leads a shard
+			m := w.nodes["n1"]
+			taken := w.clients(m, func() {
+				time.Sleep(time.Second)
+				m.disk.Hang()
+				time.Sleep(8 * time.Second)
+				m.disk.Resume()
+				time.Sleep(3 * time.Second)
+			})
+			w.once(w.nodes["n2"], taken)
 		})
-		w.once(w.nodes["n2"], taken)
 	})
 }
 

@@ -5,11 +5,12 @@ import (
 	"math/rand/v2"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Disk is the file system of one machine, in memory. It can hang, it can be
+// Disk is the file system of one machine, in memory. It can be slow, hang or be
 // full, and it can lose power. Its methods are safe for concurrent use.
 //
 // A process that goes on although its machine has lost power keeps the old
@@ -20,6 +21,7 @@ type Disk struct {
 
 	mu    sync.Mutex    // guards the rest
 	waits chan struct{} // closed when it hangs no longer; nil while it does not
+	slow  time.Duration // how long each sync takes
 	room  int64         // bytes that can be written; below 0: as many as one likes
 
 	logs openLogs
@@ -126,6 +128,22 @@ func (d *Disk) Resume() {
 	}
 }
 
+// Slow has each sync take so long.
+func (d *Disk) Slow(sync time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.slow = sync
+}
+
+// waitSync waits for as long as a sync takes.
+func (d *Disk) waitSync() {
+	d.wait()
+	d.mu.Lock()
+	takes := d.slow
+	d.mu.Unlock()
+	time.Sleep(takes)
+}
+
 func (d *Disk) wait() {
 	d.mu.Lock()
 	waits := d.waits
@@ -193,13 +211,13 @@ func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
 
 // Sync implements vfs.File.
 func (f *diskFile) Sync() error {
-	f.disk.wait()
+	f.disk.waitSync()
 	return f.File.Sync()
 }
 
 // SyncData implements vfs.File.
 func (f *diskFile) SyncData() error {
-	f.disk.wait()
+	f.disk.waitSync()
 	return f.File.SyncData()
 }
 

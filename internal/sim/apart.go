@@ -1,4 +1,4 @@
-package sim_test
+package sim
 
 import (
 	"bytes"
@@ -7,54 +7,72 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// Each schedule is played in a process of its own: what the machines that it
-// killed have left in memory goes with it, and a schedule whose time stands
-// still can be told from one that is slow.
-var inside = flag.Bool("inside", false, "play the schedule in this process")
-
-// sleepless has disks go on that were to hang.
-var sleepless = flag.Bool("sleepless", false, "no disk hangs")
-
 const (
-	// stills is how often a schedule may stand still before it fails.
-	stills = 6
-	// hanging is how often its disks hang: with some schedules time stands still each time.
-	hanging = 2
+	// attempts is how often a test is played whose time stands still.
+	attempts = 6
+	// attemptVariable has the number of the attempt, in the process that makes it.
+	attemptVariable = "SIM_ATTEMPT"
+	// begun is printed by that process when it has found the test.
+	begun = "--- the attempt begins"
 )
 
-// alone plays a schedule in a process of its own, and again where its time stood
-// still through no fault of ours.
-func alone(t *testing.T, seed uint64) {
+// Apart calls play in a process of its own, which runs this test alone. It is for tests in virtual
+// time whose disks are slow, hang or are full. Their time stands still when one goroutine waits for
+// the disk with a lock that another one wants. Then the test is played again if the lock is one that
+// may be held over a write, and fails with its goroutines otherwise. Attempts count from 1.
+func Apart(t *testing.T, play func(attempt int)) {
+	t.Helper()
+	if n, err := strconv.Atoi(os.Getenv(attemptVariable)); err == nil {
+		fmt.Println(begun)
+		play(n)
+		return
+	}
 	for n := 1; ; n++ {
-		out, still, err := apart(t, seed, n > hanging)
+		out, still, err := attempt(t, n)
 		others := othersLocks(out)
 		hangs := diskWait.MatchString(out)
 		switch {
-		case still && n < stills && others == "" && hangs:
+		case still && n < attempts && others == "" && hangs:
 			t.Log("time stood still: a disk hung under a lock; played again")
 			continue
 		case still:
 			t.Errorf("time stood still (played %d times, a disk hangs: %v)\n%s\nWho waits for locks that nobody may hold over a write:\n%s", n, hangs, out, others)
 		case err != nil:
 			t.Errorf("%v (played %d times)\n%s", err, n, out)
+		case !strings.Contains(out, begun):
+			t.Errorf("the test was not played:\n%s", out)
+		case testing.Verbose():
+			t.Log(strings.ReplaceAll(out, "\n", "\n| "))
 		}
 		return
 	}
 }
 
-// apart plays a schedule in a process of its own. still: the process did
-// nothing any more, and out has its goroutines.
-func apart(t *testing.T, seed uint64, sleepless bool) (out string, still bool, err error) {
+// arguments have the test program run this test alone, with the flags of its own that it was given.
+func arguments(t *testing.T) []string {
+	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	args := []string{"-test.run=" + only, "-test.timeout=0", fmt.Sprint("-test.v=", testing.Verbose())}
+	flag.Visit(func(f *flag.Flag) {
+		if !strings.HasPrefix(f.Name, "test.") {
+			args = append(args, "-"+f.Name+"="+f.Value.String())
+		}
+	})
+	return args
+}
+
+// attempt plays the test once. still: the process did nothing any more, and out has its goroutines.
+func attempt(t *testing.T, n int) (out string, still bool, err error) {
 	t.Helper()
 	var text bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSchedules$", "-test.timeout=0", "-inside",
-		fmt.Sprint("-seed=", seed), "-seeds=1", fmt.Sprint("-lasting=", *lasting), "-simlog="+*logTo, fmt.Sprint("-sleepless=", sleepless))
+	cmd := exec.CommandContext(t.Context(), os.Args[0], arguments(t)...)
+	cmd.Env = append(os.Environ(), fmt.Sprint(attemptVariable, "=", n))
 	cmd.Stdout, cmd.Stderr = &text, &text
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -80,7 +98,7 @@ func apart(t *testing.T, seed uint64, sleepless bool) (out string, still bool, e
 	}
 }
 
-// diskWait finds a write that waits for a disk that hangs, or for room.
+// diskWait finds a write that waits for a disk that is slow or hangs, or for room.
 var diskWait = regexp.MustCompile(`sim\.\(\*Disk\)\.wait|filesystem\.(await|patient\.)`)
 
 // diskLock finds that Lock was called where locks are held over a write to the disk:
