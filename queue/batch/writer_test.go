@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 type harness struct {
 	running sync.WaitGroup
 	gate    chan struct{}
+	begun   atomic.Bool // an entry has come to the gate
 	mu      sync.Mutex
 	entries [][]Waiting
 }
@@ -30,7 +32,16 @@ func (h *harness) spawn(f func()) bool {
 	return true
 }
 
+// occupy has an entry wait for the gate, so that the writer takes nothing of what comes next.
+func (h *harness) occupy(l *Writer) {
+	l.Add(event.Group{Events: []event.Event{&event.Released{}}}, func(Verdict) {})
+	for !h.begun.Load() {
+		time.Sleep(time.Millisecond)
+	}
+}
+
 func (h *harness) commit(batch []Waiting) {
+	h.begun.Store(true)
 	<-h.gate
 	h.mu.Lock()
 	h.entries = append(h.entries, batch)
@@ -82,6 +93,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 func TestAWriterThatIsFullOrClosedRefuses(t *testing.T) {
 	h := &harness{gate: make(chan struct{})}
 	l := New(1, near, h.spawn, h.commit)
+	h.occupy(l)
 	var refused []Verdict
 	refuse := func(v Verdict) { refused = append(refused, v) }
 	for range mostWaiting + 2*MostGroups {
@@ -120,6 +132,7 @@ func TestWhatAVerdictSays(t *testing.T) {
 func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
 	h := &harness{gate: make(chan struct{})}
 	l := New(1, near, h.spawn, h.commit)
+	h.occupy(l)
 	var mu sync.Mutex
 	settled := 0
 	fact := Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
