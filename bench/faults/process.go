@@ -2,6 +2,7 @@ package faults
 
 import (
 	"context"
+	"fmt"
 	"syscall"
 	"time"
 )
@@ -16,6 +17,11 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	}, victims...)
 	if err != nil {
 		return err
+	}
+	// Mail waits for the leader of its own shard, so the gap grows with them. The round
+	// before may have left one node with all.
+	if led := len(r.fault.Shards); led > len(victims) {
+		r.note = fmt.Sprintf("%d shards lost their leader", led)
 	}
 	return r.hold(ctx)
 }
