@@ -16,6 +16,9 @@ const (
 	// interval is how often the control leader looks whether anything should
 	// change.
 	interval = time.Second
+	// foundingInterval is that for a new cluster. Until it has a level, mail is stored in the
+	// oldest format: slowly, and without what later ones record.
+	foundingInterval = 100 * time.Millisecond
 	// orderTimeout bounds an order whose caller sets no end; while the control
 	// group has no leader it is asked for again after orderPause.
 	orderTimeout = 10 * time.Second
@@ -64,8 +67,6 @@ func New(o Options) *Controller { return &Controller{o} }
 // Run decides what should change, while this node leads the control group,
 // until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {
 			err := c.decide(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
@@ -73,8 +74,12 @@ func (c *Controller) Run(ctx context.Context) {
 				c.o.Log.Warn("the map cannot be changed", "err", err)
 			}
 		}
+		pause := interval
+		if c.o.First().Level == 0 {
+			pause = foundingInterval
+		}
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
