@@ -36,7 +36,7 @@ func newLog(o Options) (*slog.Logger, *lines, error) {
 	case o.LogHandler != nil:
 		h = o.LogHandler(to.Put, options)
 	case o.LogFormat == "" || o.LogFormat == "json":
-		h = slog.NewJSONHandler(to, options)
+		h = newJSON(to, o.LogLevel)
 	case o.LogFormat == "text":
 		h = slog.NewTextHandler(to, options)
 	default:

@@ -1,0 +1,87 @@
+package telemetry
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"strconv"
+	"sync"
+)
+
+// plainJSON writes the lines that each message causes, to the octet as slog's handler for JSON does
+// with settled, in a third of the time. These have nothing but whole numbers, yes or no, and texts
+// that need no escape. All other lines go to slog's.
+type plainJSON struct {
+	slog.Handler
+	to io.Writer
+	// fixed are the keys and values that each line has.
+	fixed []byte
+}
+
+func newJSON(to io.Writer, level slog.Leveler) slog.Handler {
+	return plainJSON{Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: settled}), to: to}
+}
+
+var lineBuffers = sync.Pool{New: func() any { return new([1024]byte) }}
+
+// Handle implements slog.Handler.
+func (h plainJSON) Handle(ctx context.Context, r slog.Record) error {
+	buffer := lineBuffers.Get().(*[1024]byte)
+	defer lineBuffers.Put(buffer)
+	line := r.Time.UTC().AppendFormat(append(buffer[:0], `{"time":"`...), timeFormat)
+	line = append(append(append(line, `","level":"`...), r.Level.String()...), '"')
+	line, plain := appendPlain(line, slog.String(slog.MessageKey, r.Message))
+	line = append(line, h.fixed...)
+	r.Attrs(func(a slog.Attr) bool {
+		if plain {
+			line, plain = appendPlain(line, a)
+		}
+		return plain
+	})
+	if !plain || r.Time.IsZero() {
+		return h.Handler.Handle(ctx, r)
+	}
+	_, err := h.to.Write(append(line, "}\n"...))
+	return err
+}
+
+// WithAttrs implements slog.Handler.
+func (h plainJSON) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.Handler, h.fixed = h.Handler.WithAttrs(attrs), slices.Clip(h.fixed)
+	for _, a := range attrs {
+		var plain bool
+		if h.fixed, plain = appendPlain(h.fixed, a); !plain {
+			return h.Handler
+		}
+	}
+	return h
+}
+
+// appendPlain appends a key and its value, and reports whether they are plain.
+func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
+	if needsEscape(a.Key) {
+		return line, false
+	}
+	line = append(append(append(line, `,"`...), a.Key...), `":`...)
+	switch kind, wanted := a.Value.Kind(), typeOf(a.Key); {
+	case wanted == 0 && kind == slog.KindString && !needsEscape(a.Value.String()):
+		return append(append(append(line, '"'), a.Value.String()...), '"'), true
+	case wanted == number && kind == slog.KindInt64:
+		return strconv.AppendInt(line, a.Value.Int64(), 10), true
+	case wanted == number && kind == slog.KindUint64:
+		return strconv.AppendUint(line, a.Value.Uint64(), 10), true
+	case wanted == yesNo && kind == slog.KindBool:
+		return strconv.AppendBool(line, a.Value.Bool()), true
+	}
+	return line, false
+}
+
+func needsEscape(text string) bool {
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			return true
+		}
+	}
+	return false
+}
