@@ -15,7 +15,8 @@ import (
 )
 
 func (b *bench) journal() *journal.Journal {
-	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
+	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied,
+		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
 }
 
 // fill appends entries of a term up to last.
@@ -47,6 +48,25 @@ func (b *bench) label(index, term uint64) {
 func one(t *testing.T, f func(t *testing.T, b *bench)) {
 	t.Helper()
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) { f(t, all[0]) })
+}
+
+// A follower keeps in memory what it has still to fold, and reads older entries from disk.
+func TestAFollowerUncachesWhatIsFolded(t *testing.T) {
+	one(t, func(t *testing.T, b *bench) {
+		b.fill(1, 5)
+		cached := func(index uint64) bool { // then each read gives the same memory
+			var first, second raft.Log
+			if err := errors.Join(b.o.Entries.GetLog(index, &first), b.o.Entries.GetLog(index, &second)); err != nil || string(first.Data) != fmt.Sprint(index) {
+				t.Fatalf("entry %d: %q, %v", index, first.Data, err)
+			}
+			return &first.Data[0] == &second.Data[0]
+		}
+		b.label(3, 1)
+		b.fill(1, 6)
+		if cached(3) || !cached(4) {
+			t.Errorf("the folded entry is in memory: %v, the next one: %v", cached(3), cached(4))
+		}
+	})
 }
 
 // Every legal shortening lowers the mark first: a power loss between it and

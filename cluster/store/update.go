@@ -137,6 +137,7 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	if st.advanceLocked(h) == nil {
 		st.changes.Append(&u.changes)
 	}
+	st.changes.Release(st.store.large.Files)
 	st.changes.Shed(st.store.large.Rows, st.store.o.MemoryBytes/heldShare/max(st.store.logCount.Load(), 1))
 	if st.changes.Full() {
 		_ = st.writeChangesLocked()

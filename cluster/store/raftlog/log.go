@@ -201,6 +201,13 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	return l.read(index, log)
 }
 
+// Uncache gives up the memory of the entries up to the index. They are read from disk then.
+func (l *Log) Uncache(index uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recent.Cut(index+1, l.last)
+}
+
 func (l *Log) holds(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -23,6 +23,8 @@ type Changes struct {
 	last map[string]*change // by key, without what comes before the name
 	size int
 	data int // bytes of entries' data that pieces keep in memory
+	// spent are where those entries are kept whose last piece has gone, since Release.
+	spent []Ref
 }
 
 type change struct {
@@ -79,6 +81,9 @@ func (c *Changes) add(key string, n *change) {
 // replace has a later change in place of one.
 func (c *Changes) replace(key string, old, n *change) {
 	c.count(old, -1)
+	if d := old.data; d != nil && d.pieces == 0 && d != n.data {
+		c.spent = append(c.spent, d.At)
+	}
 	if old.fresh && n.row == nil {
 		delete(c.last, key)
 		c.size -= changeOverhead + len(key)
@@ -116,6 +121,12 @@ func (c *Changes) Size() int { return c.size }
 // Full reports whether it is time to write them.
 func (c *Changes) Full() bool { return c.size > mostChanges }
 
+// Release has the files forget entries whose pieces have all gone: their mail has left.
+func (c *Changes) Release(f *Files) {
+	f.forget(c.spent)
+	c.spent = c.spent[:0]
+}
+
 // Shed lets go of entries when they take more than room bytes: their pieces refer to the
 // files from then on. The older ones go, until half of the room is free. Most pieces go by
 // themselves before, and nobody needs their checksums.
@@ -146,6 +157,7 @@ func (c *Changes) Append(later *Changes) {
 		*c, *later = *later, *c
 		return
 	}
+	c.spent, later.spent = append(c.spent, later.spent...), nil
 	for _, n := range later.last { // each entry counts here or there
 		later.count(n, -1)
 	}

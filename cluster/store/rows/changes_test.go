@@ -121,3 +121,42 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 		t.Errorf("%d of 30 rows are listed that refer to the files", listed)
 	}
 }
+
+// An entry leaves the files' memory with its last piece, and can still be read.
+func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
+	files := open(t, vfs.NewMem())
+	defer files.Close()
+	entries := [][]byte{value(2*leastLarge, 'a'), value(2*leastLarge, 'b')}
+	refs := put(t, files, entries...)
+	var all Changes
+	step := func(kept int, change func(c *Changes)) {
+		t.Helper()
+		var c Changes
+		change(&c)
+		all.Append(&c)
+		all.Release(files)
+		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*leastLarge) {
+			t.Fatalf("%d entries of %d bytes are kept, want %d", len(files.recent.values), files.recent.bytes, kept)
+		}
+	}
+	step(2, func(c *Changes) {
+		d := &Data{Bytes: entries[0], At: refs[0]}
+		c.Set([]byte("first"), d.Bytes[:leastLarge], true, d)
+		c.Set([]byte("first"), d.Bytes[:leastLarge], false, d)
+		c.Set([]byte("second"), d.Bytes[leastLarge:], true, d)
+	})
+	step(2, func(c *Changes) { c.Delete([]byte("first")) })
+	step(1, func(c *Changes) {
+		c.Set([]byte("at once"), entries[1], true, &Data{Bytes: entries[1], At: refs[1]})
+		c.Delete([]byte("at once"))
+	})
+	if _, kept := files.recent.get(refs[0]); !kept {
+		t.Error("an entry is forgotten whose mail waits")
+	}
+	step(0, func(c *Changes) { c.Delete([]byte("second")) })
+	for i, ref := range refs {
+		if got, err := files.Read(ref); err != nil || !bytes.Equal(got, entries[i]) {
+			t.Errorf("entry %d: %d bytes, %v", i, len(got), err)
+		}
+	}
+}

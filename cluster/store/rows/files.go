@@ -250,6 +250,18 @@ func (f *Files) Read(r Ref) ([]byte, error) {
 	return f.Stored(r)
 }
 
+// forget gives up the memory of whole values that nobody is going to read.
+func (f *Files) forget(values []Ref) {
+	if len(values) == 0 {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, r := range values {
+		f.recent.forget(r)
+	}
+}
+
 // Stored is Read for who wants to know what is on disk.
 func (f *Files) Stored(r Ref) ([]byte, error) {
 	from, err := f.open(FileOf(r))

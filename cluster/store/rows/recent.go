@@ -1,6 +1,9 @@
 package rows
 
-import "sort"
+import (
+	"slices"
+	"sort"
+)
 
 // recent keeps the newest values by reference, of those that are read again soon: mail
 // is delivered a moment after it came. It is not safe for concurrent use.
@@ -28,18 +31,32 @@ func (r *recent) add(p placed) {
 	}
 }
 
-// get is the value, or the piece of one, if it is kept.
-func (r *recent) get(ref Ref) ([]byte, bool) {
+// find is the place of the last value that begins at ref or before it, in the same file.
+func (r *recent) find(ref Ref) (int, bool) {
 	file, offset := FileOf(ref), offsetOf(ref)
 	behind := sort.Search(len(r.values), func(i int) bool {
 		p := r.values[i]
 		return p.file > file || p.file == file && p.offset > offset
 	})
-	if behind == 0 || r.values[behind-1].file != file {
+	return behind - 1, behind > 0 && r.values[behind-1].file == file
+}
+
+// forget lets a whole value go, if it is kept.
+func (r *recent) forget(ref Ref) {
+	if i, ok := r.find(ref); ok && r.values[i].offset == offsetOf(ref) {
+		r.bytes -= int64(len(r.values[i].value))
+		r.values = slices.Delete(r.values, i, i+1)
+	}
+}
+
+// get is the value, or the piece of one, if it is kept.
+func (r *recent) get(ref Ref) ([]byte, bool) {
+	i, ok := r.find(ref)
+	if !ok {
 		return nil, false
 	}
-	p := r.values[behind-1]
-	from := int(offset - p.offset)
+	p := r.values[i]
+	from := int(offsetOf(ref) - p.offset)
 	to := from + int(lengthOf(ref))
 	if to > len(p.value) {
 		return nil, false
