@@ -11,7 +11,9 @@ import (
 const (
 	// gateWait is how long it takes to see that a key is slow.
 	gateWait = 20 * time.Millisecond
-	// fastEnough is how fast a key is that need not stand behind others.
+	// fastEnough is how fast a key is that need not stand behind others. One that was so fast
+	// is waited for as long: those inside may only lack the processor, and a message that is
+	// turned away waits seconds for a sweep.
 	fastEnough = time.Second
 	// mostFast bounds the keys that are remembered as fast.
 	mostFast = 16384
@@ -61,11 +63,15 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	slow, stuck := d.slow, g.stuck
 	_, fast := g.fast[key]
 	g.mu.Unlock()
-	if !acquire(ctx, d.inside, !slow) {
+	wait := gateWait
+	if fast {
+		wait = fastEnough
+	}
+	if !acquire(ctx, d.inside, wait, slow) {
 		g.away(key, true)
 		return nil, false
 	}
-	if !fast && !acquire(ctx, g.strangers, !stuck) {
+	if !fast && !acquire(ctx, g.strangers, gateWait, stuck) {
 		d.inside.Release(1)
 		g.away(key, slow)
 		g.mu.Lock()
@@ -84,15 +90,15 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	}, true
 }
 
-// acquire takes a place, for which it may wait a moment.
-func acquire(ctx context.Context, places *semaphore.Weighted, patient bool) bool {
+// acquire takes a place. It waits for one unless that was in vain before.
+func acquire(ctx context.Context, places *semaphore.Weighted, wait time.Duration, inVain bool) bool {
 	if places.TryAcquire(1) {
 		return true
 	}
-	if !patient {
+	if inVain {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, gateWait)
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	return places.Acquire(ctx, 1) == nil
 }

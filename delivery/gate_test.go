@@ -49,6 +49,27 @@ func TestGate(t *testing.T) {
 	})
 }
 
+// A busy machine turns no mail of a fast key away. One that has become slow is waited for once.
+func TestFastKeysAreWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(1, 100)
+		enter := func() (func(), bool) { return g.Enter(t.Context(), "fast") }
+		leave, _ := enter()
+		leave()
+		leave, _ = enter()
+		time.AfterFunc(10*gateWait, leave)
+		if _, ok := enter(); !ok {
+			t.Fatal("turned away while the one inside takes a little longer")
+		}
+		began := time.Now()
+		for range 3 {
+			if _, ok := enter(); ok || time.Since(began) != fastEnough {
+				t.Errorf("let in: %v, after %v", ok, time.Since(began))
+			}
+		}
+	})
+}
+
 // TestManySlowKeys: however many keys are slow, those that are known to be fast get in
 // at once, and others as soon as there is room.
 func TestManySlowKeys(t *testing.T) {
