@@ -19,6 +19,8 @@ type round struct {
 	// known has what rules have said to which all recipients are the same, by the variables
 	// that they saw. It is nil where there is one recipient alone.
 	known []map[string]*answer
+	// last is the memory of the latest answer: each rule that asks a table has one.
+	last answer
 }
 
 // answer is what a rule says about mail.
@@ -115,7 +117,7 @@ func (o *Outcome) take(a *answer) {
 }
 
 // evaluate asks the i-th rule, unless it has said already what it says of this recipient. The
-// answer is nil where it does not hold.
+// answer is nil where it does not hold, and good until the next call.
 func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again bool) {
 	r := &d.rules[i]
 	once := d.known != nil && !r.Own
@@ -124,8 +126,11 @@ func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again 
 			return a, true
 		}
 	}
-	a = r.evaluate(f)
+	a = r.evaluate(f, &d.last)
 	if once {
+		if a != nil {
+			a = new(*a)
+		}
 		if d.known[i] == nil {
 			d.known[i] = map[string]*answer{}
 		}

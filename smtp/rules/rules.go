@@ -102,13 +102,14 @@ func Decide(rules []Rule, f *policy.Facts, told func(Step)) (Outcome, error) {
 	return (&round{rules: rules, told: told}).decide(f)
 }
 
-// evaluate has a rule say what it says. It changes nothing. Most rules do not hold: that is nil.
-func (r *Rule) evaluate(f *policy.Facts) *answer {
+// evaluate has a rule say what it says, into a, which it returns. It changes nothing else. Most rules do
+// not hold: that is nil.
+func (r *Rule) evaluate(f *policy.Facts, a *answer) *answer {
 	holds, err := r.If.Eval(f)
 	if err == nil && !holds {
 		return nil
 	}
-	a := &answer{holds: holds, err: err}
+	*a = answer{holds: holds, err: err}
 	if err != nil {
 		return a
 	}

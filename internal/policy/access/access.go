@@ -79,6 +79,7 @@ func Parse(text string) (a Action, err error) {
 		return a, nil
 	}
 	if other := others[word]; other != nil {
+		var a Action // on the heap, where the result would be for every text
 		if other(&a, rest); rest == "" && a.Do == "" && a.Note == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("%q says nothing: %s", text, usage[word])
 		}
