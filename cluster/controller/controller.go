@@ -16,9 +16,10 @@ const (
 	// interval is how often the control leader looks whether anything should
 	// change.
 	interval = time.Second
-	// foundingInterval is that for a new cluster. Until it has a level, mail is stored in the
-	// oldest format: slowly, and without what later ones record.
+	// foundingInterval is that for a new cluster, in the first foundingTime after a start. Until
+	// it has a level, mail is stored in the oldest format: slowly, and without what later ones record.
 	foundingInterval = 100 * time.Millisecond
+	foundingTime     = 10 * time.Second
 	// orderTimeout bounds an order whose caller sets no end; while the control
 	// group has no leader it is asked for again after orderPause.
 	orderTimeout = 10 * time.Second
@@ -67,7 +68,7 @@ func New(o Options) *Controller { return &Controller{o} }
 // Run decides what should change, while this node leads the control group,
 // until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	for {
+	for began := time.Now(); ; {
 		if _, ok := c.o.Group.Term(); ok {
 			err := c.decide(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
 			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
@@ -75,7 +76,7 @@ func (c *Controller) Run(ctx context.Context) {
 			}
 		}
 		pause := interval
-		if c.o.First().Level == 0 {
+		if time.Since(began) < foundingTime && c.o.First().Level == 0 {
 			pause = foundingInterval
 		}
 		select {
