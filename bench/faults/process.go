@@ -18,8 +18,8 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	if err != nil {
 		return err
 	}
-	// Mail waits for the leader of its own shard, so the gap grows with them. The round
-	// before may have left one node with all.
+	// The gap grows with the shards that lose their leader. The round before may have left
+	// one node with all.
 	if led := len(r.fault.Shards); led > len(victims) {
 		r.note = fmt.Sprintf("%d shards lost their leader", led)
 	}
