@@ -15,6 +15,17 @@ type Status struct {
 	Control Shard `json:"control"`
 }
 
+// EvenlyLed reports whether every shard has a leader, and none of so many nodes leads more than its share.
+func (s Status) EvenlyLed(nodes int) bool {
+	leads, most := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
+	for _, shard := range s.Shards {
+		if leads[shard.Leader]++; shard.Leader == "" || leads[shard.Leader] > most {
+			return false
+		}
+	}
+	return len(s.Shards) > 0
+}
+
 // Shard is a shard as the asked node knows it.
 type Shard struct {
 	ID      int    `json:"id"`

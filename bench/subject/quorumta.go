@@ -94,7 +94,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 func (c *Cluster) WaitLed(ctx context.Context) error {
 	for !c.led(ctx) {
 		select {
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(proc.QueryEvery):
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for a leader for every shard, evenly: %w", ctx.Err())
 		}
@@ -104,23 +104,7 @@ func (c *Cluster) WaitLed(ctx context.Context) error {
 
 func (c *Cluster) led(ctx context.Context) bool {
 	var s proc.Status
-	if err := c.Query(ctx, &s, "cluster", "status"); err != nil {
-		return false // not up yet
-	}
-	leads := map[string]int{}
-	for _, shard := range s.Shards {
-		if shard.Leader == "" {
-			return false
-		}
-		leads[shard.Leader]++
-	}
-	most := (len(s.Shards) + len(c.Nodes) - 1) / len(c.Nodes)
-	for _, n := range leads {
-		if n > most {
-			return false
-		}
-	}
-	return len(s.Shards) > 0
+	return c.Query(ctx, &s, "cluster", "status") == nil && s.EvenlyLed(len(c.Nodes))
 }
 
 // Stop kills all nodes at once.

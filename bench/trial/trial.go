@@ -108,23 +108,8 @@ func (t *Trial) Close() {
 func (t *Trial) WaitLed(ctx context.Context) error {
 	return t.wait(ctx, "a leader for every shard, evenly", func() (bool, error) {
 		var s proc.Status
-		if err := t.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
-			return false, nil // not up yet: ask again
-		}
-		leads := map[string]int{}
-		for _, shard := range s.Shards {
-			if shard.Leader == "" {
-				return false, nil
-			}
-			leads[shard.Leader]++
-		}
-		most := (len(s.Shards) + len(t.Cluster.Nodes) - 1) / len(t.Cluster.Nodes)
-		for _, n := range leads {
-			if n > most {
-				return false, nil
-			}
-		}
-		return len(s.Shards) > 0, nil
+		err := t.Cluster.Query(ctx, &s, "cluster", "status")
+		return err == nil && s.EvenlyLed(len(t.Cluster.Nodes)), nil // after an error it is not up yet
 	})
 }
 
@@ -250,9 +235,9 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 	return best, nil
 }
 
-// wait asks every 50 ms until it is told yes.
+// wait runs a command until it says yes.
 func (t *Trial) wait(ctx context.Context, what string, yes func() (bool, error)) error {
-	return Wait(ctx, what, 50*time.Millisecond, yes)
+	return Wait(ctx, what, proc.QueryEvery, yes)
 }
 
 // Wait asks at once, and then as often as every says, until it is told yes or

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"quorumta/bench/load"
+	"quorumta/bench/proc"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/internal/admin/api"
@@ -92,7 +92,7 @@ func TestFailingSenderIsStopped(t *testing.T) {
 	config := tr.Cluster.Nodes[2].Config
 	bounded, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if err := trial.Wait(bounded, "failures to be counted", 100*time.Millisecond, func() (bool, error) {
+	if err := trial.Wait(bounded, "failures to be counted", proc.QueryEvery, func() (bool, error) {
 		return strings.Contains(must(t, "rate", "show", "bad@bench.example", "--config", config), " failures in 1h0m0s") &&
 			send("bad@bench.example", 1).Transient == 1, nil
 	}); err != nil {

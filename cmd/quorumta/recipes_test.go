@@ -25,6 +25,7 @@ import (
 	"github.com/miekg/dns"
 
 	"quorumta/bench/netns"
+	"quorumta/bench/proc"
 	"quorumta/cluster/control"
 	"quorumta/delivery/oauth/oauthtest"
 	"quorumta/internal/filter/filtertest"
@@ -390,7 +391,7 @@ func (w *world) follow(r *recipe) {
 		}
 		printed, err := w.run(s.command)
 		for end := time.Now().Add(time.Minute); again.MatchString(s.command) && (err != nil || !s.fits(printed)) && time.Now().Before(end); {
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(proc.QueryEvery)
 			printed, err = w.run(s.command)
 		}
 		w.t.Logf("$ %s\n%s", s.command, printed)

@@ -78,7 +78,7 @@ func (s *site) start(n *proc.Node) {
 // until waits for something to succeed.
 func (s *site) until(what string, try func() error) {
 	s.Helper()
-	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(proc.QueryEvery) {
 		err := try()
 		if err == nil {
 			return
