@@ -1,8 +1,6 @@
 package filesystem
 
 import (
-	"bufio"
-	"errors"
 	"strings"
 	"time"
 
@@ -14,12 +12,8 @@ import (
 // file's end (blob.FileWriter.Close aborts what it has just finished).
 const lastWords = 10 * time.Second
 
-// blobWrite is how much of a blob file is written at once, in bytes. Pebble writes each
-// value by itself, in two pieces.
-const blobWrite = 256 << 10
-
-// ReportBlobs is the file system, which writes blob files in large pieces, and reports
-// writes of them that fail before Pebble is told.
+// ReportBlobs is the file system, which reports writes of blob files that fail before
+// Pebble is told.
 func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobs{fs, failed} }
 
 type blobs struct {
@@ -33,7 +27,7 @@ func (b blobs) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 	if err != nil || !strings.HasSuffix(name, ".blob") {
 		return f, err
 	}
-	return blob{f, bufio.NewWriterSize(f, blobWrite), b.failed}, nil
+	return blob{f, b.failed}, nil
 }
 
 // Unwrap implements vfs.FS.
@@ -42,35 +36,23 @@ func (b blobs) Unwrap() vfs.FS { return b.FS }
 // blob is a blob file that is being written.
 type blob struct {
 	vfs.File
-	out    *bufio.Writer
 	failed func(error)
 }
 
 // Write implements vfs.File.
 func (b blob) Write(p []byte) (int, error) {
-	n, err := b.out.Write(p)
+	n, err := b.File.Write(p)
 	return n, b.report(err)
 }
 
 // Sync implements vfs.File.
-func (b blob) Sync() error { return b.flushThen(b.File.Sync) }
+func (b blob) Sync() error { return b.report(b.File.Sync()) }
 
 // SyncData implements vfs.File.
-func (b blob) SyncData() error { return b.flushThen(b.File.SyncData) }
-
-// SyncTo implements vfs.File.
-func (b blob) SyncTo(length int64) (fullSync bool, err error) {
-	if err := b.report(b.out.Flush()); err != nil {
-		return false, err
-	}
-	return b.File.SyncTo(length)
-}
+func (b blob) SyncData() error { return b.report(b.File.SyncData()) }
 
 // Close implements vfs.File.
-func (b blob) Close() error { return b.flushThen(b.File.Close) }
-
-// flushThen writes what waits, and does the act even if that fails.
-func (b blob) flushThen(act func() error) error { return b.report(errors.Join(b.out.Flush(), act())) }
+func (b blob) Close() error { return b.report(b.File.Close()) }
 
 func (b blob) report(err error) error {
 	if err != nil {

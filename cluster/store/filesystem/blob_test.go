@@ -43,30 +43,3 @@ func TestAFailedBlobIsReportedBeforePebbleIsTold(t *testing.T) {
 		}
 	})
 }
-
-// What is written to a blob file waits for more, and is in the file before a sync or the end.
-func TestABlobIsWholeWhenItIsSynced(t *testing.T) {
-	for name, act := range map[string]func(vfs.File) error{
-		"Sync": vfs.File.Sync, "SyncData": vfs.File.SyncData, "Close": vfs.File.Close,
-		"SyncTo": func(f vfs.File) error { _, err := f.SyncTo(4); return err },
-	} {
-		mem := vfs.NewMem()
-		f, err := ReportBlobs(mem, func(err error) { t.Error(err) }).Create("1.blob", vfs.WriteCategoryUnspecified)
-		if err != nil {
-			t.Fatal(err)
-		}
-		size := func() int64 {
-			info, err := mem.Stat("1.blob")
-			if err != nil {
-				t.Fatal(err)
-			}
-			return info.Size()
-		}
-		if _, err := f.Write([]byte("mail")); err != nil || size() != 0 {
-			t.Errorf("%d bytes are written at once, %v", size(), err)
-		}
-		if err := act(f); err != nil || size() != 4 {
-			t.Errorf("%s: %d bytes, %v", name, size(), err)
-		}
-	}
-}
