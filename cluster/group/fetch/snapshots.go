@@ -6,12 +6,16 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 // small is up to what length a snapshot goes over Raft's wire as it is.
 const small = 1 << 20
+
+// failedPause is the pause after a snapshot could not be opened.
+const failedPause = 50 * time.Millisecond
 
 // snapshots is a shard's snapshot store as Raft sees it.
 type snapshots struct {
@@ -31,9 +35,19 @@ type parcel struct {
 // Close implements io.Closer.
 func (*parcel) Close() error { return nil }
 
-// Open implements raft.SnapshotStore. What was received and still has its data
-// comes as it is, for Raft restores it, and so does what is small.
+// Open implements raft.SnapshotStore. An error comes after a pause: while a lead is handed to a
+// follower that needs the snapshot, Raft asks again at once, and logs each failure.
 func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	meta, r, err := s.open(id)
+	if err != nil {
+		time.Sleep(failedPause)
+	}
+	return meta, r, err
+}
+
+// open opens a snapshot. What was received and still has its data comes as it is, for Raft
+// restores it, and so does what is small.
+func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if s.HasData(id) {
 		meta, r, err := s.whole(id)
 		if err != nil {
