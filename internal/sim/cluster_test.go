@@ -221,6 +221,7 @@ func (c *Cluster) Stop(name string) {
 		c.Crash(name)
 		return
 	}
+	c.net.Resume(name) // as systemd does: a paused process cannot end
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	_ = p.smtp.Drain(ctx) // the error says that time was up
