@@ -167,8 +167,11 @@ func (c *Cluster) compare() (faults []string) {
 }
 
 // counted compares counters and indexes of all replicas with a scan.
-func (c *Cluster) counted() (faults []string) {
-	for _, name := range c.names {
+func (c *Cluster) counted() (faults []string) { return c.countedOn(c.names) }
+
+// countedOn is counted for some nodes.
+func (c *Cluster) countedOn(names []string) (faults []string) {
+	for _, name := range names {
 		p := c.process(name)
 		if p == nil {
 			continue

@@ -259,7 +259,8 @@ func (s schedule) play(c *Cluster, k *sink) {
 		c.operator.look()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
-			c.log.complainOf(c.counted())
+			// A view of a state may wait for a disk that hangs, and nobody else ends that.
+			c.log.complainOf(c.countedOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
 			c.log.note("%s", d.what)
 			d.do()
 			continue
