@@ -15,7 +15,7 @@ import (
 )
 
 func (b *bench) journal() *journal.Journal {
-	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied,
+	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
 		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
 }
 

@@ -130,7 +130,8 @@ func (g *Group) open() (*replica, error) {
 			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
 	})
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Needed: g.keeps(&started), Folded: g.o.State.Applied,
+	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Needed: g.keeps(&started),
+		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
 		Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.o.Entries, r.agent.Store(), r.trans); err != nil {
 		r.agent.Close()

@@ -113,6 +113,7 @@ func TestReaderThatStandsStill(t *testing.T) {
 		const n = 30
 		for range n {
 			log.Warn(strings.Repeat("x", lineMost/10))
+			synctest.Wait() // the reader stands still with the first line, and not with as many as may wait
 		}
 		lines.mu.Lock()
 		size := cap(lines.waiting) + cap(lines.spare)

@@ -16,19 +16,21 @@ type plainJSON struct {
 	slog.Handler
 	to io.Writer
 	// fixed are the keys and values that each line has.
-	fixed []byte
+	fixed   []byte
+	buffers *sync.Pool // of *[1024]byte
 }
 
 func newJSON(to io.Writer, level slog.Leveler) slog.Handler {
-	return plainJSON{Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: settled}), to: to}
+	return plainJSON{
+		Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: settled}),
+		to:      to, buffers: &sync.Pool{New: func() any { return new([1024]byte) }},
+	}
 }
-
-var lineBuffers = sync.Pool{New: func() any { return new([1024]byte) }}
 
 // Handle implements slog.Handler.
 func (h plainJSON) Handle(ctx context.Context, r slog.Record) error {
-	buffer := lineBuffers.Get().(*[1024]byte)
-	defer lineBuffers.Put(buffer)
+	buffer := h.buffers.Get().(*[1024]byte)
+	defer h.buffers.Put(buffer)
 	line := r.Time.UTC().AppendFormat(append(buffer[:0], `{"time":"`...), timeFormat)
 	line = append(append(append(line, `","level":"`...), r.Level.String()...), '"')
 	line, plain := appendPlain(line, slog.String(slog.MessageKey, r.Message))

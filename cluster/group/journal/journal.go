@@ -42,8 +42,6 @@ type Log interface {
 	StoreSoon(logs []*raft.Log, done func()) error
 	// Tail is the last entry's place; zeros when there is none.
 	Tail() (index, term uint64)
-	// Uncache gives up the memory of the entries up to the index.
-	Uncache(index uint64)
 }
 
 // Mark is the shard's high-water mark (PROTOCOL 7).
@@ -82,8 +80,10 @@ type Journal struct {
 	Needed func() uint64
 	// Leads reports whether the replica is the leader, which is asked by who appends.
 	Leads func() bool
-	// Folded is the last entry that the state has. A follower reads none up to it again.
-	Folded func() (index, term uint64)
+	// Folded is the last entry that the state has. A follower reads none up to it again, and
+	// has Uncache give up their memory.
+	Folded  func() (index, term uint64)
+	Uncache func(index uint64)
 
 	// replaces is set while entries are cut from the end and those that replace them are
 	// not stored yet. It belongs to Raft's main loop.
