@@ -100,14 +100,6 @@ func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
 	})
 }
 
-// Mail is stored in the oldest format until a new cluster has its level, so that comes soon.
-func TestTheFirstLevelComesSoon(t *testing.T) {
-	inWorld(t, 3, 1, func(w *world) {
-		w.within(20*time.Second, "the control group has a leader", func() bool { return w.node("n1").Leader(0) != "" })
-		w.within(900*time.Millisecond, "the level is the newest", func() bool { return w.node("n1").Map().Level == newest })
-	})
-}
-
 // All nodes have got new addresses while they were down; each knows them from
 // its configuration alone, and the map learns them.
 func TestAllNodesMove(t *testing.T) {

@@ -16,10 +16,6 @@ const (
 	// interval is how often the control leader looks whether anything should
 	// change.
 	interval = time.Second
-	// foundingInterval is that for a new cluster, in the first foundingTime after a start. Until
-	// it has a level, mail is stored in the oldest format: slowly, and without what later ones record.
-	foundingInterval = 100 * time.Millisecond
-	foundingTime     = 10 * time.Second
 	// orderTimeout bounds an order whose caller sets no end; while the control
 	// group has no leader it is asked for again after orderPause.
 	orderTimeout = 10 * time.Second
@@ -68,19 +64,17 @@ func New(o Options) *Controller { return &Controller{o} }
 // Run decides what should change, while this node leads the control group,
 // until ctx ends.
 func (c *Controller) Run(ctx context.Context) {
-	for began := time.Now(); ; {
+	tick := time.NewTicker(interval)
+	defer tick.Stop()
+	for {
 		if _, ok := c.o.Group.Term(); ok {
 			err := c.decide(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
 			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
 				c.o.Log.Warn("the map cannot be changed", "err", err)
 			}
 		}
-		pause := interval
-		if time.Since(began) < foundingTime && c.o.First().Level == 0 {
-			pause = foundingInterval
-		}
 		select {
-		case <-time.After(pause):
+		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}

@@ -431,23 +431,19 @@ func TestEventsArePosted(t *testing.T) {
 		a, err := h.request(t.Context(), 0, "shop", "MessageSend", `{"key":"first","from":"a@x.example","to":["c@y.example"],"text":"x"}`)
 		return err == nil && a.status == http.StatusOK
 	})
-	posting := func() (first proc.Shard) { // the shard whose leader posts
-		waits(t, "the first shard has a leader", func() bool {
-			var s proc.Status
-			if h.cluster.Query(t.Context(), &s, "cluster", "status") == nil && len(s.Shards) > 0 {
-				first = slices.MinFunc(s.Shards, func(a, b proc.Shard) int { return a.ID - b.ID })
-			}
-			return first.Leader != ""
-		})
-		return first
-	}
-	began := posting().Term
 	busy := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["later@y.example","b@y.example"],"text":"x"}`)
 	gone := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["nobody@y.example"],"text":"x"}`)
 	waits(t, "the failure is posted", func() bool { return slices.Equal(r.about(gone.ID), []string{"failed"}) })
 	waits(t, "what was deferred is posted", func() bool { return len(r.about(busy.ID)) == 2 })
-	leader := posting().Leader
-	h.cluster.Nodes[slices.IndexFunc(h.cluster.Nodes, func(n *proc.Node) bool { return n.Name == leader })].Kill()
+	posts := func() (node int) {
+		var s proc.Status
+		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
+			t.Fatal(err)
+		}
+		first := slices.MinFunc(s.Shards, func(a, b proc.Shard) int { return a.ID - b.ID })
+		return slices.IndexFunc(h.cluster.Nodes, func(n *proc.Node) bool { return n.Name == first.Leader })
+	}
+	h.cluster.Nodes[posts()].Kill()
 	var later sent
 	waits(t, "the others take mail", func() bool {
 		for node := range h.urls {
@@ -459,8 +455,7 @@ func TestEventsArePosted(t *testing.T) {
 		return false
 	})
 	waits(t, "another node posts", func() bool { return slices.Contains(r.about(later.ID), "delivered") })
-	// Once more for each who takes over: a new cluster also moves its leads to where they belong.
-	if n, leaders := len(r.about(busy.ID)), max(2, int(posting().Term-began)+1); n > 2*leaders {
+	if n := len(r.about(busy.ID)); n > 4 { // once more for who takes over
 		t.Errorf("the same deferral was posted again and again: %q", r.about(busy.ID))
 	}
 	if r.signed != len(r.got) {
