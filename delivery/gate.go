@@ -15,6 +15,9 @@ const (
 	// is waited for as long: those inside may only lack the processor, and a message that is
 	// turned away waits seconds for a sweep.
 	fastEnough = time.Second
+	// longWaitsRest is for how long no key is waited for that long after it was in vain: many
+	// become slow at once where a resolver fails, and all other mail of the caller waits meanwhile.
+	longWaitsRest = 30 * time.Second
 	// mostFast bounds the keys that are remembered as fast.
 	mostFast = 16384
 )
@@ -32,6 +35,8 @@ type gate struct {
 	// stuck: a stranger has waited in vain, or the last one to leave was slow. Nobody
 	// waits for the next one.
 	stuck bool
+	// noLongWait is until when fast keys are waited for as briefly as others.
+	noLongWait time.Time
 }
 
 // door is a key with somebody inside or waiting.
@@ -62,12 +67,17 @@ func (g *gate) Enter(ctx context.Context, key string) (leave func(), ok bool) {
 	d.users++
 	slow, stuck := d.slow, g.stuck
 	_, fast := g.fast[key]
-	g.mu.Unlock()
 	wait := gateWait
-	if fast {
+	if fast && !slow && time.Now().After(g.noLongWait) {
 		wait = fastEnough
 	}
+	g.mu.Unlock()
 	if !acquire(ctx, d.inside, wait, slow) {
+		if wait == fastEnough {
+			g.mu.Lock()
+			g.noLongWait = time.Now().Add(longWaitsRest)
+			g.mu.Unlock()
+		}
 		g.away(key, true)
 		return nil, false
 	}

@@ -70,6 +70,28 @@ func TestFastKeysAreWaitedFor(t *testing.T) {
 	})
 }
 
+// When many fast keys become slow at once, as where a resolver fails, their waits do not add up.
+func TestManyFastKeysBecomeSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGate(1, 100)
+		const keys = 10
+		for i := range keys {
+			leave, _ := g.Enter(t.Context(), fmt.Sprint(i))
+			leave()
+			g.Enter(t.Context(), fmt.Sprint(i)) // and stays
+		}
+		began := time.Now()
+		for i := range keys {
+			if _, ok := g.Enter(t.Context(), fmt.Sprint(i)); ok {
+				t.Fatal("room where somebody is inside")
+			}
+		}
+		if took := time.Since(began); took > fastEnough+keys*gateWait {
+			t.Errorf("others were kept for %v", took)
+		}
+	})
+}
+
 // TestManySlowKeys: however many keys are slow, those that are known to be fast get in
 // at once, and others as soon as there is room.
 func TestManySlowKeys(t *testing.T) {
