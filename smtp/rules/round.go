@@ -19,7 +19,7 @@ type round struct {
 	// known has what rules have said to which all recipients are the same, by the variables
 	// that they saw. It is nil where there is one recipient alone.
 	known []map[string]*answer
-	// last is the memory of the latest answer: each rule that asks a table has one.
+	// last holds the latest answer, so that rules need not allocate one each.
 	last answer
 }
 
