@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	gosmtp "github.com/emersion/go-smtp"
@@ -23,6 +24,28 @@ import (
 // piece is how much content is handed on at a time.
 const piece = 32 << 10
 
+// borrowed is a buffer for one piece, from a pool.
+type borrowed struct {
+	pool  *sync.Pool
+	bytes *[]byte
+}
+
+func borrow(pool *sync.Pool) borrowed {
+	bytes, _ := pool.Get().(*[]byte)
+	if bytes == nil {
+		bytes = new(make([]byte, piece))
+	}
+	return borrowed{pool, bytes}
+}
+
+// giveBack may be called again.
+func (b *borrowed) giveBack() {
+	if b.bytes != nil {
+		b.pool.Put(b.bytes)
+		b.bytes = nil
+	}
+}
+
 // loggedRecipients is how many recipients a line of the log names.
 const loggedRecipients = 20
 
@@ -30,15 +53,11 @@ const loggedRecipients = 20
 // message, as the contract allows.
 func (s *session) Data(r io.Reader) error {
 	t := s.tx
-	buf, _ := s.server.pieces.Get().(*[]byte)
-	if buf == nil {
-		b := make([]byte, piece)
-		buf = &b
-	}
-	defer s.server.pieces.Put(buf)
+	buf := borrow(&s.server.pieces)
+	defer buf.giveBack()
 	var h watch.Header
 	s.server.rest(s.conn.Context())
-	head, err := readHead(r, *buf, &h)
+	head, err := readHead(r, *buf.bytes, &h)
 	s.startTrace(t, h.Traceparent)
 	if err != nil {
 		return s.refused(t, err)
@@ -47,7 +66,7 @@ func (s *session) Data(r io.Reader) error {
 		return s.refused(t, looping.reply())
 	}
 	if len(t.envelope.Recipients) == 0 { // rules have discarded all
-		return s.nothing(t, r, head, *buf, &h)
+		return s.nothing(t, r, head, *buf.bytes, &h)
 	}
 	t.lead()
 	if err := s.completeHead(t, head, h.Over); err != nil {
@@ -59,7 +78,7 @@ func (s *session) Data(r io.Reader) error {
 	if err := s.prioritiseHead(t, head); err != nil {
 		return s.refused(t, err)
 	}
-	id, err := s.store(t, head, r, *buf, &h)
+	id, err := s.store(t, head, r, &buf, &h)
 	switch {
 	case err == errDiscarded:
 		return s.forgotten(t)
@@ -104,8 +123,8 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 	return buf[:n], nil
 }
 
-// store streams the content into the queue. head is what has been read of it.
-func (s *session) store(t *transaction, head []byte, r io.Reader, buf []byte, h *watch.Header) (mail.MessageID, error) {
+// store streams the content into the queue. head is what has been read of it, into buf.
+func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed, h *watch.Header) (mail.MessageID, error) {
 	fingerprint := s.fingerprint(t, h.MessageID)
 	upload, err := s.arrive(t, head, fingerprint)
 	if err != nil {
@@ -122,13 +141,14 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf []byte, h 
 		// RFC 6152, section 3: the next hop has to know, whatever the client said.
 		t.envelope.EightBit = t.envelope.EightBit || eightBit(p)
 		s.server.rest(t.trace.ctx)
-		n, err := r.Read(buf)
-		p = buf[:n]
+		n, err := r.Read(*buf.bytes)
+		p = (*buf.bytes)[:n]
 		h.Pass(p)
 		switch {
 		case err == nil && h.Received > s.server.limits.Load().Received:
 			err = looping.reply()
 		case err == io.EOF:
+			buf.giveBack() // filters and the commit may take long
 			submission, err := s.submit(t, upload, h)
 			if err != nil {
 				upload.Abort()

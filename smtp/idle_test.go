@@ -2,6 +2,7 @@ package smtp_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -9,7 +10,10 @@ import (
 	"os/exec"
 	"runtime"
 	"testing"
+	"time"
 
+	"quorumta/internal/mail"
+	"quorumta/queue"
 	"quorumta/smtp"
 )
 
@@ -81,6 +85,67 @@ func idle(t *testing.T, connections int, address string, secure bool) {
 	}
 	fmt.Println("idle")
 	_, _ = io.Copy(io.Discard, os.Stdin)
+}
+
+// Under load most sessions wait for the commit of their message. They have given back the 96 KB
+// through which it came in.
+func TestWaitingForCommitIsCheap(t *testing.T) {
+	const connections, most = 200, 32 << 10
+	const content = "Subject: waiting\r\n\r\nx\r\n"
+	for name, send := range map[string]func(*client){
+		"DATA": func(c *client) { c.command("DATA", "354"); c.write(content + ".\r\n") },
+		"BDAT": func(c *client) { c.write(fmt.Sprintf("BDAT %d LAST\r\n%s", len(content), content)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := slowStore{waiting: make(chan struct{}, connections), test: t.Context()}
+			h := open(t, func(o *smtp.Options) {
+				o.Store = store
+				o.Limits.PerClient = connections
+			})
+			before := held()
+			for range connections {
+				c := dial(t, h.address())
+				c.hear("220")
+				c.command("EHLO waiting.example", "250")
+				c.command("MAIL FROM:<a@example.net>", "250")
+				c.command("RCPT TO:<b@example.org>", "250")
+				send(c)
+				select {
+				case <-store.waiting:
+				case <-time.After(time.Minute):
+					t.Fatal("the message is not committed")
+				}
+			}
+			each := (held() - before) / connections
+			t.Logf("%d bytes each, with its client", each)
+			if each > most {
+				t.Errorf("a session that waits holds %d bytes", each)
+			}
+		})
+	}
+}
+
+// slowStore keeps no content, and its commits last as long as the test.
+type slowStore struct {
+	waiting chan struct{}
+	test    context.Context
+}
+
+func (slowStore) Await(context.Context) error { return nil }
+func (slowStore) MayWish() bool               { return true }
+func (slowStore) MayEditHeader() error        { return nil }
+func (slowStore) Write(p []byte) (int, error) { return len(p), nil }
+func (slowStore) Content() (io.Reader, error) { return nil, io.ErrUnexpectedEOF }
+func (slowStore) Abort()                      {}
+
+func (s slowStore) Begin(context.Context, *queue.Fingerprint, func(mail.MessageID) []byte) (smtp.Upload, error) {
+	return s, nil
+}
+
+func (s slowStore) Commit(queue.Submission) (mail.MessageID, error) {
+	s.waiting <- struct{}{}
+	<-s.test.Done()
+	return "", s.test.Err()
 }
 
 // held is the memory that is in use, heap and stacks.

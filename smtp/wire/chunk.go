@@ -109,6 +109,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 
 // end is what Read does behind the last chunk.
 func (r *chunkReader) end(p []byte) (int, error) {
+	r.c.in.shrink() // the session waits for its commit next
 	r.guard.end()
 	if r.guard.fault != sound {
 		return 0, r.guard.fault.reply()

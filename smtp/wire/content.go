@@ -258,6 +258,7 @@ func (d *dotReader) dot() bool {
 	switch {
 	case strict && at == afterCRLF:
 		d.in.advance(3)
+		d.in.shrink() // the session waits for its commit next
 		d.done = true
 		d.guard.end()
 		return true

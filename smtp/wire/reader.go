@@ -174,7 +174,11 @@ func (r *reader) enlarge() {
 
 // shrink gives the large buffer back, if what is unread fits the small one.
 func (r *reader) shrink() {
-	if r.large && r.w-r.r <= r.room {
+	switch unread := r.w - r.r; {
+	case !r.large:
+	case unread == 0:
+		r.release()
+	case unread <= r.room:
 		r.swap(&r.pools.small, r.room)
 	}
 }
