@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"reflect"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/alecthomas/kong"
@@ -78,6 +81,7 @@ func run(ctx context.Context, args []string, s streams) int {
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
 		kong.Bind(s),
+		kong.IgnoreFields(otherCommands(args)...),
 	)
 	if err != nil {
 		fmt.Fprintln(s.Err, "quorumta:", err)
@@ -95,6 +99,31 @@ func run(ctx context.Context, args []string, s streams) int {
 		return console.Status(err)
 	}
 	return console.ExitOK
+}
+
+// otherCommands matches the fields of the commands that args do not call: to read all their flags
+// is a third of the program's start. Help, an unknown command and the manual need all of them.
+func otherCommands(args []string) (patterns []string) {
+	all := commandFields(reflect.TypeFor[cli]())
+	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
+		return len(args) > 0 && args[0] == strings.ToLower(name)
+	})
+	if len(others) == len(all) || args[0] == "manual" {
+		return nil
+	}
+	return []string{`^cli\.(` + strings.Join(others, "|") + `)$`}
+}
+
+// commandFields names the fields that are commands, also those of embedded structs.
+func commandFields(t reflect.Type) (names []string) {
+	for f := range t.Fields() {
+		if _, ok := f.Tag.Lookup("embed"); ok {
+			names = append(names, commandFields(f.Type)...)
+		} else if _, ok := f.Tag.Lookup("cmd"); ok {
+			names = append(names, f.Name)
+		}
+	}
+	return names
 }
 
 // errSaid is an error whose text the user has seen already.
