@@ -64,8 +64,8 @@ func (n *Node) report() peers.Report {
 		Map:         c.Version,
 		Shards:      map[ShardID]peers.Replica{},
 	}
-	for _, h := range n.replicas.All() {
-		r.Shards[h.shard] = n.reportOf(h, c)
+	for _, h := range localOf(n).replicas.All() {
+		r.Shards[h.shard] = localOf(n).reportOf(h, c)
 	}
 	for _, shard := range n.identity.Replicas() {
 		if n.identity.Stage(shard) == identity.Damaged {

@@ -59,7 +59,7 @@ type comparedReplicas struct{ node *Node }
 
 // Checkpoint implements digest.Replicas.
 func (c comparedReplicas) Checkpoint(ctx context.Context, shard uint16, id [16]byte, deep bool) ([]byte, error) {
-	r, err := c.node.group(shard)
+	r, err := localOf(c.node).group(shard)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func (c comparedReplicas) Checkpoint(ctx context.Context, shard uint16, id [16]b
 
 // At implements digest.Replicas.
 func (c comparedReplicas) At(ctx context.Context, shard uint16, checkpoint []byte) (at digest.Replica, err error) {
-	r, err := c.node.holder(shard)
+	r, err := localOf(c.node).holder(shard)
 	if err != nil {
 		return at, err
 	}
@@ -81,7 +81,7 @@ func (c comparedReplicas) At(ctx context.Context, shard uint16, checkpoint []byt
 
 // Applied implements digest.Replicas.
 func (c comparedReplicas) Applied(shard uint16) uint64 {
-	if r, open := c.node.replicas.Get(shard); open {
+	if r, open := localOf(c.node).replicas.Get(shard); open {
 		return r.Status().Applied
 	}
 	return 0
@@ -89,7 +89,7 @@ func (c comparedReplicas) Applied(shard uint16) uint64 {
 
 // Stop implements digest.Replicas. The replica does not start with the next process either.
 func (c comparedReplicas) Stop(shard uint16, why error) {
-	r, open := c.node.replicas.Get(shard)
+	r, open := localOf(c.node).replicas.Get(shard)
 	if !open {
 		return
 	}
@@ -115,7 +115,7 @@ func (n *Node) newComparer() (*digest.Comparer, error) {
 
 // led are the groups that this node leads, the control group included.
 func (n *Node) led() (all []digest.Led) {
-	for _, r := range n.replicas.All() {
+	for _, r := range localOf(n).replicas.All() {
 		if term, ok := r.Term(); ok {
 			all = append(all, digest.Led{Shard: r.shard, Term: term, Commit: r.Status().Commit})
 		}
@@ -125,7 +125,7 @@ func (n *Node) led() (all []digest.Led) {
 
 // votersOf are who votes in the shard.
 func (n *Node) votersOf(shard uint16) (all []digest.Voter) {
-	r, open := n.replicas.Get(shard)
+	r, open := localOf(n).replicas.Get(shard)
 	if !open {
 		return nil
 	}

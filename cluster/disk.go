@@ -15,14 +15,14 @@ import (
 func (n *Node) newDiskWatch() (*disk.Watch, error) {
 	return disk.New(disk.Options{
 		Ages: func() (ages []disk.Age) {
-			for _, r := range n.replicas.All() {
+			for _, r := range localOf(n).replicas.All() {
 				age := r.DiskAge()
 				ages = append(ages, disk.Age{Age: age, Leads: age > group.SlowDisk && (r.Status().Leads || r.Owes())})
 			}
 			return ages
 		},
 		Slow:    group.SlowDisk,
-		Excused: func() bool { return n.mostAreSlow() || n.store.Waits() },
+		Excused: func() bool { return n.mostAreSlow() || localOf(n).store.Waits() },
 		Fail:    n.fatal,
 		Free:    n.free,
 		Floor:   n.o.FreeDisk,
@@ -49,7 +49,7 @@ func ballastOf(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }
 // free is the free space of the data directory's disk, bytes. The file system does not tell
 // of a quota; writes that fail do.
 func (n *Node) free() uint64 {
-	if n.store != nil && n.store.Full() {
+	if s := localOf(n).store; s != nil && s.Full() {
 		return 0
 	}
 	usage, err := n.o.FS.GetDiskUsage(n.o.Dir)
@@ -140,7 +140,7 @@ func (n *Node) reaches(shard ShardID) error {
 		}
 		return nil
 	}
-	r, err := n.group(shard)
+	r, err := localOf(n).group(shard)
 	if err != nil {
 		return err
 	}

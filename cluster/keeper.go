@@ -85,7 +85,7 @@ func (k *keeper) follow(c *chart) bool {
 		k.end(err)
 		return false
 	}
-	if err := k.store.Raise(c.Level); err != nil {
+	if err := localOf(k.Node).store.Raise(c.Level); err != nil {
 		return false // it has told why
 	}
 	k.addresses.Turn(old.Map, c.Map, time.Now())
@@ -116,7 +116,7 @@ func (k *keeper) adoptOldCluster(c *chart) {
 	if len(c.Members) > 0 || len(held) == 0 || !k.identity.Old() {
 		return
 	}
-	r, open := k.Node.replicas.Get(held[0])
+	r, open := localOf(k.Node).replicas.Get(held[0])
 	if !open {
 		return
 	}

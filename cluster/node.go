@@ -32,10 +32,9 @@ type Node struct {
 	o          Options
 	identity   *identity.Identity
 	boot       uint64
-	store      *store.Store
+	local      any // a *local: see there
 	port       *wire.Port
 	atlas      *atlas
-	replicas   *replicas.Set[*replica]
 	peers      *peers.Peers
 	controller *controller.Controller
 	digests    *digest.Comparer
@@ -46,6 +45,18 @@ type Node struct {
 	hosted
 }
 
+// local is a Node with its store and its replicas, whose types lead to Pebble's. The compiler makes
+// the code of Pebble's generic types anew in each package that can reach them by fields or methods,
+// also unexported ones. That takes a second for each, so no field or method of Node names them.
+type local struct {
+	*Node
+	store    *store.Store
+	replicas *replicas.Set[*replica]
+	ready    []group.Options // replicas that were opened before Host
+}
+
+func localOf(n *Node) *local { return n.local.(*local) }
+
 // serving is whether this process takes mail (see OnLeaving).
 type serving struct {
 	stopServing func(context.Context) error // given to OnLeaving
@@ -55,7 +66,6 @@ type serving struct {
 // hosted are the machines that fold the shards' entries.
 type hosted struct {
 	machine func(ShardID) Machine // given by Host
-	ready   []group.Options       // replicas that were opened before Host
 	// machines are those that were made and not closed. They belong to the goroutine that
 	// calls Host, and then to the keeper's.
 	machines map[ShardID]Machine
@@ -73,17 +83,24 @@ const (
 	patientLevel = 7
 )
 
-// Open opens the node's stores and identity. Nothing runs before Run.
-func Open(o Options) (*Node, error) {
-	if err := o.complete(); err != nil {
-		return nil, err
-	}
-	n := &Node{o: o, replicas: replicas.NewSet[*replica](), hosted: hosted{machines: map[ShardID]Machine{}}}
+// newNode has all that needs no disk.
+func newNode(o Options) *Node {
+	n := &Node{o: o, hosted: hosted{machines: map[ShardID]Machine{}}}
+	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
 	n.peers = peers.New(n.ping, n.heard)
 	n.mover = n.newMover()
 	var boot [8]byte
 	_, _ = rand.Read(boot[:])
 	n.boot = binary.BigEndian.Uint64(boot[:]) | 1
+	return n
+}
+
+// Open opens the node's stores and identity. Nothing runs before Run.
+func Open(o Options) (*Node, error) {
+	if err := o.complete(); err != nil {
+		return nil, err
+	}
+	n := newNode(o)
 	var err error
 	n.identity, err = identity.Open(identity.Owner{
 		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Alone: o.alone(),
@@ -130,7 +147,7 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.store, err = store.Open(store.Options{
+	localOf(n).store, err = store.Open(store.Options{
 		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastOf(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
 		Apart: func() bool { return n.atlas.Now().Level >= largeLevel },
 		Level: func() int { return n.atlas.Now().Level },
@@ -138,9 +155,9 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.identity.WriteBy(n.store.FS())
-	if err := n.openAll(); err != nil {
-		return nil, errors.Join(err, n.store.Close())
+	n.identity.WriteBy(localOf(n).store.FS())
+	if err := localOf(n).openAll(); err != nil {
+		return nil, errors.Join(err, localOf(n).store.Close())
 	}
 	return n, nil
 }
@@ -151,13 +168,13 @@ func Open(o Options) (*Node, error) {
 // group.Skipper, group.Restorer, Emptier, Closer.
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.machine = machine
-	for _, spec := range n.ready {
+	for _, spec := range localOf(n).ready {
 		s, _ := n.atlas.Now().Shard(spec.Shard)
-		if err := n.host(spec, s.Sealed); err != nil {
+		if err := localOf(n).host(spec, s.Sealed); err != nil {
 			n.o.Log.Error("cannot open a replica", "shard", spec.Shard, "err", err)
 		}
 	}
-	n.ready = nil
+	localOf(n).ready = nil
 	n.handleOwn()
 }
 
@@ -180,8 +197,8 @@ func (n *Node) Run(ctx context.Context) error {
 		cancel()
 		ended <- err
 	}()
-	defer context.AfterFunc(ctx, n.store.Hurry)()
-	n.replicas.Start(ctx)
+	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
+	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
 	for _, loop := range []func(context.Context){n.keep, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
@@ -191,7 +208,7 @@ func (n *Node) Run(ctx context.Context) error {
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	watching.Go(func() { n.disk.Run(watchCtx) })
 	running.Wait()
-	n.replicas.Wait()
+	localOf(n).replicas.Wait()
 	endWatch()
 	watching.Wait()
 	closePort()
@@ -199,7 +216,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 // Close closes the stores. It is called after Run has returned.
-func (n *Node) Close() error { return n.store.Close() }
+func (n *Node) Close() error { return localOf(n).store.Close() }
 
 // Name is the node's name.
 func (n *Node) Name() string { return n.o.Name }
@@ -211,7 +228,7 @@ func (n *Node) Boot() uint64 { return n.boot }
 func (n *Node) ClusterID() string { return n.identity.Cluster() }
 
 // group is the shard's replica here.
-func (n *Node) group(shard ShardID) (*replica, error) {
+func (n *local) group(shard ShardID) (*replica, error) {
 	r, open := n.replicas.Get(shard)
 	if !open {
 		return nil, fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
@@ -220,7 +237,7 @@ func (n *Node) group(shard ShardID) (*replica, error) {
 }
 
 // holder is the shard's replica here, if that has a state: a witness's has none.
-func (n *Node) holder(shard ShardID) (*replica, error) {
+func (n *local) holder(shard ShardID) (*replica, error) {
 	if n.bears(shard) {
 		return nil, fmt.Errorf("%w: %d, of which this witness has no mail", ErrNoSuchShard, shard)
 	}
@@ -230,7 +247,7 @@ func (n *Node) holder(shard ShardID) (*replica, error) {
 // Leader is who leads the shard as far as this node knows; "" if nobody does.
 // Without a replica that knows, it is who has said so lately.
 func (n *Node) Leader(shard ShardID) string {
-	r, open := n.replicas.Get(shard)
+	r, open := localOf(n).replicas.Get(shard)
 	if open {
 		if id := r.Leader(); id != "" {
 			return nameOf(id)
@@ -248,7 +265,7 @@ func (n *Node) Leader(shard ShardID) string {
 // the shard are known to differ without a majority that is equal (PROTOCOL 23):
 // what is proposed then is taken, but nothing may be delivered.
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	if err != nil || n.err() != nil || n.digests.Doubted(shard) {
 		return 0, false
 	}
@@ -261,7 +278,7 @@ func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 // tell; with ErrTooLarge beyond MaxEntry. The data are the log's from then on, also
 // when it fails: they must not be changed.
 func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]Result, error) {
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	if err != nil {
 		return nil, err
 	}
@@ -288,7 +305,7 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 // RoundTrip is how long a majority of the shard's replicas takes to answer this node at least,
 // their disks left aside; 0 where it does not lead the shard, or does not know.
 func (n *Node) RoundTrip(shard ShardID) time.Duration {
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	if err != nil {
 		return 0
 	}
@@ -298,7 +315,7 @@ func (n *Node) RoundTrip(shard ShardID) time.Duration {
 // Barrier returns when this node, as the shard's leader, has applied every
 // entry committed before the call. It fails as Propose does.
 func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	if err != nil {
 		return err
 	}
@@ -308,7 +325,7 @@ func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
 // View is a consistent view of this node's replica as it is now. The caller
 // closes it soon: it pins memory and files.
 func (n *Node) View(shard ShardID) (View, func(), error) {
-	g, err := n.holder(shard)
+	g, err := localOf(n).holder(shard)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -319,7 +336,7 @@ func (n *Node) View(shard ShardID) (View, func(), error) {
 // Row reads one key of this node's replica as it is now; nil if there is none. It costs less
 // than a view, for who needs no two rows of one moment. It must not be changed.
 func (n *Node) Row(shard ShardID, key []byte) ([]byte, error) {
-	g, err := n.holder(shard)
+	g, err := localOf(n).holder(shard)
 	if err != nil {
 		return nil, err
 	}

@@ -14,7 +14,7 @@ type ledGroups struct{ node *Node }
 
 // All implements lead.Groups.
 func (l ledGroups) All() (all []lead.Group) {
-	for _, r := range l.node.replicas.All() {
+	for _, r := range localOf(l.node).replicas.All() {
 		all = append(all, leadOf(r))
 	}
 	return all
@@ -22,7 +22,7 @@ func (l ledGroups) All() (all []lead.Group) {
 
 // Get implements lead.Groups.
 func (l ledGroups) Get(shard uint16) (lead.Group, error) {
-	r, err := l.node.group(shard)
+	r, err := localOf(l.node).group(shard)
 	if err != nil {
 		return lead.Group{}, err
 	}
@@ -31,7 +31,7 @@ func (l ledGroups) Get(shard uint16) (lead.Group, error) {
 
 // Transfer implements lead.Groups.
 func (l ledGroups) Transfer(ctx context.Context, shard uint16, id string) error {
-	r, err := l.node.group(shard)
+	r, err := localOf(l.node).group(shard)
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ const closeEnough = 1024
 func (n *Node) reconcile(ctx context.Context) {
 	reconcile.Run(ctx, reconcile.Options{
 		Groups: func() (ids []ShardID) {
-			for _, r := range n.replicas.All() {
+			for _, r := range localOf(n).replicas.All() {
 				ids = append(ids, r.shard)
 			}
 			return ids
@@ -35,7 +35,7 @@ func (n *Node) reconcile(ctx context.Context) {
 // nextStep is what is to be changed of a group, if this node holds its office.
 func (n *Node) nextStep(shard ShardID) reconcile.Step {
 	c := n.atlas.Now()
-	r, open := n.replicas.Get(shard)
+	r, open := localOf(n).replicas.Get(shard)
 	if !open {
 		return reconcile.Step{}
 	}
@@ -81,7 +81,7 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 
 // change makes one change.
 func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) error {
-	r, err := n.group(shard)
+	r, err := localOf(n).group(shard)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) e
 }
 
 // reportOf is what this node tells the other members about its replica.
-func (n *Node) reportOf(r *replica, c *chart) peers.Replica {
+func (n *local) reportOf(r *replica, c *chart) peers.Replica {
 	s := r.Status()
 	at := peers.Replica{
 		Term:    s.Term,

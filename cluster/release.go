@@ -34,7 +34,7 @@ func (n *Node) releasedHere(_ context.Context, r replicas.Request) (bool, error)
 	if !r.Sound(n.atlas.Now().Map) {
 		return false, nil
 	}
-	h, err := n.group(r.Shard)
+	h, err := localOf(n).group(r.Shard)
 	if err != nil {
 		return false, err
 	}

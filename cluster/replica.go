@@ -36,7 +36,7 @@ func (r *replica) Sealed() uint64 { return r.sealed }
 func (r *replica) Stopped() (poison uint64, why error) { return r.Status().Poison, r.Err() }
 
 // openGroup opens the replica that the map gives to this node.
-func (n *Node) openGroup(s control.Shard) error {
+func (n *local) openGroup(s control.Shard) error {
 	spec, err := n.prepareGroup(s)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (n *Node) openGroup(s control.Shard) error {
 
 // prepareGroup opens the stores of a replica, and writes the shard's first
 // configuration where that is this node's to do.
-func (n *Node) prepareGroup(s control.Shard) (spec group.Options, err error) {
+func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 	stage, err := n.stageOf(s)
 	if err != nil {
 		return spec, err
@@ -74,12 +74,12 @@ func (n *Node) prepareGroup(s control.Shard) (spec group.Options, err error) {
 
 // host makes the group whose stores are open; sealed is the version of the map that has
 // sealed the shard, or 0. A shard that was open before keeps its machine.
-func (n *Node) host(spec group.Options, sealed uint64) error {
+func (n *local) host(spec group.Options, sealed uint64) error {
 	machine := n.machines[spec.Shard]
 	switch {
 	case machine != nil:
 	case spec.Shard == 0:
-		machine = &controlMachine{node: n}
+		machine = &controlMachine{node: n.Node}
 	case n.bears(spec.Shard): // it folds nothing
 	default:
 		machine = n.machine(spec.Shard)
@@ -103,18 +103,18 @@ type localReplicas struct{ node *Node }
 
 // Replicas implements replicas.Node.
 func (l localReplicas) Replicas() (all []replicas.Replica) {
-	for _, r := range l.node.replicas.All() {
+	for _, r := range localOf(l.node).replicas.All() {
 		all = append(all, r)
 	}
 	return all
 }
 
 // Open implements replicas.Node.
-func (l localReplicas) Open(s control.Shard) error { return l.node.openGroup(s) }
+func (l localReplicas) Open(s control.Shard) error { return localOf(l.node).openGroup(s) }
 
 // Close implements replicas.Node.
 func (l localReplicas) Close(shard uint16) bool {
-	_, open := l.node.replicas.Remove(shard)
+	_, open := localOf(l.node).replicas.Remove(shard)
 	return open
 }
 
@@ -124,7 +124,7 @@ func (l localReplicas) Drop(shard uint16) error {
 		c.Close()
 	}
 	delete(l.node.machines, shard)
-	return l.node.store.Drop(shard)
+	return localOf(l.node).store.Drop(shard)
 }
 
 // newReplicaKeeper makes what opens, closes and deletes replicas while the node runs.
@@ -135,7 +135,7 @@ func (n *Node) newReplicaKeeper() *replicas.Keeper {
 }
 
 // openStores opens what the node has of a shard.
-func (n *Node) openStores(shard ShardID) (spec group.Options, err error) {
+func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 	spec = group.Options{
 		Shard:         shard,
 		Self:          raft.ServerID(n.identity.RaftID()),
@@ -146,7 +146,7 @@ func (n *Node) openStores(shard ShardID) (spec group.Options, err error) {
 		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
 		Framed:        func() bool { return n.atlas.Now().Level >= framedLevel },
-		Peers:         groupPeers{n},
+		Peers:         groupPeers{n.Node},
 		Heartbeat:     n.o.Heartbeat,
 		MostHeartbeat: n.o.mostHeartbeat,
 		Patient:       func() bool { return n.atlas.Now().Level >= patientLevel },
@@ -193,7 +193,7 @@ func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
 
 // openAll opens the stores of what the node has had before, and of what the
 // first map gives it. What was being deleted is deleted.
-func (n *Node) openAll() error {
+func (n *local) openAll() error {
 	c := n.atlas.Now()
 	ids := n.identity.Replicas()
 	if n.identity.Fresh() {

@@ -37,7 +37,7 @@ func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16
 
 // standingHere is this node's answer.
 func (n *Node) standingHere(ctx context.Context, r standingRequest) (group.Standing, error) {
-	h, err := n.group(r.Shard)
+	h, err := localOf(n).group(r.Shard)
 	if err != nil {
 		return group.Standing{}, err
 	}

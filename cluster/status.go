@@ -66,9 +66,9 @@ func (n *Node) statusOf(shard ShardID) ShardStatus {
 	_, at := n.peers.Leader(shard)
 	seen := survey.Reported(n.Leader(shard), at)
 	if n.identity.Stage(shard) == identity.Damaged {
-		seen.Stopped = cmp.Or(n.store.Damaged(shard), store.ErrDamaged).Error()
+		seen.Stopped = cmp.Or(localOf(n).store.Damaged(shard), store.ErrDamaged).Error()
 	}
-	if r, open := n.replicas.Get(shard); open {
+	if r, open := localOf(n).replicas.Get(shard); open {
 		s := r.Status()
 		seen.Term, seen.Commit, seen.Applied, seen.Stopped = s.Term, s.Commit, s.Applied, s.Stopped
 		seen.Heartbeat = s.Heartbeat

@@ -29,7 +29,7 @@ func (n *Node) Near(name string) bool {
 // has applied by now, as the leader of the term. It waits for as long as such a replica keeps
 // up and ctx lasts. It fails with ErrUnknownOutcome when another node may lead.
 func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool, error) {
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
@@ -42,7 +42,7 @@ func (n *Node) OneZone(shard ShardID) bool {
 	if !n.o.AcrossZones || shard == 0 {
 		return false
 	}
-	g, err := n.group(shard)
+	g, err := localOf(n).group(shard)
 	return err == nil && g.Alone(n.elsewhere(shard))
 }
 
@@ -104,7 +104,7 @@ func (n *Node) watchZones(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		count := 0
-		for _, r := range n.replicas.All() {
+		for _, r := range localOf(n).replicas.All() {
 			is := n.OneZone(r.shard)
 			if is {
 				count++

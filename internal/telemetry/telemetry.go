@@ -55,9 +55,16 @@ type Telemetry struct {
 	log      *slog.Logger
 	lines    *lines // of the log
 	traces   *sdktrace.TracerProvider
-	metrics  *sdkmetric.MeterProvider
+	metrics  meterProvider
 	registry *prometheus.Registry
 	exports  exports
+}
+
+// meterProvider is the SDK's. Its type would have each importer compile the SDK's generic code anew.
+type meterProvider interface {
+	metric.MeterProvider
+	ForceFlush(context.Context) error
+	Shutdown(context.Context) error
 }
 
 // secondBounds are the buckets of histograms that name none of their own: they

@@ -76,17 +76,17 @@ type Exchanged struct {
 
 // Grant gives a right to the admin port.
 func (c *Client) Grant(ctx context.Context, q AccessRequest) (*Access, error) {
-	return call[AccessRequest, Access](ctx, c, "AccessGrant", &q)
+	return call[Access](ctx, c, "AccessGrant", &q)
 }
 
 // AccessList tells who has rights to the admin port.
 func (c *Client) AccessList(ctx context.Context) (*AccessList, error) {
-	return call[struct{}, AccessList](ctx, c, "AccessList", &struct{}{})
+	return call[AccessList](ctx, c, "AccessList", &struct{}{})
 }
 
 // Revoke takes all rights away that a name has.
 func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
-	done, err := call[RevokeRequest, Done](ctx, c, "AccessRevoke", &q)
+	done, err := call[Done](ctx, c, "AccessRevoke", &q)
 	if err != nil {
 		return Done{}, err
 	}
@@ -95,7 +95,7 @@ func (c *Client) Revoke(ctx context.Context, q RevokeRequest) (Done, error) {
 
 // ExchangeAuthority has the members change to a new CA.
 func (c *Client) ExchangeAuthority(ctx context.Context, q ExchangeRequest) (*Exchanged, error) {
-	return call[ExchangeRequest, Exchanged](ctx, c, "AuthorityExchange", &q)
+	return call[Exchanged](ctx, c, "AuthorityExchange", &q)
 }
 
 // Bearer has the client show a token with every request.

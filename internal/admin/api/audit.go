@@ -43,5 +43,5 @@ type AuditedAct struct {
 
 // Audit asks what operators have done.
 func (c *Client) Audit(ctx context.Context, q AuditRequest) (*Audit, error) {
-	return call[AuditRequest, Audit](ctx, c, "AuditList", &q)
+	return call[Audit](ctx, c, "AuditList", &q)
 }

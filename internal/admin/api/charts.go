@@ -84,10 +84,10 @@ type TopRow struct {
 
 // Chart asks for counts over time.
 func (c *Client) Chart(ctx context.Context, q ChartRequest) (*Chart, error) {
-	return call[ChartRequest, Chart](ctx, c, "ChartShow", &q)
+	return call[Chart](ctx, c, "ChartShow", &q)
 }
 
 // Top asks who had most mail.
 func (c *Client) Top(ctx context.Context, q TopRequest) (*Top, error) {
-	return call[TopRequest, Top](ctx, c, "TopList", &q)
+	return call[Top](ctx, c, "TopList", &q)
 }

@@ -1,9 +1,11 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -50,57 +52,57 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status asks for nodes and shards.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
-	return call[struct{}, Status](ctx, c, "ClusterStatus", &struct{}{})
+	return call[Status](ctx, c, "ClusterStatus", &struct{}{})
 }
 
 // Digest asks for the replicas' digests.
 func (c *Client) Digest(ctx context.Context, deep bool) (*Digest, error) {
-	return call[DigestRequest, Digest](ctx, c, "ClusterDigest", &DigestRequest{Deep: deep})
+	return call[Digest](ctx, c, "ClusterDigest", &DigestRequest{Deep: deep})
 }
 
 // Drain begins a node's drain.
 func (c *Client) Drain(ctx context.Context, node string, force bool) error {
-	_, err := call[DrainRequest, Done](ctx, c, "ClusterDrain", &DrainRequest{Node: node, Force: force})
+	_, err := call[Done](ctx, c, "ClusterDrain", &DrainRequest{Node: node, Force: force})
 	return err
 }
 
 // Transfer hands a shard's lead to a node.
 func (c *Client) Transfer(ctx context.Context, shard uint16, node string) error {
-	_, err := call[TransferRequest, Done](ctx, c, "ClusterTransfer", &TransferRequest{Shard: shard, Node: node})
+	_, err := call[Done](ctx, c, "ClusterTransfer", &TransferRequest{Shard: shard, Node: node})
 	return err
 }
 
 // Token draws a token that lets one node join.
 func (c *Client) Token(ctx context.Context, life time.Duration) (*Token, error) {
-	return call[TokenRequest, Token](ctx, c, "ClusterToken", &TokenRequest{LifeSeconds: int64(life / time.Second)})
+	return call[Token](ctx, c, "ClusterToken", &TokenRequest{LifeSeconds: int64(life / time.Second)})
 }
 
 // Remove has a member leave; it goes on after the answer.
 func (c *Client) Remove(ctx context.Context, node string, force bool) error {
-	_, err := call[RemoveRequest, Done](ctx, c, "ClusterRemove", &RemoveRequest{Node: node, Force: force})
+	_, err := call[Done](ctx, c, "ClusterRemove", &RemoveRequest{Node: node, Force: force})
 	return err
 }
 
 // SetShards sets how many shards take new mail; 0 means one per member.
 func (c *Client) SetShards(ctx context.Context, count int) error {
-	_, err := call[ShardsRequest, Done](ctx, c, "ClusterShards", &ShardsRequest{Count: count})
+	_, err := call[Done](ctx, c, "ClusterShards", &ShardsRequest{Count: count})
 	return err
 }
 
 // Upgrade tells how far the cluster's upgrade is.
 func (c *Client) Upgrade(ctx context.Context) (*Upgrade, error) {
-	return call[struct{}, Upgrade](ctx, c, "ClusterUpgradeStatus", &struct{}{})
+	return call[Upgrade](ctx, c, "ClusterUpgradeStatus", &struct{}{})
 }
 
 // FinishUpgrade lets events be written of the newest level that all know.
 func (c *Client) FinishUpgrade(ctx context.Context) (*Upgrade, error) {
-	return call[struct{}, Upgrade](ctx, c, "ClusterUpgradeFinish", &struct{}{})
+	return call[Upgrade](ctx, c, "ClusterUpgradeFinish", &struct{}{})
 }
 
 // Skip has no replica fold the entry. A replica must have stopped there, or it is
 // forced.
 func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force bool) error {
-	_, err := call[SkipRequest, Done](ctx, c, "ClusterSkip", &SkipRequest{Shard: shard, Index: index, Force: force})
+	_, err := call[Done](ctx, c, "ClusterSkip", &SkipRequest{Shard: shard, Index: index, Force: force})
 	return err
 }
 
@@ -118,12 +120,12 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, rate int64, told func(
 
 // List asks for a page of messages.
 func (c *Client) List(ctx context.Context, q ListRequest) (*List, error) {
-	return call[ListRequest, List](ctx, c, "QueueList", &q)
+	return call[List](ctx, c, "QueueList", &q)
 }
 
 // Show asks for one message.
 func (c *Client) Show(ctx context.Context, q ShowRequest) (*Show, error) {
-	return call[ShowRequest, Show](ctx, c, "QueueShow", &q)
+	return call[Show](ctx, c, "QueueShow", &q)
 }
 
 // count is to how many messages an act was done, beside why not to others.
@@ -139,12 +141,12 @@ func count(done *Done, err error) (int, error) {
 
 // Act does an operator's act and returns to how many messages, with an error too.
 func (c *Client) Act(ctx context.Context, q ActRequest) (int, error) {
-	return count(call[ActRequest, Done](ctx, c, "QueueAct", &q))
+	return count(call[Done](ctx, c, "QueueAct", &q))
 }
 
 // Bounce returns messages to their senders.
 func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Done, error) {
-	done, err := call[BounceRequest, Done](ctx, c, "QueueBounce", &q)
+	done, err := call[Done](ctx, c, "QueueBounce", &q)
 	if err != nil {
 		return Done{}, err
 	}
@@ -153,18 +155,18 @@ func (c *Client) Bounce(ctx context.Context, q BounceRequest) (Done, error) {
 
 // Reroute names the hosts of messages and returns of how many.
 func (c *Client) Reroute(ctx context.Context, q RerouteRequest) (int, error) {
-	return count(call[RerouteRequest, Done](ctx, c, "QueueReroute", &q))
+	return count(call[Done](ctx, c, "QueueReroute", &q))
 }
 
 // Edit changes the recipients of a message.
 func (c *Client) Edit(ctx context.Context, q EditRequest) error {
-	_, err := call[EditRequest, Done](ctx, c, "QueueEdit", &q)
+	_, err := call[Done](ctx, c, "QueueEdit", &q)
 	return err
 }
 
 // Resume lets everything go on that waits because it was restored.
 func (c *Client) Resume(ctx context.Context, by string) error {
-	_, err := call[ResumeRequest, Done](ctx, c, "QueueResume", &ResumeRequest{By: by})
+	_, err := call[Done](ctx, c, "QueueResume", &ResumeRequest{By: by})
 	return err
 }
 
@@ -173,18 +175,38 @@ func (c *Client) Events(ctx context.Context, q EventsRequest, f func(*Event) err
 	return stream(ctx, c, "Events", &q, f)
 }
 
+// rawAnswer is JSON that is not decoded yet. Connect sees no other type of answer, since all its code is
+// compiled once for each.
+type rawAnswer []byte
+
+// ReadJSON implements JSONReader.
+func (a *rawAnswer) ReadJSON(text []byte) { *a = bytes.Clone(text) }
+
+func methodOf(c *Client, name string) *connect.Client[any, rawAnswer] {
+	return connect.NewClient[any, rawAnswer](c.http, c.base+"/v1/"+name, clientOptions()...)
+}
+
 // stream calls f for each message of a stream of answers.
-func stream[Q, A any](ctx context.Context, c *Client, method string, q *Q, f func(*A) error) error {
+func stream[A any](ctx context.Context, c *Client, method string, q any, f func(*A) error) error {
+	return c.stream(ctx, method, q, func(text rawAnswer) error {
+		a, err := decoded[A](text)
+		if err != nil {
+			return err
+		}
+		return f(a)
+	})
+}
+
+func (c *Client) stream(ctx context.Context, method string, q any, f func(rawAnswer) error) error {
 	// A stream that follows has no end of its own: Close would wait for it.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	client := connect.NewClient[Q, A](c.http, c.base+"/v1/"+method, clientOptions()...)
-	stream, err := client.CallServerStream(ctx, connect.NewRequest(q))
+	stream, err := methodOf(c, method).CallServerStream(ctx, connect.NewRequest(&q))
 	if err != nil {
 		return explained(err)
 	}
 	for stream.Receive() {
-		if err := f(stream.Msg()); err != nil {
+		if err := f(*stream.Msg()); err != nil {
 			cancel()
 			_ = stream.Close() // it was we who broke it off
 			return err
@@ -193,13 +215,28 @@ func stream[Q, A any](ctx context.Context, c *Client, method string, q *Q, f fun
 	return errors.Join(explained(stream.Err()), stream.Close())
 }
 
-func call[Q, A any](ctx context.Context, c *Client, method string, q *Q) (*A, error) {
-	client := connect.NewClient[Q, A](c.http, c.base+"/v1/"+method, clientOptions()...)
-	a, err := client.CallUnary(ctx, connect.NewRequest(q))
+func call[A any](ctx context.Context, c *Client, method string, q any) (*A, error) {
+	text, err := c.call(ctx, method, q)
+	if err != nil {
+		return nil, err
+	}
+	return decoded[A](text)
+}
+
+func (c *Client) call(ctx context.Context, method string, q any) (rawAnswer, error) {
+	a, err := methodOf(c, method).CallUnary(ctx, connect.NewRequest(&q))
 	if err != nil {
 		return nil, explained(err)
 	}
-	return a.Msg, nil
+	return *a.Msg, nil
+}
+
+func decoded[A any](text rawAnswer) (*A, error) {
+	a := new(A)
+	if err := json.Unmarshal(text, a); err != nil {
+		return nil, fmt.Errorf("read the node's answer: %w", err)
+	}
+	return a, nil
 }
 
 // explained tells a node that is not there from a cluster that cannot decide.

@@ -59,7 +59,7 @@ type ConfirmRequest struct {
 
 // Confirm has a push stay, or takes it back.
 func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*Unconfirmed, error) {
-	return call[ConfirmRequest, Unconfirmed](ctx, c, "ConfigurationConfirm", &q)
+	return call[Unconfirmed](ctx, c, "ConfigurationConfirm", &q)
 }
 
 // Redacted is the request as the log may have it: there are secrets in a configuration.
@@ -107,10 +107,10 @@ type ShownConfiguration struct {
 
 // Push has all members run a configuration.
 func (c *Client) Push(ctx context.Context, q PushRequest) (*PushAnswer, error) {
-	return call[PushRequest, PushAnswer](ctx, c, "ConfigurationPush", &q)
+	return call[PushAnswer](ctx, c, "ConfigurationPush", &q)
 }
 
 // ShowConfiguration asks for a configuration that was pushed.
 func (c *Client) ShowConfiguration(ctx context.Context, number uint64) (*ShownConfiguration, error) {
-	return call[ShowConfigurationRequest, ShownConfiguration](ctx, c, "ConfigurationShow", &ShowConfigurationRequest{number})
+	return call[ShownConfiguration](ctx, c, "ConfigurationShow", &ShowConfigurationRequest{number})
 }

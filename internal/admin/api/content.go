@@ -23,5 +23,5 @@ type Content struct {
 
 // Content asks for what an open message says.
 func (c *Client) Content(ctx context.Context, q ContentRequest) (*Content, error) {
-	return call[ContentRequest, Content](ctx, c, "QueueContent", &q)
+	return call[Content](ctx, c, "QueueContent", &q)
 }

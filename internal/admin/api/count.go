@@ -60,5 +60,5 @@ type Suspension struct {
 
 // Count asks for the totals.
 func (c *Client) Count(ctx context.Context, q CountRequest) (*Totals, error) {
-	return call[CountRequest, Totals](ctx, c, "QueueCount", &q)
+	return call[Totals](ctx, c, "QueueCount", &q)
 }

@@ -76,10 +76,10 @@ type DomainOutcomes struct {
 
 // Backlog asks where mail waits.
 func (c *Client) Backlog(ctx context.Context, q BacklogRequest) (*Backlog, error) {
-	return call[BacklogRequest, Backlog](ctx, c, "QueueBacklog", &q)
+	return call[Backlog](ctx, c, "QueueBacklog", &q)
 }
 
 // Outcomes asks what attempts came to.
 func (c *Client) Outcomes(ctx context.Context, q OutcomesRequest) (*OutcomeList, error) {
-	return call[OutcomesRequest, OutcomeList](ctx, c, "OutcomeList", &q)
+	return call[OutcomeList](ctx, c, "OutcomeList", &q)
 }

@@ -68,5 +68,5 @@ type Renewed struct {
 
 // Renew has members renew their certificates.
 func (c *Client) Renew(ctx context.Context, q RenewRequest) (*Renewed, error) {
-	return call[RenewRequest, Renewed](ctx, c, "CertificateRenew", &q)
+	return call[Renewed](ctx, c, "CertificateRenew", &q)
 }

@@ -34,5 +34,5 @@ type Numbered struct {
 
 // EventPage asks for the next events.
 func (c *Client) EventPage(ctx context.Context, q EventPageRequest) (*EventPage, error) {
-	return call[EventPageRequest, EventPage](ctx, c, "EventPage", &q)
+	return call[EventPage](ctx, c, "EventPage", &q)
 }

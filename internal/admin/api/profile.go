@@ -14,5 +14,5 @@ type Profile struct {
 
 // Profile returns after the time that is asked for.
 func (c *Client) Profile(ctx context.Context, q ProfileRequest) (*Profile, error) {
-	return call[ProfileRequest, Profile](ctx, c, "NodeProfile", &q)
+	return call[Profile](ctx, c, "NodeProfile", &q)
 }

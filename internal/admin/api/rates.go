@@ -44,10 +44,10 @@ type RateResetRequest struct {
 
 // Rates asks for counts, those that have used most of their limit first.
 func (c *Client) Rates(ctx context.Context, q RatesRequest) (*Rates, error) {
-	return call[RatesRequest, Rates](ctx, c, "RateList", &q)
+	return call[Rates](ctx, c, "RateList", &q)
 }
 
 // ResetRate has counts forgotten, and says how many.
 func (c *Client) ResetRate(ctx context.Context, q RateResetRequest) (int, error) {
-	return count(call[RateResetRequest, Done](ctx, c, "RateReset", &q))
+	return count(call[Done](ctx, c, "RateReset", &q))
 }

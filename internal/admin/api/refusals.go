@@ -44,5 +44,5 @@ type RefusedClient struct {
 
 // Refusals looks for what was refused, by the words of a search for messages.
 func (c *Client) Refusals(ctx context.Context, q SearchRequest) (*Refusals, error) {
-	return call[SearchRequest, Refusals](ctx, c, "RefusalSearch", &q)
+	return call[Refusals](ctx, c, "RefusalSearch", &q)
 }

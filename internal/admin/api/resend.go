@@ -22,5 +22,5 @@ type Resent struct {
 
 // Resend has a message sent again, as a new one.
 func (c *Client) Resend(ctx context.Context, q ResendRequest) (*Resent, error) {
-	return call[ResendRequest, Resent](ctx, c, "QueueResend", &q)
+	return call[Resent](ctx, c, "QueueResend", &q)
 }

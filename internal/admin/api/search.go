@@ -61,5 +61,5 @@ type Found struct {
 
 // Search looks for messages.
 func (c *Client) Search(ctx context.Context, q SearchRequest) (*Search, error) {
-	return call[SearchRequest, Search](ctx, c, "MessageSearch", &q)
+	return call[Search](ctx, c, "MessageSearch", &q)
 }

@@ -111,13 +111,13 @@ type OrderRequest struct {
 
 // Sites asks what is known of sites.
 func (c *Client) Sites(ctx context.Context, name string) (*Sites, error) {
-	return call[SitesRequest, Sites](ctx, c, "SiteList", &SitesRequest{Name: name})
+	return call[Sites](ctx, c, "SiteList", &SitesRequest{Name: name})
 }
 
 // Order gives or ends an order, and says how many notes that changed, and how many sites
 // of the node rested no more.
 func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
-	done, err := call[OrderRequest, Done](ctx, c, "SiteOrder", &q)
+	done, err := call[Done](ctx, c, "SiteOrder", &q)
 	if err != nil {
 		return 0, err
 	}
@@ -126,6 +126,6 @@ func (c *Client) Order(ctx context.Context, q OrderRequest) (int, error) {
 
 // RerouteDomain gives such an order, or ends it.
 func (c *Client) RerouteDomain(ctx context.Context, q Reroute) error {
-	_, err := call[Reroute, Done](ctx, c, "SiteReroute", &q)
+	_, err := call[Done](ctx, c, "SiteReroute", &q)
 	return err
 }

@@ -9,5 +9,5 @@ type ViewLink struct {
 
 // View asks for a link into the view.
 func (c *Client) View(ctx context.Context) (*ViewLink, error) {
-	return call[struct{}, ViewLink](ctx, c, "ViewLink", &struct{}{})
+	return call[ViewLink](ctx, c, "ViewLink", &struct{}{})
 }

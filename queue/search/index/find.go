@@ -20,7 +20,7 @@ var ErrNotReady = errors.New("the index of messages is not ready")
 // Walk is a search in what the index has of a shard. It is used by one goroutine.
 type Walk struct {
 	index  *Index
-	db     *pebble.DB // that the segments are in
+	db     any // that the segments are in
 	shard  uint16
 	clause Clause
 	before mail.MessageID
@@ -261,7 +261,7 @@ func (w *Walk) any(day uint32, marks []uint64, wanted map[uint32]segment) (map[u
 // scan reads the buckets of a day that begin so.
 func (w *Walk) scan(day uint32, begin uint16, mark uint64, wanted map[uint32]segment, into map[uint32]set) error {
 	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), begin)
-	it, err := w.index.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
 	if err != nil {
 		return err
 	}

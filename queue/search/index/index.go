@@ -54,7 +54,7 @@ type Index struct {
 	o Options
 
 	mu sync.RWMutex // held for reading while db is used
-	db *pebble.DB   // nil while there is none
+	db any          // nil while there is none; see dbOf
 	// broken is why it cannot be used, of failing.
 	failing sync.Mutex
 	broken  error
@@ -63,6 +63,15 @@ type Index struct {
 		sync.Mutex
 		byID map[uint16]*shard
 	}
+}
+
+// dbOf is the index's database. No field or method here names Pebble's types, or each package that uses
+// an Index would compile Pebble's generic code anew.
+func dbOf(x *Index) *pebble.DB { return x.db.(*pebble.DB) }
+
+// setter is the database, or a batch of it.
+type setter interface {
+	Set(key, value []byte, o *pebble.WriteOptions) error
 }
 
 // New makes an index that follows nothing yet. Run opens it.
@@ -104,7 +113,7 @@ func (x *Index) Drop(id uint16) {
 func (x *Index) clear(shard uint16) error {
 	for _, row := range []byte{rowCovered, rowSegment, rowIDs, rowBucket, rowSet, rowOutcomes} {
 		prefix := shardKey(row, shard)
-		if err := x.db.DeleteRange(prefix, after(prefix), pebble.NoSync); err != nil {
+		if err := dbOf(x).DeleteRange(prefix, after(prefix), pebble.NoSync); err != nil {
 			return err
 		}
 	}
@@ -113,7 +122,7 @@ func (x *Index) clear(shard uint16) error {
 
 // sweep deletes the rows of shards that have gone while the node was down.
 func (x *Index) sweep() error {
-	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: []byte{rowCovered}, UpperBound: []byte{rowCovered + 1}})
+	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: []byte{rowCovered}, UpperBound: []byte{rowCovered + 1}})
 	if err != nil {
 		return err
 	}
@@ -281,7 +290,7 @@ func (x *Index) open() error {
 
 // get reads a row, nil if there is none.
 func (x *Index) get(key []byte) ([]byte, error) {
-	v, closer, err := x.db.Get(key)
+	v, closer, err := dbOf(x).Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, nil
 	}
@@ -303,14 +312,14 @@ func (x *Index) close() {
 		for _, s := range x.all() {
 			x.fail(s.finish())
 		}
-		x.fail(x.db.Flush())
+		x.fail(dbOf(x).Flush())
 	}
 	defer func() { // Pebble panics where a reader was left behind by an error
 		if p := recover(); p != nil {
 			x.o.Log.Error("cannot close the index of messages", "err", p)
 		}
 	}()
-	if err := x.db.Close(); err != nil {
+	if err := dbOf(x).Close(); err != nil {
 		x.o.Log.Error("cannot close the index of messages", "err", err)
 	}
 	x.db = nil

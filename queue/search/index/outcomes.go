@@ -187,7 +187,7 @@ func (l *ledger) recall(r state.Reader, id mail.MessageID) {
 
 // write adds the counts to the rows. It reads those of all the hours at once: to ask for each domain
 // takes a hundred times as long.
-func (l *ledger) write(x *Index, to *pebble.Batch, shard uint16) error {
+func (l *ledger) write(x *Index, to setter, shard uint16) error {
 	if len(l.counts) == 0 {
 		return nil
 	}
@@ -209,7 +209,7 @@ func (l *ledger) write(x *Index, to *pebble.Batch, shard uint16) error {
 
 // hours calls f for the rows from the first hour to the last.
 func (x *Index) hours(shard uint16, first, last uint32, f func(Hour, Outcomes)) error {
-	it, err := x.db.NewIter(&pebble.IterOptions{LowerBound: hourKey(shard, Hour{Hour: first}), UpperBound: hourKey(shard, Hour{Hour: last + 1})})
+	it, err := dbOf(x).NewIter(&pebble.IterOptions{LowerBound: hourKey(shard, Hour{Hour: first}), UpperBound: hourKey(shard, Hour{Hour: last + 1})})
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"quorumta/internal/mail"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
@@ -107,7 +105,7 @@ func (b *builder) reset() {
 }
 
 // write puts the segment into a batch.
-func (b *builder) write(to *pebble.Batch, shard uint16, number uint32) (segment, error) {
+func (b *builder) write(to setter, shard uint16, number uint32) (segment, error) {
 	s := segment{day: b.day, number: number, count: uint32(b.count()), oldest: b.id(0), newest: b.id(0)}
 	for n := range b.count() {
 		id := b.id(uint16(n))

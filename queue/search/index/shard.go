@@ -129,7 +129,7 @@ func (s *shard) load() error {
 // list reads which segments there are.
 func (s *shard) list() error {
 	prefix := shardKey(rowSegment, s.id)
-	it, err := s.index.db.NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
+	it, err := dbOf(s.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: after(prefix)})
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *shard) lose() error {
 		if s.live.last.After(s.after) {
 			s.after = s.live.last
 		}
-		batch := s.index.db.NewBatch()
+		batch := dbOf(s.index).NewBatch()
 		defer batch.Close()
 		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.cover(batch, s.covered), batch.Commit(pebble.NoSync)); err != nil {
 			return err
@@ -220,7 +220,7 @@ func (s *shard) add(to *builder, r *state.Record) error {
 
 // write writes a segment, if there is something in it.
 func (s *shard) write(b *builder) error {
-	batch := s.index.db.NewBatch()
+	batch := dbOf(s.index).NewBatch()
 	defer batch.Close()
 	if b.count() > 0 {
 		seg, err := b.write(batch, s.id, s.next)
@@ -243,12 +243,12 @@ func (s *shard) write(b *builder) error {
 	if err := batch.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write the index: %w", err)
 	}
-	_, err := s.index.db.AsyncFlush() // the less is read again after a crash
+	_, err := dbOf(s.index).AsyncFlush() // the less is read again after a crash
 	return err
 }
 
 // cover notes that what happened until then is in segments, and that all that came is counted.
-func (s *shard) cover(to pebble.Writer, until time.Time) error {
+func (s *shard) cover(to setter, until time.Time) error {
 	s.covered = until
 	counted := s.after
 	if s.live.last.After(counted) {
@@ -271,7 +271,7 @@ func (s *shard) finish() error {
 	if err := s.write(&s.live); err != nil || s.missing || !s.live.last.After(s.covered) {
 		return err
 	}
-	return s.cover(s.index.db, s.live.last)
+	return s.cover(dbOf(s.index), s.live.last)
 }
 
 // prune deletes the segments of days whose history is gone.
@@ -296,7 +296,7 @@ func (s *shard) prune() error {
 	}
 	s.segments = kept
 	for _, row := range []byte{rowSegment, rowIDs, rowBucket, rowSet, rowOutcomes} {
-		if err := s.index.db.DeleteRange(shardKey(row, s.id), dayKey(row, s.id, s.first), pebble.NoSync); err != nil {
+		if err := dbOf(s.index).DeleteRange(shardKey(row, s.id), dayKey(row, s.id, s.first), pebble.NoSync); err != nil {
 			return err
 		}
 	}
