@@ -303,7 +303,7 @@ const (
 )
 
 // QueryEvery is how often a query is repeated by who waits for its answer to change. Each starts the
-// program, which takes some 60 ms of a processor from the nodes.
+// program, which takes some 40 ms of a processor from the nodes.
 const QueryEvery = 400 * time.Millisecond
 
 // Query runs a command that asks the first node that answers and decodes its
