@@ -150,7 +150,16 @@ func (b *browser) says(text string) bool {
 
 func (b *browser) click(selector string) {
 	b.t.Helper()
-	b.do(chromedp.Click(selector, chromedp.ByQuery))
+	b.do(follow(selector))
+}
+
+// follow clicks a link or a button, and waits until the next page is loaded. An element that is
+// found before that has an ID which the browser forgets.
+func follow(selector string) chromedp.ActionFunc {
+	return func(ctx context.Context) error {
+		_, err := chromedp.RunResponse(ctx, chromedp.Click(selector, chromedp.ByQuery))
+		return err
+	}
 }
 
 // send hands a letter to a node, again where that is too busy to take it.
@@ -324,12 +333,12 @@ func TestActs(t *testing.T) {
 	b.see("Retried")
 	act := func(name, why string, more ...chromedp.Action) {
 		t.Helper()
-		b.do(chromedp.Navigate(page), chromedp.Click(`a[href^="/act/`+name+`"]`, chromedp.ByQuery), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
+		b.do(chromedp.Navigate(page), follow(`a[href^="/act/`+name+`"]`), chromedp.WaitVisible("form.panel", chromedp.ByQuery))
 		b.do(more...)
 		if why != "" {
 			b.do(chromedp.SendKeys("#why", why, chromedp.ByQuery))
 		}
-		b.do(chromedp.Click("form.panel button", chromedp.ByQuery), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // what takes long has a page of its own first
+		b.do(follow("form.panel button"), chromedp.WaitNotPresent("form.panel", chromedp.ByQuery), chromedp.Navigate(page)) // what takes long has a page of its own first
 	}
 	act("hold", "wrong price, ask sales")
 	b.see("Held by root")
@@ -354,15 +363,15 @@ func TestActs(t *testing.T) {
 	b.see("Remove 3 messages?")
 	// What comes after the count is left alone.
 	b.send(s, scene.Letter{From: others, To: []string{"maria@" + scene.Full}, Subject: "Later"})
-	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+	b.do(chromedp.SendKeys("#why", "a test", chromedp.ByQuery), follow("form.panel button"))
 	b.see("Removed: 3 messages")
 	b.do(chromedp.Navigate(s.URL(s.alive()) + "/messages?q=from:" + others + "+is:open"))
 	b.see("Later")
 
 	site := s.URL(s.alive()) + "/site/" + scene.Away
-	b.do(chromedp.Navigate(site), chromedp.Click(`a[href$="/suspend"]`, chromedp.ByQuery), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 	b.see("is suspended")
-	b.do(chromedp.Click(`a[href$="/resume"]`, chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
 	b.see("Nobody has suspended or rerouted its mail")
 
 	// What comes meanwhile waits as well.
@@ -374,7 +383,7 @@ func TestActs(t *testing.T) {
 		{"/of/sender/junk@" + scene.Well, "mail from junk@" + scene.Well, scene.Letter{From: "junk@" + scene.Well, To: []string{"lena@" + scene.Well}, Subject: "Wait"}},
 	} {
 		at := s.URL(s.alive()) + x.at
-		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+		b.do(chromedp.Navigate(at+"/suspend"), chromedp.SendKeys("#why", "junk", chromedp.ByQuery), follow("form.panel button"))
 		b.see("by root since")
 		var shown string
 		b.do(chromedp.Evaluate("location.pathname + location.search", &shown))
@@ -404,9 +413,9 @@ func TestSendAgainAndReroute(t *testing.T) {
 	b.see("It can be sent again until")
 	var to, seen string
 	fill := func() {
-		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
 	}
-	b.do(chromedp.Click(`a[href$="/resend"]`, chromedp.ByQuery), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
+	b.do(follow(`a[href$="/resend"]`), chromedp.Value("#recipients", &to, chromedp.ByQuery), chromedp.Value("[name=seen]", &seen, chromedp.ByQuery))
 	if to != "lnea@"+scene.Strict {
 		t.Errorf("it is proposed for %q", to)
 	}
@@ -419,9 +428,9 @@ func TestSendAgainAndReroute(t *testing.T) {
 
 	site := s.URL(s.alive()) + "/site/new.example"
 	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "Nobody has suspended or rerouted"}} {
-		b.do(chromedp.Navigate(site), chromedp.Click(`a[href$="/reroute"]`, chromedp.ByQuery), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
+		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
 			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
-			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), chromedp.Click("form.panel button", chromedp.ByQuery))
+			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 		b.see(x.says)
 	}
 	b.do(chromedp.Navigate(s.URL(s.alive()) + "/audit"))
