@@ -260,7 +260,7 @@ func theme(width int64) chromedp.Action {
 func (b *browser) violations(axe string) (all []string) {
 	b.t.Helper()
 	if axe != "" {
-		b.do(chromedp.Evaluate(axe+`; axe.run().then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
+		b.do(chromedp.Evaluate(axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
 			.map(v => v.id + ": " + v.nodes.map(n => n.html).join(" ")))`, &all, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
 	}
 	return all
