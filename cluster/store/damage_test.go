@@ -405,11 +405,16 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 	})
 
 	o := options(t, fs)
-	fatal := 0
-	o.Fatal = func(error) { fatal++ }
+	fatal := make(chan error, 1)
+	o.Fatal = func(err error) { fatal <- err }
 	s = openWith(t, o)
-	if _, err := readShard(s, 1); err == nil || fatal == 0 || !strings.Contains(err.Error(), file) {
+	if _, err := readShard(s, 1); err == nil || !strings.Contains(err.Error(), file) {
 		t.Fatalf("the damage was not found, or has no name: %v", err)
+	}
+	select { // work in the background may have found it first, and notes it before it stops the node
+	case <-fatal:
+	case <-time.After(time.Minute):
+		t.Fatal("the node is not told to stop")
 	}
 	_ = s.Close() // a dead store may say so
 
