@@ -153,23 +153,8 @@ func restoreReceived(st *State, n *Snapshots) error {
 // old or the new one, or the received data is there to restore it.
 func TestCrashWhileInstalling(t *testing.T) {
 	b, want := streamOf(t, 100, 1)
-	mem := vfs.NewCrashableMem()
-	var on atomic.Bool
-	var mu sync.Mutex
-	var clones []*vfs.MemFS
-	ops := 0
-	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if !on.Load() || op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
-			return nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		ops++
-		rng := rand.New(rand.NewPCG(uint64(ops), 0))
-		clones = append(clones, mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * (ops % 3), RNG: rng}))
-		return nil
-	}))
-	s := open(t, fs)
+	power := newPowerCuts()
+	s := open(t, power.fs)
 	st := stateOf(t, s)
 	filled(t, st, 50, 2)
 	old := viewed(st)
@@ -177,11 +162,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 	if err := s.FlushState(); err != nil {
 		t.Fatal(err)
 	}
-	on.Store(true)
-	if err := install(s, b); err != nil {
-		t.Fatal(err)
-	}
-	on.Store(false)
+	clones := power.during(t, func() error { return install(s, b) })
 	shut(t, s)
 	var olds, again, news int
 	for i, clone := range clones {
@@ -209,7 +190,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 		}
 		shut(t, s)
 	}
-	t.Logf("%d crashes: %d left the old state, %d restored again, %d had the new one", len(clones), olds, again, news)
+	t.Logf("%d left the old state, %d restored again, %d had the new one", olds, again, news)
 	if olds == 0 || again == 0 || news == 0 {
 		t.Errorf("the crashes miss a phase: %d %d %d", olds, again, news)
 	}

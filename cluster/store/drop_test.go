@@ -4,12 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
 )
@@ -151,28 +148,14 @@ func TestViewsOutliveTheDrop(t *testing.T) {
 // Power is lost at each write of a Drop. What is left is whole, gone, or a
 // replica whose log lies below its mark; another Drop ends it.
 func TestCrashWhileDropping(t *testing.T) {
-	mem := vfs.NewCrashableMem()
-	var on atomic.Bool
-	clones := make(chan *vfs.MemFS, 1000)
-	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if on.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			n := len(clones)
-			clones <- mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * (n % 3), RNG: rand.New(rand.NewPCG(uint64(n), 0))})
-		}
-		return nil
-	}))
-	s := open(t, fs)
+	power := newPowerCuts()
+	s := open(t, power.fs)
 	replicaOf(t, s, 1).fill(t)
 	replicaOf(t, s, 2).fill(t)
-	on.Store(true)
-	if err := s.Drop(1); err != nil {
-		t.Fatal(err)
-	}
-	on.Store(false)
+	clones := power.during(t, func() error { return s.Drop(1) })
 	shut(t, s)
-	close(clones)
 	refused := 0
-	for clone := range clones {
+	for _, clone := range clones {
 		s := open(t, clone)
 		r, err := tryReplica(s, 1)
 		if err != nil {

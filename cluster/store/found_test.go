@@ -5,12 +5,10 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/google/go-cmp/cmp"
 
 	"quorumta/cluster/store/backup"
@@ -101,27 +99,13 @@ func TestFoundFromABackup(t *testing.T) {
 // afterwards, or is refused, or has nothing; and it can be restored again.
 func TestCrashWhileFounding(t *testing.T) {
 	b, want := streamOf(t, 100, 1)
-	mem := vfs.NewCrashableMem()
-	var on atomic.Bool
-	clones := make(chan *vfs.MemFS, 1000)
-	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if on.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			n := len(clones)
-			clones <- mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * (n % 3), RNG: rand.New(rand.NewPCG(uint64(n), 0))})
-		}
-		return nil
-	}))
-	s := open(t, fs)
-	on.Store(true)
-	if err := s.Found(1, founding(7), bytes.NewReader(b)); err != nil {
-		t.Fatal(err)
-	}
-	on.Store(false)
-	clones <- mem.CrashClone(vfs.CrashCloneCfg{}) // what is founded stays
+	power := newPowerCuts()
+	s := open(t, power.fs)
+	clones := power.during(t, func() error { return s.Found(1, founding(7), bytes.NewReader(b)) })
+	clones = append(clones, power.mem.CrashClone(vfs.CrashCloneCfg{})) // what is founded stays
 	shut(t, s)
-	close(clones)
 	var nothing, refused, whole int
-	for clone := range clones {
+	for _, clone := range clones {
 		s := open(t, clone)
 		st, err := s.State(1, "c2")
 		if err != nil {

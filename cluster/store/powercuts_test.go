@@ -1,0 +1,66 @@
+package store
+
+import (
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+)
+
+// zerosApart is how many pages of the zeros ahead of a WAL lie between two cuts of power: they are
+// hundreds of writes in a row, and all alike.
+const zerosApart = 16
+
+// powerCuts is a disk in memory that keeps what a loss of power would leave before each write: none,
+// half or all of what is not synced, in turn.
+type powerCuts struct {
+	mem *vfs.MemFS
+	fs  vfs.FS // is mem, with the cuts
+
+	mu    sync.Mutex // guards the rest
+	on    bool
+	zeros int // pages of zeros since the last other write
+	left  []*vfs.MemFS
+}
+
+func newPowerCuts() *powerCuts {
+	p := &powerCuts{mem: vfs.NewCrashableMem()}
+	p.fs = errorfs.Wrap(p.mem, errorfs.InjectorFunc(p.cut))
+	return p
+}
+
+func (p *powerCuts) cut(op errorfs.Op) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.on || op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
+		return nil
+	}
+	if op.Kind != errorfs.OpFileWriteAt || !strings.HasSuffix(op.Path, ".log") {
+		p.zeros = 0
+	} else if p.zeros++; p.zeros%zerosApart != 1 {
+		return nil
+	}
+	n := len(p.left)
+	p.left = append(p.left, p.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50 * (n % 3), RNG: rand.New(rand.NewPCG(uint64(n), 0))}))
+	return nil
+}
+
+// during returns the disks that are left where power is lost while the work is done.
+func (p *powerCuts) during(t *testing.T, work func() error) []*vfs.MemFS {
+	t.Helper()
+	p.mu.Lock()
+	p.on = true
+	p.mu.Unlock()
+	err := work()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.on = false
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("power is lost %d times", len(p.left))
+	return p.left
+}
