@@ -70,7 +70,8 @@ func (f *follower) run(ctx context.Context) {
 		f.at = places{}
 	}
 	f.lanes = map[mail.MessageID]*lane{}
-	noted, every, idle := time.Now(), stillTime, idleTime
+	// The first news are noted at once: this node may not post for long.
+	noted, every, idle := time.Now().Add(-noteTime), stillTime, idleTime
 	if f.name == "" {
 		idle = learnTime
 	}

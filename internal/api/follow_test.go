@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -112,4 +113,31 @@ func TestANewWebhookBeginsNow(t *testing.T) {
 	if send(t, q, "shop"); reads() != 1 {
 		t.Error("it misses what comes next")
 	}
+}
+
+// While leads move often, each node posts for a moment only. It does not begin where the first one did.
+func TestShortTurnsDoNotRepeatEvents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := alone(t)
+		s, err := New(Options{Queue: q, Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		const turns = 5
+		posted := 0
+		for range turns {
+			send(t, q, "shop")
+			f := &follower{s: s, application: "shop", name: "orders", told: q.ApplicationEvents, show: q.Show}
+			f.do = func(context.Context, *queue.Told) (string, error) {
+				posted++
+				return "200 OK", nil
+			}
+			turn, end := context.WithTimeout(t.Context(), noteTime/2)
+			f.run(turn)
+			end()
+		}
+		if posted != turns {
+			t.Errorf("%d events were posted %d times", turns, posted)
+		}
+	})
 }
