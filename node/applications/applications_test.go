@@ -398,15 +398,28 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 	r.got = append(r.got, e)
 }
 
-func (r *receiver) about(id string) (names []string) {
+// about returns the events of a message, each once, and how often the most repeated one came: a node
+// that takes over posts some again, and leads move while a cluster is new.
+func (r *receiver) about(id string) (names []string, most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	times := map[string]int{}
 	for _, e := range r.got {
-		if e.ID == id {
+		if e.ID != id {
+			continue
+		}
+		if times[e.EventID]++; times[e.EventID] == 1 {
 			names = append(names, e.Event)
 		}
+		most = max(most, times[e.EventID])
 	}
-	return names
+	return names, most
+}
+
+// has reports whether these events of a message have come, in any order, and no others.
+func (r *receiver) has(id string, want ...string) bool {
+	names, _ := r.about(id)
+	return slices.Equal(slices.Sorted(slices.Values(names)), slices.Sorted(slices.Values(want)))
 }
 
 // TestEventsArePosted: to a server of the application's own, in the order of each message, again
@@ -433,8 +446,8 @@ func TestEventsArePosted(t *testing.T) {
 	})
 	busy := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["later@y.example","b@y.example"],"text":"x"}`)
 	gone := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["nobody@y.example"],"text":"x"}`)
-	waits(t, "the failure is posted", func() bool { return slices.Equal(r.about(gone.ID), []string{"failed"}) })
-	waits(t, "what was deferred is posted", func() bool { return len(r.about(busy.ID)) == 2 })
+	waits(t, "the failure is posted", func() bool { return r.has(gone.ID, "failed") })
+	waits(t, "what was deferred is posted", func() bool { return r.has(busy.ID, "deferred", "delivered") })
 	posts := func() (node int) {
 		var s proc.Status
 		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
@@ -454,9 +467,9 @@ func TestEventsArePosted(t *testing.T) {
 		}
 		return false
 	})
-	waits(t, "another node posts", func() bool { return slices.Contains(r.about(later.ID), "delivered") })
-	if n := len(r.about(busy.ID)); n > 4 { // once more for who takes over
-		t.Errorf("the same deferral was posted again and again: %q", r.about(busy.ID))
+	waits(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
+	if names, most := r.about(busy.ID); len(names) != 2 || most > len(h.urls) { // once by each node that has posted
+		t.Errorf("the same deferral was posted again and again: %q, up to %d times each", names, most)
 	}
 	if r.signed != len(r.got) {
 		t.Errorf("%d posts, %d of them signed", len(r.got), r.signed)
