@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,7 +183,7 @@ func commitOf(r *raft.Raft) uint64 {
 // hurry has a replica that is the only voter take the lead at once: it need
 // not wait for anybody. Shortened time-outs make Raft look at its timers.
 func (r *replica) hurry() {
-	if votes := r.voters(); len(votes) == 1 && votes[0] == r.g.o.Self && r.raft.State() == raft.Follower {
+	if r.raft.State() == raft.Follower && slices.Equal(r.voters(), []raft.ServerID{r.g.o.Self}) {
 		r.setTimeouts(func(d time.Duration) time.Duration { return d + time.Millisecond })
 		r.setTimeouts(whole)
 	}
