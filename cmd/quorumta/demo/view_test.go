@@ -65,6 +65,11 @@ func stage(t *testing.T) *Stage {
 // patience is how long a browser on a busy machine may take.
 const patience = time.Minute
 
+// unneeded are features of Chromium that cost time and change no page: those that chromedp switches
+// off, spare frames and processes, and the browser's own bars, which nobody sees here.
+const unneeded = "site-per-process,Translate,BlinkGenPropertyTrees,RenderDocument,BackForwardCache,SpareRendererForSitePerProcess," +
+	"InitialWebUI,WebUIReloadButton,WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,PreloadTopChromeWebUI"
+
 // browser is a real one, with one page.
 type browser struct {
 	t   *testing.T
@@ -76,7 +81,8 @@ type browser struct {
 
 func browse(t *testing.T) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(need.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience))
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(need.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience),
+		chromedp.DisableGPU, chromedp.Flag("disable-features", unneeded))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)
 	ctx, end := chromedp.NewContext(allocated)
