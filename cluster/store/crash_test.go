@@ -197,13 +197,20 @@ func TestCrashWhileInstalling(t *testing.T) {
 }
 
 // broken is a store whose files fail once it is switched on.
-func broken(t *testing.T, mem vfs.FS, when errorfs.Predicate) (s *Store, fault *errorfs.Toggle, fatal *atomic.Int32) {
+func broken(t *testing.T, mem vfs.FS, when errorfs.Predicate) (s *Store, fault *errorfs.Toggle, fatal func() int) {
 	t.Helper()
 	fault = &errorfs.Toggle{Injector: errorfs.ErrInjected.If(when)}
-	fatal = new(atomic.Int32)
+	calls := make(chan error, 100)
 	o := options(t, errorfs.Wrap(mem, fault))
-	o.Fatal = func(error) { fatal.Add(1) }
-	return openWith(t, o), fault, fatal
+	o.Fatal = func(err error) { calls <- err }
+	return openWith(t, o), fault, func() int {
+		select { // a store is dead a moment before it says so
+		case <-calls:
+			return 1 + len(calls)
+		case <-time.After(time.Minute):
+			return 0
+		}
+	}
 }
 
 func TestNothingIsAcknowledgedAfterAFailedWrite(t *testing.T) {
@@ -248,7 +255,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 	group.Wait()
 	crashed := mem.CrashClone(vfs.CrashCloneCfg{})
 	fault.Off()
-	if n := fatal.Load(); n != 1 || s.Err() == nil {
+	if n := fatal(); n != 1 || s.Err() == nil {
 		t.Errorf("fatal was called %d times: %v", n, s.Err())
 	}
 	l := logOf(t, s)
@@ -286,8 +293,8 @@ func TestFailedFlushIsFatal(t *testing.T) {
 	st := stateOf(t, s)
 	put(st, 1, "a", "1")
 	fault.On()
-	if err := s.FlushState(); !errors.Is(err, ErrDead) || fatal.Load() != 1 {
-		t.Errorf("flush: %v, fatal was called %d times", err, fatal.Load())
+	if err, n := s.FlushState(), fatal(); !errors.Is(err, ErrDead) || n != 1 {
+		t.Errorf("flush: %v, fatal was called %d times", err, n)
 	}
 	if st.Durable() != 0 {
 		t.Error("what was not flushed counts as durable")
