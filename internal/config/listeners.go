@@ -51,7 +51,7 @@ func (c *checker) port(path string, l *Listener) {
 	}
 	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
 		if n < 0 {
-			c.faultAt(path+".limits."+key, "a limit is at least 1", "leave it away for that of limits:")
+			c.faultAt(path+".limits."+key, "a limit is at least 1", "leave it out for that of limits:")
 		}
 	}
 	if n := l.Limits.Recipients; n > 0 && n < 100 {
@@ -69,7 +69,7 @@ func (c *checker) local(path string, l *Listener) {
 	}
 	for key, set := range map[string]bool{"tls": l.Security() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
-			c.faultAt(path+"."+key, key+" is not possible at a socket of this machine", "who comes by it is known by its account: leave "+key+" away")
+			c.faultAt(path+"."+key, key+" is not possible at a socket of this machine", "who comes by it is known by its account: leave "+key+" out")
 		}
 	}
 }

@@ -41,7 +41,7 @@ func (c *checker) leaving(path string, r *Rewrite) {
 	}
 	for i, place := range r.In {
 		if len(r.Transports) > 0 && (place == "envelope" || place == "envelope_to" || place == "smtp") {
-			c.faultAt(path+".in["+strconv.Itoa(i)+"]", "a rule with transports changes the header and the envelope's sender", "write headers and envelope_from, or leave in away for both")
+			c.faultAt(path+".in["+strconv.Itoa(i)+"]", "a rule with transports changes the header and the envelope's sender", "write headers and envelope_from, or leave out the key in for both")
 		}
 	}
 }

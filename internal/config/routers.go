@@ -143,7 +143,7 @@ func (c *checker) hosts(path string, r *Router) {
 	c.choice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
 	c.choice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
 	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
-		c.faultAt(path, "only hosts and mx find hosts", "leave ignore_target_hosts, host_find_failed, self and pass_on_timeout away")
+		c.faultAt(path, "only hosts and mx find hosts", "leave out ignore_target_hosts, host_find_failed, self and pass_on_timeout")
 	}
 	c.listed(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {

@@ -51,7 +51,7 @@ func (c *checker) sites() {
 			"messages_per_connection": s.MessagesPerConnection, "recipients_per_message": s.RecipientsPerMessage,
 		} {
 			if n < 0 {
-				c.faultAt(path+"."+key, "a limit is a number above 0", "leave it away where there is none")
+				c.faultAt(path+"."+key, "a limit is a number above 0", "leave it out where there is none")
 			}
 		}
 		c.replies(path, s.Replies)

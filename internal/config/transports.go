@@ -123,7 +123,7 @@ func (c *checker) settings(path string, t *Transport) {
 			c.text(path+".maildir.path", m.Path)
 		}
 		if m.QuotaMessages < 0 {
-			c.faultAt(path+".maildir.quota_messages", "fewer than no messages are not possible", "leave it away for no bound")
+			c.faultAt(path+".maildir.quota_messages", "fewer than no messages are not possible", "leave it out for no bound")
 		}
 	}
 }
@@ -225,10 +225,10 @@ func (c *checker) accepted(path string, r *Router) {
 		c.faultAt(path+".accept", "transport "+r.Accept+" needs hosts", "write hosts: […], transport: "+r.Accept)
 	}
 	if r.Transport != "" {
-		c.faultAt(path+".transport", "accept names the transport", "leave transport away")
+		c.faultAt(path+".transport", "accept names the transport", "leave transport out")
 	}
 	if r.TLS != "" {
-		c.faultAt(path+".tls", "accept leads to no host: tls has no meaning", "leave it away")
+		c.faultAt(path+".tls", "accept leads to no host: tls has no meaning", "leave it out")
 	}
 }
 

@@ -184,7 +184,7 @@ func (s *SMTP) Check(c Checker) {
 	s.Proxy.check(c)
 	for path, n := range map[string]int{"connection_max_messages": s.Messages, "max_rcpt": s.Recipients} {
 		if n < 0 {
-			c.Fault(path, path+" is at least 1", "leave it away for the usual limit")
+			c.Fault(path, path+" is at least 1", "leave it out for the usual limit")
 		}
 	}
 }
@@ -212,7 +212,7 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	}
 	switch {
 	case secrets > 1:
-		c.Fault(path, "a login has a password or a token", "leave all but one of password, password_file, token_file and oauth away")
+		c.Fault(path, "a login has a password or a token", "keep only one of password, password_file, token_file and oauth")
 	case secrets == 0 && !(external && certificate):
 		c.Fault(path, "a login needs password_file or token_file", "or oauth: {…}; or password: a text, or an expression as ${lookups.secrets.get(vars.user)}; or tls: {cert: …, key: …} beside it and mechanisms: [EXTERNAL]")
 	case l.User == "" && !external:
@@ -273,7 +273,7 @@ func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string)
 		c.Choice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
 	}
 	if t.Min == "1.3" && len(t.Ciphers) > 0 {
-		c.Fault("tls.ciphers", "the suites of TLS 1.3 cannot be chosen", "they are all good: leave ciphers away")
+		c.Fault("tls.ciphers", "the suites of TLS 1.3 cannot be chosen", "they are all good: leave ciphers out")
 	}
 }
 

@@ -26,7 +26,7 @@ func (l *Lookup) checkTable(c Checker) {
 		c.Fault("form", "form says how a file is written", "")
 	}
 	if plain := l.Folder == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
-		c.Fault("", "tag and subdomains are for tables of keys", "leave them away, or form")
+		c.Fault("", "tag and subdomains are for tables of keys", "leave them out, or leave form out")
 	}
 	if l.Optional && (l.File == "" || l.PerDomain()) {
 		c.Fault("optional", "optional is for a file", "")

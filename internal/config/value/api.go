@@ -59,7 +59,7 @@ type Checker interface {
 func (a *API) Check(c Checker, certified bool) {
 	if a.Listen == "" {
 		if *a != (API{}) {
-			c.Fault("", "nobody can come in: api.listen is missing", "write listen: \":8443\", or leave api away")
+			c.Fault("", "nobody can come in: api.listen is missing", "write listen: \":8443\", or leave api out")
 		}
 		return
 	}

@@ -140,9 +140,9 @@ func (r *reader) sign(sign string, at int, before string) string {
 		if strings.HasPrefix(r.expr[at:], "${") {
 			return "an expression has no ${ } around it: write " + strings.TrimSpace(strings.SplitN(r.expr[at+2:], "}", 2)[0])
 		}
-		return sign + " means nothing here: leave it away"
+		return sign + " means nothing here: leave it out"
 	case "@", "#", ";", `\`:
-		return sign + " means nothing here: leave it away"
+		return sign + " means nothing here: leave it out"
 	}
 	return ""
 }
