@@ -268,8 +268,8 @@ func (x *tokenTrial) allArrived() {
 	})
 	forms, granted := x.server.Requests()
 	x.t.Logf("%d messages, %d accepted, %d copies; %d in doubt, %d deferred, %d failed; %d requests, %d tokens, %d logins rejected",
-		x.sent, count("accepted"), copies, count("doubted"), count("deferred"), count("failed")+count("expired"), len(forms), granted, x.rejected.Load())
-	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("doubted") || !slices.ContainsFunc(x.Nodes, func(n *proc.Node) bool { return !n.Running() }) {
+		x.sent, count("accepted"), copies, count("in_doubt"), count("deferred"), count("failed")+count("expired"), len(forms), granted, x.rejected.Load())
+	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") || !slices.ContainsFunc(x.Nodes, func(n *proc.Node) bool { return !n.Running() }) {
 		x.t.Error("mail has failed or came twice, or no node has died")
 	}
 }
