@@ -48,6 +48,15 @@ type oneZone struct{}
 // AwaitZones implements Zones.
 func (oneZone) AwaitZones(context.Context, uint16, uint64) (bool, error) { return false, nil }
 
+// lateZone is oneZone that answers when it is closed: until then mail is on its way.
+type lateZone chan struct{}
+
+// AwaitZones implements Zones.
+func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
+	<-z
+	return false, nil
+}
+
 // What was withdrawn is not taken when it is proposed again, also where members of level 6
 // are there, who know no recalled messages.
 func TestWhatWasWithdrawnIsNotTakenLater(t *testing.T) {
@@ -127,7 +136,11 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 		}
 		s.office.opt.Zones = oneZone{}
 		if together {
-			v := s.office.Propose(t.Context(), []event.Group{first, second})
+			known := make(lateZone)
+			s.office.opt.Zones = known
+			one, two := s.office.add(t.Context(), first), s.office.add(t.Context(), second)
+			close(known)
+			v := []batch.Verdict{<-one, <-two}
 			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrRepeats) {
 				t.Errorf("together: %+v", v)
 			}
