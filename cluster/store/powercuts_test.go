@@ -2,7 +2,6 @@ package store
 
 import (
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"testing"
 
@@ -10,20 +9,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// zerosApart is how many pages of the zeros ahead of a WAL lie between two cuts of power: they are
-// hundreds of writes in a row, and all alike.
-const zerosApart = 16
-
 // powerCuts is a disk in memory that keeps what a loss of power would leave before each write: none,
 // half or all of what is not synced, in turn.
 type powerCuts struct {
 	mem *vfs.MemFS
 	fs  vfs.FS // is mem, with the cuts
 
-	mu    sync.Mutex // guards the rest
-	on    bool
-	zeros int // pages of zeros since the last other write
-	left  []*vfs.MemFS
+	mu   sync.Mutex // guards the rest
+	on   bool
+	left []*vfs.MemFS
 }
 
 func newPowerCuts() *powerCuts {
@@ -36,11 +30,6 @@ func (p *powerCuts) cut(op errorfs.Op) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.on || op.Kind.ReadOrWrite() != errorfs.OpIsWrite {
-		return nil
-	}
-	if op.Kind != errorfs.OpFileWriteAt || !strings.HasSuffix(op.Path, ".log") {
-		p.zeros = 0
-	} else if p.zeros++; p.zeros%zerosApart != 1 {
 		return nil
 	}
 	n := len(p.left)
