@@ -399,7 +399,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 }
 
 // about returns the events of a message, each once, and how often the most repeated one came: a node
-// that takes over posts some again, and leads move while a cluster is new.
+// that takes over posts some again.
 func (r *receiver) about(id string) (names []string, most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -433,6 +433,15 @@ func TestEventsArePosted(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := inHouse(t, 3, ", webhooks: {allow: loopback, ca: "+ca+"}")
+	waits(t, "each node leads a shard", func() bool { // until then leads move, and who posts changes with them
+		var s proc.Status
+		if err := h.cluster.Query(t.Context(), &s, "cluster", "status"); err != nil {
+			return false
+		}
+		return !slices.ContainsFunc(h.cluster.Nodes, func(n *proc.Node) bool {
+			return !slices.ContainsFunc(s.Shards, func(shard proc.Shard) bool { return shard.Leader == n.Name })
+		})
+	})
 	order := fmt.Sprintf(`{"name":"orders","url":%q,"events":["deferred","delivered","failed"]}`, server.URL+"/events")
 	waits(t, "the webhook is set", func() bool { // a node that has just begun does not know the others yet
 		a, err := h.request(t.Context(), 0, "shop", "WebhookSet", order)
@@ -468,7 +477,7 @@ func TestEventsArePosted(t *testing.T) {
 		return false
 	})
 	waits(t, "another node posts", func() bool { return r.has(later.ID, "delivered") })
-	if names, most := r.about(busy.ID); len(names) != 2 || most > len(h.urls) { // once by each node that has posted
+	if names, most := r.about(busy.ID); len(names) != 2 || most > 2 { // once more for who takes over
 		t.Errorf("the same deferral was posted again and again: %q, up to %d times each", names, most)
 	}
 	if r.signed != len(r.got) {
