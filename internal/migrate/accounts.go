@@ -58,16 +58,16 @@ func (r *Result) Forwards(name string, when Expression, domain string, path func
 			plain, files = append(plain, a.Name), append(files, Member(Text(a.Name).Text+": "+Text(":include:"+path(a)).Text))
 		}
 	}
-	fate, why = Partly, "no account has such a file now; one that is made later is not read"
+	fate, why = Partly, "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
 		data := "{" + joined(files) + "}[rcpt.local.lowerAscii()]"
 		rows = append(rows, Row{}.With("name", name).Condition(And(when, Among(plain))).With("redirect", Row{}.With("data", data).With("qualify_domain", domain)))
-		why = "the files of " + strings.Join(plain, ", ") + " are read; one that is made later is not"
+		why = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
 	}
 	if len(waiting) > 0 {
-		data := Text(":defer: 451 4.3.5 The account's own filter is not taken over yet").Text
+		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
 		rows = append(rows, Row{}.With("name", name+"_waits").Condition(And(when, Among(waiting))).With("redirect", Row{}.With("data", data)))
-		fate, why = Stricter, "mail of "+strings.Join(waiting, ", ")+" waits (451) until you have changed the router "+name+"_waits: their files have filters or commands, or cannot be read"
+		fate, why = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, fate, why
 }

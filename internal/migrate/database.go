@@ -37,7 +37,7 @@ func (d Database) Query(query string) (Row, error) {
 		}
 		text, rest, closed := strings.Cut(query[at+1:], query[at:at+1])
 		if marks[rune(query[at])] != "" || !closed {
-			return nil, errors.New("the query has a value outside quotes")
+			return nil, errors.New("the SQL query has an unquoted placeholder or an unclosed quote")
 		}
 		b.WriteString(query[:at] + d.quoted(query[at:at+1], text, &args))
 		if query = rest; rest != "" && unicode.IsLetter(rune(rest[0])) { // a quote needs no blank behind it, a parameter does
@@ -45,7 +45,7 @@ func (d Database) Query(query string) (Row, error) {
 		}
 	}
 	if len(args) == 0 {
-		return nil, errors.New("the query does not ask for a key")
+		return nil, errors.New("the SQL query does not use the lookup key")
 	}
 	query = strings.TrimSpace(b.String() + query)
 	return Row{}.With("sql", Row{}.With("driver", d.Driver).With("dsn", d.dsn()).With("query", query).With("args", args)), nil
@@ -114,9 +114,9 @@ type Search struct {
 func (s Search) Settings() (Row, error) {
 	switch {
 	case strings.ContainsAny(s.Base, "%"+MarkKey+MarkLocal+MarkDomain):
-		return nil, errors.New("the base of the search depends on the key")
+		return nil, errors.New("an LDAP search base that depends on the lookup key cannot be converted")
 	case !strings.Contains(s.Filter, "%") || len(s.Attributes) == 0:
-		return nil, errors.New("the search has no key in its filter, or names no attribute")
+		return nil, errors.New("the LDAP search must use the lookup key in its filter and name a result attribute")
 	}
 	if !strings.HasPrefix(s.Filter, "(") {
 		s.Filter = "(" + s.Filter + ")"
@@ -138,7 +138,7 @@ func (r *Result) Passwords(prefix string) map[string]string {
 			if password, ok := k.Value.(string); ok && k.Name == "password" {
 				path := fmt.Sprintf("%s.%s.password", prefix, lookup.Get("name"))
 				files[path], search[i] = password, Key{"password_file", path}
-				r.Note(Line{File: path, Line: 1, What: "password", Fate: Partly, Why: "the directory's password is written into this file: copy it to each node"})
+				r.Note(Line{File: path, Line: 1, What: "password", Fate: Partly, Why: "the LDAP bind password was written to this file; copy it to every node"})
 			}
 		}
 	}

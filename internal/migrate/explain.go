@@ -52,9 +52,9 @@ func (r *Result) Explain() {
 		case l.Of != "" && len(owners) > 0:
 			l.Why = setTo(l.Why, valuesAt(owners, strings.Split(key, ".")))
 		case l.Of != "" && strings.HasPrefix(l.Why, "policy."):
-			l.Why = "it is a part of the statement " + l.Of + " above it"
+			l.Why = "converted as part of the preceding " + l.Of + " statement"
 		case strings.HasPrefix(l.Why, "policy.") && key == "":
-			l.Why = "it needs no rule of its own in " + l.Why
+			l.Why = "no separate rule is needed in " + l.Why
 		default:
 			if values[l.Why] == "" {
 				values[l.Why] = setTo(l.Why, valuesAt(all, strings.Split(strings.ReplaceAll(l.Why, "[]", ""), ".")))
@@ -72,7 +72,7 @@ func setTo(path string, values []string) string {
 	if len(values) == 0 {
 		return path + " keeps its default"
 	}
-	return path + " is " + listed(values, ", ")
+	return path + " is set to " + listed(values, ", ")
 }
 
 // listed joins texts, but not too many.
@@ -122,16 +122,16 @@ func withoutSecrets(row Row) Row {
 
 // actions say what a key of a rule or a router does; %s is its value.
 var actions = map[string]string{
-	"verdict": "does what %s says", "delay": "waits %s", "headers_add": "adds %s", "headers_remove": "removes %s", "set": "sets %s",
-	"hosts": "sends mail to %s", "accept": "delivers by the transport %s", "redirect": "replaces the recipient by %s", "copy": "sends a copy to %s",
-	"address": "takes mail at %s", "logins": "takes logins by %s", "tls": "has TLS: %s", "transport": "uses the transport %s",
-	"smtp": "speaks SMTP with %s", "lmtp": "speaks LMTP with %s", "pipe": "runs %s", "maildir": "writes the Maildir %s", "mbox": "writes the mailbox %s",
+	"verdict": "applies the action returned by %s", "delay": "delays the reply by %s", "headers_add": "adds %s", "headers_remove": "removes %s", "set": "sets %s",
+	"hosts": "sends mail to %s", "accept": "delivers through the transport %s", "redirect": "redirects the recipient using %s", "copy": "sends a copy to %s",
+	"address": "listens on %s", "logins": "authenticates users with %s", "tls": "has TLS mode %s", "transport": "uses the transport %s",
+	"smtp": "delivers by SMTP with %s", "lmtp": "delivers by LMTP with %s", "pipe": "runs %s", "maildir": "delivers to a Maildir with %s", "mbox": "delivers to an mbox file with %s",
 }
 
 // describe says what rows do.
 func describe(kind string, rows []Row) string {
 	if len(rows) == 0 {
-		return "no mail gets there, so there is no " + kind + " for it"
+		return "it applies to no mail, so no " + kind + " was generated"
 	}
 	var sentences []string
 	for _, row := range rows {
@@ -141,9 +141,9 @@ func describe(kind string, rows []Row) string {
 			case k.Name == "do":
 				does = append(does, strings.TrimSuffix(fmt.Sprintf("%ss (%v)", k.Value, row.Get("reply")), " (<nil>)"))
 			case k.Name == "mx":
-				does = append(does, "sends mail to the hosts of the recipient's domain")
+				does = append(does, "sends mail to the MX hosts of the recipient's domain")
 			case k.Name == "dry_run":
-				does = append(does, "only logs this")
+				does = append(does, "as a dry run (logged only)")
 			case actions[k.Name] != "":
 				does = append(does, strings.TrimSuffix(fmt.Sprintf(actions[k.Name], flow(k.Value)), " with {}"))
 			}

@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
+// Deferred starts the part of a note that says that a placeholder rule defers mail. Spare cuts it off.
+const Deferred = "; mail that it applies to is deferred (451)"
+
 // ComesIn ends what is said of a refusal that is left out.
-const ComesIn = ": mail that it kept out comes in, if the other rules take it"
+const ComesIn = "; it is omitted, so mail that it blocked is accepted unless another rule rejects it"
 
 // Fault is what a program says of a line of the file that it is to read.
 type Fault struct {
@@ -40,7 +43,7 @@ func (r *Result) Fit(node string, leaveOut bool, check func(text string) []Fault
 func (r *Result) refused(text, node string, faults []Fault) {
 	for _, f := range faults {
 		if f.Line > strings.Count(node, "\n")+1 && !strings.Contains(f.What, "env.") {
-			r.Note(Line{File: "the new configuration", Line: 1, What: place(text, f.Line).section, Fate: Stricter, Why: f.What + ": no node starts until you have mended it; check names the line"})
+			r.Note(Line{File: "generated configuration", Line: 1, What: place(text, f.Line).section, Fate: Stricter, Why: f.What + "; nodes will not start until you fix this (quorumta check shows the line)"})
 		}
 	}
 }
@@ -63,7 +66,7 @@ func (r *Result) Spare(node string, open func(text string) bool) {
 		line, _ := row.Get("").(Line)
 		for j := range r.Report {
 			l := &r.Report[j]
-			if why, _, waits := strings.Cut(l.Why, ": mail that it is about waits"); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < next(all[i+1], l.Line+1)) {
+			if why, _, waits := strings.Cut(l.Why, Deferred); waits && l.File == line.File && l.Fate == Stricter && l.Line >= line.Line && (i+1 == len(all) || l.Line < next(all[i+1], l.Line+1)) {
 				l.Fate, l.Why = Open, why+ComesIn
 			}
 		}
@@ -117,7 +120,7 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	}
 	if at.row < 0 {
 		for _, row := range *rows {
-			r.lost(row, Open, "the program does not know "+at.section+" yet: nobody is asked")
+			r.lost(row, Open, "this version does not support the section "+at.section+", so its rules are omitted")
 		}
 		changed := len(*rows) > 0
 		*rows = nil
@@ -129,11 +132,11 @@ func (r *Result) fit(at position, f Fault, leaveOut bool) bool {
 	case row.Get("reply") == unsaid && row.Get("if") == nil:
 		return false
 	case do == "accept":
-		r.lost(row, Stricter, "the program does not know it yet ("+f.What+"): whom it let in is judged by what follows")
+		r.lost(row, Stricter, "this version does not support the converted rule ("+f.What+"); it is omitted, so later rules decide on the mail that it permitted")
 	case at.section != "rcpt" || leaveOut || do == nil && row.Get("verdict") == nil:
-		r.lost(row, Open, "the program does not know it yet ("+f.What+"): mail comes in that it kept out")
+		r.lost(row, Open, "this version does not support the converted rule ("+f.What+"); it is omitted, so mail that it blocked may be accepted")
 	default:
-		r.lost(row, Stricter, "the program does not know it yet ("+f.What+"): mail that it is about waits (451) until you have changed the rule")
+		r.lost(row, Stricter, "this version does not support the converted rule ("+f.What+")"+Deferred+" until you edit the rule")
 		with := Row{row[0]}
 		if row.Get("reply") != unsaid { // its condition may be what is not known
 			with = with.With("if", row.Get("if"))

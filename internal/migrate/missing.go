@@ -12,7 +12,7 @@ import (
 func (r *Result) Missing() {
 	tls, _ := r.Sections.Get("tls").(Row)
 	if path := absent(tls); path != "" {
-		r.Note(Line{File: path, Line: 1, What: "tls", Fate: Stricter, Why: "the file is not here: listeners have no TLS, and take no logins, until tls, listeners[].tls and listeners[].logins are written"})
+		r.Note(Line{File: path, Line: 1, What: "tls", Fate: Stricter, Why: "file not found; the listeners offer neither TLS nor SMTP AUTH until you set tls, listeners[].tls and listeners[].logins"})
 		r.Sections = r.Sections.without("tls")
 		for i, l := range r.Listeners {
 			r.Listeners[i] = l.without("tls", "logins")
@@ -22,10 +22,10 @@ func (r *Result) Missing() {
 		smtp, _ := t.Get("smtp").(Row)
 		tls, _ := smtp.Get("tls").(Row)
 		if path := absent(tls); path != "" {
-			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls", Fate: LeftOut, Why: "the file is not here: the system's roots, and no certificate of ours, until transports[].smtp.tls is written"})
+			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls", Fate: LeftOut, Why: "file not found; outbound TLS uses the system CA certificates and no client certificate until you set transports[].smtp.tls"})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls"))
 		} else if path := exposed(tls); path != "" {
-			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls.key", Fate: LeftOut, Why: "others may read this key: no certificate is shown to next hops until you have made it secret (chmod 600) and written transports[].smtp.tls.cert and key"})
+			r.Note(Line{File: path, Line: 1, What: "transports[].smtp.tls.key", Fate: LeftOut, Why: "other users can read this private key, so no client certificate is presented to next hops; run chmod 600 on the file, then set transports[].smtp.tls.cert and transports[].smtp.tls.key"})
 			r.Transports[i] = t.without("smtp").With("smtp", smtp.without("tls").With("tls", tls.without("cert", "key")))
 		}
 	}

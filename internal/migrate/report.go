@@ -46,7 +46,7 @@ type Line struct {
 type Report []Line
 
 // NoEffect is said of a setting that nothing was made of.
-const NoEffect = "it has no counterpart: mail is handled as if it were not set"
+const NoEffect = "there is no equivalent setting, so it is ignored"
 
 // hidden stands for a secret.
 const hidden = "(hidden)"
@@ -107,7 +107,7 @@ func inOneLine(list Report) Report {
 	var names []string
 	var first Line
 	rest := slices.DeleteFunc(slices.Clone(list), func(l Line) bool {
-		if !ciphered.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, "nothing") {
+		if !ciphered.MatchString(l.What) || l.Fate == Taken && !strings.HasPrefix(l.Why, "not needed") {
 			return false
 		}
 		name, _, _ := strings.Cut(l.What, " ")
@@ -119,7 +119,7 @@ func inOneLine(list Report) Report {
 	if len(names) == 0 {
 		return list
 	}
-	return append(rest, Line{File: first.File, Line: first.Line, What: ciphers + ": " + strings.Join(names, ", "), Fate: LeftOut, Why: "TLS 1.2 and 1.3 with good ciphers are spoken; tls.min and tls.ciphers are for old devices"})
+	return append(rest, Line{File: first.File, Line: first.Line, What: ciphers + ": " + strings.Join(names, ", "), Fate: LeftOut, Why: "cipher and protocol settings are not converted; TLS 1.2 and 1.3 with secure ciphers are used by default, and tls.min and tls.ciphers on a listener allow older clients"})
 }
 
 // ciphers begins the line about them.
@@ -152,7 +152,7 @@ func (r Report) Print(w io.Writer) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(w, "%d taken over, %d partly, %d left out, %d made stricter, %d more open, %d lead mail elsewhere\n",
+	_, err := fmt.Fprintf(w, "Summary: %d taken (fully converted), %d partly (converted with differences), %d left out (not converted), %d stricter (may defer or reject more mail), %d more open (may accept more mail), %d goes elsewhere (may route mail differently)\n",
 		r.Count(Taken), r.Count(Partly), r.Count(LeftOut), r.Count(Stricter), r.Count(Open), r.Count(Elsewhere))
 	return err
 }

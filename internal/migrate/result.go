@@ -67,7 +67,7 @@ func (r *Result) Lookup(wanted string, settings Row) Expression {
 	}
 	r.lookups[text] = name
 	if path, ok := settings.Get("file").(string); ok && !There(path) {
-		r.Note(Line{File: path, Line: 1, What: "table", Fate: Stricter, Why: "the file is not there: mail that needs it waits (451) until it is"})
+		r.Note(Line{File: path, Line: 1, What: "table", Fate: Stricter, Why: "file not found; mail that needs this table is deferred (451) until the file exists"})
 		r.Lookups = append(r.Lookups, append(Row{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
 	}
@@ -99,7 +99,7 @@ func There(path string) bool {
 func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
 	if row, ok := value.(Row); ok {
 		if path, _ := row.Get("file").(string); path != "" && !There(path) {
-			r.Note(Line{File: path, Line: 1, What: "list", Fate: Stricter, Why: "the file is not there: nobody is in the list until you have named its file in " + strings.TrimSuffix(prefix, ".")})
+			r.Note(Line{File: path, Line: 1, What: "list", Fate: Stricter, Why: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
 			value = []string{}
 		}
 	}
@@ -116,7 +116,7 @@ func (r *Result) named(rows *Row, prefix, wanted string, value any) Expression {
 // Print is the file. The node's part comes first, as it is.
 func (r *Result) Print(source, node string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# From %s, by quorumta import. docs/configuration.md explains every key.\n%s", source, node)
+	fmt.Fprintf(&b, "# Generated from %s by quorumta import. docs/reference.md describes every key.\n%s", source, node)
 	if !strings.HasSuffix(node, "\n") {
 		b.WriteByte('\n')
 	}

@@ -65,7 +65,7 @@ func (s scope) files(t expansion.Text, ofAccounts bool) (migrate.Expression, err
 		case known && ofAccounts:
 			e = s.having(m)
 		default:
-			unknown = errors.New("a file is not known before there is mail")
+			unknown = errors.New("a file name that depends on the message cannot be converted")
 			continue
 		}
 		if strings.HasPrefix(sample, "!") {

@@ -36,14 +36,14 @@ func (c *conversion) acls() {
 		}
 		if a == nil {
 			if stage.option == "acl_smtp_rcpt" {
-				c.note(o, migrate.Stricter, "it names no ACL of the file: all recipients are refused until you have written policy.rcpt")
+				c.note(o, migrate.Stricter, "the value is not the name of an ACL in this file; all recipients are rejected until you write rules in policy.rcpt")
 				c.result.Rcpt = append(c.result.Rcpt, migrate.Row{}.With("name", "nobody").With("do", "reject"))
 			} else {
-				c.note(o, migrate.Open, "it names no ACL of the file"+migrate.ComesIn)
+				c.note(o, migrate.Open, "the value is not the name of an ACL in this file"+migrate.ComesIn)
 			}
 			continue
 		}
-		c.took(o, "the statements of this ACL are rules of policy."+stage.rules)
+		c.took(o, "the statements of this ACL are converted to rules in policy."+stage.rules)
 		last := stage.option == "acl_smtp_rcpt"
 		steps := c.steps(a, stage.rules)
 		if !last {
@@ -75,7 +75,7 @@ func (c *conversion) attachments(o settings.Option) {
 	if refused := migrate.And(migrate.Relation(migrate.Member("p.type"), "!=", migrate.Text("")), migrate.Not(passes)); !refused.IsNever() {
 		row := migrate.Row{}.With("name", o.Value).From(migrate.Line{File: o.File, Line: o.No, What: o.Text})
 		row = row.Condition(migrate.Member("parts").Call("exists", migrate.Member("p"), refused))
-		c.result.Content = append(c.result.Content, row.With("do", "reject").With("reply", "550 5.7.1 A part of this message is not accepted"))
+		c.result.Content = append(c.result.Content, row.With("do", "reject").With("reply", "550 5.7.1 The message contains a prohibited MIME part"))
 	}
 }
 
@@ -180,14 +180,14 @@ func (b *building) unsaid(o settings.Option, why error) (left bool) {
 	fate, text := migrate.Stricter, why.Error()
 	switch {
 	case b.Verb == "accept" || b.Verb == "discard":
-		text += ": whom it let in is judged by what follows"
+		text += "; the statement is omitted, so later rules decide on the mail that it matched"
 	case b.Verb == "warn":
-		fate, text = migrate.LeftOut, text+": the statement has no effect"
+		fate, text = migrate.LeftOut, text+"; the statement is omitted"
 	case b.LeaveOut || b.stage == "content" || slices.ContainsFunc(harmless, func(word string) bool { return strings.Contains(o.Value+text, word) }):
 		fate, left = migrate.Open, true
 		text += migrate.ComesIn
 	default:
-		text += ": mail that it is about waits (451) until you have written a rule in its place, or taken it out"
+		text += migrate.Deferred + " until you replace or remove the placeholder rule"
 	}
 	b.note(o, fate, text)
 	return left
@@ -201,7 +201,7 @@ func (b *building) finish() []migrate.Step {
 	}
 	if len(b.wrong) > 0 && b.when.IsNever() && b.Verb != "require" { // it is about nobody
 		for _, w := range b.wrong {
-			b.took(w.of, "nothing to be said: the statement is about nobody")
+			b.took(w.of, "not needed: the statement never matches")
 		}
 		return b.extra
 	}
@@ -279,7 +279,7 @@ func (b *building) variable(name string, o settings.Option) error {
 	delete(b.set, name)
 	if err != nil {
 		b.unset[name] = err
-		b.note(o, migrate.LeftOut, err.Error()+": the variable is not set")
+		b.note(o, migrate.LeftOut, err.Error()+"; the variable is not set")
 		return nil
 	}
 	if b.when.IsAlways() {
@@ -288,7 +288,7 @@ func (b *building) variable(name string, o settings.Option) error {
 			b.set[name] = e
 		}
 	}
-	b.took(o, "a rule sets vars."+varName(name))
+	b.took(o, "converted to a rule that sets vars."+varName(name))
 	effects := migrate.Row{}.With("set", migrate.Row{{Name: varName(name), Value: e.Template()}})
 	if b.Verb == "warn" && !b.when.IsAlways() {
 		effects = effects.With("on_error", "skip")
@@ -313,7 +313,7 @@ func (b *building) modify(o settings.Option) (bool, error) {
 	case "message":
 		e, err := b.scope().string(o.Value)
 		if err != nil {
-			b.note(o, migrate.Partly, err.Error()+": the reply is the usual one")
+			b.note(o, migrate.Partly, err.Error()+"; the default reply text is used")
 			return true, nil
 		}
 		if inner.MatchString(e.Text) && b.step.Do != "accept" { // its code is known once there is mail
@@ -329,7 +329,7 @@ func (b *building) modify(o settings.Option) (bool, error) {
 	case "add_header":
 		for _, field := range strings.Split(strings.ReplaceAll(placed.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
 			if e, err := b.scope().string(strings.TrimSpace(field)); err != nil {
-				b.note(o, migrate.Partly, err.Error()+": the field is not added")
+				b.note(o, migrate.Partly, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
 				b.addTo("headers_add", e.Text)
 			}
@@ -339,7 +339,7 @@ func (b *building) modify(o settings.Option) (bool, error) {
 	case "control":
 		b.control(o)
 	case "log_message", "logwrite", "log_reject_target":
-		b.took(o, "the log and the history name the rule in its place")
+		b.took(o, "not needed: the log and the message history record the name of the rule instead")
 	case "continue", "queue":
 		b.note(o, migrate.LeftOut, migrate.NoEffect)
 	default:
@@ -365,12 +365,12 @@ func (b *building) addTo(key string, texts ...string) {
 func (b *building) delay(o settings.Option) {
 	d, err := time.ParseDuration(o.Value)
 	if err != nil {
-		b.note(o, migrate.LeftOut, "the time is not known before there is mail: the reply does not wait")
+		b.note(o, migrate.LeftOut, "the delay is not a constant duration, so the reply is not delayed")
 		return
 	}
 	if d > time.Minute {
 		o.Value = "1m"
-		b.note(o, migrate.Partly, "the reply waits a minute, which is the most")
+		b.note(o, migrate.Partly, "the delay is reduced to the maximum of one minute")
 	}
 	b.step.Effects = without(b.step.Effects, "delay").With("delay", o.Value)
 }
@@ -418,9 +418,9 @@ func (b *building) control(o settings.Option) {
 			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.when, Do: "hold", Effects: hold, GoesOn: true})
 		}
 	case "fakereject", "fakedefer":
-		b.note(o, migrate.Partly, "the client is told that the mail is accepted")
+		b.note(o, migrate.Partly, "the client receives a success reply instead of the fake error")
 	case "dmarc_disable_verify", "dkim_disable_verify", "no_enforce_sync", "enforce_sync", "no_delay_flush", "no_callout_flush", "queue_only", "no_multiline_responses":
-		b.took(o, "it changes nothing about which mail is taken, or where it goes")
+		b.took(o, "not needed: it does not affect which mail is accepted or how it is routed")
 	default:
 		b.note(o, migrate.LeftOut, migrate.NoEffect)
 	}

@@ -123,7 +123,7 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 		return text(), nil
 	}
 	if err := s.unset[name]; err != nil {
-		return migrate.Expression{}, fmt.Errorf("$%s is set by what cannot be said: %w", name, err)
+		return migrate.Expression{}, fmt.Errorf("$%s is set by an expression that cannot be converted: %w", name, err)
 	}
 	if name == "value" && s.value.Text != "" {
 		return s.value, nil
@@ -160,7 +160,7 @@ func (s scope) variable(name string) (migrate.Expression, error) {
 	if e, ok := everywhere[name]; ok && e != `""` {
 		return migrate.Member(e), nil
 	}
-	return migrate.Expression{}, fmt.Errorf("$%s is not known here", name)
+	return migrate.Expression{}, fmt.Errorf("the variable $%s has no equivalent", name)
 }
 
 // varName is an ACL's variable as vars has it.
@@ -207,7 +207,7 @@ func (s scope) operator(n expansion.Node) (migrate.Expression, error) {
 	case "quote", "quote_local_part", "expand", "utf8clean", "address":
 		return e, nil
 	}
-	return e, fmt.Errorf("${%s:…} cannot be said", n.Name)
+	return e, fmt.Errorf("the operator ${%s:…} cannot be converted", n.Name)
 }
 
 // arguments compiles the yes and the no of an item, which may be missing.
@@ -284,7 +284,7 @@ func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 	case "env":
 		name, ok := constant(n.Arguments[0])
 		if !ok {
-			return wrong("has a name that is not known before there is mail")
+			return wrong("cannot be converted because its variable name is not constant")
 		}
 		yes := s
 		yes.value = migrate.Member("env." + name)
@@ -293,7 +293,7 @@ func (s scope) item(n expansion.Node) (migrate.Expression, error) {
 	case "extract":
 		return s.extract(n)
 	}
-	return wrong("cannot be said")
+	return wrong("cannot be converted")
 }
 
 // constant is the text of nodes without anything to expand.
@@ -310,7 +310,7 @@ func constant(t expansion.Text) (string, bool) {
 // goPattern is a pattern as Go has it, an error if it cannot have it.
 func goPattern(p string) (string, error) {
 	if _, err := regexp.Compile(p); err != nil {
-		return "", fmt.Errorf("the pattern %s has what patterns here do not: %w", p, err)
+		return "", fmt.Errorf("the regular expression %s is not valid RE2 syntax: %w", p, err)
 	}
 	return p, nil
 }
@@ -324,14 +324,14 @@ func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 	}
 	pattern, ok := constant(n.Arguments[1])
 	if !ok {
-		return subject, fmt.Errorf("the pattern of ${sg…} is not known before there is mail")
+		return subject, fmt.Errorf("${sg…} cannot be converted because its pattern is not constant")
 	}
 	if pattern, err = goPattern(pattern); err != nil {
 		return subject, err
 	}
 	replacement, ok := constant(n.Arguments[2])
 	if !ok {
-		return subject, fmt.Errorf("the replacement of ${sg…} is not known before there is mail")
+		return subject, fmt.Errorf("${sg…} cannot be converted because its replacement is not constant")
 	}
 	plain := regexp.QuoteMeta(pattern) == pattern
 	if plain && !strings.Contains(replacement, "$") {
@@ -347,7 +347,7 @@ func (s scope) substitute(n expansion.Node) (migrate.Expression, error) {
 		return subject.Call("replace", migrate.Text(pattern), with), nil
 	}
 	if _, known := with.Constant(); !known {
-		return subject, fmt.Errorf("the replacement of ${sg…} is not known before there is mail")
+		return subject, fmt.Errorf("${sg…} cannot be converted because its replacement is not constant")
 	}
 	return subject.Call("replaceMatches", migrate.Text(pattern), with), nil
 }
@@ -358,7 +358,7 @@ func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 		i, err := strconv.Atoi(number)
 		separator, known := constant(n.Arguments[1])
 		if err != nil || i < 1 || !known || separator == "" {
-			return migrate.Expression{}, fmt.Errorf("${extract{%s}…} cannot be said", number)
+			return migrate.Expression{}, fmt.Errorf("${extract{%s}…} cannot be converted", number)
 		}
 		e, err := s.text(n.Arguments[2])
 		if err != nil {
@@ -371,7 +371,7 @@ func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 		return then, err
 	}
 	if len(n.Arguments) < 2 {
-		return migrate.Expression{}, fmt.Errorf("${extract…} lacks an argument")
+		return migrate.Expression{}, fmt.Errorf("${extract…} is missing an argument")
 	}
 	key, err := s.text(n.Arguments[0])
 	if err != nil {
@@ -393,7 +393,7 @@ func (s scope) extract(n expansion.Node) (migrate.Expression, error) {
 func (s scope) pair(n expansion.Node, key, from migrate.Expression) (migrate.Expression, error) {
 	name, known := key.Constant()
 	if !known {
-		return key, errors.New("the key of ${extract…} is not known before there is mail")
+		return key, errors.New("${extract…} cannot be converted because its key is not constant")
 	}
 	pattern := `(?is)^(?:[^\s="]+\s*=\s*(?:"[^"]*"|[^\s"]*)\s+|\s)*?` + regexp.QuoteMeta(strings.TrimSpace(name)) + `\s*=\s*(?:"([^"]*)"|(\S*)).*$|^.*$`
 	yes := s

@@ -107,7 +107,7 @@ func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(
 	}
 	pattern, ok := constant(c.Arguments[1])
 	if !ok {
-		return subject, nil, fmt.Errorf("the pattern of match is not known before there is mail")
+		return subject, nil, fmt.Errorf("the match condition cannot be converted because its pattern is not constant")
 	}
 	if pattern, err = goPattern(pattern); err != nil {
 		return subject, nil, err
@@ -120,7 +120,7 @@ func (s scope) match(c *expansion.Condition) (e migrate.Expression, groups func(
 // simple are conditions with arguments that are texts.
 func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	if len(c.Arguments) == 0 {
-		return migrate.Expression{}, fmt.Errorf("the condition %s cannot be said", c.Name)
+		return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", c.Name)
 	}
 	if c.Name == "eq" && len(c.Arguments[1]) == 0 {
 		if takes, ok := s.takesMail(c.Arguments[0]); ok {
@@ -153,7 +153,7 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 		return migrate.Function("isIP", a), nil
 	}
 	if len(c.Arguments) < 2 {
-		return a, fmt.Errorf("the condition %s cannot be said", c.Name)
+		return a, fmt.Errorf("the condition %s cannot be converted", c.Name)
 	}
 	b, err := s.text(c.Arguments[1])
 	if err != nil {
@@ -169,7 +169,7 @@ func (s scope) simple(c *expansion.Condition) (migrate.Expression, error) {
 	case "<", ">", "<=", ">=":
 		return migrate.Relation(number(a), c.Name, number(b)), nil
 	}
-	return a, fmt.Errorf("the condition %s cannot be said", c.Name)
+	return a, fmt.Errorf("the condition %s cannot be converted", c.Name)
 }
 
 // isVariable reports whether a text is a variable alone.

@@ -39,7 +39,7 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 			_, client := settings.Get(d.Options, "client_send")
 			return !client && !slices.Contains(split(o.Value, ':'), d.Name)
 		}) {
-			return migrate.Expression{}, errors.New("logins are not told apart by their authenticator")
+			return migrate.Expression{}, errors.New("rules cannot test which authenticator a client used")
 		}
 		return migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), nil
 	case "encrypted":
@@ -52,7 +52,7 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 		var results []migrate.Expression
 		for _, result := range split(strings.NewReplacer("err_temp", "temperror", "err_perm", "permerror").Replace(o.Value), ':') {
 			if strings.ContainsAny(result, "!$") {
-				return migrate.Expression{}, errors.New("the list has more than results of SPF")
+				return migrate.Expression{}, errors.New("an SPF result list with negations or variables cannot be converted")
 			}
 			results = append(results, migrate.Text(result))
 		}
@@ -66,7 +66,7 @@ func (b *building) condition(o settings.Option) (migrate.Expression, error) {
 	case "acl":
 		return b.nested(o)
 	}
-	return migrate.Expression{}, fmt.Errorf("the condition %s cannot be said", o.Name)
+	return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", o.Name)
 }
 
 // conditionText is condition = text. One that finds the login among those that may use an
@@ -91,7 +91,7 @@ func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression
 			for i := range b.result.Logins {
 				b.result.Logins[i] = without(b.result.Logins[i], "senders").With("senders", b.senders.Text)
 			}
-			b.note(o, migrate.Taken, "logins[].senders, for the envelope and From")
+			b.note(o, migrate.Taken, "converted to logins[].senders, which applies to the envelope sender and the From header")
 			return migrate.Expression{}, nil
 		}
 	}
@@ -143,7 +143,7 @@ func (b *building) verify(o settings.Option) (migrate.Expression, error) {
 	case "helo":
 		return migrate.Relation(migrate.Member("client.helo"), "==", migrate.Member("client.name")), nil
 	}
-	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be said", o.Value)
+	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be converted", o.Value)
 }
 
 // dnslists are lists in the DNS, of clients or of a domain.
@@ -156,7 +156,7 @@ func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 		}
 		zone, replies, picked := strings.Cut(zone, "=")
 		if strings.ContainsAny(zone, "&!,$") || strings.HasPrefix(replies, "=") {
-			return is, fmt.Errorf("a list's answer is not told from others (%s)", member)
+			return is, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
 		}
 		about := migrate.Member("client.ip")
 		if keyed {
@@ -180,7 +180,7 @@ func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
 func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 	parts := strings.Split(o.Value, "/")
 	if len(parts) < 2 || o.Not || len(b.wrong) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
-		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be said", o.Value)
+		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be converted", o.Value)
 	}
 	counts, per := "messages", migrate.Member("string(client.ip)")
 	for _, part := range parts[2:] {
@@ -193,7 +193,7 @@ func (b *building) rate(o settings.Option) (migrate.Expression, error) {
 		default:
 			var err error
 			if strings.HasPrefix(part, "per_") {
-				return per, fmt.Errorf("ratelimit with %s cannot be said", part)
+				return per, fmt.Errorf("the ratelimit option %s cannot be converted", part)
 			}
 			if per, err = b.scope().string(part); err != nil {
 				return per, err
@@ -229,7 +229,7 @@ func (b *building) nested(o settings.Option) (migrate.Expression, error) {
 	name, _, _ := strings.Cut(o.Value, " ")
 	a := b.acl(name)
 	if a == nil || b.depth > deepest {
-		return migrate.Expression{}, fmt.Errorf("there is no ACL %s, or it names itself", name)
+		return migrate.Expression{}, fmt.Errorf("the ACL %s does not exist or is recursive", name)
 	}
 	b.depth++
 	defer func() { b.depth-- }()
@@ -242,18 +242,18 @@ func (b *building) nested(o settings.Option) (migrate.Expression, error) {
 			}
 			e, err := s.condition(said)
 			if err == nil && e.Text == "" {
-				err = fmt.Errorf("%s has no result there", said.Name)
+				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", said.Name)
 			}
 			if err != nil {
-				return is, fmt.Errorf("the ACL %s cannot be said within another: %w", name, err)
+				return is, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
 			}
 			s.add(said, e)
 			s.took(said, "policy."+b.stage)
 		}
 		if s.before != nil {
-			return is, fmt.Errorf("the ACL %s has endpass, which cannot be said within another", name)
+			return is, fmt.Errorf("the nested ACL %s uses endpass, which cannot be converted", name)
 		}
-		b.took(settings.Option{Line: s.Line}, "it is written out in the rule that asks the ACL "+name)
+		b.took(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
 		switch s.Verb {
 		case "accept", "discard":
 			is = migrate.Or(s.when, is)

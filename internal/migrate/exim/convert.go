@@ -169,7 +169,7 @@ func (c *conversion) general() {
 	r = r.With("postmaster", "postmaster@"+domain)
 	for _, option := range []string{"qualify_domain", "qualify_recipient"} {
 		if o, ok := settings.Get(c.file.Main, option); ok {
-			c.took(o, "postmaster, and the domain of bare names")
+			c.took(o, "used in the postmaster address and to qualify addresses that have no domain")
 		}
 	}
 	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
@@ -222,11 +222,11 @@ func (c *conversion) onePath(o settings.Option) string {
 	}
 	paths := lastPath.FindAllStringSubmatch(o.Value, -1)
 	if len(paths) == 0 {
-		c.note(o, migrate.Stricter, "the file is not known before there is a client: write it in tls")
+		c.note(o, migrate.Stricter, "the file name depends on the client and cannot be converted; set the file in the tls section")
 		return "/" + o.Name
 	}
 	path := paths[len(paths)-1][1]
-	c.note(o, migrate.Partly, "all clients get "+path+"; certificates has those for other names")
+	c.note(o, migrate.Partly, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
 	return path
 }
 
@@ -256,21 +256,21 @@ func size(text string) string {
 
 // silent are main options that need nothing here, and why.
 var silent = map[string]string{
-	"exim_path": "there is one program", "exim_user": "user is who the node runs as", "exim_group": "user is who the node runs as",
-	"spool_directory": "the queue is in data", "log_file_path": "the log goes to standard error", "pid_file_path": "the service manager knows the process",
-	"log_selector": "the log has a line for each step", "syslog_timestamp": "the log goes to standard error", "write_rejectlog": "the log goes to standard error",
-	"disable_ipv6": "transports have ip", "rfc1413_hosts": "nobody is asked by ident", "rfc1413_query_timeout": "nobody is asked by ident",
-	"never_users": "commands and mailboxes have users of their own", "keep_environment": "only variables that the file names are read",
-	"add_environment": "only variables that the file names are read", "host_lookup": "a client's name is looked up where a rule asks for it",
+	"exim_path": "quorumta is a single binary", "exim_user": "the user key sets the account that the node runs as", "exim_group": "the user key sets the account that the node runs as",
+	"spool_directory": "the queue is stored in the directory set by the data key", "log_file_path": "the log is written to standard error", "pid_file_path": "the service manager tracks the process, so there is no PID file",
+	"log_selector": "every step of a message is logged", "syslog_timestamp": "the log is written to standard error", "write_rejectlog": "the log is written to standard error",
+	"disable_ipv6": "transports[].smtp.ip selects the IP version", "rfc1413_hosts": "ident (RFC 1413) lookups are never made", "rfc1413_query_timeout": "ident (RFC 1413) lookups are never made",
+	"never_users": "each pipe and mailbox transport specifies its own user", "keep_environment": "only environment variables that the configuration refers to are read",
+	"add_environment": "only environment variables that the configuration refers to are read", "host_lookup": "the client's host name is looked up when a rule needs it",
 	"daemon_smtp_ports": "listeners", "local_interfaces": "listeners", "tls_on_connect_ports": "listeners[].tls", "tls_advertise_hosts": "listeners[].tls",
-	"auth_advertise_hosts": "listeners[].logins", "pipelining_connect_advertise_hosts": "it is not offered",
-	"sender_unqualified_hosts": "bare names are completed by listeners[].submission", "recipient_unqualified_hosts": "bare names are completed by listeners[].submission",
-	"helo_allow_chars": "any name is taken in HELO", "smtp_banner": "the greeting names the host and no more", "smtp_enforce_sync": "who speaks before it is asked is refused",
-	"openssl_options": "clients need TLS 1.2", "tls_require_ciphers": "old ciphers are not offered", "gnutls_compat_mode": "old ciphers are not offered",
-	"gecos_pattern": "accounts have no names here", "gecos_name": "accounts have no names here", "local_sender_retain": "who submits may name a sender",
-	"untrusted_set_sender": "who submits may name a sender", "local_from_check": "logins[].senders says who may write as whom",
-	"prdr_enable": "each recipient is decided alone", "dns_dnssec_ok": "dns.trust_ad says it", "split_spool_directory": "the queue is in data",
-	"smtp_return_error_details": "refusals have the reply of their rule", "accept_8bitmime": "8BITMIME is offered", "trusted_users": "listeners and logins say who may submit",
+	"auth_advertise_hosts": "listeners[].logins", "pipelining_connect_advertise_hosts": "early pipelining is not offered",
+	"sender_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain", "recipient_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain",
+	"helo_allow_chars": "any name is accepted in HELO", "smtp_banner": "the greeting contains only the host name", "smtp_enforce_sync": "clients that send commands out of turn are always rejected",
+	"openssl_options": "clients must use TLS 1.2 or later by default", "tls_require_ciphers": "weak ciphers are disabled by default", "gnutls_compat_mode": "weak ciphers are disabled by default",
+	"gecos_pattern": "full names from the password file are not used", "gecos_name": "full names from the password file are not used", "local_sender_retain": "users who submit mail may set the sender address",
+	"untrusted_set_sender": "users who submit mail may set the sender address", "local_from_check": "logins[].senders controls which sender addresses each user may use",
+	"prdr_enable": "each recipient is accepted or rejected separately", "dns_dnssec_ok": "DNSSEC is configured with dns.trust_ad", "split_spool_directory": "the queue is stored in the directory set by the data key",
+	"smtp_return_error_details": "a rejection uses the reply text of its rule", "accept_8bitmime": "8BITMIME is always offered", "trusted_users": "the listeners and logins sections control who may submit mail",
 }
 
 // ways are options of drivers that need nothing here.
@@ -292,7 +292,7 @@ func (c *conversion) without(o settings.Option) {
 	case slices.Contains(leading, o.Name):
 		c.note(o, migrate.Elsewhere, migrate.NoEffect)
 	case strings.HasPrefix(o.Name, "acl_") && !strings.Contains(o.Name, "quit") || o.Name == "host_reject_connection" || o.Name == "helo_verify_hosts":
-		c.note(o, migrate.Open, "it has no counterpart"+migrate.ComesIn)
+		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
 	default:
 		c.note(o, migrate.LeftOut, migrate.NoEffect)
 	}
@@ -306,19 +306,19 @@ func (c *conversion) rest() {
 		case silent[o.Name] != "":
 			c.took(o, silent[o.Name])
 		case o.Value == "" || o.Value == "false":
-			c.took(o, "it is off, as here where nothing is said")
+			c.took(o, "not needed: the option is disabled, which is the default in quorumta")
 		default:
 			c.without(o)
 		}
 	}
 	for _, l := range c.file.Lists {
 		if !c.told[l.Line] {
-			c.took(l, "nothing asks for it")
+			c.took(l, "not needed: no converted setting refers to this list")
 		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(c.there)) {
-		is := map[bool]string{true: "is there", false: "is not there"}[c.there[path]]
-		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " now, and the rules are written for that"})
+		is := map[bool]string{true: "exists", false: "does not exist"}[c.there[path]]
+		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " at import time, and the generated rules assume that this does not change"})
 	}
 	for _, all := range c.file.Drivers {
 		for _, d := range all {
@@ -326,9 +326,9 @@ func (c *conversion) rest() {
 				switch {
 				case c.told[o.Line] || c.lost[d.Line]:
 				case o.Name == "verify" && o.Value == "false":
-					c.note(o, migrate.Partly, "the router is asked when an address is verified, too")
+					c.note(o, migrate.Partly, "the router is also used for address verification")
 				case slices.Contains(ways, o.Name) || o.Name == "verify":
-					c.took(o, "it changes nothing about where mail goes")
+					c.took(o, "not needed: it does not affect routing")
 				default:
 					c.without(o)
 				}
@@ -340,7 +340,7 @@ func (c *conversion) rest() {
 			continue
 		}
 		for _, l := range rows {
-			c.note(settings.Option{Line: l}, migrate.LeftOut, "the section "+section+" is not read")
+			c.note(settings.Option{Line: l}, migrate.LeftOut, "the section "+section+" is not converted")
 		}
 	}
 }

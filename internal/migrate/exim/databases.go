@@ -48,7 +48,7 @@ func (s scope) queryLookup(n expansion.Node) (migrate.Expression, error) {
 	value := q.table.Call("get", q.key)
 	e, err := s.found(n, 1, value, present(q.table, q.key))
 	if err == nil && q.wide && strings.Contains(e.Text, value.Text) {
-		err = errors.New("the query gives several columns, and a lookup one")
+		err = errors.New("the query returns several columns, but a lookup can return only one")
 	}
 	return e, err
 }
@@ -110,7 +110,7 @@ func (s scope) marked(t expansion.Text, apart bool) (text string, key migrate.Ex
 		marks[values[1-at]], marks[values[at]] = migrate.MarkLocal, migrate.MarkDomain
 		key = migrate.Join(whole([]migrate.Expression{byText[values[1-at]], migrate.Text("@"), byText[values[at]]})...)
 	default:
-		return "", key, errors.New("a lookup asks for one value, or for a local part and a domain, and this query does not")
+		return "", key, errors.New("the query cannot be converted because it must use either one variable, or a local part and a domain")
 	}
 	var b strings.Builder
 	for _, part := range parts {
@@ -135,7 +135,7 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 	case how == "sqlite" && o.Value != "":
 		d.Name = o.Value
 	case m == nil:
-		return nil, false, fmt.Errorf("%s names no database", option)
+		return nil, false, fmt.Errorf("%s does not specify a database", option)
 	default:
 		d.Host, d.Name, d.User, d.Password = cmp.Or(m[2], m[1], "localhost"), m[3], m[4], m[5]
 		if how == "pgsql" { // its driver wants the socket's folder
@@ -148,10 +148,10 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 	}
 	columns := selected.FindStringSubmatch(bare)
 	if columns == nil {
-		return nil, false, errors.New("lookups only read, and this query is no SELECT")
+		return nil, false, errors.New("only SELECT queries can be converted")
 	}
 	if row, err = d.Query(query); err == nil {
-		s.took(o, "lookups ask the first of these databases")
+		s.took(o, "the generated lookups query only the first of these databases")
 	}
 	return row, strings.ContainsAny(columns[1], ",*"), err
 }
@@ -160,19 +160,19 @@ func (s scope) sql(how, query string) (row migrate.Row, wide bool, err error) {
 func (s scope) ldap(query string) (row migrate.Row, wide bool, err error) {
 	m := ldapQuery.FindStringSubmatch(query)
 	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.MarkKey+migrate.MarkLocal+migrate.MarkDomain) {
-		return nil, false, errors.New("the search is no URL with attributes, a scope and a filter, or its login depends on the mail")
+		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
 	}
 	base, err := url.PathUnescape(m[4])
 	filter, err2 := url.PathUnescape(m[7])
 	if err = cmp.Or(err, err2); err != nil {
-		return nil, false, fmt.Errorf("the URL of the search: %w", err)
+		return nil, false, fmt.Errorf("invalid LDAP URL: %w", err)
 	}
 	filter = strings.NewReplacer("%", "%%", migrate.MarkKey, "%s", migrate.MarkLocal, "%u", migrate.MarkDomain, "%d").Replace(filter)
 	search := migrate.Search{Base: base, Attributes: split(m[5], ','), Scope: cmp.Or(m[6], "base"), Filter: filter}
 	hosts := []string{m[3]}
 	if o, ok := settings.Get(s.file.Main, "ldap_default_servers"); ok && m[3] == "" {
 		hosts = split(o.Value, ':')
-		s.took(o, "lookups ask these servers")
+		s.took(o, "the generated lookups query these servers")
 	}
 	for _, host := range hosts {
 		search.Servers = append(search.Servers, m[2]+"://"+cmp.Or(host, "localhost"))

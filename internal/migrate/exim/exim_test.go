@@ -108,8 +108,8 @@ func TestExpressions(t *testing.T) {
 func TestMistakes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "exim.conf")
 	for text, want := range map[string]string{
-		"begin acl\naccept\n":           ":2: \"accept\" cannot be read in the section acl",
-		".endif\n":                      ":1: .endif has no .ifdef before it",
+		"begin acl\naccept\n":           ":2: cannot parse \"accept\" in the acl section",
+		".endif\n":                      ":1: .endif without a matching .ifdef",
 		"begin routers\ndriver = x\n":   ":2: ",
 		".include /there/is/no/such.cf": "/there/is/no/such.cf",
 	} {

@@ -79,7 +79,7 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 	address := migrate.Text("")
 	for _, e := range slices.Backward(c.endpoints()) {
 		if e.host == "" {
-			return address, errors.New("the address that a client has connected to is not known, unless local_interfaces names each one")
+			return address, errors.New("the local IP address of a connection is available only if local_interfaces lists each address")
 		}
 		address = migrate.Choice(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(e.name)), migrate.Text(strings.Trim(e.host, "[]")), address)
 	}
@@ -90,13 +90,13 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 func (c *conversion) listeners() {
 	if o, ok := settings.Get(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
 		c.submission = c.submission.With("hide_client", true)
-		c.took(o, "submission.hide_client: Received does not tell of clients that submit")
+		c.took(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
 	}
 	implicit := c.texts("tls_on_connect_ports", "")
 	offered, set := settings.Get(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
 	if wanted && !hasCertificate {
-		c.note(offered, migrate.LeftOut, "there is no tls_certificate, for which newer Exims make one of their own: listeners offer no TLS until tls names one")
+		c.note(offered, migrate.LeftOut, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
 	}
 	for _, e := range c.endpoints() {
 		row := migrate.Row{}.With("name", e.name).With("address", e.host+":"+e.port)

@@ -242,7 +242,7 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 	case isTable:
 		return s.inTable(of, subject, strings.TrimPrefix(kind, "@@"), strings.TrimSpace(path))
 	case strings.HasPrefix(text, "@mx_"):
-		return e, fmt.Errorf("the list's member %s cannot be said", text)
+		return e, fmt.Errorf("the list item %s cannot be converted", text)
 	case text == "@" && of == domains:
 		return migrate.Relation(subject, "==", s.host("primary_hostname")), nil
 	case of == addresses && strings.HasSuffix(subject.Text, ".address"):
@@ -262,7 +262,7 @@ func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migr
 		}
 		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
 	}
-	return e, fmt.Errorf("the list's member %s cannot be said", text)
+	return e, fmt.Errorf("the list item %s cannot be converted", text)
 }
 
 // address asks whether one fits a pattern, as "ann@corp.example", "*-list@*.example" or a domain.
@@ -355,7 +355,7 @@ func (s scope) excluding(of sort, subject migrate.Expression, path string, is mi
 			return fits, err
 		}
 		is = migrate.And(migrate.Not(fits), is)
-		s.result.Note(migrate.Line{File: path, Line: 1, What: strings.TrimSpace(line), Fate: migrate.Partly, Why: "it is written out where the list is asked: a change in the file needs one there"})
+		s.result.Note(migrate.Line{File: path, Line: 1, What: strings.TrimSpace(line), Fate: migrate.Partly, Why: "this exclusion is copied into the conditions that use the list; if you change it in the file, change those conditions too"})
 	}
 	return is, nil
 }
@@ -370,8 +370,8 @@ func (s scope) named(of sort, subject migrate.Expression, name string) (migrate.
 		if err != nil {
 			return migrate.Expression{}, err
 		}
-		s.took(l, "nets, lists, or conditions where it is named")
+		s.took(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
 		return s.within(of, subject, t, name)
 	}
-	return migrate.Expression{}, fmt.Errorf("there is no %s %s", kinds[of], name)
+	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", kinds[of], name)
 }

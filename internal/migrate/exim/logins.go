@@ -14,10 +14,10 @@ import (
 func (c *conversion) logins() {
 	for _, d := range c.file.Drivers["authenticators"] {
 		kind, _ := settings.Get(d.Options, "driver")
-		c.took(settings.Option{Line: d.Line}, "logins, or transports[].smtp.auth")
+		c.took(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
 		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
 			if o, ok := settings.Get(d.Options, name); ok {
-				c.took(o, "PLAIN and LOGIN are offered, over TLS alone; next hops get the login of client_send")
+				c.took(o, "PLAIN and LOGIN are offered to clients, only over TLS; outbound authentication uses the credentials from client_send")
 			}
 		}
 		if kind.Value == "dovecot" {
@@ -37,12 +37,12 @@ func (c *conversion) logins() {
 			user, password = "auth1", "auth2"
 		}
 		if kind.Value != "plaintext" {
-			c.note(o, migrate.Stricter, "logins by "+mechanism.Value+" are not taken over: clients need PLAIN or LOGIN")
+			c.note(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
 			continue
 		}
 		row, name := c.back(o.Value, user, password)
 		if row == nil {
-			c.note(o, migrate.Stricter, "how passwords are checked cannot be said: nobody can log in until logins says it")
+			c.note(o, migrate.Stricter, "the password check cannot be converted; SMTP AUTH is unavailable until you add a backend to logins")
 			continue
 		}
 		c.login(row, name)
@@ -57,10 +57,10 @@ func (c *conversion) offered(hasTLS bool) (names []string) {
 	case len(c.result.Logins) == 0 || set && o.Value == "":
 		return nil
 	case !hasTLS:
-		c.note(o, migrate.Stricter, "logins are taken over TLS alone, and a listener has no certificate: nobody can log in there")
+		c.note(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
 		return nil
 	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
-		c.note(o, migrate.Open, "clients of all networks may log in, over TLS")
+		c.note(o, migrate.Open, "SMTP AUTH is offered to clients on all networks, over TLS")
 	}
 	for _, l := range c.result.Logins {
 		names = append(names, l.Get("name").(string))

@@ -16,7 +16,7 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 	how, _, _ = strings.Cut(how, ",")
 	path = strings.TrimSuffix(path, ".db")
 	if !filepath.IsAbs(path) {
-		return table, "", fmt.Errorf("the lookup's file %q is no absolute path", path)
+		return table, "", fmt.Errorf("the lookup file %q is not an absolute path", path)
 	}
 	row := migrate.Row{}.With("file", path)
 	switch {
@@ -38,7 +38,7 @@ func (c *conversion) table(how, path string, key migrate.Expression) (table migr
 	case how == "iplsearch" || strings.HasPrefix(how, "net"):
 		method, row = "find", row.With("form", "nets")
 	default:
-		return table, "", fmt.Errorf("lookups of the type %s are not read: say it in lookups", how)
+		return table, "", fmt.Errorf("the lookup type %s cannot be converted (define the table in lookups)", how)
 	}
 	if strings.Contains(how, "*") {
 		method = "find"
@@ -53,7 +53,7 @@ func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
 		return s.queryLookup(n)
 	}
 	if len(n.Arguments) < 2 || strings.HasPrefix(n.How, "dnsdb") {
-		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be said", n.How)
+		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be converted", n.How)
 	}
 	path, ok := constant(n.Arguments[1])
 	if !ok {
@@ -102,7 +102,7 @@ func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
 	}
 	template := strings.ReplaceAll(path.Template(), "${rcpt.domain}", "${domain}")
 	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.How, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
-		return migrate.Expression{}, fmt.Errorf("the file of ${lookup…} is not known before there is mail")
+		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
 	}
 	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Row{}.With("file", template))
 	if strings.Contains(n.How, "*") {

@@ -25,7 +25,7 @@ func sent(value string) ([]expansion.Text, error) {
 			if n := member[0]; asksForTLS(n.Condition) && len(n.Arguments) == 1 {
 				member = n.Arguments[0]
 			} else if slices.ContainsFunc(n.Arguments[0], func(n expansion.Node) bool { return strings.Contains(n.Text, "^") }) {
-				return nil, errors.New("client_send chooses between logins")
+				return nil, errors.New("a client_send that chooses between credentials cannot be converted")
 			}
 		}
 		if len(member) == 0 {
@@ -48,7 +48,7 @@ func sent(value string) ([]expansion.Text, error) {
 		}
 	}
 	if len(fields) < 2 {
-		return nil, errors.New("client_send has no user and password")
+		return nil, errors.New("client_send does not contain a user name and a password")
 	}
 	return fields[len(fields)-2:], nil
 }
@@ -98,7 +98,7 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 	}
 	for _, o := range options {
 		if err != nil {
-			c.note(o, migrate.Stricter, err.Error()+": nobody logs in at next hops until transports[].smtp.auth says who")
+			c.note(o, migrate.Stricter, err.Error()+"; outbound mail is sent without authentication until you set transports[].smtp.auth")
 		}
 		c.took(o, "transports[].smtp.auth")
 	}
@@ -123,16 +123,16 @@ func (c *conversion) auth(d settings.Driver) migrate.Row {
 		login = append(migrate.Row{}.With("user", migrate.Choice(nobody, migrate.Text("unknown"), user).Template()), login[1:]...)
 	}
 	if optional {
-		c.note(options[0], migrate.Partly, "transports[].smtp.auth: "+withoutLogin[over]+"; mail waits where the login is refused")
+		c.note(options[0], migrate.Partly, "converted to transports[].smtp.auth; "+withoutLogin[over]+"; mail is deferred if the credentials are rejected")
 	}
 	return append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
 }
 
 // withoutLogin says where an optional login is not used, by what it goes over.
 var withoutLogin = map[string]string{
-	"clear": "a host that offers no login gets the mail without one",
-	"tls":   "a host that offers no TLS or no login gets the mail without one",
-	"":      "a host that offers no TLS, no valid certificate or no login gets the mail without one, over TLS where it has any",
+	"clear": "mail is sent unauthenticated to a host that does not offer AUTH",
+	"tls":   "mail is sent unauthenticated to a host that does not offer both TLS and AUTH",
+	"":      "mail is sent unauthenticated (over TLS if available) to a host that lacks TLS, a valid certificate or AUTH",
 }
 
 // verifies reports whether tls_verify_hosts has any host.
@@ -150,7 +150,7 @@ func (c *conversion) client() (login migrate.Row, user migrate.Expression, secur
 			continue
 		}
 		if login != nil {
-			c.took(o, "the login of the authenticator before it serves for all mechanisms")
+			c.took(o, "the credentials of the earlier authenticator are used for all mechanisms")
 			continue
 		}
 		var fields []expansion.Text
@@ -172,7 +172,7 @@ func (c *conversion) client() (login migrate.Row, user migrate.Expression, secur
 		}
 		condition, _ := settings.Get(d.Options, "client_condition")
 		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
-			return nil, user, false, errors.New("client_condition asks for more than TLS")
+			return nil, user, false, errors.New("a client_condition that tests anything other than TLS cannot be converted")
 		}
 		c.took(condition, "transports[].smtp.auth.over")
 		c.took(o, "transports[].smtp.auth")
@@ -190,7 +190,7 @@ func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Exp
 	case !known && strings.Contains(user.Text, nextHosts): // a table says which host has a login
 		return migrate.Always(), nil
 	case !known:
-		return migrate.Never(), errors.New("the list has more than names of hosts")
+		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
 	}
 	h, is := migrate.Member("h"), migrate.Never()
 	if len(names) > 0 && strings.HasPrefix(names[len(names)-1], "!") {
@@ -250,7 +250,7 @@ func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) b
 		return len(names) == 1
 	}
 	if !known || len(hosts) == 0 {
-		c.note(o, migrate.Open, "it holds for no host that the DNS or a table names: give such mail a router of its own, with tls")
+		c.note(o, migrate.Open, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
 		return false
 	}
 	c.took(o, "routers[].tls")
@@ -287,7 +287,7 @@ func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
 		return row.With("tls", "off")
 	case verified:
 		o, _ := settings.Get(d.Options, "tls_verify_hosts")
-		c.note(o, migrate.Partly, "a host whose certificate is not valid gets the mail over TLS; Exim sends it in the clear")
+		c.note(o, migrate.Partly, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
 	}
 	return row
 }

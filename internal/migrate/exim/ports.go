@@ -35,7 +35,7 @@ func (c *conversion) atPort(row migrate.Row, transport string) migrate.Row {
 			return row
 		}
 	}
-	c.note(o, migrate.Elsewhere, "the port is 25: name it in routers[].hosts of "+row.Get("name").(string))
+	c.note(o, migrate.Elsewhere, "port 25 is used instead; add the port to the hosts of the router "+row.Get("name").(string))
 	return row
 }
 
@@ -67,7 +67,7 @@ func withPort(hosts []string, port string) []string {
 func (c *conversion) by(d settings.Driver, row migrate.Row, transport string) ([]migrate.Row, error) {
 	i := slices.IndexFunc(c.file.Drivers["transports"], func(t settings.Driver) bool { return t.Name == transport })
 	if i < 0 || !c.has(transport) {
-		return nil, fmt.Errorf("its transport %s cannot be said", transport)
+		return nil, fmt.Errorf("the router's transport %s cannot be converted", transport)
 	}
 	t := c.file.Drivers["transports"][i]
 	kind, _ := settings.Get(d.Options, "driver")
@@ -83,11 +83,11 @@ func (c *conversion) by(d settings.Driver, row migrate.Row, transport string) ([
 		c.took(own, "routers[].hosts")
 		c.took(override, "routers[].hosts")
 	case hasHosts && speaks.Value == "smtp":
-		c.took(own, "the hosts of the router come before it")
+		c.took(own, "not needed: the router's hosts take precedence")
 	case speaks.Value != "smtp":
 		return []migrate.Row{without(without(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
 	case kind.Value == "accept":
-		return nil, fmt.Errorf("its transport %s has no hosts", transport)
+		return nil, fmt.Errorf("the router's transport %s has no hosts", transport)
 	}
 	if transport != "smtp" {
 		row = slices.Clip(row).With("transport", transport)

@@ -24,10 +24,10 @@ func (c *conversion) rewrites() {
 	for _, l := range c.file.Rows["rewrite"] {
 		row, err := c.rewrite(l)
 		if err != nil {
-			c.note(settings.Option{Line: l}, migrate.Elsewhere, err.Error()+": addresses stay as they are")
+			c.note(settings.Option{Line: l}, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
 			continue
 		}
-		c.took(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q makes %v of an address", row.Get("name"), row.Get("to")))
+		c.took(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
 		c.result.Rewrites = append(c.result.Rewrites, row)
 	}
 }
@@ -35,7 +35,7 @@ func (c *conversion) rewrites() {
 func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
 	m := rewriting.FindStringSubmatch(l.Text)
 	if m == nil {
-		return nil, fmt.Errorf("pattern, replacement and flags are expected")
+		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags")
 	}
 	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
 	pattern, err := s.string(settings.Unquote(m[1]))
@@ -72,7 +72,7 @@ func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) 
 		if joined && name == `"*@"` {
 			return migrate.Relation(migrate.Member("address.domain"), "==", migrate.Member(domain)), nil
 		}
-		return pattern, fmt.Errorf("the pattern is not known before there is mail")
+		return pattern, fmt.Errorf("the rewrite rule cannot be converted because its pattern is not constant")
 	}
 	if strings.HasPrefix(text, "^") {
 		e, err := goPattern("(?i)" + text)
@@ -83,7 +83,7 @@ func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) 
 	}
 	local, domain, ok := strings.Cut(text, "@")
 	if !ok || strings.Contains(text, ";") || strings.Contains(strings.TrimPrefix(local, "*"), "*") {
-		return pattern, fmt.Errorf("the pattern %s cannot be said", text)
+		return pattern, fmt.Errorf("the pattern %s cannot be converted", text)
 	}
 	when := migrate.Always()
 	stars := []migrate.Expression{}
@@ -132,7 +132,7 @@ func (c *conversion) retries() {
 	for _, l := range c.file.Rows["retry"] {
 		m := retrying.FindStringSubmatch(l.Text)
 		if m == nil || strings.Contains(l.Text, "senders=") {
-			c.note(settings.Option{Line: l}, migrate.LeftOut, "the rule cannot be said: mail is tried by the others")
+			c.note(settings.Option{Line: l}, migrate.LeftOut, "this retry rule cannot be converted; the remaining retry rules apply")
 			continue
 		}
 		row := migrate.Row{}.With("name", fmt.Sprintf("retry %d", l.No))
@@ -166,7 +166,7 @@ func (c *conversion) rewritesOf(d settings.Driver) {
 		for i, rule := range split(o.Value, ':') {
 			row, err := c.rewrite(settings.Line{Text: rule, No: o.No})
 			if err != nil {
-				c.note(o, migrate.Partly, err.Error()+": these addresses stay as they are")
+				c.note(o, migrate.Partly, err.Error()+"; these addresses are not rewritten")
 				continue
 			}
 			row[0].Value = fmt.Sprintf("%s header %d", d.Name, i+1)
@@ -175,7 +175,7 @@ func (c *conversion) rewritesOf(d settings.Driver) {
 			}
 			c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
 		}
-		c.took(o, "rewrites change these fields of mail that leaves by "+d.Name)
+		c.took(o, "converted to header rewrites for mail sent through the transport "+d.Name)
 	}
 	o, ok := settings.Get(d.Options, "return_path")
 	s := scope{conversion: c, names: map[string]migrate.Expression{
@@ -185,6 +185,6 @@ func (c *conversion) rewritesOf(d settings.Driver) {
 	if to, err := s.string(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
 		row := migrate.Row{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
-		c.took(o, "a rewrite changes the sender of mail that leaves by "+d.Name)
+		c.took(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
 	}
 }

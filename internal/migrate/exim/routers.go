@@ -25,7 +25,7 @@ func (c *conversion) routers() {
 			rows = c.unread(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
-			c.note(settings.Option{Line: d.Line}, migrate.Open, "it asks for the header, which is not there at RCPT: unknown recipients that it may be about are taken, and their mail is returned")
+			c.note(settings.Option{Line: d.Line}, migrate.Open, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
 		}
 		c.took(settings.Option{Line: d.Line}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
@@ -38,7 +38,7 @@ func (c *conversion) routers() {
 func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
 	at := settings.Option{Line: d.Line}
 	if _, own := settings.Get(d.Options, "file"); own || c.LeaveOut {
-		c.note(at, migrate.Elsewhere, why.Error()+": mail that this router takes goes to those behind it")
+		c.note(at, migrate.Elsewhere, why.Error()+"; the router is omitted, so its mail falls through to later routers")
 		return nil
 	}
 	when := migrate.Always()
@@ -47,8 +47,8 @@ func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
 			when = migrate.And(when, e)
 		}
 	}
-	c.note(at, migrate.Stricter, why.Error()+": mail that this router may be about waits (451) until you have written it")
-	return []migrate.Row{c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" is not taken over yet").Text))}
+	c.note(at, migrate.Stricter, why.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
+	return []migrate.Row{c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
 }
 
 // router is one as rows; several where a route_list has several rules, or several transports.
@@ -91,18 +91,18 @@ func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
 	case "accept":
 		rows = []migrate.Row{base}
 	default:
-		return nil, fmt.Errorf("routers of the type %s cannot be said", kind.Value)
+		return nil, fmt.Errorf("the router driver %s cannot be converted", kind.Value)
 	}
 	if unseen.Value == "true" {
 		if kind.Value == "redirect" {
-			return nil, errors.New("a copy by an alias file cannot be said")
+			return nil, errors.New("an unseen redirect router that uses an alias file cannot be converted")
 		}
 		for i := range rows {
 			rows[i] = rows[i].With("unseen", true)
 		}
 		c.took(unseen, "routers[].unseen")
 	}
-	c.took(kind, "the router "+d.Name+" is of this kind")
+	c.took(kind, "determines the type of the router "+d.Name)
 	var all []migrate.Row
 	for _, row := range rows {
 		more, err := c.ways(d, row)
@@ -147,13 +147,13 @@ func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expr
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Partly, "routers[].if: the accounts are those of /etc/passwd at each node")
+		c.note(o, migrate.Partly, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
 		return present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
 	case "verify_only", "expn_only", "address_test_only":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Partly, "the router is left out: it takes no mail, and recipients are verified by the others")
+		c.note(o, migrate.Partly, "the router is omitted because it does not deliver mail; the other routers verify recipients")
 		return migrate.Never(), true, nil
 	default:
 		return e, false, nil
@@ -195,7 +195,7 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 		}
 	}
 	if o, ok := settings.Get(d.Options, "self"); ok {
-		c.took(o, "the relay sends nothing to its own listeners")
+		c.took(o, "not needed: quorumta never sends mail to its own listeners")
 	}
 	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)
@@ -209,7 +209,7 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 				if text, known := constant(m); known && isNet(text) {
 					nets = append(nets, text)
 				} else {
-					c.note(o, migrate.Partly, "routers[].ignore_target_hosts has only the addresses that are written out here")
+					c.note(o, migrate.Partly, "only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
 				}
 			}
 		}
@@ -222,11 +222,11 @@ func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, er
 	}
 	e, err := s.string(o.Value)
 	if err != nil {
-		return nil, fmt.Errorf("its transport: %w", err)
+		return nil, fmt.Errorf("transport option: %w", err)
 	}
 	names := e.Texts()
 	if len(names) == 0 {
-		return nil, fmt.Errorf("its transport %s is not known before there is mail", o.Value)
+		return nil, fmt.Errorf("the transport %s cannot be converted because its name is not constant", o.Value)
 	}
 	c.took(o, "routers[].transport")
 	var rows []migrate.Row
@@ -289,7 +289,7 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 	}
 	o, ok := settings.Get(d.Options, "route_list")
 	if !ok {
-		return nil, fmt.Errorf("it has neither route_list nor route_data")
+		return nil, fmt.Errorf("the router has neither route_list nor route_data")
 	}
 	var rows []migrate.Row
 	separator := byte(';')
@@ -328,7 +328,7 @@ func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Ex
 			}
 		}
 		if slices.ContainsFunc(strings.Fields(after), c.has) {
-			return nil, errors.New("a rule of route_list names a transport")
+			return nil, errors.New("a route_list rule that names a transport cannot be converted")
 		}
 		rows = append(rows, row.With("hosts", hops))
 	}
@@ -406,11 +406,11 @@ func single(e migrate.Expression) migrate.Expression {
 func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 	r := migrate.Row{}
 	if o, ok := settings.Get(d.Options, "file"); ok {
-		return nil, fmt.Errorf("a file for each recipient (file = %s) cannot be said", o.Value)
+		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
 	}
 	o, ok := settings.Get(d.Options, "data")
 	if !ok {
-		return nil, fmt.Errorf("it has no data")
+		return nil, fmt.Errorf("the redirect router has no data option")
 	}
 	t, err := expansion.Parse(o.Value)
 	if err != nil {
@@ -424,7 +424,7 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 			return nil, err
 		}
 		if strings.Contains(e.Text, "header[") {
-			return nil, errors.New("its addresses come from the header, which the sender writes")
+			return nil, errors.New("redirect addresses taken from a header cannot be converted, because the sender controls them")
 		}
 		r = r.With("data", e.Text)
 	}
@@ -435,7 +435,7 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 	} else if keep, ok := settings.Get(d.Options, "qualify_preserve_domain"); !ok || keep.Value == "false" {
 		r = r.With("qualify_domain", c.domain())
 	} else {
-		c.took(keep, "items without a domain are in the recipient's")
+		c.took(keep, "addresses without a domain are qualified with the recipient's domain")
 	}
 	for _, name := range []string{"pipe_transport", "file_transport"} {
 		t, ok := settings.Get(d.Options, name)
@@ -446,12 +446,12 @@ func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
 			r = r.With(name, t.Value)
 			c.took(t, "routers[].redirect."+name)
 		} else {
-			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be said: mail waits for aliases that need it")
+			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
 		}
 	}
 	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		if o, ok := settings.Get(d.Options, name); ok {
-			c.took(o, "nothing to be said: aliases may do so")
+			c.took(o, "not needed: aliases always support this")
 		}
 	}
 	return r, nil

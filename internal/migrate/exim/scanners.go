@@ -20,7 +20,7 @@ func (c *conversion) scanner(option, name, kind, otherwise string) (string, erro
 	case !ok:
 		value = otherwise
 	case option == "av_scanner" && !strings.HasPrefix(o.Value, "clamd:"):
-		return "", fmt.Errorf("the scanner %s is not known here", o.Value)
+		return "", fmt.Errorf("the scanner %s is not supported", o.Value)
 	}
 	if value == "" {
 		return "", fmt.Errorf("%s is not set", option)

@@ -33,14 +33,14 @@ func (c *conversion) transports() {
 		case kind.Value == "pipe":
 			row = c.pipe(d, row)
 		default:
-			c.note(settings.Option{Line: d.Line}, migrate.LeftOut, "transports of the type "+kind.Value+" are not taken over: say it in transports")
+			c.note(settings.Option{Line: d.Line}, migrate.LeftOut, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
 			row = nil
 		}
 		if row == nil {
 			c.lost[d.Line] = true
 			continue
 		}
-		c.took(kind, "the transport "+d.Name+" is of this kind")
+		c.took(kind, "determines the type of the transport "+d.Name)
 		c.took(settings.Option{Line: d.Line}, "the transport "+d.Name)
 		c.result.Transports = append(c.result.Transports, row)
 	}
@@ -65,16 +65,16 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 	command, runs := settings.Get(d.Options, "command")
 	p := migrate.Row{}
 	if strings.Contains(user.Value, "$") && !ofAccounts {
-		c.note(user, migrate.LeftOut, "a command runs as one user, or as the recipient's account: the transport is left out")
+		c.note(user, migrate.LeftOut, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
 		return nil
 	}
 	if runs {
 		words, err := c.words(d, command.Value)
 		if err == nil && user.Value == "" && !ofAccounts {
-			err = errors.New("the command has no user")
+			err = errors.New("no user is set for the command")
 		}
 		if err != nil {
-			c.note(command, migrate.LeftOut, err.Error()+": say it in transports")
+			c.note(command, migrate.LeftOut, err.Error()+"; define a replacement in transports")
 			return nil
 		}
 		p = p.With("command", words)
@@ -93,7 +93,7 @@ func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
 // words are the program and the arguments of a command.
 func (c *conversion) words(d settings.Driver, command string) (words []string, err error) {
 	if shell, _ := settings.Get(d.Options, "use_shell"); isTrue(shell.Value) {
-		return nil, errors.New("addresses are not put into a line for a shell")
+		return nil, errors.New("use_shell cannot be converted, because addresses are never inserted into a shell command line")
 	}
 	for _, text := range word.FindAllString(command, -1) {
 		if len(text) > 1 && text[0] == '\'' {
@@ -106,7 +106,7 @@ func (c *conversion) words(d settings.Driver, command string) (words []string, e
 		words = append(words, e.Template())
 	}
 	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
-		return nil, errors.New("the command does not begin with a whole path")
+		return nil, errors.New("the command does not start with an absolute path")
 	}
 	return words, nil
 }
@@ -156,13 +156,13 @@ func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row 
 			return nil
 		}
 		if kind == "maildir" && strings.Contains(place.Value, "home") {
-			c.note(place, migrate.Partly, "the Maildir is written as its owner, for which the node has to run as root")
+			c.note(place, migrate.Partly, "the Maildir is written as its owner, which requires the node to run as root")
 		}
 		c.took(place, "transports[]."+kind+".path")
 		m = m.With("path", e.Text)
 	}
 	if o, _ := c.owner(d); strings.Contains(o.Value, "$") {
-		c.note(o, migrate.Partly, "each mailbox is written as its owner, for which the node has to run as root")
+		c.note(o, migrate.Partly, "each mailbox is written as its owner, which requires the node to run as root")
 	} else if o.Value != "" {
 		m = m.With("user", o.Value)
 		c.took(o, "transports[]."+kind+".user")
@@ -236,12 +236,12 @@ func (c *conversion) signatures(d settings.Driver) {
 		}
 	}
 	if err != nil {
-		c.note(key, migrate.LeftOut, err.Error()+": mail goes out unsigned until dkim says how to sign")
+		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	path, optional, err := s.keyFile(key.Value)
 	if err != nil {
-		c.note(key, migrate.LeftOut, err.Error()+": mail goes out unsigned until dkim says how to sign")
+		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	row = row.With("key", path.Text).With("optional", optional)

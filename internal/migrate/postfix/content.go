@@ -37,7 +37,7 @@ func (c *conversion) checks(p *parameters, name string) []checked {
 		inner, _, inline := cutBraces(strings.TrimSpace(path))
 		switch {
 		case kind != "regexp" && kind != "pcre":
-			c.note(p, name, migrate.Open, spec+" is no table of patterns"+migrate.ComesIn)
+			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.ComesIn)
 		case inline:
 			var rows []logical
 			for _, row := range words(inner) {
@@ -45,12 +45,12 @@ func (c *conversion) checks(p *parameters, name string) []checked {
 			}
 			list = append(list, c.readChecks(s.file, rows)...)
 		case !migrate.There(c.path(path)):
-			c.note(p, name, migrate.Open, path+" is not there"+migrate.ComesIn)
+			c.note(p, name, migrate.Open, path+" does not exist"+migrate.ComesIn)
 		default:
 			list = append(list, c.readChecks(c.path(path), c.scan(c.path(path)))...)
 		}
 	}
-	c.note(p, name, migrate.Taken, "its rows are copied into rules: a later change in the table has no effect")
+	c.note(p, name, migrate.Taken, "the table entries are copied into rules, so later changes to the table have no effect")
 	return list
 }
 
@@ -76,7 +76,7 @@ func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
 		}
 		p, err := readPattern(row.text)
 		if err != nil || slices.Contains(within, pattern{}) || len(passes) > mostPasses {
-			at.Why = "the row, or one that it depends on, has a pattern that cannot be used here" + migrate.ComesIn
+			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.ComesIn
 			c.result.Note(at)
 			continue
 		}
@@ -145,17 +145,17 @@ func (c *conversion) content() {
 		}
 	}
 	if fields := words(c.main.value("message_drop_headers")); len(fields) > 0 {
-		c.result.Content = append(c.result.Content, migrate.Row{}.With("name", "dropped fields").With("headers_remove", fields))
-		c.took("message_drop_headers", "these fields are removed from all mail")
+		c.result.Content = append(c.result.Content, migrate.Row{}.With("name", "dropped headers").With("headers_remove", fields))
+		c.took("message_drop_headers", "these headers are removed from all mail")
 	}
 	for _, row := range c.checks(c.main, "smtp_header_checks") {
 		switch row.at.Fate = migrate.Taken; {
 		case row.action == "IGNORE" && row.names != nil:
-			row.at.Why = "the field is removed from mail that leaves by SMTP"
+			row.at.Why = "the header is removed from mail sent by SMTP"
 		case row.action == "REPLACE" && received.MatchString(row.is):
 			row.at.Why = hiddenClients
 		default:
-			row.at.Fate, row.at.Why = migrate.LeftOut, "the field leaves as it is"
+			row.at.Fate, row.at.Why = migrate.LeftOut, "this action cannot be converted; the header is sent unchanged"
 		}
 		c.result.Note(row.at)
 	}
@@ -163,15 +163,15 @@ func (c *conversion) content() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range words(p.value(name)) {
 				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
-					c.note(p, name, migrate.Open, word+" is not asked"+migrate.ComesIn)
+					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.ComesIn)
 				}
 			}
-			c.note(p, name, migrate.Taken, "a client that speaks before its turn is always refused")
+			c.note(p, name, migrate.Taken, "clients that send commands out of turn are always rejected")
 		}
 		if overridden(p, "no_address_mappings") {
-			c.note(p, "receive_override_options", migrate.Partly, "aliases and rewrites hold for mail of all listeners; aliases are not asked for mail that goes to a content filter")
+			c.note(p, "receive_override_options", migrate.Partly, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
 		}
-		c.note(p, "receive_override_options", migrate.Taken, "the checks and milters that it names are left out for this listener")
+		c.note(p, "receive_override_options", migrate.Taken, "the listed checks and milters are disabled for this listener")
 	}
 }
 
@@ -186,7 +186,7 @@ func (c *conversion) checkedAlike(name string) (all []*group) {
 			continue
 		}
 		if overridden(s.options, "no_header_body_checks") {
-			c.note(p, name, migrate.Taken, "its rows do not hold for listeners with no_header_body_checks")
+			c.note(p, name, migrate.Taken, "the table does not apply to listeners with no_header_body_checks")
 			continue
 		}
 		i := slices.IndexFunc(all, func(g *group) bool { return g.alike == p.value(name) })
@@ -199,7 +199,7 @@ func (c *conversion) checkedAlike(name string) (all []*group) {
 }
 
 // hiddenClients is what the report says of a row that replaces Received.
-const hiddenClients = "Received does not name clients that submit (submission.hide_client)"
+const hiddenClients = "converted to submission.hide_client, which omits the submitting client from the Received header"
 
 // contentRule is the rule for a row. A row about the names of files is asked about attachments, too.
 func (c *conversion) contentRule(name string, here migrate.Expression, row checked, mime bool) {
@@ -212,7 +212,7 @@ func (c *conversion) contentRule(name string, here migrate.Expression, row check
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.fits(field), row.fits(other)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	} else if mime {
-		line.Fate, line.Why = migrate.Open, "of a message's parts only the names of files are looked at"+migrate.ComesIn
+		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.ComesIn
 		c.result.Note(line)
 		return
 	}
@@ -234,11 +234,11 @@ func (c *conversion) contentRule(name string, here migrate.Expression, row check
 	case (row.action == "REDIRECT" || row.action == "BCC") && !groups.MatchString(row.text):
 		rule = rule.Condition(migrate.And(here, is)).With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
 	case row.action == "REDIRECT" || row.action == "BCC" || row.action == "FILTER":
-		rule, line.Fate, line.Why = nil, migrate.Elsewhere, "mail with such a field goes the usual way"
+		rule, line.Fate, line.Why = nil, migrate.Elsewhere, "this action cannot be converted; mail with a matching header is routed normally"
 	case row.action == "DUNNO" || row.action == "OK":
-		rule, line.Why = nil, "the rows below it do not hold for such a field"
+		rule, line.Why = nil, "later entries do not apply to a header that matches this one"
 	default:
-		rule, line.Fate, line.Why = nil, migrate.LeftOut, "mail with such a field passes as it is"
+		rule, line.Fate, line.Why = nil, migrate.LeftOut, "this action cannot be converted; mail with a matching header passes unchanged"
 	}
 	if rule != nil {
 		c.result.Content = append(c.result.Content, rule)

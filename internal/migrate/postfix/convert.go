@@ -93,8 +93,8 @@ func (c *conversion) general() {
 	m := c.main
 	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+m.value("myorigin"))
 	c.took("myhostname", "hostname")
-	c.took("mydomain", "it is written out where other parameters name it")
-	c.took("myorigin", "postmaster, and the domain of listeners[].submission")
+	c.took("mydomain", "its value is substituted wherever other parameters refer to it")
+	c.took("myorigin", "used in the postmaster address and as the domain of listeners[].submission")
 	if origin := m.value("myorigin"); strings.HasPrefix(origin, "/") {
 		name := m.value("myhostname")
 		if lines := c.scan(origin); len(lines) > 0 {
@@ -114,7 +114,7 @@ func (c *conversion) general() {
 		r = r.With("tls", tls)
 		c.took("smtpd_tls_cert_file", "tls.cert")
 		c.took("smtpd_tls_key_file", "tls.key")
-		c.took("smtpd_tls_CAfile", "tls.clients, where clients are asked for certificates")
+		c.took("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
 		c.took("smtpd_tls_ask_ccert", "tls.clients")
 	} else if chain := words(m.value("smtpd_tls_chain_files")); len(chain) > 0 {
 		cert := chain[0]
@@ -125,7 +125,7 @@ func (c *conversion) general() {
 		c.took("smtpd_tls_chain_files", "tls")
 	}
 	if yes(m, "append_dot_mydomain") {
-		c.note(m, "append_dot_mydomain", migrate.LeftOut, "a domain without a dot stays as it is; names without any domain are completed")
+		c.note(m, "append_dot_mydomain", migrate.LeftOut, "mydomain is not appended to domains without a dot; only addresses with no domain at all are qualified")
 	}
 	limits := migrate.Row{}
 	if size := m.value("message_size_limit"); size == "0" {
@@ -141,7 +141,7 @@ func (c *conversion) general() {
 			continue
 		}
 		if l[1] == "recipients" && n < leastRecipients {
-			c.note(m, l[0], migrate.Partly, "limits.recipients: it cannot be less than "+strconv.Itoa(leastRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			c.note(m, l[0], migrate.Partly, "limits.recipients is raised to its minimum of "+strconv.Itoa(leastRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = leastRecipients
 		}
 		limits = limits.With(l[1], strconv.Itoa(n))
@@ -176,13 +176,13 @@ func (c *conversion) rest() {
 			switch {
 			case c.told[s]:
 			case known:
-				c.note(p, name, migrate.Taken, "nothing to be said: "+why)
+				c.note(p, name, migrate.Taken, "not needed: "+why)
 			case p.above == nil && mentioned[name]:
-				c.note(p, name, migrate.Taken, "it is written out where other parameters name it")
+				c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
 			case p.value(name) == "":
-				c.note(p, name, migrate.Taken, "it is empty, as here where nothing is said")
+				c.note(p, name, migrate.Taken, "not needed: the value is empty")
 			case guarding.MatchString(name):
-				c.note(p, name, migrate.Open, "it has no counterpart"+migrate.ComesIn)
+				c.note(p, name, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
 			case leading.MatchString(name):
 				c.note(p, name, migrate.Elsewhere, migrate.NoEffect)
 			default:
@@ -192,7 +192,7 @@ func (c *conversion) rest() {
 	}
 	for _, s := range c.services {
 		if s.kind == "inet" && s.text != "smtpd" && s.text != "postscreen" {
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.LeftOut, Why: "no listener speaks what " + s.text + " does"})
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.LeftOut, Why: "the " + s.text + " service has no equivalent listener type"})
 		}
 	}
 }

@@ -16,7 +16,7 @@ func (c *conversion) listeners() {
 	for i, s := range c.services {
 		screened := s.kind == "inet" && s.text == "postscreen"
 		if screened { // what it lets through goes to the service of this kind
-			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "its lists are asked by policy.rcpt"})
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
 			s.options = c.behind(s)
 			c.services[i].options = s.options
 		}
@@ -104,7 +104,7 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 		tls = "offer"
 	}
 	if tls != "" && c.result.Sections.Get("tls") == nil {
-		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "there is no certificate (smtpd_tls_cert_file): this listener has no TLS, and takes no logins")
+		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener offers neither TLS nor SMTP AUTH")
 		tls = ""
 	}
 	for _, name := range []string{"smtpd_tls_security_level", "smtpd_tls_wrappermode", "smtpd_use_tls", "smtpd_enforce_tls"} {
@@ -114,11 +114,11 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 	if yes(p, "smtpd_sasl_auth_enable") {
 		switch login := c.login(p); {
 		case tls == "":
-			c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "logins are taken over TLS alone, and this listener has none: nobody can log in until it has a certificate and tls")
+			c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
 		case login != "":
 			row = row.With("logins", []string{login})
 			if tls == "offer" && !yes(p, "smtpd_tls_auth_only") {
-				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "listeners[].logins, over TLS alone: clients that log in without TLS are refused")
+				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients can no longer authenticate over plaintext connections")
 			}
 		}
 		c.note(p, "smtpd_sasl_auth_enable", migrate.Taken, "listeners[].logins")
@@ -133,11 +133,11 @@ func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
 		if len(extensions) > 0 {
 			row = row.With("extensions", extensions)
 		}
-		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "listeners[].extensions, which nobody is offered")
+		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "converted to listeners[].extensions; of the listed keywords, DSN, CHUNKING, PIPELINING and SMTPUTF8 are not offered")
 	}
 	if s, set := p.find("smtpd_banner"); set && s.text != "$myhostname ESMTP $mail_name" {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
-			c.note(p, "smtpd_banner", migrate.Taken, "the greeting names the host and no more")
+			c.note(p, "smtpd_banner", migrate.Taken, "the greeting contains only the host name")
 		} else {
 			row = row.With("banner", strings.TrimPrefix(banner, "ESMTP "))
 			c.note(p, "smtpd_banner", migrate.Taken, "listeners[].banner")
@@ -168,7 +168,7 @@ func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
 		s = s.With("hide_client", true)
 	}
 	c.note(p, "local_header_rewrite_clients", migrate.Taken, "listeners[].submission")
-	c.note(p, "always_add_missing_headers", migrate.Taken, "listeners[].submission, which also completes bare names")
+	c.note(p, "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
 	return append(row, migrate.Key{Name: "submission", Value: s})
 }
 
@@ -185,9 +185,9 @@ func (c *conversion) login(p *parameters) string {
 		}
 	case "cyrus":
 		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")
-		c.note(p, "smtpd_sasl_type", migrate.Partly, "logins: saslauthd is asked; what else "+path+".conf of Cyrus SASL may name is not read")
+		c.note(p, "smtpd_sasl_type", migrate.Partly, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read")
 	default:
-		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this back end is not known: nobody can log in until logins has one")
+		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
 		return ""
 	}
 	c.note(p, "smtpd_sasl_type", migrate.Taken, "logins")

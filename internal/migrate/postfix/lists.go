@@ -62,18 +62,18 @@ func first(all []list, has func(list) migrate.Expression) migrate.Expression {
 // isOwn holds for clients of mynetworks.
 func (c *conversion) isOwn(p *parameters) migrate.Expression {
 	if _, set := p.find("mynetworks"); !set {
-		c.note(p, "mynetworks", migrate.Stricter, "it is not set, and Postfix asks the machine for its networks: nets.mynetworks has the loopback addresses alone")
+		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
 	}
 	all, err := c.readLists(p.value("mynetworks"))
 	if err != nil {
-		c.note(p, "mynetworks", migrate.Stricter, err.Error()+": nobody may relay by this parameter until you have written nets.mynetworks")
+		c.note(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, "mynetworks", migrate.Taken, "it is empty: no client may relay by its address")
+		c.note(p, "mynetworks", migrate.Taken, "the list is empty, so no client may relay based on its IP address")
 	}
 	is := first(all, c.isClient)
-	c.note(p, "mynetworks", migrate.Taken, "a client is one of your own if "+is.Text)
+	c.note(p, "mynetworks", migrate.Taken, "a client is trusted if "+is.Text)
 	return is
 }
 
@@ -127,13 +127,13 @@ func (c *conversion) own(p *parameters) string {
 func (c *conversion) domain(p *parameters, name, subject string) migrate.Expression {
 	all, err := c.readLists(p.value(name))
 	if err != nil {
-		c.note(p, name, migrate.Stricter, err.Error()+": mail for its domains is refused until you have named them in lists")
+		c.note(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, name, migrate.Taken, "it names no domain")
+		c.note(p, name, migrate.Taken, "not needed: no domains are listed")
 	}
-	c.note(p, name, migrate.Taken, "mail for the domains that it names is taken from anybody")
+	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
 	above := ""
 	if name == "relay_domains" { // the others are compared as they are
 		above = c.above(name)
@@ -193,7 +193,7 @@ func (c *conversion) ours(p *parameters) migrate.Expression {
 // does: the next host might relay that, since it trusts us.
 func (c *conversion) authorized(p *parameters) migrate.Expression {
 	if yes(p, "allow_untrusted_routing") {
-		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may have @, % and !")
+		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may contain @, % and !")
 		return c.ours(p)
 	}
 	return migrate.And(c.ours(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))

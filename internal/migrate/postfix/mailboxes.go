@@ -28,7 +28,7 @@ func (c *conversion) accounts(here migrate.Expression) {
 		c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
 		c.took("mailbox_command", "the transport accounts")
 		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
-			c.took(name, "mailbox_command comes before it")
+			c.took(name, "not needed: mailbox_command takes precedence")
 		}
 		return
 	}
@@ -37,7 +37,7 @@ func (c *conversion) accounts(here migrate.Expression) {
 	if own := m.value("home_mailbox"); own != "" {
 		place, name = own, "home_mailbox"
 		path = migrate.Join(c.result.Home(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
-		c.note(m, name, migrate.Partly, "the transport accounts writes into each account's home, for which the node has to run as root")
+		c.note(m, name, migrate.Partly, "the transport \"accounts\" writes to each user's home directory, which requires the node to run as root")
 	}
 	kind := "mbox"
 	if strings.HasSuffix(place, "/") {
@@ -98,8 +98,8 @@ func (c *conversion) channelOrWait(router, name string, when migrate.Expression)
 		return
 	}
 	transport, _, _ := strings.Cut(c.main.value(name), ":")
-	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" is not taken over: its mail waits (451) until the router "+router+" says where it goes")
-	c.router(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" is not taken over yet")))
+	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
+	c.router(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
 // seenBy is the path of a socket that a transport names. One in a chroot sees queue_directory as its root.

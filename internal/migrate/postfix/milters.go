@@ -58,7 +58,7 @@ func (c *conversion) filters() {
 		m := add(spec, programs)
 		m.programs, m.on = true, append(m.on, migrate.Programs)
 	}
-	c.noteMilters(c.main, "non_smtpd_milters", "filters, for listeners with the path of a socket", unread)
+	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unread)
 	names := migrate.Names{}
 	for _, m := range all {
 		c.result.Filters = append(c.result.Filters, append(migrate.Row{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.named(c.result.Listeners)...))
@@ -70,11 +70,11 @@ func (c *conversion) filters() {
 	case "accept", "tempfail":
 		c.took("milter_default_action", "filters[].on_error")
 	default:
-		c.note(c.main, "milter_default_action", migrate.Partly, "filters[].on_error: mail is deferred where a milter fails")
+		c.note(c.main, "milter_default_action", migrate.Partly, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
 	}
 	c.took("milter_content_timeout", "filters[].timeout")
 	if c.main.value("smtpd_milter_maps") != "" {
-		c.note(c.main, "smtpd_milter_maps", migrate.LeftOut, "milters see the mail of all clients; filters[].if can say of whom they do not")
+		c.note(c.main, "smtpd_milter_maps", migrate.LeftOut, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
 	}
 }
 
@@ -82,7 +82,7 @@ func (c *conversion) filters() {
 func (c *conversion) noteMilters(p *parameters, name, why string, unread []string) {
 	fate := migrate.Taken
 	if len(unread) > 0 {
-		fate, why = migrate.Open, "it is not asked, since it has no address like inet:127.0.0.1:8891: "+strings.Join(unread, ", ")
+		fate, why = migrate.Open, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unread, ", ")
 	}
 	c.note(p, name, fate, why)
 }

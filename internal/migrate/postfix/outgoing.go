@@ -45,7 +45,7 @@ func (c *conversion) send(name string, when migrate.Expression, settings migrate
 	if value := c.main.value(maps); value != "" {
 		t, err := c.tables(value)
 		if err != nil {
-			c.note(c.main, maps, migrate.Open, err.Error()+": mail goes by smtp_tls_security_level alone")
+			c.note(c.main, maps, migrate.Open, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
 			said := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, nothing())
 			for _, level := range c.levels(value) {
@@ -107,7 +107,7 @@ func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression
 	}
 	level := levelOf(p)
 	if yes(p, "smtp_tls_wrappermode") {
-		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "TLS comes first at port 465, and at no other")
+		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "implicit TLS is used on port 465 only")
 	}
 	if tls := levels[level]; tls != "try" {
 		r = r.With("tls", tls)
@@ -116,7 +116,7 @@ func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression
 		r = r.With("dane", "require")
 	}
 	if level == "fingerprint" {
-		c.note(p, "smtp_tls_security_level", migrate.Partly, "routers[].tls: certificates are verified by name, not by fingerprint")
+		c.note(p, "smtp_tls_security_level", migrate.Partly, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
 	}
 	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
 	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
@@ -205,7 +205,7 @@ func (c *conversion) outside() {
 	if is := c.domain(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
 		c.leave("relay", "relay_transport", is)
 	}
-	c.took("relay_transport", "mail for relay_domains goes as all other mail does")
+	c.took("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
 	if to, ok := c.lookUp("sender_dependent_default_transport_maps", c.address("sender")); ok {
 		c.scanTransports("sender_dependent_default_transport_maps")
 		c.hops("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
@@ -230,7 +230,7 @@ func (c *conversion) leave(prefix, name string, when migrate.Expression) {
 		c.send(called("outside"), when, migrate.Row{}.With("hosts", c.hosts(words(next))), transport, migrate.Text(next))
 		return
 	}
-	c.took(name, "mail leaves by the transport "+transport)
+	c.took(name, "mail is sent through the transport "+transport)
 	if to, ok := c.lookUp("sender_dependent_relayhost_maps", c.address("sender")); ok {
 		c.hops(called("by_sender"), "sender_dependent_relayhost_maps", when, to)
 	}
@@ -294,7 +294,7 @@ func (c *conversion) smtp(name string, m *parameters) {
 func (c *conversion) auth(m *parameters) migrate.Row {
 	t, err := c.tables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
-		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+": next hops that want a login refuse mail until transports[].smtp.auth has one")
+		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
 		return nil
 	}
 	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
@@ -327,7 +327,7 @@ func (c *conversion) auth(m *parameters) migrate.Row {
 		auth = auth.With("over", "clear").With("optional", true)
 	default:
 		auth = auth.With("over", "tls")
-		c.note(m, "smtp_sasl_auth_enable", migrate.Partly, "transports[].smtp.auth: mail waits at a host that has a password in the tables, and offers no TLS or no login")
+		c.note(m, "smtp_sasl_auth_enable", migrate.Partly, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
 	}
 	c.note(m, "smtp_sasl_security_options", migrate.Taken, "transports[].smtp.auth.over")
 	return auth.With("per_host", true)
@@ -351,7 +351,7 @@ func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
 	for _, other := range others {
 		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
 		if !bracketed {
-			c.note(m, "smtp_sasl_password_maps", migrate.Elsewhere, "the mail exchangers of "+other+" get the login of the next hop before it, unless that is in brackets or the tables have their own names")
+			c.note(m, "smtp_sasl_password_maps", migrate.Elsewhere, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
 			continue
 		}
 		hop = migrate.Choice(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)

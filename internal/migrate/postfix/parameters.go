@@ -70,7 +70,7 @@ func readMain(path, hostname string) (*parameters, error) {
 	for _, l := range logicalLines(string(text)) {
 		name, value, ok := strings.Cut(l.text, "=")
 		if name = strings.TrimSpace(name); !ok || name == "" || strings.ContainsAny(name, " \t") {
-			return nil, fmt.Errorf("%s:%d: %q is no parameter: name = value is expected", path, l.line, l.text)
+			return nil, fmt.Errorf("%s:%d: cannot parse %q: expected name = value", path, l.line, l.text)
 		}
 		p.assign(setting{name, strings.TrimSpace(value), path, l.line})
 	}
@@ -307,7 +307,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 	for _, l := range logicalLines(string(text)) {
 		fields := words(strings.ReplaceAll(l.text, ",", "\x00")) // commas do not separate here
 		if len(fields) < 8 {
-			return nil, fmt.Errorf("%s:%d: a service has eight fields, this one %d", path, l.line, len(fields))
+			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
 		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, above: main, hostname: main.hostname, folder: main.folder}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0"}
 		for i := 8; i < len(fields); i++ {

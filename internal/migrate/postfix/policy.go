@@ -101,7 +101,7 @@ func (c *conversion) group(p *parameters, here migrate.Expression, suffix string
 		value := strings.Join(words(p.value(name)), " ")
 		if name == "smtpd_relay_restrictions" && !c.guarded(p) {
 			value = "permit_mynetworks permit_sasl_authenticated defer_unauth_destination"
-			c.note(p, name, migrate.Stricter, "nothing keeps strangers from relaying, and Postfix does not serve so: its usual restrictions stand here")
+			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
 			continue
@@ -173,7 +173,7 @@ func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
 	for _, class := range classes {
 		is = migrate.Or(is, c.notInTables(p, class, "sender"))
 	}
-	return reject("unlisted sender", migrate.And(nonEmpty("sender.address"), is), "550 5.1.0 ${sender} is not known here")
+	return reject("unlisted sender", migrate.And(nonEmpty("sender.address"), is), "550 5.1.0 Unknown sender ${sender}")
 }
 
 // classes of domains have a parameter that names them, one with the tables of their addresses, and a name.
@@ -188,14 +188,14 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 	is := c.domain(p, class[0], fact+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
 		if !is.IsNever() && class[0] == "mydestination" && !c.delivers() {
-			c.note(p, class[1], migrate.Partly, "who has no account or alias is refused at once (550); Postfix takes such mail and returns it")
+			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
-		c.note(p, class[1], migrate.Taken, "no recipient is refused by it")
+		c.note(p, class[1], migrate.Taken, "not needed: this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {
 		if text := p.raw(class[1]); !c.delivers() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
-			c.note(p, class[1], migrate.Taken, "the routers say who is known")
+			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
 		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look for them
@@ -203,7 +203,7 @@ func (c *conversion) notInTables(p *parameters, class [3]string, fact string) mi
 	}
 	known, err := c.known(p.value(class[1]), fact)
 	if err != nil {
-		c.note(p, class[1], migrate.Open, err.Error()+": recipients are not looked up")
+		c.note(p, class[1], migrate.Open, err.Error()+"; recipients are not checked against this table")
 		return migrate.Never()
 	}
 	c.note(p, class[1], migrate.Taken, "the rule unknown "+class[2])
@@ -268,7 +268,7 @@ func (c *conversion) rates() {
 		return
 	}
 	if s, set := c.main.find(exceptions); set && s.text != "$mynetworks" {
-		c.note(c.main, exceptions, migrate.Partly, "the limits hold for all clients but those of mynetworks")
+		c.note(c.main, exceptions, migrate.Partly, "the rate limits apply to all clients except those in mynetworks")
 	}
 	c.took(exceptions, "rates[].if")
 	c.result.Rates = append(c.result.Rates, append(migrate.Row{}.With("name", "clients").Condition(migrate.Not(c.isOwn(c.main))).With("per", "string(client.ip)"), row...))

@@ -130,7 +130,7 @@ func TestExpand(t *testing.T) {
 func TestMistakes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "main.cf")
 	for text, want := range map[string]string{
-		"myhostname = a.example\nrelayhost\n": ":2: \"relayhost\" is no parameter",
+		"myhostname = a.example\nrelayhost\n": ":2: cannot parse \"relayhost\"",
 		"a b = c\n":                           ":1: ",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

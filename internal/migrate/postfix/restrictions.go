@@ -32,8 +32,8 @@ func (c *conversion) steps(p *parameters, list, value string, depth int) []migra
 			continue
 		}
 		if slices.Contains(words(p.value("smtpd_restriction_classes")), word) && depth < deepest {
-			c.note(p, "smtpd_restriction_classes", migrate.Taken, "the restrictions stand where the class is named")
-			c.note(p, word, migrate.Taken, "its restrictions are rules of each list that names the class")
+			c.note(p, "smtpd_restriction_classes", migrate.Taken, "each class is expanded wherever it is used")
+			c.note(p, word, migrate.Taken, "the restrictions of this class are expanded into rules wherever the class is used")
 			steps = append(steps, c.steps(p, list, p.value(word), depth+1)...)
 			continue
 		}
@@ -74,13 +74,13 @@ func (c *conversion) unsaid(p *parameters, list, word string, why error) []migra
 	defer func() { c.result.Note(line) }()
 	switch {
 	case strings.HasPrefix(word, "permit_"):
-		line.Why = why.Error() + ": whom it let in is judged by what follows"
+		line.Why = why.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
 		return nil
 	case c.LeaveOut || c.guarded(p):
 		line.Fate, line.Why = migrate.Open, why.Error()+migrate.ComesIn
 		return nil
 	}
-	line.Why = why.Error() + ": mail to others waits (451) until you have written a rule in its place, or taken it out"
+	line.Why = why.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
 	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.ours(p)))}
 }
 
@@ -118,7 +118,7 @@ func verdictOf(reply string) string {
 // same class.
 func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
-	c.note(p, name, migrate.Taken, "the rules of policy.rcpt refuse with this code")
+	c.note(p, name, migrate.Taken, "used as the reply code of the corresponding rules in policy.rcpt")
 	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
 		code = "450"
 	}
@@ -159,7 +159,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 	case "sleep":
 		seconds, err := strconv.Atoi(argument)
 		if err != nil {
-			return nil, fmt.Errorf("%q is no number of seconds", argument)
+			return nil, fmt.Errorf("%q is not a number of seconds", argument)
 		}
 		return []migrate.Step{{Name: "sleep", Effects: migrate.Row{}.With("delay", strconv.Itoa(seconds)+"s")}}, nil
 	case "reject_unauth_pipelining":
@@ -168,7 +168,7 @@ func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step,
 		return c.unlistedSender(p), nil
 	case "reject_multi_recipient_bounce":
 		several := migrate.Relation(migrate.Member("message.recipients"), ">", migrate.Member("0"))
-		return reject("report to several", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", nothing()), several), "550 5.5.3 A report has one recipient"), nil
+		return reject("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", nothing()), several), "550 5.5.3 A bounce must have exactly one recipient"), nil
 	}
 	if strings.HasSuffix(word, "_sender_login_mismatch") {
 		if !yes(p, "smtpd_sasl_auth_enable") {
@@ -192,40 +192,40 @@ func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error)
 	}
 	switch word {
 	case "reject_unknown_sender_domain":
-		return reject("sender's domain", migrate.And(migrate.Not(c.final(p, "sender.domain")), migrate.Not(takesMail("sender.domain"))), c.coded(p, "unknown_address_reject_code", ".1.8", "${sender.domain} takes no mail")), nil
+		return reject("sender's domain", migrate.And(migrate.Not(c.final(p, "sender.domain")), migrate.Not(takesMail("sender.domain"))), c.coded(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
 	case "reject_unknown_recipient_domain":
-		return reject("recipient's domain", migrate.And(migrate.Not(c.final(p, "rcpt.domain")), migrate.Not(takesMail("rcpt.domain"))), c.coded(p, "unknown_address_reject_code", ".1.2", "${rcpt.domain} takes no mail")), nil
+		return reject("recipient's domain", migrate.And(migrate.Not(c.final(p, "rcpt.domain")), migrate.Not(takesMail("rcpt.domain"))), c.coded(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
 	case "reject_non_fqdn_sender":
-		return reject("bare sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The sender needs a full domain")), nil
+		return reject("non-FQDN sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_recipient":
-		return reject("bare recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient needs a full domain")), nil
+		return reject("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
 	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
 		helo := migrate.Member("client.helo") // an address counts in brackets alone
 		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
-		return reject("bare HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "HELO needs a full name")), nil
+		return reject("non-FQDN HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
 	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
 		is := migrate.Member("client.helo").Call("matches", migrate.Text(`^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.|$))+$|^\[.*\]$`))
-		return reject("strange HELO", migrate.Not(is), c.coded(p, "invalid_hostname_reject_code", ".5.2", "HELO needs a name")), nil
+		return reject("invalid HELO", migrate.Not(is), c.coded(p, "invalid_hostname_reject_code", ".5.2", "Invalid HELO name")), nil
 	case "reject_unknown_helo_hostname", "reject_unknown_hostname":
 		is := migrate.Or(migrate.Member("client.helo").Call("startsWith", migrate.Text("[")), takesMail("client.helo"))
-		return reject("unknown HELO", migrate.Not(is), c.coded(p, "unknown_hostname_reject_code", ".7.1", "${client.helo} is not found")), nil
+		return reject("unknown HELO", migrate.Not(is), c.coded(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
 	case "reject_unknown_reverse_client_hostname":
 		line := c.line(p, "smtpd_client_restrictions", word)
-		line.Why = "a client is also refused if its name does not lead back to its address"
+		line.Why = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
 		c.result.Note(line)
 		fallthrough
 	case "reject_unknown_client_hostname", "reject_unknown_client":
-		return reject("client without a name", migrate.Not(nonEmpty("client.name")), c.coded(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no name")), nil
+		return reject("client without a name", migrate.Not(nonEmpty("client.name")), c.coded(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
 	case "reject_plaintext_session":
-		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.coded(p, "plaintext_reject_code", ".7.1", "Use TLS")), nil
+		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.coded(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
 	case "reject_unverified_recipient":
 		c.verifies = true
-		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.coded(p, "unverified_recipient_reject_code", ".1.1", "The next host does not take this address")), nil
+		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.coded(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
 	case "reject_unverified_sender":
 		c.verifies = true
-		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.coded(p, "unverified_sender_reject_code", ".1.8", "The sender's host does not take this address")), nil
+		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.coded(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
 	}
-	return nil, fmt.Errorf("%s cannot be said", word)
+	return nil, fmt.Errorf("%s cannot be converted", word)
 }
 
 // check are restrictions that tables decide.
@@ -244,7 +244,7 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 						return c.spf(s), nil
 					}
 					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-						Why: "policy.rcpt asks it at " + address + ", and Postfix starts it: have something else start it there"})
+						Why: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
 				}
 			}
 		}
@@ -278,7 +278,7 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 	case "recipient":
 		step.Verdict = t(c.checked("rcpt"), nothing())
 	default:
-		return nil, fmt.Errorf("%s cannot be said", word)
+		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
 	return c.named(p, step, append(step.Verdict.Texts(), c.texts(argument)...))
 }
@@ -286,9 +286,9 @@ func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step
 // spf stands for a policy service that Postfix starts to check SPF, as policyd-spf.
 func (c *conversion) spf(s service) []migrate.Step {
 	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
-		Why: "the rule SPF refuses senders whose record says fail, in the place of this program; its own settings are not read, and no Received-SPF is added"})
+		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
 	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
-	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 ${client.ip} may not send mail of ${sender.domain} (SPF)")
+	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
 }
 
 // notFinal has later rules accept what a table takes: HOLD does not relay.
@@ -315,11 +315,11 @@ func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) 
 	case "unauthenticated_":
 		when = migrate.And(migrate.Not(login), owned)
 	default:
-		return nil, fmt.Errorf("%s cannot be said", word)
+		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
 	c.note(p, "smtpd_sender_login_maps", migrate.Taken, "the rule owner")
 	when = migrate.And(nonEmpty("sender.address"), migrate.And(when, migrate.Not(owns)))
-	return reject("owner", when, "553 5.7.1 ${sender} is not yours to send from"), nil
+	return reject("owner", when, "553 5.7.1 You are not authorized to send as ${sender}"), nil
 }
 
 // named has the restrictions that a table names in the place of a verdict stand beside
@@ -420,7 +420,7 @@ func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Ste
 		"reject_rhsbl_helo": "client.helo", "reject_rhsbl_sender": "sender.domain", "reject_rhsbl_recipient": "rcpt.domain",
 	}[word]
 	if subject == "" || zone == "" {
-		return nil, fmt.Errorf("%s %s cannot be said", word, argument)
+		return nil, fmt.Errorf("%s %s cannot be converted", word, argument)
 	}
 	reason := migrate.Function("dnsbl", migrate.Text(argument), migrate.Member(subject))
 	is := migrate.Relation(reason, "!=", migrate.Text(""))

@@ -48,7 +48,7 @@ func (c *conversion) rewrites() {
 				transports = append(transports, s.name)
 			}
 		}
-		c.note(m, "smtp_generic_maps", migrate.Partly, "the rewrite generic changes the sender and the header of mail that leaves, but not the recipient in the envelope")
+		c.note(m, "smtp_generic_maps", migrate.Partly, "the rewrite \"generic\" changes the envelope sender and the headers of outbound mail, but not the envelope recipient")
 		c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "generic").With("to", to).With("transports", transports))
 	}
 }
@@ -61,7 +61,7 @@ func (c *conversion) mapped(name string) string {
 	}
 	t, err := c.tables(value)
 	if err != nil {
-		c.note(c.main, name, migrate.Elsewhere, err.Error()+": addresses stay as they are")
+		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
 		return ""
 	}
 	c.took(name, "rewrites")

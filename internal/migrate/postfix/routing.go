@@ -60,11 +60,11 @@ func (c *conversion) lookUp(name string, k key) (migrate.Expression, bool) {
 		return t(k, nothing()), true
 	}
 	if c.LeaveOut {
-		c.note(c.main, name, migrate.Elsewhere, err.Error()+": mail goes as if there were no such table")
+		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; mail is routed as if this table did not exist")
 		return nothing(), false
 	}
-	c.note(c.main, name, migrate.Stricter, err.Error()+": all mail waits until the router "+name+" says where it goes")
-	c.router(name, migrate.Always(), redirect(migrate.Text(":defer: 451 4.3.5 "+name+" is not taken over yet")))
+	c.note(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
+	c.router(name, migrate.Always(), redirect(migrate.Text(":defer: 451 4.3.5 "+name+" has not been migrated yet")))
 	return nothing(), false
 }
 
@@ -96,9 +96,9 @@ func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
 		list = append(list, string(delimiter)+"*")
 	}
 	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
-		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and accounts are found without the detail; other tables know only + as its delimiter")
+		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and local accounts honor this delimiter, but other tables recognize only +")
 	}
-	c.took("recipient_delimiter", "tables are asked without +detail as well")
+	c.took("recipient_delimiter", "table lookups also try the address without its +extension")
 	if len(list) == 0 {
 		return r
 	}
@@ -137,7 +137,7 @@ func (c *conversion) withDetail(to migrate.Expression) migrate.Expression {
 	plain := t(exactly(migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text("[+][^@]*@"), migrate.Text("@")).Text), nothing())
 	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(present(t(exactly("rcpt.address"), nothing()))), present(plain)))
 	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), nothing())
-	c.note(c.main, name, migrate.Partly, "+detail is handed on by virtual aliases alone")
+	c.note(c.main, name, migrate.Partly, "address extensions (+detail) are propagated only by virtual aliases")
 	return migrate.Choice(is, plain.Call("replace", migrate.Text("@"), migrate.Join(detail, migrate.Text("@"))), to)
 }
 
@@ -194,7 +194,7 @@ func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
 		r = r.With("file_transport", "files")
 	}
 	if file && folder {
-		c.note(c.main, "alias_maps", migrate.Partly, "some aliases name Maildirs and some files: those whose names end in / need a redirect of their own, with a transport maildir")
+		c.note(c.main, "alias_maps", migrate.Partly, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
 	}
 	return r
 }
@@ -226,7 +226,7 @@ func (c *conversion) local() {
 	here := c.domain(m, "mydestination", "rcpt.domain")
 	if here.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay"} {
-			c.took(name, "nothing to be said: mydestination has no domain")
+			c.took(name, "not needed: mydestination is empty")
 		}
 		return
 	}
@@ -238,7 +238,7 @@ func (c *conversion) local() {
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind == "local" {
 		c.aliases(here)
 		c.forwards(here)
-		c.took("local_transport", "mail for mydestination goes by aliases, then to a mailbox")
+		c.took("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
 	} else {
 		c.channelOrWait("local", "local_transport", here)
 		return

@@ -37,13 +37,13 @@ func (c *conversion) screen(p *parameters) []migrate.Step {
 		}
 		own = migrate.Or(own, word("permit"))
 	}
-	c.note(p, "postscreen_access_list", migrate.Taken, "clients that it permits are neither delayed nor looked up in block lists")
+	c.note(p, "postscreen_access_list", migrate.Taken, "permitted clients skip the greeting delay and the DNSBL checks")
 	for _, name := range []string{"postscreen_denylist_action", "postscreen_blacklist_action"} {
 		c.note(p, name, migrate.Taken, "the rule screen")
 	}
 	if greet := p.value("postscreen_greet_action"); greet == "enforce" || greet == "drop" {
 		c.result.Connect = append(c.result.Connect, migrate.Row{}.With("name", "greeting").Condition(migrate.Not(own)).With("delay", "6s"))
-		c.note(p, "postscreen_greet_action", migrate.Taken, "policy.connect: who speaks before the greeting is refused")
+		c.note(p, "postscreen_greet_action", migrate.Taken, "converted to a greeting delay in policy.connect; clients that talk before the greeting are rejected")
 	}
 	return append(steps, c.scores(p, own)...)
 }

@@ -22,7 +22,7 @@ var otherPart = regexp.MustCompile(`%[^sud]`)
 func (c *conversion) remote(kind, path string) (table, error) {
 	file, err := readMain(c.path(path), "")
 	if err != nil { // the error may quote a line with the password
-		return nil, fmt.Errorf("the table %s:%s cannot be read", kind, path)
+		return nil, fmt.Errorf("cannot read or parse the table configuration %s:%s", kind, path)
 	}
 	get := func(name string) string { return file.set[name].text }
 	row, err := settingsOf(kind, get)
@@ -38,7 +38,7 @@ func (c *conversion) remote(kind, path string) (table, error) {
 		return t, nil
 	}
 	if strings.ContainsAny(strings.ReplaceAll(format, "%s", ""), "%$") {
-		return nil, fmt.Errorf("%s: its result_format has more than %%s", path)
+		return nil, fmt.Errorf("%s: only %%s is supported in result_format", path)
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		found := t(k, nothing())
@@ -67,7 +67,7 @@ func (c *conversion) forDomains(t table, domains string) (table, error) {
 func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 	for _, name := range []string{"special_result_attribute", "terminal_result_attribute", "leaf_result_attribute", "option_file"} {
 		if get(name) != "" {
-			return nil, fmt.Errorf("%s has no counterpart in lookups", name)
+			return nil, fmt.Errorf("%s has no equivalent in lookups", name)
 		}
 	}
 	query := cmp.Or(get("query"), get("query_filter"))
@@ -75,7 +75,7 @@ func settingsOf(kind string, get func(string) string) (migrate.Row, error) {
 		query = "SELECT " + get("select_field") + " FROM " + get("table") + " WHERE " + get("where_field") + " = '%s' " + get("additional_conditions")
 	}
 	if otherPart.MatchString(strings.ReplaceAll(query, "%%", "")) {
-		return nil, errors.New("its query has more than %s, %u and %d")
+		return nil, errors.New("only the placeholders %s, %u and %d are supported in a query")
 	}
 	if kind == "ldap" {
 		return search(get, cmp.Or(query, "(mailacceptinggeneralid=%s)")).Settings()

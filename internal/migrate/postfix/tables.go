@@ -84,11 +84,11 @@ func (c *conversion) table(spec string) (table, error) {
 		if file := accounts[name]; file != "" {
 			return c.lookup(file, nil), nil
 		}
-		return nil, fmt.Errorf("the table %s cannot be read", spec)
+		return nil, fmt.Errorf("the table %s is not supported", spec)
 	case "memcache", "tcp", "socketmap", "nis", "environ", "fail", "randmap":
-		return nil, fmt.Errorf("tables of the type %s are not read: say it in lookups", kind)
+		return nil, fmt.Errorf("the table type %s cannot be converted (define the table in lookups)", kind)
 	}
-	return nil, fmt.Errorf("%q is no table: type:name is expected", spec)
+	return nil, fmt.Errorf("invalid table %q: expected type:name", spec)
 }
 
 // lookup is a table in a file. The source beside a compiled one is read.
@@ -263,7 +263,7 @@ type pattern struct {
 func readPattern(line string) (pattern, error) {
 	m := expression.FindStringSubmatch(strings.TrimSpace(line))
 	if m == nil {
-		return pattern{}, fmt.Errorf("%q is no row of a table of patterns that can be said here", line)
+		return pattern{}, fmt.Errorf("the pattern table entry %q cannot be converted", line)
 	}
 	flags := "(?i)"
 	if strings.Contains(m[3], "i") {
@@ -271,7 +271,7 @@ func readPattern(line string) (pattern, error) {
 	}
 	p := pattern{is: flags + strings.ReplaceAll(m[2], `\/`, "/"), not: m[1] == "!", text: m[4]}
 	if _, err := regexp.Compile(p.is); err != nil {
-		return p, fmt.Errorf("the pattern /%s/ has what patterns here do not: %w", m[2], err)
+		return p, fmt.Errorf("the regular expression /%s/ is not valid RE2 syntax: %w", m[2], err)
 	}
 	return p, nil
 }
@@ -307,7 +307,7 @@ func patterns(list []string) (table, error) {
 func networks(list []string) (table, error) {
 	for _, line := range list {
 		if net, _ := entry(line); strings.HasPrefix(net, "!") || net == "if" || net == "endif" {
-			return nil, fmt.Errorf("%q is no row of a cidr table that can be said here", line)
+			return nil, fmt.Errorf("the cidr table entry %q cannot be converted", line)
 		}
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
@@ -342,7 +342,7 @@ func (c *conversion) pipe(specs []string) (table, error) {
 		list = append(list, t)
 	}
 	if len(list) == 0 {
-		return nil, fmt.Errorf("pipemap has no table")
+		return nil, fmt.Errorf("pipemap lists no tables")
 	}
 	return func(k key, otherwise migrate.Expression) migrate.Expression {
 		there := migrate.Always()

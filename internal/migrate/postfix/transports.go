@@ -41,12 +41,12 @@ func (c *conversion) services2transports() {
 			note(migrate.Taken, "the transport "+s.name)
 		case "pipe":
 			if row, ok := c.piped(s); !c.uses(s.name) && !(ok && installed(row)) {
-				note(migrate.LeftOut, "its user or its program is not on this machine: if a row of transport_maps names it, that mail waits")
+				note(migrate.LeftOut, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
 			} else if ok {
 				c.transport(row)
 				note(migrate.Taken, "the transport "+s.name)
 			} else {
-				note(migrate.Stricter, "its command cannot be said: mail for it waits until transports has "+s.name)
+				note(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
 			}
 		}
 	}
@@ -210,7 +210,7 @@ func (c *conversion) scanTransports(name string) {
 				continue
 			}
 			c.result.Note(migrate.Line{File: path, Line: l.line, What: l.text, Fate: migrate.Stricter,
-				Why: "there is no transport " + transport + ": mail that this row is about waits until transports has it, or the row names another"})
+				Why: "the transport " + transport + " is not available; mail that matches this entry is deferred until you define it in transports or change the entry"})
 		}
 	}
 }

@@ -112,7 +112,7 @@ func (c *conversion) general() {
 	if n, err := strconv.Atoi(c.defined("confMAX_MESSAGE_SIZE", "limits.message")); err == nil && n > 0 {
 		limits = limits.With("message", strconv.Itoa(n))
 	}
-	if n, err := strconv.Atoi(c.defined("confMAX_RCPTS_PER_MESSAGE", "limits.recipients, 100 at least")); err == nil && n > 0 {
+	if n, err := strconv.Atoi(c.defined("confMAX_RCPTS_PER_MESSAGE", "converted to limits.recipients, which has a minimum of 100")); err == nil && n > 0 {
 		limits = limits.With("recipients", strconv.Itoa(max(100, n)))
 	}
 	if len(limits) > 0 {
@@ -140,7 +140,7 @@ func (c *conversion) domains() {
 		c.local = migrate.Or(c.local, migrate.Relation(domain, "in", c.result.List("local_host_names", migrate.Row{}.With("file", file))))
 	}
 	c.relayed = migrate.Never()
-	if names := c.every("RELAY_DOMAIN", "mail for these domains is taken from anybody"); len(names) > 0 {
+	if names := c.every("RELAY_DOMAIN", "mail for these domains is accepted from any client"); len(names) > 0 {
 		all := names
 		for _, name := range names {
 			all = append(all, "*."+name)
@@ -182,7 +182,7 @@ func (c *conversion) listeners() {
 			address = "[" + address + "]"
 		}
 		if options["family"] == "inet6" && address == "" {
-			c.note(i, migrate.Taken, "the listener for all addresses")
+			c.note(i, migrate.Taken, "covered by the listener on all addresses")
 			continue
 		}
 		add("port"+port, address+":"+port)
@@ -218,7 +218,7 @@ func (c *conversion) filters() {
 			}
 			at = host + ":" + port
 		default:
-			c.note(i, migrate.Open, "it is not asked, since its socket cannot be read: "+options["S"])
+			c.note(i, migrate.Open, "the milter is omitted because its socket address cannot be parsed: "+options["S"])
 			continue
 		}
 		row := migrate.Row{}.With("name", migrate.Identifier(s.arg(0))).With("milter", at)
@@ -232,11 +232,12 @@ func (c *conversion) filters() {
 
 // silent are macros and features that need nothing here, and why.
 var silent = map[string]string{
-	"include": "its macros are read by Sendmail's m4 alone", "VERSIONID": "it is a comment", "OSTYPE": "there is one program", "DOMAIN": "it is a file of macros of the machine's own",
-	"MAILER": "routers and transports say where mail goes", "LOCAL_CONFIG": "", "divert": "", "ifdef": "", "undefine": "it is off, as here where nothing is said",
-	"smrsh": "commands run without a shell", "local_procmail": "there are no mailboxes of the machine", "always_add_domain": "bare names are completed by listeners[].submission",
-	"redirect": "aliases can refuse with :fail:", "delay_checks": "clients and senders are judged when a recipient is named", "nouucp": "there is no UUCP", "access_db": "policy",
-	"no_default_msa": "listeners", "nocanonify": "names are not changed by the DNS", "msp": "sendmail is a program of its own here",
+	"include": "the included macros are used only by Sendmail's m4 build", "VERSIONID": "it is only a comment", "OSTYPE": "quorumta is a single binary", "DOMAIN": "it refers to a site-specific m4 file, which is not read",
+	"MAILER": "routers and transports determine how mail is delivered", "LOCAL_CONFIG": "it is an m4 directive", "divert": "it is an m4 directive", "ifdef": "it is an m4 directive",
+	"undefine": "options are off unless you configure them",
+	"smrsh":    "commands are run without a shell", "local_procmail": "delivery to local mailboxes is not converted", "always_add_domain": "listeners[].submission qualifies addresses that have no domain",
+	"redirect": "an alias can reject mail with :fail:", "delay_checks": "client and sender checks are evaluated at RCPT time", "nouucp": "UUCP is not supported", "access_db": "policy",
+	"no_default_msa": "listeners", "nocanonify": "host names in addresses are never canonicalized through DNS", "msp": "quorumta provides its own sendmail command",
 }
 
 // rest names what nothing was made of.
@@ -251,11 +252,11 @@ func (c *conversion) rest() {
 		switch {
 		case c.told[i]:
 		case known:
-			c.note(i, migrate.Taken, "nothing to be said: "+why)
+			c.note(i, migrate.Taken, "not needed: "+why)
 		case name == "promiscuous_relay":
-			c.note(i, migrate.Stricter, "an open relay is not imported: name those who may relay in nets and accept them")
+			c.note(i, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt")
 		default:
-			c.note(i, migrate.LeftOut, "nothing here is the same")
+			c.note(i, migrate.LeftOut, "there is no equivalent setting, so it is ignored")
 		}
 	}
 }

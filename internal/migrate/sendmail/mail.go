@@ -29,7 +29,7 @@ func (c *conversion) policy() {
 	ours := migrate.Or(c.local, c.relayed)
 	client := migrate.Member("[client.ip, client.name]")
 	sure := migrate.Never() // senders that need no domain in the DNS
-	if spec, on := c.feature("access_db", "lookups with tag, and policy.rcpt"); on {
+	if spec, on := c.feature("access_db", "converted to tagged lookups and rules in policy.rcpt"); on {
 		path := tablePath(spec, "access")
 		senders, recipients, clients := c.tagged(path, "senders", "From:"), c.tagged(path, "recipients", "To:"), c.tagged(path, "clients", "Connect:")
 		said := senders.Call("find", migrate.Member("sender"))
@@ -45,7 +45,7 @@ func (c *conversion) policy() {
 		c.feature(name, "recipients are looked up in the access table")
 	}
 	c.rule("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})), do("accept", "")...)
-	files := c.every("RELAY_DOMAIN_FILE", "its clients may relay, and mail for its domains is taken from anybody")
+	files := c.every("RELAY_DOMAIN_FILE", "the listed clients may relay, and mail for the listed domains is accepted from any client")
 	if len(files) == 0 && migrate.There("/etc/mail/relay-domains") {
 		files = []string{"/etc/mail/relay-domains"}
 	}
@@ -55,7 +55,7 @@ func (c *conversion) policy() {
 		ours = migrate.Or(ours, migrate.Relation(migrate.Member("rcpt.domain"), "in", table))
 	}
 	c.rule("relay", migrate.Not(ours), do("reject", "550 5.7.1 Relaying denied")...)
-	if _, any := c.feature("accept_unresolvable_domains", "the domains of senders are not looked up"); !any {
+	if _, any := c.feature("accept_unresolvable_domains", "sender domains are not checked in DNS"); !any {
 		c.rule("sender's domain", migrate.And(migrate.Not(sure), migrate.Not(migrate.Function("dns.takes_mail", migrate.Member("sender.domain")))), do("reject", "553 5.1.8 ${sender.domain} does not exist")...)
 	}
 	for i := range c.all {
@@ -121,10 +121,10 @@ func host(text, port string) string {
 func (c *conversion) routing() {
 	if i := c.find("FEATURE", "nullclient"); i >= 0 {
 		c.router("hub", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{host(c.all[i].arg(1), "")}})
-		c.note(i, migrate.Taken, "the router hub: all mail goes there")
+		c.note(i, migrate.Taken, "all mail is sent through the router \"hub\"")
 		return
 	}
-	if spec, on := c.feature("virtusertable", "a router with redirect"); on {
+	if spec, on := c.feature("virtusertable", "converted to a redirect router"); on {
 		table := c.result.Lookup("virtusertable", migrate.Row{}.With("file", tablePath(spec, "virtusertable")))
 		r := migrate.Row{}.With("lookups", []string{strings.TrimPrefix(table.Text, "lookups.")}).With("key", "").With("qualify_domain", c.host)
 		virtual := c.local
@@ -133,11 +133,11 @@ func (c *conversion) routing() {
 		}
 		c.router("virtual", virtual, migrate.Key{Name: "redirect", Value: r})
 	}
-	if spec, on := c.feature("mailertable", "a router with hosts"); on {
+	if spec, on := c.feature("mailertable", "converted to a router that looks up its hosts in this table"); on {
 		table := c.result.Lookup("mailertable", migrate.Row{}.With("file", tablePath(spec, "mailertable")).With("find", []string{"domain", ".parents", "*"}))
 		c.router("mailertable", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{"${" + table.Call("find", migrate.Member("rcpt.domain")).Text + "}"}})
 	}
-	aliases := c.defined("ALIAS_FILE", "a router with redirect")
+	aliases := c.defined("ALIAS_FILE", "converted to a redirect router")
 	if aliases == "" {
 		aliases = "/etc/mail/aliases"
 		if !migrate.There(aliases) {
@@ -155,7 +155,7 @@ func (c *conversion) routing() {
 		}
 		c.router("hub", c.local, migrate.Key{Name: "hosts", Value: []string{host(hub, "")}})
 	default:
-		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: "MAILER(`local')", Fate: migrate.Stricter, Why: "a relay keeps no mailboxes: recipients of this machine without an alias are refused. A router that accepts them comes before no_mailbox"})
+		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: "MAILER(`local')", Fate: migrate.Stricter, Why: "local delivery is not converted, so local recipients without an alias are rejected; to deliver to them, add a router before no_mailbox"})
 		c.router("no_mailbox", c.local, migrate.Key{Name: "redirect", Value: migrate.Row{}.With("data", migrate.Text(":fail: 550 5.1.1 User unknown").Text)})
 	}
 	if smart := c.defined("SMART_HOST", "the router smarthost"); smart != "" {
@@ -168,7 +168,7 @@ func (c *conversion) routing() {
 
 // port is that of SMART_HOST, where the mailer's arguments name one.
 func (c *conversion) port() string {
-	words := strings.Fields(c.defined("RELAY_MAILER_ARGS", "the port of the router smarthost"))
+	words := strings.Fields(c.defined("RELAY_MAILER_ARGS", "sets the port of the router \"smarthost\""))
 	if len(words) == 3 && words[0] == "TCP" && words[2] != "25" {
 		return ":" + words[2]
 	}

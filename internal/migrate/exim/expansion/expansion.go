@@ -55,7 +55,7 @@ func Parse(s string) (Text, error) {
 	p := &parser{in: s}
 	t, err := p.text(false)
 	if err == nil && p.at < len(p.in) {
-		err = fmt.Errorf("a brace closes that does not open")
+		err = fmt.Errorf("unmatched closing brace")
 	}
 	return t, err
 }
@@ -92,7 +92,7 @@ func (p *parser) text(inBraces bool) (Text, error) {
 	}
 	flush()
 	if inBraces {
-		return nil, fmt.Errorf("a brace is not closed")
+		return nil, fmt.Errorf("missing closing brace")
 	}
 	return t, nil
 }
@@ -184,7 +184,7 @@ func (p *parser) dollar() (Node, error) {
 			name = p.fieldName(name)
 		}
 		if name == "" {
-			return Node{}, fmt.Errorf("a $ stands alone")
+			return Node{}, fmt.Errorf("$ is not followed by a variable name")
 		}
 		return Node{Kind: Variable, Name: name}, nil
 	}
@@ -228,7 +228,7 @@ func (p *parser) item(name string) (Node, error) {
 			}
 			switch word := p.in[from:p.at]; {
 			case p.at == from:
-				return n, fmt.Errorf("${%s is not closed", name)
+				return n, fmt.Errorf("${%s is missing its closing brace", name)
 			case word == "fail":
 				n.fails = true
 			default:
@@ -274,7 +274,7 @@ func (p *parser) condition() (*Condition, error) {
 	p.blanks()
 	if c.Name == "and" || c.Name == "or" {
 		if !p.next('{') {
-			return nil, fmt.Errorf("%s has no braces", c.Name)
+			return nil, fmt.Errorf("expected an opening brace after %s", c.Name)
 		}
 		for p.blanks(); p.next('{'); p.blanks() {
 			inner, err := p.condition()
@@ -283,7 +283,7 @@ func (p *parser) condition() (*Condition, error) {
 			}
 			p.blanks()
 			if !p.next('}') {
-				return nil, fmt.Errorf("a condition in %s is not closed", c.Name)
+				return nil, fmt.Errorf("a condition inside %s is missing its closing brace", c.Name)
 			}
 			c.Inner = append(c.Inner, inner)
 		}
@@ -293,7 +293,7 @@ func (p *parser) condition() (*Condition, error) {
 	for len(c.Arguments) < arity(c.Name) {
 		p.blanks()
 		if !p.next('{') {
-			return nil, fmt.Errorf("the condition %q lacks an argument", c.Name)
+			return nil, fmt.Errorf("the condition %q is missing an argument", c.Name)
 		}
 		t, err := p.text(true)
 		if err != nil {

@@ -91,7 +91,7 @@ func Read(path string) (*File, error) {
 
 func (r *reader) include(path string, depth int) error {
 	if depth > 10 {
-		return fmt.Errorf("%s: files include each other", path)
+		return fmt.Errorf("%s: .include is nested too deeply; check for files that include each other", path)
 	}
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -213,7 +213,7 @@ func (r *reader) direct(word, argument string, l Line, depth int) error {
 		return err
 	}
 	if n < 0 {
-		return fmt.Errorf("%s:%d: .%s has no .ifdef before it", l.File, l.No, word)
+		return fmt.Errorf("%s:%d: .%s without a matching .ifdef", l.File, l.No, word)
 	}
 	switch word {
 	case "endif":
@@ -230,7 +230,7 @@ func (r *reader) direct(word, argument string, l Line, depth int) error {
 // put puts a line into its section.
 func (r *reader) put(l Line) error {
 	wrong := func() error {
-		return fmt.Errorf("%s:%d: %q cannot be read in the section %s", l.File, l.No, l.Text, r.section)
+		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, r.section)
 	}
 	switch r.section {
 	case "":

@@ -1,4 +1,4 @@
-# From exim4.conf, by quorumta import. docs/configuration.md explains every key.
+# Generated from exim4.conf by quorumta import. docs/reference.md describes every key.
 node: n1
 hostname: mx.hoster.example
 postmaster: postmaster@mx.hoster.example

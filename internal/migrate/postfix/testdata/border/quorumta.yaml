@@ -1,4 +1,4 @@
-# From main.cf, by quorumta import. docs/configuration.md explains every key.
+# Generated from main.cf by quorumta import. docs/reference.md describes every key.
 node: n1
 hostname: border.uni.example
 postmaster: postmaster@uni.example
@@ -30,14 +30,14 @@ filters:
   - {name: clamav, milter: /var/spool/postfix/clamav/milter.ctl, on_error: skip, timeout: 60s, if: 'client.listener == "smtp"'}
 policy:
   rcpt:
-    - name: bare HELO (smtp)
+    - name: non-FQDN HELO (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
-      reply: 504 5.5.2 HELO needs a full name
+      reply: 504 5.5.2 The HELO name must be fully qualified
     - name: "sender's domain (smtp)"
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
       do: reject
-      reply: "550 5.1.8 ${sender.domain} takes no mail"
+      reply: "550 5.1.8 Sender domain ${sender.domain} does not exist or does not accept mail"
     - {name: sender (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.senders.find(sender), final: false}
     - name: relay (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.login == "" && !((rcpt.domain in lists.virtual_alias_domains || rcpt.domain in lists.relay_domains) && !rcpt.local.matches("[@%!]"))'
@@ -46,7 +46,7 @@ policy:
     - name: client without a name (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && client.name == ""'
       do: defer
-      reply: "450 4.7.25 ${client.ip} has no name"
+      reply: "450 4.7.25 ${client.ip} has no verified reverse DNS name"
     - {name: client (smtp), if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks)', verdict: lookups.odd.find(client.ip), final: false}
     - name: zen.example (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && dnsbl("zen.example", client.ip) != ""'
@@ -57,10 +57,10 @@ policy:
       do: reject
       reply: "554 5.7.1 ${client.ip} is listed at new.example"
       dry_run: true
-    - name: report to several (smtp)
+    - name: multi-recipient bounce (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b") && sender.address == "" && message.recipients > 0'
       do: reject
-      reply: 550 5.5.3 A report has one recipient
+      reply: 550 5.5.3 A bounce must have exactly one recipient
     - name: policy service (smtp)
       if: 'client.listener == "smtp" && !(client.ip in nets.mynetworks) && !lookups.odd.find(client.ip).matches(r"(?i)^(ok|permit)\b")'
       verdict: 'policy_service("127.0.0.1:10023")'
@@ -71,14 +71,14 @@ policy:
       do: reject
       reply: 550 5.1.1 User unknown in relay recipient table
     - {name: rest (smtp), if: 'client.listener == "smtp"', do: accept}
-    - name: bare HELO (submission)
+    - name: non-FQDN HELO (submission)
       if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && (!client.helo.contains(".") && !client.helo.startsWith("[") || isIP(client.helo))'
       do: reject
-      reply: 504 5.5.2 HELO needs a full name
+      reply: 504 5.5.2 The HELO name must be fully qualified
     - name: "sender's domain (submission)"
       if: 'client.listener == "submission" && !(client.ip in nets.mynetworks) && !(sender.domain in lists.virtual_alias_domains) && !dns.takes_mail(sender.domain)'
       do: reject
-      reply: "550 5.1.8 ${sender.domain} takes no mail"
+      reply: "550 5.1.8 Sender domain ${sender.domain} does not exist or does not accept mail"
     - name: sender (submission)
       if: 'client.listener == "submission" && !(client.ip in nets.mynetworks)'
       verdict: lookups.senders.find(sender)

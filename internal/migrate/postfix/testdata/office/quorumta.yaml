@@ -1,4 +1,4 @@
-# From main.cf, by quorumta import. docs/configuration.md explains every key.
+# Generated from main.cf by quorumta import. docs/reference.md describes every key.
 node: n1
 hostname: mail.office.example
 postmaster: postmaster@mail.office.example
