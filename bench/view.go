@@ -121,7 +121,7 @@ func (c *viewCmd) open(ctx context.Context, nodes []*proc.Node) error {
 				return err
 			}
 			took, size = append(took, time.Since(began)), max(size, len(text))
-			if strings.Contains(text, "It is being counted") || strings.Contains(text, "Nothing is known of them yet") {
+			if strings.Contains(text, "Counting queued mail") {
 				lacking++
 			}
 			time.Sleep(50 * time.Millisecond) // people do not read faster

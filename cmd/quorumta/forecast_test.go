@@ -78,21 +78,21 @@ func TestForecastIsTold(t *testing.T) {
 	v := entered(t, n.Config)
 	text, _ = os.ReadFile(path)
 	page, at := v.post("/config/try", url.Values{"text": {string(text)}, "since": {"1h"}})
-	waitFor(t, "the forecast", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push it") })
+	waitFor(t, "the forecast", func(context.Context) bool { page = v.get(at); return strings.Contains(page, "Push to all nodes") })
 	for _, words := range want {
 		if !strings.Contains(said, words) || !strings.Contains(page, words) {
 			t.Errorf("%q is missing:\n%s\n%s", words, said, page)
 		}
 	}
 	refused(t, 1, "new.yaml:", "cluster", "config", "diff", changed(t, n.Config, "do: accept", "do: take"), "--since", "1h", "--config", n.Config)
-	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "waits to be confirmed") {
+	if page, _ = v.post(at, url.Values{"confirm": {"10m"}}); !strings.Contains(page, "is awaiting confirmation") {
 		t.Fatal(page)
 	}
 	v.post("/config/confirm", url.Values{"number": {fmt.Sprint(status(t, n.Config).Unconfirmed.Number)}})
 	if s := status(t, n.Config); s.Unconfirmed != nil || runBy(s) != "n1 " || submit(n.SMTP, "erp@corp.example", "a@b.example", "Subject: Invoice\r\n\r\n") == nil {
 		t.Errorf("after the push: %+v", s)
 	}
-	if page, _ = v.post(at, nil); !strings.Contains(page, "Somebody else was quicker") {
+	if page, _ = v.post(at, nil); !strings.Contains(page, "The configuration has changed") {
 		t.Errorf("what was tried before another push: %s", page)
 	}
 }

@@ -31,25 +31,25 @@ type deed struct {
 // deeds are those by their names in URLs.
 var deeds = map[string]deed{
 	"retry": {
-		verb: "Retry", done: "Retried", means: "Each is tried at once, and its other times stay as they are. What waits for a server that cannot be reached goes when it can. What is held stays held.",
+		verb: "Retry", done: "Retried", means: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRetry, id, f)
 		},
 	},
 	"hold": {
-		verb: "Hold", done: "Held", means: "Each stays here until somebody releases it. What is being sent just now may still arrive.", why: true, hint: "Whoever decides later reads it.",
+		verb: "Hold", done: "Held", means: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", why: true, hint: "Recorded in the audit log.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActHold, id, f)
 		},
 	},
 	"release": {
-		verb: "Release", done: "Released", means: "Each goes on its way. What was in doubt may arrive twice.",
+		verb: "Release", done: "Released", means: "Delivery resumes. A message that was in doubt may be delivered twice.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRelease, id, f)
 		},
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", means: "All open recipients get it by these hosts, whatever the routers say. Without a host the routers have their say again.", why: true, hint: "It goes on record.",
+		verb: "Reroute", done: "Rerouted", means: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", why: true, hint: "Recorded in the audit log.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			if _, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Why: f.Get("why")}); err != nil {
 				return err
@@ -58,7 +58,7 @@ var deeds = map[string]deed{
 		},
 	},
 	"edit": {
-		verb: "Edit recipients of", done: "Edited", means: "Who replaces another gets the message at once. All is done, or nothing.", why: true, hint: "It goes on record.",
+		verb: "Edit recipients of", done: "Edited", means: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", why: true, hint: "Recorded in the audit log.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			q, err := wishes(id, f)
 			if err != nil {
@@ -68,14 +68,14 @@ var deeds = map[string]deed{
 		},
 	},
 	"bounce": {
-		verb: "Bounce", done: "Bounced", means: "Each goes back to its sender with a report. This cannot be undone.", grave: true, why: true, hint: "Senders read it in the report.",
+		verb: "Bounce", done: "Bounced", means: "The mail is returned to its sender with a bounce message. This cannot be undone.", grave: true, why: true, hint: "Senders see this text in the bounce message.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			_, err := c.Bounce(ctx, api.BounceRequest{ID: id, Why: f.Get("why")})
 			return err
 		},
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", means: "Each ends here, and nobody is told. This cannot be undone.", grave: true, why: true, hint: "It goes on record.",
+		verb: "Remove", done: "Removed", means: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", grave: true, why: true, hint: "Recorded in the audit log.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRemove, id, f)
 		},
@@ -102,7 +102,7 @@ func wishes(id mail.MessageID, f url.Values) (q api.EditRequest, err error) {
 	}
 	q.Drop, q.Add = q.Drop[both:], q.Add[both:]
 	if len(q.Replace)+len(q.Add)+len(q.Drop) == 0 {
-		return q, errors.New("nothing was changed")
+		return q, errors.New("the recipient list is unchanged")
 	}
 	return q, nil
 }
@@ -140,14 +140,14 @@ func actsOn(m tell.Message) (buttons []tell.Button) {
 // choose asks what is to be done with what a search has found.
 func (s *Server) choose(v *visit) (page, error) {
 	query := v.FormValue("q")
-	main := notice{Headline: tell.Of("What is to be done with ", tell.Those(query), "?"), Notes: []tell.Line{tell.Of("The next page says how many messages that is, and which are left alone. Nothing happens before you say so there.")}}
+	main := notice{Headline: tell.Of("Choose an action for ", tell.Those(query), "?"), Notes: []tell.Line{tell.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
 	for _, name := range order {
 		if name != "edit" {
 			main.Acts = append(main.Acts, tell.Button{Name: deeds[name].verb + "…", Grave: deeds[name].grave, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
 		}
 	}
 	main.Acts = append(main.Acts, tell.Button{Name: "Back", To: tell.SearchURL(query)})
-	return page{name: "done", title: "Choose an act", here: "Messages", query: query, main: main}, nil
+	return page{name: "done", title: "Choose an action", here: "Messages", query: query, main: main}, nil
 }
 
 // mostAtOnce is how many messages an act is about: their ids stand in the form.
@@ -186,7 +186,7 @@ func count(v *visit) (m meant, err error) {
 	}
 	query := v.FormValue("q")
 	if strings.TrimSpace(query) == "" {
-		return m, errors.New("choose some messages first: search for them")
+		return m, errors.New("no messages are selected; search for the messages first")
 	}
 	for cursor := ""; ; {
 		found, err := v.api.Search(v.Context(), api.SearchRequest{Query: query, Cursor: cursor, Limit: 1000, Zone: v.clock.Zone.String()})
@@ -234,6 +234,11 @@ type form struct {
 	Record          tell.Line
 }
 
+// auditNotice returns the sentence below a form that says whom the action is attributed to.
+func auditNotice(v *visit) tell.Line {
+	return tell.Of("This action is recorded in the audit log under the name ", v.who.Name, ".")
+}
+
 // field is something to be filled in, or that is known.
 type field struct {
 	Name, Value, Label, Hint string
@@ -248,7 +253,7 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	name := v.PathValue("act")
 	d, ok := deeds[name]
 	if !ok {
-		return problem(http.StatusNotFound, "There is no such act"), nil
+		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
 	seen := seenNow()
 	m, err := count(v)
@@ -256,7 +261,7 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	case unanswered(v, err):
 		return page{}, err
 	case err != nil:
-		return problem(http.StatusBadRequest, "These messages cannot be chosen", sentence(err.Error())), nil
+		return problem(http.StatusBadRequest, "Cannot select these messages", sentence(err.Error())), nil
 	}
 	n := uint64(len(m.ids))
 	back := within(cmp.Or(v.FormValue("back"), tell.SearchURL(v.FormValue("q"))))
@@ -265,22 +270,16 @@ func (s *Server) previewed(v *visit, mistake string) (page, error) {
 	}
 	what := tell.Messages(n)
 	f := form{
-		Question: tell.Of(d.verb, " ", what, "?"), Means: d.means, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Leave them", Grave: d.grave,
+		Question: tell.Of(d.verb, " ", what, "?"), Means: d.means, Mistake: mistake, To: "/act/" + name, Back: back, Leave: "Cancel", Grave: d.grave,
 		Button: d.verb + " " + what, Facts: facts(v, d, &m),
 		Hidden: []field{{Name: "ids", Value: strings.Join(m.ids, " ")}, {Name: "back", Value: back}, seen},
-		Record: tell.Of("Each message has on record that ", v.who.Name, " did it."),
-	}
-	if d.why {
-		f.Record = tell.Of("Each message has on record that ", v.who.Name, " did it, and why.")
-	}
-	if m.one != nil {
-		f.Leave = "Leave it"
+		Record: auditNotice(v),
 	}
 	if n == 0 {
 		f.Question, f.Button = tell.Of("There is nothing to ", strings.ToLower(d.verb)), ""
-		f.Means = "All that was found is over."
+		f.Means = "No matching message is still in the queue."
 		if len(m.missing) > 0 {
-			f.Question, f.Means = tell.Of("Nothing was found to ", strings.ToLower(d.verb), " so far: not all have answered"), "Try again in a moment."
+			f.Question, f.Means = tell.Of("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
 		}
 		return page{name: "act", title: d.verb, here: "Messages", main: f}, nil
 	}
@@ -308,12 +307,12 @@ func waiting(show *api.Show) string {
 func fields(v *visit, name string, d deed, open string) (all []field) {
 	switch name {
 	case "reroute":
-		all = append(all, field{Name: "hosts", Label: "By which hosts?", Hint: "Names or addresses, the first is tried first. Leave it empty to undo an earlier rerouting.", Value: v.FormValue("hosts")})
+		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Leave this empty to restore normal routing.", Value: v.FormValue("hosts")})
 	case "edit":
-		all = append(all, field{Name: "recipients", Label: "Who is to get it?", Hint: "Those who have not got it yet, one in a line. Change an address, add one or take one out.", Long: true, Needed: true, Value: open})
+		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Long: true, Needed: true, Value: open})
 	}
 	if d.why {
-		all = append(all, field{Name: "why", Label: "Why?", Hint: d.hint, Needed: true, Value: v.FormValue("why")})
+		all = append(all, field{Name: "why", Label: "Reason", Hint: d.hint, Needed: true, Value: v.FormValue("why")})
 	}
 	return all
 }
@@ -338,25 +337,25 @@ func facts(v *visit, d deed, m *meant) (all []tell.Fact) {
 				busiest, most = from, n
 			}
 		}
-		text := tell.Of(tell.Messages(uint64(len(m.ids))), " of ", tell.Some(uint64(len(m.senders)), "sender", "senders"))
+		text := tell.Of(tell.Messages(uint64(len(m.ids))), " from ", tell.Some(uint64(len(m.senders)), "sender", "senders"))
 		if len(m.senders) > 1 {
-			text = tell.Of(text, ", most of ", tell.Named(busiest), " (", tell.Count(uint64(most)), ")")
+			text = tell.Of(text, "; most are from ", tell.Named(busiest), " (", tell.Count(uint64(most)), ")")
 		}
-		all = append(all, tell.Fact{Word: d.done, Text: tell.Of(text, ". ", tell.To(tell.SearchURL(v.FormValue("q")), "See them"))})
+		all = append(all, tell.Fact{Word: "Selected", Text: tell.Of(text, ". ", tell.To(tell.SearchURL(v.FormValue("q")), "View messages"))})
 		when := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
 		if v.clock.At(m.first) == v.clock.At(m.last) {
 			when = v.clock.In(m.last)
 		}
-		all = append(all, tell.Fact{Word: "Accepted", Text: tell.Of(when, ". What comes later is not touched")})
+		all = append(all, tell.Fact{Word: "Accepted", Text: tell.Of(when, ". Mail accepted later is not affected")})
 	}
 	if len(m.missing) > 0 {
-		all = append(all, tell.Fact{Word: "Not asked", Text: tell.Of(tell.Named(strings.Join(m.missing, "; ")))})
+		all = append(all, tell.Fact{Word: "Not searched", Text: tell.Of(tell.Named(strings.Join(m.missing, "; ")))})
 	}
 	switch {
 	case m.more:
-		all = append(all, tell.Fact{Word: "Left alone", Text: tell.Of("older ones: so many are done at once. Come again for the others")})
+		all = append(all, tell.Fact{Word: "Skipped", Text: tell.Of("older messages, because one action is limited to 5,000. Repeat the action for the rest")})
 	case m.ended > 0:
-		all = append(all, tell.Fact{Word: "Left alone", Text: tell.Of(tell.Messages(uint64(m.ended)), ": already over")})
+		all = append(all, tell.Fact{Word: "Skipped", Text: tell.Of(tell.Messages(uint64(m.ended)), " no longer in the queue")})
 	}
 	return all
 }

@@ -18,7 +18,7 @@ func (s *Server) apps(v *visit) (page, error) {
 	for i := range known[:min(len(known), mostCounted)] {
 		known[i].Mail = s.sent(v, known[i].Name)
 	}
-	return page{name: "apps", title: "Apps", here: "Apps", main: tell.AppsOf(v.clock, known, answered), live: true}, nil
+	return page{name: "apps", title: "Applications", here: "Apps", main: tell.AppsOf(v.clock, known, answered), live: true}, nil
 }
 
 // app tells of one.
@@ -39,7 +39,7 @@ func (s *Server) app(v *visit) (page, error) {
 			return page{name: "app", title: name, here: "Apps", main: main, live: true}, nil
 		}
 	}
-	return problem(http.StatusNotFound, "There is no such application", "None of this name has a key: "+name+"."), nil
+	return problem(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
 }
 
 // lift has a suppressed recipient get the mail of an application again.

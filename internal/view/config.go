@@ -80,7 +80,7 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 	back, err := time.ParseDuration(v.PostFormValue("since"))
 	text := strings.ReplaceAll(v.PostFormValue("text"), "\r\n", "\n")
 	if err != nil || back <= 0 || strings.TrimSpace(text) == "" {
-		return problem(http.StatusBadRequest, "There is nothing to try", "Go back, and paste the new configuration."), nil
+		return problem(http.StatusBadRequest, "No configuration to preview", "Go back and paste the new configuration."), nil
 	}
 	status, err := v.api.Status(v.Context())
 	if err != nil {
@@ -97,15 +97,15 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 	if other != nil {
 		if cancel(); other.by == v.who.Name {
 			other.cancel()
-			return problem(http.StatusConflict, "Your last one was still being played", "It is stopped. Go back, and send the new one again."), nil
+			return problem(http.StatusConflict, "Your previous preview was still running", "It has been canceled. Go back and submit the new configuration again."), nil
 		}
-		return problem(http.StatusConflict, "This node is playing mail for "+other.by, "Wait for that, or use another node."), nil
+		return problem(http.StatusConflict, "This node is already running a preview for "+other.by, "Wait for it to finish, or use another node."), nil
 	}
 	s.o.Log.Info("operator", "method", "/v1/ConfigurationForecast", "by", v.who.Name)
 	q, over := api.ForecastRequest{Text: text, Since: api.Time{Time: v.clock.Now.Add(-back)}}, make(chan struct{})
 	if s.works.begin(&Work{Act: "forecast", Over: true}, func() { defer close(over); s.runForecast(ctx, f, q) }) == "" {
 		cancel()
-		return problem(http.StatusServiceUnavailable, "This node ends", "Another node serves the same page."), nil
+		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Open this page on another node."), nil
 	}
 	select {
 	case <-over:
@@ -117,8 +117,8 @@ func (s *Server) beginForecast(v *visit) (page, error) {
 func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastRequest) {
 	defer f.cancel()
 	var result *api.Forecast
-	err := errors.New("a fault of the program, of which the log says more")
-	_ = fault.Try(s.o.Log, "a forecast", func() {
+	err := errors.New("internal error; see the node’s log for details")
+	_ = fault.Try(s.o.Log, "configuration preview", func() {
 		result, err = s.o.Forecast(ctx, q, func(p *api.ForecastPart) error {
 			s.forecasts.change(func() { f.reached = p.Reached.Time })
 			return nil
@@ -128,7 +128,7 @@ func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastReq
 }
 
 func forgottenForecast() page {
-	return problem(http.StatusNotFound, "This trial is forgotten", "A node keeps the last one for an hour, for who began it. Try the configuration again.")
+	return problem(http.StatusNotFound, "Preview not found", "Each node keeps only its latest preview, for one hour, and shows it only to the user who started it. Submit the configuration again.")
 }
 
 // forecast shows how far one is, or the change and its effects.
@@ -139,12 +139,12 @@ func (s *Server) forecast(v *visit) (page, error) {
 		return forgottenForecast(), nil
 	case f.err != nil:
 		lines := strings.Split(strings.ReplaceAll(f.err.Error(), "pushed:", "line "), "\n")
-		main := tell.Forecast{Headline: tell.Of("This configuration cannot be played"), Notes: append(lines, "Go back, and mend it.")}
+		main := tell.Forecast{Headline: tell.Of("Cannot preview this configuration"), Notes: append(lines, "Go back, correct the configuration and submit it again.")}
 		return page{name: "forecast", title: "Configuration", here: "Cluster", main: main, live: true}, nil
 	case f.result == nil:
-		main := tell.Forecast{Headline: tell.Of("Mail is being played"), Summary: "It goes on, whether you wait here or not."}
+		main := tell.Forecast{Headline: tell.Of("Replaying recorded mail"), Summary: "The preview continues if you leave this page."}
 		if !f.reached.IsZero() {
-			main.Summary = "It has come to " + v.clock.At(f.reached) + ". " + main.Summary
+			main.Summary = "Replayed up to " + v.clock.At(f.reached) + ". " + main.Summary
 		}
 		return page{name: "forecast", title: "Configuration", here: "Cluster", main: main, live: true, going: true}, nil
 	}
@@ -166,8 +166,8 @@ func (s *Server) push(v *visit) (page, error) {
 		return page{}, err
 	}
 	if newest(status) != f.base {
-		return problem(http.StatusConflict, "Somebody else was quicker",
-			fmt.Sprintf("Configuration %d was pushed since yours was tried.", newest(status)), "Nothing was done. Look at it, and try yours again."), nil
+		return problem(http.StatusConflict, "The configuration has changed",
+			fmt.Sprintf("Configuration %d was pushed after you started this preview.", newest(status)), "Your configuration was not pushed. Review the newer one, then preview yours again."), nil
 	}
 	within, _ := time.ParseDuration(v.PostFormValue("confirm")) // none: it stays
 	done, err := v.api.Push(ctx, api.PushRequest{Text: f.text, ConfirmSeconds: int64(within / time.Second)})
@@ -186,7 +186,7 @@ func (s *Server) push(v *visit) (page, error) {
 			}
 		}
 	}
-	return problem(http.StatusBadRequest, "Nothing was pushed", said...), nil
+	return problem(http.StatusBadRequest, "The configuration was not pushed", said...), nil
 }
 
 // confirm has a push stay, or takes it back.

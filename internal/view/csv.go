@@ -55,7 +55,7 @@ func (s *Server) csv(v *visit) {
 		case ask.Cursor == "":
 			return
 		case rows >= mostSaved:
-			_ = out.Write([]string{"incomplete", fmt.Sprintf("there are more than %d messages", mostSaved)})
+			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", mostSaved)})
 			return
 		}
 		if found, err = v.api.Search(v.Context(), ask); err != nil {
@@ -89,7 +89,7 @@ func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
 			return
 		}
 	}
-	_ = out.Write([]string{"incomplete", fmt.Sprintf("there are more than %d refusals", mostSaved)})
+	_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d rejections", mostSaved)})
 }
 
 // record is a message as a row of a file.

@@ -23,13 +23,13 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 	at, err := url.Parse(within(r.FormValue("page")))
 	who := s.o.Door.Who(r)
 	if err != nil || who.Role == "" {
-		http.Error(w, "log in first", http.StatusUnauthorized)
+		http.Error(w, "not logged in", http.StatusUnauthorized)
 		return
 	}
 	leave, ok := s.each.Enter(who.Name)
 	if !ok {
 		w.Header().Set("Retry-After", "60")
-		http.Error(w, "too many of your pages are open: this one is not kept up to date", http.StatusServiceUnavailable)
+		http.Error(w, "live updates are unavailable because you have too many pages open", http.StatusServiceUnavailable)
 		return
 	}
 	defer leave()
@@ -38,7 +38,7 @@ func (s *Server) live(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-s.streams }()
 	default:
 		w.Header().Set("Retry-After", "60")
-		http.Error(w, "too many pages are open: this one is not kept up to date", http.StatusServiceUnavailable)
+		http.Error(w, "live updates are unavailable because this node has too many pages open", http.StatusServiceUnavailable)
 		return
 	}
 	out := http.NewResponseController(w)

@@ -12,13 +12,13 @@ import (
 )
 
 // lasts are for how long mail can be suspended, as the form offers it.
-var lasts = []field{{Name: "until somebody ends it", Value: "0"}, {Name: "for an hour", Value: "1h"}, {Name: "for 4 hours", Value: "4h"}, {Name: "for a day", Value: "24h"}}
+var lasts = []field{{Name: "Until canceled", Value: "0"}, {Name: "1 hour", Value: "1h"}, {Name: "4 hours", Value: "4h"}, {Name: "1 day", Value: "24h"}}
 
 // ordered is what an order is about.
 type ordered struct{ subject, name string }
 
 // subjects are what mail can be suspended by beside its site, and how that is said.
-var subjects = map[string]string{"login": "of the login ", "sender": "from ", "domain": "to "}
+var subjects = map[string]string{"login": "from user ", "sender": "from ", "domain": "to "}
 
 // about finds out what an order is about.
 func about(v *visit) (o ordered, ok bool) {
@@ -36,8 +36,8 @@ func about(v *visit) (o ordered, ok bool) {
 // meanings are what somebody may mean who suspends the mail of a page that has a name: that of a
 // domain, and of a host by which the mail of other domains goes too. The likelier one is first.
 func (s *Server) meanings(v *visit, name string) []field {
-	host := field{Name: "all by this host, to anybody", Value: "site"}
-	domain := field{Name: "all to this domain", Value: "domain"}
+	host := field{Name: "All mail sent through this host", Value: "site"}
+	domain := field{Name: "All mail addressed to this domain", Value: "domain"}
 	if _, err := netip.ParseAddr(name); err == nil || strings.ContainsAny(name, " :") {
 		return []field{host} // no domain has such a name
 	}
@@ -73,21 +73,21 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 		return noSuchPage(), nil
 	}
 	f := form{
-		Question: tell.Of("Suspend ", o.describe(), "?"), Means: "It is accepted and held here, on all nodes: also what is yet to come. It uses up no attempt.",
-		Hidden: []field{seenNow()}, To: v.URL.EscapedPath(), Back: o.page(), Leave: "Leave it", Button: "Suspend " + o.describe().String(),
-		Fields: []field{{Name: "for", Label: "How long?", Choices: lasts}, {Name: "why", Label: "Why?", Hint: "Whoever wonders later reads it.", Needed: true}},
-		Record: tell.Of("It goes on record that ", v.who.Name, " did it, and why."),
+		Question: tell.Of("Suspend ", o.describe(), "?"), Means: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
+		Hidden: []field{seenNow()}, To: v.URL.EscapedPath(), Back: o.page(), Leave: "Cancel", Button: "Suspend " + o.describe().String(),
+		Fields: []field{{Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true}},
+		Record: auditNotice(v),
 	}
 	if choices := []field(nil); o.subject == "site" && !ends {
 		if choices = s.meanings(v, o.name); len(choices) > 1 {
-			f.Fields = append([]field{{Name: "of", Label: "Which mail?", Choices: choices}}, f.Fields...)
+			f.Fields = append([]field{{Name: "of", Label: "Scope", Choices: choices}}, f.Fields...)
 		}
 	}
 	if ends {
-		f.Question, f.Means, f.Button = tell.Of("Resume ", o.describe(), "?"), "What has waited goes at once.", "Resume "+o.describe().String()
-		f.Fields, f.Record = nil, tell.Of("It goes on record that ", v.who.Name, " did it.")
+		f.Question, f.Means, f.Button = tell.Of("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
+		f.Fields, f.Record = nil, auditNotice(v)
 	}
-	return page{name: "act", title: f.Question.String(), here: "Sites", main: f}, nil
+	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
 }
 
 // order gives an order, or ends one.
@@ -98,8 +98,8 @@ func (s *Server) order(v *visit) (page, error) {
 	case !ok:
 		return noSuchPage(), nil
 	case newer != nil:
-		return problem(http.StatusConflict, "Somebody else was quicker",
-			newer.By+" has suspended "+o.describe().String()+" since your page was made: "+newer.Why, "Nothing was done. Look at it, and decide again."), nil
+		return problem(http.StatusConflict, "Another operator made a change first",
+			newer.By+" suspended "+o.describe().String()+" after you opened the form. Reason: "+newer.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 	case v.PathValue("order") == "resume":
 		q.End = true
 		if v.PathValue("subject") == "" { // what its page shows: orders about the site, and about a domain of its name
@@ -111,7 +111,7 @@ func (s *Server) order(v *visit) (page, error) {
 		}
 	case v.PathValue("order") == "suspend":
 		if strings.TrimSpace(q.Why) == "" {
-			return problem(http.StatusBadRequest, "Say why", "It goes on record. Go back, and fill it in."), nil
+			return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 		}
 		if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
 			q.Until = &api.Time{Time: v.clock.Now.Add(d)}
@@ -134,21 +134,21 @@ func (s *Server) previewStop(v *visit) (page, error) {
 		return page{}, err
 	}
 	f := form{
-		Question: tell.Of("Stop ", tell.Named(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster", Leave: "Leave it running",
-		Means:  "It hands its work to the others, finishes what it has begun, and ends. Start it again on its machine.",
-		Record: tell.Of("It goes on record that ", v.who.Name, " did it."),
+		Question: tell.Of("Stop ", tell.Named(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster", Leave: "Cancel",
+		Means:  "The node transfers its shard leadership to other nodes, finishes the work in progress and exits. You cannot start it again from the web UI.",
+		Record: auditNotice(v),
 	}
 	for _, n := range tell.NodesOf(v.clock, status) {
 		if n.Name == name {
-			f.Facts = []tell.Fact{{Word: "May it be stopped?", Text: tell.Of(n.Stop)}, {Word: "It leads shards", Text: tell.Of(n.Leads)}}
+			f.Facts = []tell.Fact{{Word: "Safe to stop?", Text: tell.Of(n.Stop)}, {Word: "Leader of", Text: tell.Of(n.Leads)}}
 			f.Button, f.Grave = "Stop "+name, n.Stop != "Yes"
 		}
 	}
 	if f.Button != "" && len(status.Nodes) > 1 && status.Needs(name) != "" {
-		f.Question, f.Button = tell.Of(tell.Named(name), " is needed"), ""
-		f.Means, f.Record = "Mail would wait without it.", tell.Of("On a node, quorumta cluster drain --force stops it all the same.")
+		f.Question, f.Button = tell.Of(tell.Named(name), " cannot be stopped safely"), ""
+		f.Means, f.Record = "Stopping this node would interrupt mail flow.", tell.Of("To stop it anyway, run “quorumta cluster drain --force” on the node.")
 	} else if f.Button == "" {
-		return problem(http.StatusNotFound, "There is no such node", "The page of the cluster names all: "+name+" is none of them."), nil
+		return problem(http.StatusNotFound, "Node not found", "The cluster has no node named "+name+". The Cluster page lists all nodes."), nil
 	}
 	return page{name: "act", title: "Stop " + name, here: "Cluster", main: f}, nil
 }

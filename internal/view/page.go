@@ -69,7 +69,7 @@ func (s *Server) guarded(role string, next handler) http.Handler {
 			return
 		case !who.May(role):
 			v := &visit{Request: r, who: who, clock: clockOf(r), w: w}
-			s.write(v, problem(http.StatusForbidden, "You may not do this", "It takes the role "+role+", and you have "+who.Role+"."))
+			s.write(v, problem(http.StatusForbidden, "Permission denied", "This page requires the "+does[role]+" role. Your role is "+does[who.Role]+"."))
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), patience)
@@ -91,7 +91,7 @@ func (s *Server) page(role string, f func(*visit) (page, error)) http.Handler {
 				p = failed(v, err)
 			}
 		}) != nil {
-			p = problem(http.StatusInternalServerError, "This page is broken", "That is a fault of the program, and the log of "+s.o.Node+" says more. Mail goes on.")
+			p = problem(http.StatusInternalServerError, "Internal error", "This page failed because of a bug. See the log of "+s.o.Node+" for details. Mail delivery is not affected.")
 		}
 		if part, ok := v.Context().Value(partKey{}).(*[]byte); ok {
 			if p.live {
@@ -115,9 +115,9 @@ func unanswered(v *visit, err error) bool {
 // failed is the page of what could not be found out or done.
 func failed(v *visit, err error) page {
 	if unanswered(v, err) {
-		return problem(http.StatusServiceUnavailable, "The cluster cannot tell at the moment", err.Error(), "The page of the cluster says what is wrong. The same may work in a moment.")
+		return problem(http.StatusServiceUnavailable, "The cluster is not responding", err.Error(), "Check the Cluster page for the cause, or try again in a moment.")
 	}
-	return problem(http.StatusBadGateway, "That did not work", err.Error())
+	return problem(http.StatusBadGateway, "The request failed", err.Error())
 }
 
 // problem is a page that says what is wrong.
@@ -137,8 +137,8 @@ type notice struct {
 	Acts     []tell.Button
 }
 
-// does says what somebody with a role does here.
-var does = map[string]string{access.Look: "looks", access.Operate: "operates", access.Administer: "administers"}
+// does maps the stored value of a role to the name that users see.
+var does = map[string]string{access.Look: "viewer", access.Operate: "operator", access.Administer: "admin"}
 
 // write writes a whole page.
 func (s *Server) write(v *visit, p page) {
@@ -146,9 +146,12 @@ func (s *Server) write(v *visit, p page) {
 		Title: p.title, Who: v.who.Name, Does: does[v.who.Role], CanLeave: v.who.Leaves, Query: p.query, Ready: p.ready,
 		Zone: v.clock.Zone.String(), AsOf: v.clock.Exactly(v.clock.Now), Zoned: v.clock.Called(), Node: s.o.Node, Main: p.main, Again: look.Again{Soon: p.going},
 	}
-	f.Pages = []look.Page{{Name: "Overview", To: "/", Here: p.here == "Overview"}}
-	for _, name := range []string{"Messages", "Sites", "Senders", "Charts", "Cluster", "Apps", "Audit"} {
-		f.Pages = append(f.Pages, look.Page{Name: name, To: "/" + strings.ToLower(name), Here: name == p.here})
+	f.Pages = []look.Page{
+		{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Destinations", To: "/sites"}, {Name: "Senders", To: "/senders"},
+		{Name: "Charts", To: "/charts"}, {Name: "Cluster", To: "/cluster"}, {Name: "Apps", To: "/apps"}, {Name: "Audit", To: "/audit"},
+	}
+	for i := range f.Pages {
+		f.Pages[i].Here = f.Pages[i].Name == p.here
 	}
 	here := v.URL.RequestURI()
 	if p.live {
@@ -169,8 +172,8 @@ func (s *Server) write(v *visit, p page) {
 func (s *Server) send(w http.ResponseWriter, name string, status int, f look.Frame) {
 	text, err := s.book.Whole(name, f)
 	if err != nil {
-		s.o.Log.Error("a page of the view cannot be written", "page", name, "error", err)
-		http.Error(w, "this page is broken: the log says why", http.StatusInternalServerError)
+		s.o.Log.Error("failed to render web UI page", "page", name, "error", err)
+		http.Error(w, "cannot render this page; see the node’s log for details", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -21,7 +21,7 @@ func (s *Server) messages(v *visit) (page, error) {
 	}
 	p := page{name: "messages", title: "Messages", here: "Messages", query: query, ready: query == ""}
 	if query == "" {
-		p.main = tell.Unsearched("Which message?", "")
+		p.main = tell.Unsearched("Search messages", "")
 		return p, nil
 	}
 	ask := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
@@ -30,7 +30,7 @@ func (s *Server) messages(v *visit) (page, error) {
 	case unanswered(v, err):
 		return p, err
 	case err != nil:
-		p.status, p.main = http.StatusBadRequest, tell.Unsearched("That cannot be looked for", sentence(err.Error()))
+		p.status, p.main = http.StatusBadRequest, tell.Unsearched("Invalid search", sentence(err.Error()))
 		return p, nil
 	}
 	if p.title = tell.Visible(query); found.OnlyRefused {
@@ -47,7 +47,7 @@ func (s *Server) messages(v *visit) (page, error) {
 	if ask.Limit = fewRefusals; ask.Cursor == "" {
 		refused, err := v.api.Refusals(v.Context(), ask)
 		if err != nil {
-			refused = &api.Refusals{Missing: []string{"what was refused: " + err.Error()}}
+			refused = &api.Refusals{Missing: []string{"rejected mail: " + err.Error()}}
 		}
 		main.Beside(v.clock, query, refused)
 	}
@@ -69,12 +69,12 @@ func isID(query string, id mail.MessageID) bool {
 func (s *Server) message(v *visit) (page, error) {
 	id, err := mail.ParseMessageID(v.PathValue("id"))
 	if err != nil {
-		return problem(http.StatusNotFound, "This is not the id of a message", err.Error()), nil
+		return problem(http.StatusNotFound, "Invalid queue ID", err.Error()), nil
 	}
 	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
 	if err != nil {
 		if strings.Contains(err.Error(), "no such message") {
-			return problem(http.StatusNotFound, "Nothing is on record of this message", "It may be older than the history."), nil
+			return problem(http.StatusNotFound, "Message not found", "It may be older than the history retention period."), nil
 		}
 		return page{}, err
 	}
@@ -92,7 +92,7 @@ func (s *Server) message(v *visit) (page, error) {
 		main.Acts = actsOn(m)
 	}
 	if show.KeptUntil != nil && v.may() {
-		main.Acts = []tell.Button{{Name: "Send again…", To: tell.MessageURL(string(id)) + "/resend"}}
+		main.Acts = []tell.Button{{Name: "Resend…", To: tell.MessageURL(string(id)) + "/resend"}}
 	}
 	if !m.Open {
 		main.Facts = append(main.Facts, resent(v)...)
@@ -114,7 +114,7 @@ func (s *Server) sites(v *visit) (page, error) {
 	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
 		return page{to: tell.SiteURL(mail.Fold(name))}, nil
 	}
-	return page{name: "sites", title: "Sites", here: "Sites", main: tell.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
+	return page{name: "sites", title: "Destinations", here: "Destinations", main: tell.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
 }
 
 func (s *Server) site(v *visit) (page, error) {
@@ -133,7 +133,7 @@ func (s *Server) site(v *visit) (page, error) {
 	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
 		s.behind(v, &k) // a domain, whose mail shares a site with others
 	}
-	return page{name: "site", title: tell.Visible(k.Name), here: "Sites", main: tell.SiteOf(v.clock, &k, v.may()), live: true}, nil
+	return page{name: "site", title: tell.Visible(k.Name), here: "Destinations", main: tell.SiteOf(v.clock, &k, v.may()), live: true}, nil
 }
 
 func (s *Server) cluster(v *visit) (page, error) {

@@ -31,7 +31,7 @@ func TestWhereALoginLeads(t *testing.T) {
 // Who gets a message is changed as a list is: lines that go and others that come are exchanged.
 func TestRecipientsAreEditedAsAList(t *testing.T) {
 	for _, x := range []struct{ before, after, want string }{
-		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"}, {"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "nothing was changed"},
+		{"a@x\nb@x", "a@x\nc@x\n\n", "b@x>c@x"}, {"a@x\nb@x", "b@x", "-a@x"}, {"a@x", "a@x\r\nb@x\r\nb@x", "+b@x"}, {"a@x", " a@x ", "the recipient list is unchanged"},
 	} {
 		q, err := wishes("", url.Values{"before": {x.before}, "recipients": {x.after}})
 		got := ""

@@ -14,7 +14,7 @@ import (
 )
 
 // noSuchPage is the answer to a link that somebody has made up.
-func noSuchPage() page { return problem(http.StatusNotFound, "There is no such page") }
+func noSuchPage() page { return problem(http.StatusNotFound, "Page not found") }
 
 // Names that a page about counts takes.
 var (
@@ -30,7 +30,7 @@ func (s *Server) chart(v *visit, q api.ChartRequest, p pace) *api.Chart {
 
 // notCounted is the page where counts cannot be had.
 func notCounted() page {
-	return problem(http.StatusServiceUnavailable, "The counts cannot be read at the moment", "The same may work in a moment, or at another node.")
+	return problem(http.StatusServiceUnavailable, "Statistics are temporarily unavailable", "Try again in a moment, or use another node.")
 }
 
 func (s *Server) charts(v *visit) (page, error) {
@@ -79,5 +79,5 @@ func (s *Server) audit(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	return page{name: "audit", title: "Audit", here: "Audit", main: tell.AuditOf(v.clock, day, q.Words, acts)}, nil
+	return page{name: "audit", title: "Audit log", here: "Audit", main: tell.AuditOf(v.clock, day, q.Words, acts)}, nil
 }

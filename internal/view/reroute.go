@@ -25,32 +25,32 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	hosts := field{Name: "hosts", Label: "By which hosts?", Hint: "Names or addresses, with a port if it is not 25. The first is tried first.", Needed: before == nil}
+	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add a port if it is not 25.", Needed: before == nil}
 	if before != nil {
-		hosts.Value, hosts.Hint = strings.Join(before.Hosts, " "), hosts.Hint+" Leave it empty, and the routers have their say again."
+		hosts.Value, hosts.Hint = strings.Join(before.Hosts, " "), hosts.Hint+" Leave this empty to restore normal routing."
 	}
 	f := form{
-		Question: tell.Of("Reroute mail to ", tell.Named(name), "?"), To: v.URL.EscapedPath(), Back: tell.SiteURL(name), Leave: "Leave it", Button: "Reroute its mail",
-		Means:  "All of it goes by these hosts, whatever routers and aliases say: what is yet to come, and what waits at its next attempt.",
-		Fields: []field{hosts, {Name: "for", Label: "How long?", Choices: lasts}, {Name: "why", Label: "Why?", Hint: "Whoever wonders later reads it.", Needed: true}},
-		Hidden: []field{seen}, Record: tell.Of("It goes on record that ", v.who.Name, " did it, and why."),
+		Question: tell.Of("Reroute mail to ", tell.Named(name), "?"), To: v.URL.EscapedPath(), Back: tell.SiteURL(name), Leave: "Cancel", Button: "Reroute mail",
+		Means:  "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
+		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true}},
+		Hidden: []field{seen}, Record: auditNotice(v),
 	}
-	return page{name: "act", title: f.Question.String(), here: "Sites", main: f}, nil
+	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
 }
 
 // reroute gives that order, or ends it.
 func (s *Server) reroute(v *visit) (page, error) {
 	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Why: v.PostFormValue("why")}
 	if strings.TrimSpace(q.Why) == "" {
-		return problem(http.StatusBadRequest, "Say why", "It goes on record. Go back, and fill it in."), nil
+		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
 	other, err := rerouted(v)
 	if err != nil {
 		return page{}, err
 	}
 	if seen, ok := seenAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
-		return problem(http.StatusConflict, "Somebody else was quicker",
-			other.By+" has rerouted its mail since your page was made: "+other.Why, "Nothing was done. Look at it, and decide again."), nil
+		return problem(http.StatusConflict, "Another operator made a change first",
+			other.By+" rerouted this domain after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 	}
 	if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
 		q.Until = &api.Time{Time: v.clock.Now.Add(d)}

@@ -18,25 +18,25 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		return page{}, err
 	}
 	if show.KeptUntil == nil {
-		return problem(http.StatusConflict, "This message cannot be sent again", "It is still in the queue, or its content is not kept."), nil
+		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
 	}
 	born := show.History[0].Born // or nothing would be kept
-	to, hint := tell.MessageOf(v.clock, id, show, false).Lost.Addresses, "Those for whom it has failed, one in a line."
+	to, hint := tell.MessageOf(v.clock, id, show, false).Lost.Addresses, "The recipients for which delivery failed, one per line."
 	if len(to) == 0 {
-		to, hint = born.To, "Those whom it came for, one in a line. Who has it already gets it twice."
+		to, hint = born.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
 	}
 	f := form{
-		Question: tell.Of("Send this message again?"), Means: "It becomes a new message with the same content and sender. This cannot be undone.",
-		To: v.URL.EscapedPath(), Back: tell.MessageURL(string(id)), Leave: "Leave it", Button: "Send it again", Hidden: []field{seen},
+		Question: tell.Of("Resend this message?"), Means: "A new message is queued with the same content and sender. This cannot be undone.",
+		To: v.URL.EscapedPath(), Back: tell.MessageURL(string(id)), Leave: "Cancel", Button: "Resend", Hidden: []field{seen},
 		Facts: []tell.Fact{{Word: "Subject", Text: tell.Of(tell.Named(cmp.Or(born.Subject, "none")))}, {Word: "From", Text: tell.Of(tell.Named(born.From))}},
 		Fields: []field{
-			{Name: "recipients", Label: "Who is to get it?", Hint: hint + " Change an address, add one or take one out.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
-			{Name: "why", Label: "Why?", Hint: "It goes on record.", Needed: true},
+			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
+			{Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true},
 		},
-		Record: tell.Of("The new message has on record that ", v.who.Name, " did it, and why."),
+		Record: auditNotice(v),
 	}
 	f.Facts = append(f.Facts, resent(v)...)
-	return page{name: "act", title: "Send again", here: "Messages", main: f}, nil
+	return page{name: "act", title: "Resend", here: "Messages", main: f}, nil
 }
 
 // resent says who has sent the message of a page again, if somebody has.
@@ -46,7 +46,7 @@ func resent(v *visit) []tell.Fact {
 		return nil
 	}
 	made := tell.MessageURL(last.Touched[len(last.Touched)-1])
-	return []tell.Fact{{Word: "Sent again", Text: tell.Of("by ", tell.Named(last.By), " ", v.clock.In(last.At.Time), ": ", tell.To(made, "the new message"))}}
+	return []tell.Fact{{Word: "Resent", Text: tell.Of("by ", tell.Named(last.By), " ", v.clock.In(last.At.Time), ": ", tell.To(made, "view the new message"))}}
 }
 
 // resentLast is the last time that somebody sent the message of a page again, since a time if that is
@@ -66,13 +66,13 @@ func resentLast(v *visit, since *api.Time) *api.AuditedAct {
 func (s *Server) resend(v *visit) (page, error) {
 	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: lines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
 	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {
-		return problem(http.StatusBadRequest, "Say to whom, and why", "Go back, and fill it in."), nil
+		return problem(http.StatusBadRequest, "Recipients and a reason are required", "Go back and fill in both fields."), nil
 	}
 	s.resending.Lock()
 	defer s.resending.Unlock()
 	if seen, ok := seenAt(v); ok {
 		if other := resentLast(v, &api.Time{Time: seen}); other != nil {
-			return problem(http.StatusConflict, "It was sent again already", other.By+" has done so since your page was made: "+other.Why, "Nothing was done. Look at it, and decide again."), nil
+			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
 		}
 	}
 	made, err := v.api.Resend(v.Context(), q)

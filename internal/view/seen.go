@@ -39,7 +39,7 @@ func changedSince(ctx context.Context, v *visit, id mail.MessageID) error {
 	}
 	for _, e := range slices.Backward(show.History) {
 		if e.At.After(seen) && slices.Contains(decisions, e.Event) {
-			return fmt.Errorf("%s by %s since your page was made", e.Event, e.By)
+			return fmt.Errorf("%s by %s after you opened the form", e.Event, e.By)
 		}
 	}
 	return nil

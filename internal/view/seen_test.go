@@ -48,10 +48,10 @@ func TestTwoWhoActAtOnce(t *testing.T) {
 	}
 	done := send(http.MethodPost, "/act/remove").Header().Get("Location")
 	s.works.going.Wait()
-	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "released by tom since") {
+	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "released by tom after") {
 		t.Error(page)
 	}
-	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom has suspended") {
+	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom suspended") {
 		t.Error(w.Code, w.Body)
 	}
 	if acts.Load() != 1 {

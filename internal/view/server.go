@@ -89,7 +89,7 @@ func New(o Options) (*Server, error) {
 func (s *Server) Run(ctx context.Context) error {
 	l, err := net.Listen("tcp", s.o.Listen)
 	if err != nil {
-		return fmt.Errorf("listen for the view: %w", err)
+		return fmt.Errorf("listen on the web UI address: %w", err)
 	}
 	return s.Serve(ctx, l)
 }
@@ -118,7 +118,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	go func() { ended <- h.Serve(l) }()
 	select {
 	case err := <-ended:
-		return fmt.Errorf("serve the view: %w", err)
+		return fmt.Errorf("serve the web UI: %w", err)
 	case <-ctx.Done():
 	}
 	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
@@ -158,7 +158,7 @@ func bounded(most int64, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > most {
 			w.Header().Set("Connection", "close") // the rest is not read
-			http.Error(w, "this form is too long", http.StatusRequestEntityTooLarge)
+			http.Error(w, "the submitted form is too large", http.StatusRequestEntityTooLarge)
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, most)

@@ -155,7 +155,7 @@ func (s *Server) route(v *visit, m *tell.Message) {
 			hosts = tell.Of(hosts, " [", tell.Named(h.Address), "]")
 		}
 		if h.Bad != "" {
-			hosts = tell.Of(hosts, ", which fails")
+			hosts = tell.Of(hosts, " (failing)")
 		}
 	}
 	if len(hosts) > 0 {
@@ -168,12 +168,12 @@ func (s *Server) route(v *visit, m *tell.Message) {
 		if len(r.Hosts) > 0 {
 			name = r.Hosts[0].Name
 		}
-		m.Route = append(m.Route, tell.Fact{Word: "Site", Text: tell.Of(tell.Leading(tell.SiteURL(name), tell.SiteName(r.Site, nil)))})
+		m.Route = append(m.Route, tell.Fact{Word: "Destination", Text: tell.Of(tell.Leading(tell.SiteURL(name), tell.SiteName(r.Site, nil)))})
 	}
 }
 
 // secured says what is demanded of TLS.
-var secured = map[string]string{"off": "None", "try": "If the host offers it", "require": "Needed", "verify": "Needed, with a certificate that holds", "dane": "Must be verified: DANE"}
+var secured = map[string]string{"off": "Disabled", "try": "Opportunistic (used if the host offers it)", "require": "Required", "verify": "Required, with certificate verification", "dane": "Required, verified with DANE"}
 
 // fewReports is how many reports to a sender are looked through for the one on a message.
 const fewReports = 5

@@ -83,9 +83,9 @@ func TestWhatHasNotAnswered(t *testing.T) {
 		status int
 		says   string
 	}{
-		{"/messages?q=x", nil, http.StatusServiceUnavailable, "cannot tell"}, {"/messages.csv?q=x", nil, http.StatusServiceUnavailable, "cannot tell"},
-		{"/act/retry?q=x", nil, http.StatusServiceUnavailable, "cannot tell"}, {"/act/retry", silent, http.StatusBadRequest, "choose"},
-		{"/act/retry?q=x", silent, http.StatusOK, "not all have answered"}, {"/act/retry?q=x", some, http.StatusOK, "shard 2 does not answer"},
+		{"/messages?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/messages.csv?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
+		{"/act/retry?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/act/retry", silent, http.StatusBadRequest, "search for the messages first"},
+		{"/act/retry?q=x", silent, http.StatusOK, "the search is incomplete"}, {"/act/retry?q=x", some, http.StatusOK, "shard 2 does not answer"},
 		{"/messages.csv?q=x", silent, http.StatusOK, "incomplete,shard 2 does not answer"},
 	} {
 		if w := opened(t, x.path, x.found); w.Code != x.status || !strings.Contains(strings.ToLower(w.Body.String()), x.says) {
@@ -271,7 +271,7 @@ func TestOperatorsLiftSuppressions(t *testing.T) {
 			r.AddCookie(in.Result().Cookies()[0])
 			s.Handler().ServeHTTP(page, r)
 		}
-		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Lift`); lifted != want || offered != (want != "") {
+		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Remove`); lifted != want || offered != (want != "") {
 			t.Errorf("%s: offered %v, lifted %q", role, offered, lifted)
 		}
 	}

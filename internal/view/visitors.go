@@ -29,12 +29,12 @@ func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Per
 		return
 	}
 	if r.Header.Get("Sec-Fetch-Site") == "cross-site" && r.Method == http.MethodGet {
-		s.send(w, "login", http.StatusOK, look.Frame{Title: "One moment", Again: look.Again{To: r.URL.RequestURI()}, Main: entry{Headline: "One moment"}})
+		s.send(w, "login", http.StatusOK, look.Frame{Title: "Redirecting…", Again: look.Again{To: r.URL.RequestURI()}, Main: entry{Headline: "Redirecting…"}})
 		return
 	}
 	mistake := ""
 	if who.Name != "" {
-		mistake = who.Name + " has no rights here any more."
+		mistake = who.Name + " no longer has access to the web UI."
 	}
 	back := "/"
 	if r.Method == http.MethodGet {
@@ -45,12 +45,12 @@ func (s *Server) stranger(w http.ResponseWriter, r *http.Request, who access.Per
 
 // entrance is the login page.
 func (s *Server) entrance(w http.ResponseWriter, status int, e entry) {
-	e.Headline = "Who are you?"
+	e.Headline = "Log in"
 	e.Passwords, e.Provider = s.o.Door.Ways()
 	if !e.Passwords && e.Provider == "" {
-		e.Text = "Nobody can log in here by a password."
+		e.Text = "Password login is not configured."
 	}
-	e.Ways = append(e.Ways, "With an administrator’s certificate in your browser you need none of this. On a node, quorumta view prints a link that lets you in.")
+	e.Ways = append(e.Ways, "You can also import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
 	s.send(w, "login", status, look.Frame{Title: "Log in", Main: e})
 }
 
@@ -93,8 +93,8 @@ func (s *Server) toProvider(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if err := s.o.Door.Send(w, r, to); err != nil {
-		s.o.Log.WarnContext(r.Context(), "nobody can log in to the view by OpenID", "error", err)
-		s.entrance(w, http.StatusBadGateway, entry{Back: to, Mistake: "The provider does not answer. Try again in a moment, or log in another way."})
+		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI is unavailable", "error", err)
+		s.entrance(w, http.StatusBadGateway, entry{Back: to, Mistake: "The OpenID provider is not responding. Try again in a moment, or use another login method."})
 	}
 }
 
@@ -105,7 +105,7 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request) {
 	}
 	to, err := s.o.Door.Back(w, r)
 	if err != nil {
-		s.o.Log.WarnContext(r.Context(), "login to the view by OpenID refused", "error", err)
+		s.o.Log.WarnContext(r.Context(), "OpenID login to the web UI refused", "error", err)
 		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: sentence(err.Error())})
 		return
 	}
@@ -116,12 +116,12 @@ func (s *Server) fromProvider(w http.ResponseWriter, r *http.Request) {
 // goOn has the browser go on by itself: a redirect would still count as coming from elsewhere,
 // and the session's cookie would stay at home.
 func (s *Server) goOn(w http.ResponseWriter, to string) {
-	s.send(w, "login", http.StatusOK, look.Frame{Title: "One moment", Again: look.Again{To: to}, Main: entry{Headline: "One moment"}})
+	s.send(w, "login", http.StatusOK, look.Frame{Title: "Redirecting…", Again: look.Again{To: to}, Main: entry{Headline: "Redirecting…"}})
 }
 
 func (s *Server) enter(w http.ResponseWriter, r *http.Request) {
 	if !s.o.Door.Enter(w, r) {
-		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: "This link has ended. Run quorumta view again."})
+		s.entrance(w, http.StatusUnauthorized, entry{Back: "/", Mistake: "This login link is invalid or has expired. Run “quorumta web” to get a new one."})
 		return
 	}
 	s.foresee(r)

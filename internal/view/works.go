@@ -47,7 +47,7 @@ const (
 )
 
 // errBroken is why nothing is known of a message: what acted on it has panicked.
-var errBroken = errors.New("a fault of the program, of which the log says more; look at the message before you try again")
+var errBroken = errors.New("internal error; see the node’s log, and check the state of the message before you try again")
 
 // works are the acts of this node.
 type works struct {
@@ -100,7 +100,7 @@ func (w *works) tried(work *Work, err error) {
 	}
 	why := err.Error()
 	if _, known := work.Left[why]; !known && len(work.Left) >= mostReasons {
-		why = "other reasons, which the log has"
+		why = "other errors; see the node’s log"
 	}
 	work.Left[why]++
 }
@@ -129,14 +129,14 @@ func (s *Server) act(v *visit) (page, error) {
 	name := v.PathValue("act")
 	d, ok := deeds[name]
 	if !ok {
-		return problem(http.StatusNotFound, "There is no such act"), nil
+		return problem(http.StatusNotFound, "Unknown action"), nil
 	}
 	ids := strings.Fields(v.PostFormValue("ids"))
 	if len(ids) == 0 || len(ids) > mostAtOnce {
-		return problem(http.StatusBadRequest, "No message was named", "Go back, and choose again."), nil
+		return problem(http.StatusBadRequest, "Invalid message selection", "Go back and select between 1 and 5,000 messages."), nil
 	}
 	if d.why && strings.TrimSpace(v.PostFormValue("why")) == "" {
-		return problem(http.StatusBadRequest, "Say why", "It goes on record. Go back, and fill it in."), nil
+		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
 	}
 	work := &Work{Act: name, Back: within(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
 	if len(ids) == 1 {
@@ -148,7 +148,7 @@ func (s *Server) act(v *visit) (page, error) {
 		s.work(v, d, work, ids)
 	})
 	if id == "" {
-		return problem(http.StatusServiceUnavailable, "This node ends", "Nothing was done. Another node serves the same page."), nil
+		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Nothing was changed. Open this page on another node."), nil
 	}
 	timer := time.NewTimer(workSoon)
 	defer timer.Stop()
@@ -178,7 +178,7 @@ func (s *Server) work(v *visit, d deed, work *Work, ids []string) {
 			trying, cancel := context.WithTimeout(ctx, tryTime)
 			defer cancel()
 			err := errBroken
-			_ = fault.Try(s.o.Log, "act "+work.Act+" on "+id, func() {
+			_ = fault.Try(s.o.Log, "action "+work.Act+" on "+id, func() {
 				if changed := changedSince(trying, v, mail.MessageID(id)); changed != nil {
 					err = changed
 					return
@@ -199,17 +199,17 @@ func (s *Server) done(v *visit) (page, error) {
 	}
 	switch {
 	case err != nil:
-		return problem(http.StatusServiceUnavailable, "The node that acts does not answer", "Only "+node+" knows how far it is. What was done is on record with each message."), nil
+		return problem(http.StatusServiceUnavailable, "The node that runs this action is not responding", "Only "+node+" can report the progress. The history of each message shows whether the action was applied."), nil
 	case work == nil:
-		return problem(http.StatusNotFound, "This act is forgotten", "What was done is on record with each message."), nil
+		return problem(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
 	d := deeds[work.Act]
 	main := notice{Acts: []tell.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
 	if strings.HasPrefix(work.Back, "/messages") {
-		main.Acts[0].Name = "See the messages"
+		main.Acts[0].Name = "View messages"
 	}
 	if work.One != "" {
-		main.Acts[0] = tell.Button{Name: "See the message", To: tell.MessageURL(work.One), Main: work.Over}
+		main.Acts[0] = tell.Button{Name: "View message", To: tell.MessageURL(work.One), Main: work.Over}
 	}
 	reasons := slices.SortedFunc(maps.Keys(work.Left), func(a, b string) int {
 		return cmp.Or(cmp.Compare(work.Left[b], work.Left[a]), strings.Compare(a, b))
@@ -222,7 +222,7 @@ func (s *Server) done(v *visit) (page, error) {
 	main.Headline = tell.Of(d.done, ": ", tell.Messages(uint64(done)))
 	if !work.Over {
 		main.Headline = tell.Of(d.done, " so far: ", tell.Count(uint64(done)), " of ", tell.Messages(uint64(work.All)))
-		main.Notes = []tell.Line{tell.Of("It goes on, whether you wait here or not.")}
+		main.Notes = []tell.Line{tell.Of("The action continues if you leave this page.")}
 	}
 	return page{name: "done", title: fmt.Sprint(d.done, " ", done), here: "Messages", main: main, live: true, going: !work.Over}, nil
 }

@@ -82,7 +82,7 @@ type browser struct {
 func browse(t *testing.T) *browser {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(need.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience),
-		chromedp.DisableGPU, chromedp.Flag("disable-features", unneeded))
+		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", unneeded))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)
 	ctx, end := chromedp.NewContext(allocated)
@@ -207,27 +207,27 @@ func TestPages(t *testing.T) {
 	base := s.URL(s.alive())
 	axe := accessible(t)
 	for _, page := range []struct{ at, says string }{
-		{base + "/", "Mail flows."},
-		{base + "/messages", "What can be typed"},
+		{base + "/", "Mail is flowing."},
+		{base + "/messages", "Search examples"},
 		{base + "/messages?q=" + scene.Full, "452 4.2.2 Mailbox is full"},
-		{message, "Waits for maria@campus.example: the mailbox is full"},
-		{base + "/sites", "All that are in use"},
+		{message, "Deferred for maria@campus.example: the mailbox is full"},
+		{base + "/sites", "Active destinations"},
 		{base + "/site/" + scene.Away, "connection refused"},
-		{base + "/cluster", "may be stopped"},
-		{base + "/apps", "One webhook takes nothing"},
-		{base + "/app/shop", "The webhook orders of shop takes nothing"},
-		{base + "/act/hold?id=" + path.Base(message), "Whoever decides later reads it."},
-		{base + "/act/edit?id=" + path.Base(message), "Who is to get it?"},
-		{base + "/act?q=" + scene.Full, "What is to be done"},
-		{base + "/site/" + scene.Away + "/suspend", "How long?"},
-		{base + "/node/n2/stop", "May it be stopped?"},
-		{base + "/charts?last=hour", "Recipients a minute"},
+		{base + "/cluster", "can be stopped safely"},
+		{base + "/apps", "1 webhook is failing"},
+		{base + "/app/shop", "Webhook orders of shop is failing"},
+		{base + "/act/hold?id=" + path.Base(message), "Recorded in the audit log."},
+		{base + "/act/edit?id=" + path.Base(message), "The recipients that are still queued"},
+		{base + "/act?q=" + scene.Full, "Choose an action"},
+		{base + "/site/" + scene.Away + "/suspend", "Duration"},
+		{base + "/node/n2/stop", "Safe to stop?"},
+		{base + "/charts?last=hour", "Recipients per minute"},
 		{base + "/charts?of=domain&name=" + scene.Full + "&last=week", "Mail to campus.example in the last week"},
 		{base + "/senders", "pages@" + scene.Well},
-		{base + "/messages?q=is:refused", "was refused by the rule listed"},
-		{base + "/audit", "Drew a link into this view"},
-		{base + "/site/new.example/reroute", "By which hosts?"},
-		{base + "/login", "Who are you?"},
+		{base + "/messages?q=is:refused", "was rejected by rule listed"},
+		{base + "/audit", "Created a web UI login link"},
+		{base + "/site/new.example/reroute", "Next hops"},
+		{base + "/login", "Password login is not configured."},
 		{base + "/messages?q=mraia@" + scene.Full, "Did you mean maria@campus.example?"},
 	} {
 		for _, size := range [][2]int64{{1400, 900}, {380, 800}} {
@@ -352,7 +352,7 @@ func TestActs(t *testing.T) {
 	act("release", "")
 	b.see("Released")
 	act("edit", "a new address", chromedp.SetValue("#recipients", "nobody@campus.example\nann@partner.example", chromedp.ByQuery))
-	b.see("gets it in place of")
+	b.see("substituted for")
 	act("reroute", "the other way", chromedp.SendKeys("#hosts", "127.0.0.1:1", chromedp.ByQuery))
 	b.see("Rerouted")
 	act("bounce", "closed until January")
@@ -378,7 +378,7 @@ func TestActs(t *testing.T) {
 	b.do(chromedp.Navigate(site), follow(`a[href$="/suspend"]`), chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 	b.see("is suspended")
 	b.do(follow(`a[href$="/resume"]`), follow("form.panel button"))
-	b.see("Nobody has suspended or rerouted its mail")
+	b.see("is not suspended or rerouted")
 
 	// What comes meanwhile waits as well.
 	for _, x := range []struct {
@@ -402,7 +402,7 @@ func TestActs(t *testing.T) {
 		time.Sleep(time.Second) // delivery looks at orders ten times a second
 		page := b.deliver(s, x.to)
 		b.do(chromedp.Navigate(page))
-		b.see("its mail is suspended")
+		b.see("delivery is suspended")
 		b.do(chromedp.Navigate(at + "/resume"))
 		b.see("Resume " + x.mail + "?")
 		b.click("form.panel button")
@@ -416,7 +416,7 @@ func TestSendAgainAndReroute(t *testing.T) {
 	b.enter(s)
 	page := b.deliver(s, scene.Letter{From: "again@" + scene.Well, To: []string{"lnea@" + scene.Strict, "tom@" + scene.Well}, Subject: "Once more"})
 	b.do(chromedp.Navigate(page))
-	b.see("It can be sent again until")
+	b.see("It can be resent until")
 	var to, seen string
 	fill := func() {
 		b.do(chromedp.SetValue("#recipients", "lena@"+scene.Strict, chromedp.ByQuery), chromedp.SendKeys("#why", "a typing error", chromedp.ByQuery), follow("form.panel button"))
@@ -426,21 +426,21 @@ func TestSendAgainAndReroute(t *testing.T) {
 		t.Errorf("it is proposed for %q", to)
 	}
 	fill()
-	b.see("sent again by root")
+	b.see("resent by root")
 	b.see("Delivered to lena@")
 	b.do(chromedp.Navigate(page+"/resend"), chromedp.SetValue("[name=seen]", seen, chromedp.ByQuery)) // the form of before
 	fill()
-	b.see("It was sent again already")
+	b.see("has already been resent")
 
 	site := s.URL(s.alive()) + "/site/new.example"
-	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "Nobody has suspended or rerouted"}} {
+	for _, x := range []struct{ hosts, says string }{{"mx.new.example", "Rerouted to mx.new.example by root"}, {"", "is not suspended or rerouted"}} {
 		b.do(chromedp.Navigate(site), follow(`a[href$="/reroute"]`), chromedp.WaitVisible("#hosts", chromedp.ByQuery),
 			chromedp.Evaluate(fmt.Sprintf("document.getElementById('hosts').value = %q", x.hosts), nil),
 			chromedp.SendKeys("#why", "they move", chromedp.ByQuery), follow("form.panel button"))
 		b.see(x.says)
 	}
 	b.do(chromedp.Navigate(s.URL(s.alive()) + "/audit"))
-	for _, act := range []string{"Sent again " + path.Base(page), "Rerouted the domain new.example", "Ended the rerouting of new.example"} {
+	for _, act := range []string{"Resent " + path.Base(page), "Rerouted the domain new.example", "Restored normal routing for new.example"} {
 		b.see(act)
 	}
 }
@@ -450,7 +450,7 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 	b, s := browse(t), stage(t)
 	b.enter(s)
 	victim := s.alive()
-	b.see("Mail flows.")
+	b.see("Mail is flowing.")
 	// Where the others are the node asks them after its first page.
 	b.do(chromedp.ActionFunc(func(ctx context.Context) error {
 		for links := 0; links < 2; {
@@ -472,9 +472,9 @@ func TestANodeDiesWhileAPageIsOpen(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	b.see(victim.Name + " does not answer")
+	b.see(victim.Name + " is not responding")
 	b.see("Node " + victim.Name + " is gone")
-	b.see("Mail flows.")
+	b.see("Mail is flowing.")
 }
 
 // An administrator's certificate lets in without a session, and one of another CA does not.
@@ -499,7 +499,7 @@ func TestCertificatesLetIn(t *testing.T) {
 	for _, x := range []struct {
 		shows []tls.Certificate
 		want  string
-	}{{[]tls.Certificate{pair}, "<bdi>admin</bdi>, administers"}, {nil, "Who are you?"}} {
+	}{{[]tls.Certificate{pair}, "<bdi>admin</bdi> (admin)"}, {nil, "Password login is not configured."}} {
 		// The certificate of listeners is signed by a CA of its own, which browsers are told.
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{Certificates: x.shows, InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
 		r, err := client.Get("https://" + at + "/")

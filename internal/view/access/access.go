@@ -235,7 +235,7 @@ func (d *Door) admit(w http.ResponseWriter, r *http.Request, t ticket) {
 	if t.Unproven {
 		t.Until = time.Now().Add(unproven).Truncate(time.Second)
 	}
-	d.o.Log.InfoContext(r.Context(), "somebody has logged in to the view", "by", t.Name, "peer", r.RemoteAddr)
+	d.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
 	http.SetCookie(w, d.cookie(cookie, d.o.Keys.seal(forSession, t), session, http.SameSiteStrictMode))
 }
 

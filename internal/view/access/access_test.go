@@ -333,10 +333,10 @@ func TestLeave(t *testing.T) {
 }
 
 func TestFilesOfPasswords(t *testing.T) {
-	const unread = "line 2: write NAME:HASH; openssl passwd -6 makes a hash"
+	const unread = "line 2: expected NAME:HASH; generate a hash with openssl passwd -6"
 	for text, want := range map[string]struct{ known, err string }{
 		"lena:$6$x\n\n# tom\n": {"lena", ""}, "lena $6$x": {"lena", ""},
-		"Lena:1\ntom\nann:2": {"ann lena", unread}, "a:1\nA:2\nA:3\nb:1": {"b", "line 2: a stands there twice\nline 3: a stands there twice"},
+		"Lena:1\ntom\nann:2": {"ann lena", unread}, "a:1\nA:2\nA:3\nb:1": {"b", "line 2: duplicate user a\nline 3: duplicate user a"},
 	} {
 		hashes, err := ReadHashes([]byte(text))
 		if known := strings.Join(slices.Sorted(maps.Keys(hashes)), " "); known != want.known || errorText(err) != want.err {

@@ -155,7 +155,7 @@ func (k *Keys) ownLocked(now time.Time) Key {
 	return k.own
 }
 
-var errUnsigned = errors.New("it is not signed by a node of this cluster, or has ended")
+var errUnsigned = errors.New("the token has expired or was not signed by a node of this cluster")
 
 // seal signs a value for a purpose; it cannot be opened for another one.
 func (k *Keys) seal(purpose string, v any) string {

@@ -63,7 +63,7 @@ func (o *OpenID) config(ctx context.Context) (*oauth2.Config, *oidc.Provider, er
 		// The provider keeps its context for later questions.
 		p, err := oidc.NewProvider(oidc.ClientContext(context.WithoutCancel(ctx), o.Client), o.Issuer)
 		if err != nil {
-			return nil, nil, fmt.Errorf("ask %s: %w", o.Issuer, err)
+			return nil, nil, fmt.Errorf("discover OpenID provider %s: %w", o.Issuer, err)
 		}
 		o.provider = p
 	}
@@ -92,11 +92,11 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	var e errand
 	c, err := r.Cookie(errandCookie)
 	if err != nil || d.o.Keys.open(r.Context(), forErrand, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
-		return "", errors.New("this login has begun elsewhere, or took too long: begin again")
+		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
 	http.SetCookie(w, d.cookie(errandCookie, "", -1, http.SameSiteLaxMode))
 	if said := cmp.Or(r.FormValue("error_description"), r.FormValue("error")); said != "" {
-		return "", fmt.Errorf("%s says: %s", d.o.OpenID.Name(), said)
+		return "", fmt.Errorf("OpenID provider %s returned an error: %s", d.o.OpenID.Name(), said)
 	}
 	ctx, cancel := context.WithTimeout(oidc.ClientContext(r.Context(), d.o.OpenID.Client), providerTime)
 	defer cancel()
@@ -110,7 +110,7 @@ func (d *Door) Back(w http.ResponseWriter, r *http.Request) (to string, err erro
 	case unsure != nil:
 		return "", unsure
 	case t.Chosen:
-		return "", fmt.Errorf("%s: %w; a name that people choose themselves counts there as %s%s", t.Name, ErrNoRole, ofUser, t.Name)
+		return "", fmt.Errorf("%s: %w; because users can choose this name at the provider, it must be listed there as %s%s", t.Name, ErrNoRole, ofUser, t.Name)
 	default:
 		return "", fmt.Errorf("%s: %w", t.Name, ErrNoRole)
 	}
@@ -127,25 +127,25 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 	}
 	token, err := config.Exchange(ctx, code, oauth2.VerifierOption(e.Verifier))
 	if err != nil {
-		return t, nil, fmt.Errorf("%s does not say who that is: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("exchange the authorization code with OpenID provider %s: %w", o.Name(), err)
 	}
 	raw, _ := token.Extra("id_token").(string)
 	id, err := provider.Verifier(&oidc.Config{ClientID: o.ClientID}).Verify(ctx, raw)
 	if err != nil {
-		return t, nil, fmt.Errorf("what %s says does not count: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("verify the ID token from OpenID provider %s: %w", o.Name(), err)
 	}
 	if id.Nonce != e.Nonce {
-		return t, nil, errors.New("this answer is for another login: begin again")
+		return t, nil, errors.New("the ID token belongs to a different login attempt; log in again")
 	}
 	said := claims{}
 	if err := id.Claims(&said); err != nil {
-		return t, nil, fmt.Errorf("read what %s says: %w", o.Name(), err)
+		return t, nil, fmt.Errorf("parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
 	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, "groups")
 	if said.lacks(name, groups) && provider.UserInfoEndpoint() != "" {
 		more, err := o.more(ctx, provider, token, id.Subject)
 		if err != nil && (said.text(name) == "" || said.find(groups) == nil) {
-			unsure = fmt.Errorf("%s does not say all of who that is: %w", o.Name(), err)
+			unsure = fmt.Errorf("fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
 		said.add(more)
 	}
@@ -155,9 +155,9 @@ func (o *OpenID) identify(ctx context.Context, code string, e *errand) (t ticket
 	case t.Name == "" && unsure != nil:
 		return t, nil, unsure
 	case t.Name == "":
-		return t, nil, fmt.Errorf("%s does not tell %q: view.openid.name names another claim", o.Name(), name)
+		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), name)
 	case t.Name == address && !said.verified():
-		return t, nil, fmt.Errorf("%s does not vouch for the address %s", o.Name(), t.Name)
+		return t, nil, fmt.Errorf("OpenID provider %s has not verified the email address %s", o.Name(), t.Name)
 	}
 	t.Chosen = t.Name != address && name != "sub"
 	return t, unsure, nil
@@ -171,7 +171,7 @@ func (o *OpenID) more(ctx context.Context, provider *oidc.Provider, token *oauth
 		return nil, err
 	}
 	if info.Subject != subject { // section 5.3.2: it must not be used
-		return nil, errors.New("it tells of somebody else")
+		return nil, errors.New("the UserInfo response is for a different user than the ID token")
 	}
 	more := claims{}
 	return more, info.Claims(&more)

@@ -110,20 +110,20 @@ func TestOpenID(t *testing.T) {
 		{said: claim{"email": "tom@corp.example", "groups": []string{"staff", "football"}}, role: Look},
 		{said: claim{"email": "tom@corp.example", "groups": "staff"}, role: Look},
 		{said: claim{"email": "tom@corp.example", "groups": "football, staff"}, role: Look},
-		{said: claim{"email": "eve@corp.example", "groups": []string{}}, role: "", err: "have no rights here"},
-		{said: claim{"email": "lena@corp.example", "email_verified": false}, err: "does not vouch"},
-		{said: claim{"email": "lena@corp.example", "email_verified": "False"}, err: "does not vouch"},
-		{said: claim{"email": "lena@corp.example", "nonce": "of another login"}, err: "for another login"},
-		{said: claim{"email": "lena@corp.example", "aud": "another"}, err: "does not count"},
+		{said: claim{"email": "eve@corp.example", "groups": []string{}}, role: "", err: "has no role"},
+		{said: claim{"email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
+		{said: claim{"email": "lena@corp.example", "email_verified": "False"}, err: "has not verified"},
+		{said: claim{"email": "lena@corp.example", "nonce": "of another login"}, err: "different login attempt"},
+		{said: claim{"email": "lena@corp.example", "aud": "another"}, err: "verify the ID token"},
 
 		// What is not in the token is asked for.
 		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: Operate},
-		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "does not vouch"},
-		{info: claim{"sub": "2", "email": "lena@corp.example", "email_verified": true}, err: "somebody else"},
-		{said: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "does not vouch"},
+		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
+		{info: claim{"sub": "2", "email": "lena@corp.example", "email_verified": true}, err: "different user"},
+		{said: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
 		{said: claim{"email": "tom@corp.example"}, info: claim{"sub": "1", "groups": []string{"staff"}}, role: Look},
-		{err: "does not say all"},
-		{said: claim{"email": "tom@corp.example"}, err: "does not say all"},
+		{err: "fetch missing user or group claims"},
+		{said: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
 
 		// Claims below others, and with points in their names.
 		{groups: "realm_access.roles", said: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: Look},
@@ -131,12 +131,12 @@ func TestOpenID(t *testing.T) {
 		{groups: "project.roles", said: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Look},
 
 		// Whoever is called like a group has nothing of it, nor a group that is called like somebody.
-		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "counts there as user:staff"},
-		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "have no rights here"},
-		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "have no rights here"},
-		{name: "preferred_username", said: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "have no rights here"},
+		{name: "preferred_username", said: claim{"preferred_username": "staff", "groups": []string{}}, err: "listed there as user:staff"},
+		{name: "preferred_username", said: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
+		{name: "preferred_username", said: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
+		{name: "preferred_username", said: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", said: claim{"preferred_username": "max", "groups": []string{}}, role: Administer},
-		{said: claim{"email": "tom@corp.example", "groups": []string{"max"}}, err: "have no rights here"},
+		{said: claim{"email": "tom@corp.example", "groups": []string{"max"}}, err: "has no role"},
 		{said: claim{"email": "tom@corp.example", "groups": []string{"mail-admins"}}, role: Administer},
 		{name: "sub", said: claim{"groups": []string{}}, role: Look},
 	} {

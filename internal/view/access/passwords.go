@@ -62,7 +62,7 @@ func (f *File) reports(log *slog.Logger) {
 
 func (f *File) reportLocked() {
 	if f.wrong != nil && f.log != nil {
-		f.log.Error("lines of the view's file of passwords are left out: all others count", "file", f.path, "error", f.wrong)
+		f.log.Error("ignoring invalid lines in the web UI password file", "file", f.path, "error", f.wrong)
 	}
 }
 
@@ -84,11 +84,11 @@ func ReadHashes(text []byte) (map[string]string, error) {
 		name, hash = login.Fold(name), strings.TrimSpace(hash)
 		switch {
 		case !ok || name == "" || hash == "":
-			wrong = append(wrong, fmt.Errorf("line %d: write NAME:HASH; openssl passwd -6 makes a hash", n))
+			wrong = append(wrong, fmt.Errorf("line %d: expected NAME:HASH; generate a hash with openssl passwd -6", n))
 			continue
 		case seen[name]: // one of them may be a password that was to end
 			delete(hashes, name)
-			wrong = append(wrong, fmt.Errorf("line %d: %s stands there twice", n, name))
+			wrong = append(wrong, fmt.Errorf("line %d: duplicate user %s", n, name))
 			continue
 		}
 		seen[name], hashes[name] = true, hash
@@ -101,12 +101,12 @@ func (f *File) find(name string) (string, error) {
 	defer f.mu.Unlock()
 	info, err := os.Stat(f.path)
 	if err != nil {
-		return "", fmt.Errorf("read the passwords of the view: %w", err)
+		return "", fmt.Errorf("read the web UI password file: %w", err)
 	}
 	if f.hashes == nil || !info.ModTime().Equal(f.stamp) || info.Size() != f.size {
 		text, err := textfile.Read(f.path)
 		if err != nil {
-			return "", fmt.Errorf("read the passwords of the view: %w", err)
+			return "", fmt.Errorf("read the web UI password file: %w", err)
 		}
 		f.hashes, f.wrong = ReadHashes(text)
 		f.stamp, f.size = info.ModTime(), info.Size()
@@ -127,10 +127,10 @@ func (f *File) mark(name string) string {
 
 // What a login by password can fail with; they are for people.
 var (
-	ErrWrong  = errors.New("name and password do not fit")
-	ErrOften  = errors.New("too many wrong passwords: wait ten minutes")
-	ErrNobody = errors.New("nobody can tell whether the password fits: the server that knows does not answer")
-	ErrNoRole = errors.New("you are known, and have no rights here: view.roles in the configuration says who has which")
+	ErrWrong  = errors.New("incorrect user name or password")
+	ErrOften  = errors.New("too many failed login attempts; try again in ten minutes")
+	ErrNobody = errors.New("cannot verify the password because the authentication backend is unavailable; try again later")
+	ErrNoRole = errors.New("your account has no role in the web UI; ask an administrator to add it to web.roles")
 )
 
 // Login begins a session by name and password.
@@ -151,10 +151,10 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request, name, password stri
 	case errors.Is(err, ErrOften):
 		return ErrOften
 	case err != nil:
-		d.o.Log.WarnContext(r.Context(), "nobody can tell who wants to log in to the view", "by", name, "error", err)
+		d.o.Log.WarnContext(r.Context(), "cannot verify web UI login", "by", name, "error", err)
 		return ErrNobody
 	case t.Name == "":
-		d.o.Log.WarnContext(r.Context(), "login to the view refused", "by", name, "peer", r.RemoteAddr)
+		d.o.Log.WarnContext(r.Context(), "web UI login refused", "by", name, "peer", r.RemoteAddr)
 		return ErrWrong
 	case d.o.Roles.of(t) == "":
 		return ErrNoRole

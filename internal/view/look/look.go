@@ -91,7 +91,7 @@ func Open() (*Book, error) {
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(files, "frame.html", "parts.html")
 	if err != nil {
-		return nil, fmt.Errorf("parse the pages of the view: %w", err)
+		return nil, fmt.Errorf("parse web UI templates: %w", err)
 	}
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), ".html")
@@ -103,7 +103,7 @@ func Open() (*Book, error) {
 			page, err = page.ParseFS(files, e.Name())
 		}
 		if err != nil {
-			return nil, fmt.Errorf("parse the page %s: %w", name, err)
+			return nil, fmt.Errorf("parse page template %s: %w", name, err)
 		}
 		b.pages[name] = page
 	}
@@ -121,11 +121,11 @@ func (b *Book) Main(name string, data any) ([]byte, error) { return b.execute(na
 func (b *Book) execute(page, part string, data any) ([]byte, error) {
 	t := b.pages[page]
 	if t == nil {
-		return nil, fmt.Errorf("there is no page %s", page)
+		return nil, fmt.Errorf("unknown page template %s", page)
 	}
 	var out bytes.Buffer
 	if err := t.ExecuteTemplate(&out, part, data); err != nil {
-		return nil, fmt.Errorf("write the page %s: %w", page, err)
+		return nil, fmt.Errorf("render page %s: %w", page, err)
 	}
 	return out.Bytes(), nil
 }

@@ -12,20 +12,20 @@ func (t *telling) act(e *api.Event, about Line) {
 	case "accepted":
 		t.accepted(e)
 	case "expanded":
-		t.row(e, expanded, Of(about, " is an alias: ", into(e), gets(e)))
+		t.row(e, expanded, Of(about, " is an alias for ", into(e)))
 	case "held":
 		t.row(e, held, by(e))
 	case "released", "resumed":
 		t.row(e, released, by(e))
 	case "removed":
-		t.row(e, removed, Of(by(e), ". Nobody was told"))
+		t.row(e, removed, Of(by(e), ". The sender was not notified"))
 	case "bounced":
-		t.row(e, bounced, Of(by(e), ". The sender was told"))
+		t.row(e, bounced, Of(by(e), ". The sender was notified"))
 	case "retried":
-		t.row(e, retried, Of("At once, ", lower(by(e))))
+		t.row(e, retried, Of("Requested ", lower(by(e))))
 	case "rerouted":
 		if len(e.Hosts) == 0 {
-			t.row(e, rerouted, Of("Where the routers say again, ", lower(by(e))))
+			t.row(e, rerouted, Of("Normal routing restored ", lower(by(e))))
 			return
 		}
 		t.row(e, rerouted, Of("To ", Named(strings.Join(e.Hosts, ", ")), ", ", lower(by(e))))
@@ -43,18 +43,18 @@ func (t *telling) accepted(e *api.Event) {
 	if e.ID != t.id && e.Cause != "" {
 		if n := len(t.rows); n > 0 {
 			last := &t.rows[n-1]
-			last.Text = Of(last.Text, ". ", Leading(MessageURL(string(e.ID)), strings.Join(b.To, ", ")), " was told")
+			last.Text = Of(last.Text, ". ", Leading(MessageURL(string(e.ID)), strings.Join(b.To, ", ")), " was notified")
 		}
 		return
 	}
 	text := Of("For ", Some(uint64(len(b.To)), "recipient", "recipients"))
 	switch {
 	case b.ResentOf != "":
-		text = Of(text, ", ", To(MessageURL(string(b.ResentOf)), "another message"), " sent again ", lower(by(e)))
+		text = Of(text, ", ", To(MessageURL(string(b.ResentOf)), "another message"), " resent ", lower(by(e)))
 	case b.Journal:
-		text = Of(text, ", the journal report on ", To(MessageURL(string(e.Cause)), "another message"))
+		text = Of(text, ", as the journal report for ", To(MessageURL(string(e.Cause)), "another message"))
 	case e.Cause != "":
-		text = Of(text, ", a report about ", To(MessageURL(string(e.Cause)), "another message"))
+		text = Of(text, ", as a notification about ", To(MessageURL(string(e.Cause)), "another message"))
 	case b.Client != "":
 		text = Of(text, ", from ", client(b))
 	}
@@ -68,7 +68,7 @@ func client(b *api.Born) Line {
 		l = Of(Named(b.Helo), " [", Named(b.Client), "]")
 	}
 	if b.Login != "" {
-		l = Of(l, " with login ", Named(b.Login))
+		l = Of(l, ", authenticated as ", Named(b.Login))
 	}
 	return l
 }
@@ -76,11 +76,11 @@ func client(b *api.Born) Line {
 func (t *telling) edited(e *api.Event, about Line) {
 	switch {
 	case e.Recipient == "":
-		t.row(e, edited, Of(into(e), " gets it too, ", lower(by(e))))
+		t.row(e, edited, Of(into(e), " added ", lower(by(e))))
 	case len(e.Into) == 0:
-		t.row(e, edited, Of(about, " gets it no more, ", lower(by(e))))
+		t.row(e, edited, Of(about, " removed ", lower(by(e))))
 	default:
-		t.row(e, edited, Of(into(e), " gets it in place of ", about, ", ", lower(by(e))))
+		t.row(e, edited, Of(into(e), " substituted for ", about, " ", lower(by(e))))
 	}
 }
 
@@ -90,13 +90,6 @@ func into(e *api.Event) Line {
 		all = append(all, Named(to))
 	}
 	return list(10, all)
-}
-
-func gets(e *api.Event) string {
-	if len(e.Into) == 1 {
-		return " gets it instead"
-	}
-	return " get it instead"
 }
 
 // by is who did something, and why.

@@ -46,7 +46,7 @@ func summary(c Clock, id mail.MessageID, show *api.Show, f *fates) string {
 		fmt.Fprintf(&b, "%s: %s\n", Visible(written), c.became(one, open[one.address], held, f.partly(one, written)))
 	}
 	if others > 0 {
-		fmt.Fprintf(&b, "This leaves out %s.\n", Some(uint64(others), "more recipient", "more recipients"))
+		fmt.Fprintf(&b, "Not listed: %s.\n", Some(uint64(others), "more recipient", "more recipients"))
 	}
 	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.Called(), id)
 	return b.String()
@@ -76,27 +76,27 @@ func (c Clock) dated(t api.Time) string {
 
 // became is a sentence or two on one recipient.
 func (c Clock) became(f *fate, open *api.Recipient, held, partly bool) string {
-	text := "not delivered yet, it is on its way"
+	text := "not delivered yet, delivery is in progress"
 	switch {
 	case f.state == "delivered":
 		text = "delivered"
 	case f.state == "failed", f.state == "expired", f.state == "bounce_received":
 		text = "not delivered, " + f.why()
 	case !f.open():
-		text = "not delivered, we have stopped it"
+		text = "not delivered, we canceled the delivery"
 	case held, f.state == "held":
 		text = "not delivered yet, we are holding it for review"
 	case f.state == "deferred":
 		text = "not delivered yet, " + f.why()
 	case f.state == "in_doubt":
-		text = "it may have arrived, and we are sending it again to be sure"
+		text = "it may have been delivered, and we are sending it again to be sure"
 	}
 	if partly {
-		text = "delivered to some people at this address; for others " + text
+		text = "delivered to some of the recipients behind this address; for the others: " + text
 	}
 	// What is no reply is an error of our network. A reply about an alias may name who is behind it.
 	if f.last != nil && f.last.Attempted != nil && code.MatchString(f.last.Reply) && f.instead == "" {
-		text += fmt.Sprintf(". The receiving server answered %s: “%s”", c.dated(f.last.At), Visible(f.last.Reply))
+		text += fmt.Sprintf(". The receiving server replied %s: “%s”", c.dated(f.last.At), Visible(f.last.Reply))
 	}
 	if open != nil && open.Due != nil && open.Due.After(c.Now) && f.state == "deferred" && !held {
 		text += ". We will try again " + c.dated(*open.Due)

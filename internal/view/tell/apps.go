@@ -59,14 +59,14 @@ func AppURL(name string) string { return "/app/" + escape(name) }
 // AppsOf tells which applications hear nothing, and what each sends. answered: a node was found that
 // knows them.
 func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
-	out := Apps{Headline: Of("Applications send mail, and hear what becomes of it")}
+	out := Apps{Headline: Of("Applications that use the HTTP API")}
 	for i := range all {
 		a := &all[i]
 		for j := range a.Webhooks {
 			if w := &a.Webhooks[j]; refusesEvents(w) {
 				out.Todo = append(out.Todo, Todo{
-					Class: "failed", What: Of("The webhook ", Named(w.Name), " of ", Named(a.Name), " takes nothing"),
-					Text: Of(": ", lastAnswer(w), ". It is tried again, and nothing is left out."), Link: Of(To(AppURL(a.Name), "See the application")),
+					Class: "failed", What: Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing"),
+					Text: Of(": ", lastAnswer(w), ". Events are retried, and none are skipped."), Link: Of(To(AppURL(a.Name), "View application")),
 				})
 			}
 		}
@@ -78,34 +78,34 @@ func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
 	}
 	switch n := len(out.Todo); {
 	case len(all) == 0 && !answered:
-		out.Headline = Of("No application can send mail here")
-		out.More = Of("The section api of the configuration opens a port for them, and quorumta api key makes a key.")
+		out.Headline = Of("The HTTP API is not enabled")
+		out.More = Of("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
 	case len(all) == 0:
-		out.Headline, out.More = Of("No application has a key"), Of("quorumta api key makes one.")
+		out.Headline, out.More = Of("No application has an API key"), Of("Create a key with “quorumta api key”.")
 	case n == 1:
-		out.Headline = Of("One webhook takes nothing")
+		out.Headline = Of("1 webhook is failing")
 	case n > 1:
-		out.Headline = Of(Word(n), " webhooks take nothing")
+		out.Headline = Of(n, " webhooks are failing")
 	}
 	return out
 }
 
 // AppOf tells what an application sends, and why it hears nothing.
 func AppOf(c Clock, a *AppKnown) App {
-	out := App{Headline: Of(Named(a.Name), " hears what becomes of its mail"), Others: a.Suppressed - len(a.Suppressions)}
+	out := App{Headline: Of(Named(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
 	if len(a.Webhooks) == 0 {
-		out.Headline, out.More = Of(Named(a.Name), " has no webhook"), Of("It may ask for events itself.")
+		out.Headline, out.More = Of(Named(a.Name), " has no webhook"), Of("The application can poll the API for delivery events instead.")
 	}
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
-		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Answer: lastAnswer(w), State: State("Takes events/delivered")}
+		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Answer: lastAnswer(w), State: State("OK/delivered")}
 		switch {
 		case w.At == nil:
-			row.State, row.At = State("Waits for the first event/next"), "–"
+			row.State, row.At = State("No events yet/next"), "–"
 		case refusesEvents(w):
-			row.State = State("Takes nothing/failed")
-			out.Headline = Of("The webhook ", Named(w.Name), " of ", Named(a.Name), " takes nothing")
-			out.More = Of(Named(w.Host), ": ", lastAnswer(w), ". It is tried again, and nothing is left out.")
+			row.State = State("Failing/failed")
+			out.Headline = Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing")
+			out.More = Of(Named(w.Host), ": ", lastAnswer(w), ". Events are retried, and none are skipped.")
 		}
 		if w.At != nil {
 			row.At = c.At(w.At.Time)
@@ -113,8 +113,8 @@ func AppOf(c Clock, a *AppKnown) App {
 		out.Webhooks = append(out.Webhooks, row)
 	}
 	sent, failed := a.mail()
-	out.Facts = []Fact{{"Sent in 24 hours", sent}, {"Failed", failed}, {"Keys", Of(a.Keys)}}
-	out.Acts = []Button{{Name: "See its messages", To: SearchURL("app:" + a.Name)}, {Name: "See what failed", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
+	out.Facts = []Fact{{"Sent in the last 24 hours", sent}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
+	out.Acts = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
 	for i := range a.Suppressions {
 		x := &a.Suppressions[i]
 		row := SuppressionRow{Plain: x.Address, Address: Of(Leading(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
@@ -163,7 +163,7 @@ func (a *AppKnown) hears() Line {
 			return Of(Named(w.Name), ": ", lastAnswer(w))
 		}
 	}
-	return Of(Some(uint64(len(a.Webhooks)), "takes events", "take events"))
+	return Of(Some(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
 }
 
 // refusesEvents reports whether a webhook did not take what was posted last.

@@ -19,18 +19,18 @@ func TestApplications(t *testing.T) {
 		app        AppKnown
 		list, page string
 	}{
-		{app(silent), "One webhook takes nothing", "The webhook orders of shop takes nothing | shop.example: connection refused. It is tried again, and nothing is left out."},
-		{app(takes, refuses), "One webhook takes nothing", "The webhook orders of shop takes nothing | shop.example: 500 <b>no</b>. It is tried again, and nothing is left out."},
-		{app(takes), "Applications send mail, and hear what becomes of it", "shop hears what becomes of its mail | "},
-		{app(api.ApplicationWebhook{Name: "new"}), "Applications send mail, and hear what becomes of it", "shop hears what becomes of its mail | "},
-		{app(), "Applications send mail, and hear what becomes of it", "shop has no webhook | It may ask for events itself."},
+		{app(silent), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: connection refused. Events are retried, and none are skipped."},
+		{app(takes, refuses), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 500 <b>no</b>. Events are retried, and none are skipped."},
+		{app(takes), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
+		{app(api.ApplicationWebhook{Name: "new"}), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
+		{app(), "Applications that use the HTTP API", "shop has no webhook | The application can poll the API for delivery events instead."},
 	} {
 		list, page := AppsOf(noon(), []AppKnown{x.app}, true), AppOf(noon(), &x.app)
 		if got := page.Headline.String() + " | " + page.More.String(); got != x.page || list.Headline.String() != x.list {
 			t.Errorf("%q and %q, want %q and %q", list.Headline, got, x.list, x.page)
 		}
 	}
-	for answered, want := range map[bool]string{true: "No application has a key", false: "No application can send mail here"} {
+	for answered, want := range map[bool]string{true: "No application has an API key", false: "The HTTP API is not enabled"} {
 		if got := AppsOf(noon(), nil, answered).Headline.String(); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}

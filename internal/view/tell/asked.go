@@ -10,14 +10,14 @@ type kind struct{ before, after string }
 
 // kinds are those by the state in a search.
 var kinds = map[string]kind{
-	"open": {"", " in the queue"}, "ended": {"ended ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
+	"open": {"", " in the queue"}, "ended": {"completed ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
 	"in-doubt": {"", " in doubt"}, "held": {"held ", ""}, "delivered": {"delivered ", ""}, "failed": {"failed ", ""}, "expired": {"expired ", ""},
 	"bounced": {"bounced ", ""}, "removed": {"removed ", ""},
 }
 
 // prepositions are how keys of a search stand in a sentence. Those without a word are told elsewhere
 // on the page.
-var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " of ", "app": " of ", "since": "", "until": ""}
+var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "app": " from application ", "since": "", "until": ""}
 
 var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
 
@@ -25,7 +25,7 @@ var clock = regexp.MustCompile(`^\d{1,2}:\d\d$`)
 // stays as it was typed.
 func describeSearch(query string) (k kind, about Line) {
 	if strings.Contains(query, `"`) {
-		return k, Of(" for ", Named(query))
+		return k, Of(" matching ", Named(query))
 	}
 	var rest []string
 	for _, word := range strings.Fields(query) {
@@ -43,7 +43,7 @@ func describeSearch(query string) (k kind, about Line) {
 		}
 	}
 	if len(rest) > 0 {
-		about = Of(" for ", Named(strings.Join(rest, " ")), about)
+		about = Of(" matching ", Named(strings.Join(rest, " ")), about)
 	}
 	return k, about
 }
@@ -60,7 +60,7 @@ func these(n uint64, query string) Line {
 	number, noun := Count(n), "messages"
 	switch n {
 	case 0:
-		number, noun = "No", "message"
+		number, noun = "No", "messages"
 	case 1:
 		noun = "message"
 	}

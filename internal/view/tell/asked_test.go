@@ -4,9 +4,9 @@ import "testing"
 
 func TestASearchIsASentence(t *testing.T) {
 	for query, want := range map[string]string{
-		"is:held": "No held message", "is:in-doubt": "No message in doubt", "is:open to:x.example": "No message in the queue to x.example", "is:failed since:1d": "No failed message",
-		"maria@x.example": "No message for maria@x.example", "9:30 from:a@x.example": "No message around 9:30 from a@x.example", `"mailbox is full" is:open`: `No message for "mailbox is full" is:open`,
-		"-is:delivered": "No message for -is:delivered", "login:lena host:mx": "No message for host:mx of lena", "to:": "No message for to:", "is:held is:due": "No held message for is:due",
+		"is:held": "No held messages", "is:in-doubt": "No messages in doubt", "is:open to:x.example": "No messages in the queue to x.example", "is:failed since:1d": "No failed messages",
+		"maria@x.example": "No messages matching maria@x.example", "9:30 from:a@x.example": "No messages around 9:30 from a@x.example", `"mailbox is full" is:open`: `No messages matching "mailbox is full" is:open`,
+		"-is:delivered": "No messages matching -is:delivered", "login:lena host:mx": "No messages matching host:mx from user lena", "to:": "No messages matching to:", "is:held is:due": "No held messages matching is:due",
 	} {
 		if got := these(0, query).String(); got != want {
 			t.Errorf("%s: %q, want %q", query, got, want)

@@ -28,7 +28,7 @@ type AuditRow struct {
 }
 
 // auditDays are the times that can be chosen: their names in URLs, on buttons, and in the headline.
-var auditDays = []struct{ day, button, words string }{{"", "All", ""}, {"today", "Today", " today"}, {"yesterday", "Yesterday", " yesterday"}}
+var auditDays = []struct{ day, button, words string }{{"", "All", ""}, {"today", "Today", " for today"}, {"yesterday", "Yesterday", " for yesterday"}}
 
 // AuditOf lists acts. day is "", "today" or "yesterday"; words have narrowed them.
 func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
@@ -37,7 +37,7 @@ func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 	for _, d := range auditDays {
 		out.Days = append(out.Days, Filter{Name: d.button, To: page(d.day), Here: d.day == day})
 		if d.day == day {
-			out.Headline = Of("What operators did", d.words)
+			out.Headline = Of("Audit log", d.words)
 		}
 	}
 	last := ""
@@ -49,11 +49,11 @@ func AuditOf(c Clock, day, words string, all *api.Audit) Audit {
 		out.Rows = append(out.Rows, row)
 	}
 	if all.More {
-		out.On = []Button{{Name: "Go on with older ones", To: page(day) + "&before=" + escape(all.Acts[len(all.Acts)-1].At.UTC().Format(TimeInURL))}}
+		out.On = []Button{{Name: "Show older", To: page(day) + "&before=" + escape(all.Acts[len(all.Acts)-1].At.UTC().Format(TimeInURL))}}
 	}
-	out.Note = Of("All nodes have this record, and nobody can change it. An act is kept for 400 days, unless thousands come after it.")
+	out.Note = Of("The audit log is replicated to all nodes and cannot be edited. Entries are retained for 400 days, or less if thousands of newer entries follow.")
 	if len(all.Missing) > 0 {
-		out.Note = Of("Something may be missing: ", Named(strings.Join(all.Missing, "; ")), ". ", out.Note)
+		out.Note = Of("Results may be incomplete: ", Named(strings.Join(all.Missing, "; ")), ". ", out.Note)
 	}
 	return out
 }
@@ -63,19 +63,19 @@ const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
 
 // done are what commands do, as it is said afterwards.
 var done = map[string]string{
-	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from a backup",
-	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Sent again",
+	"queue hold": "Held", "queue release": "Released", "queue retry": "Retried", "queue remove": "Removed", "queue resume": "Released from restore hold",
+	"queue bounce": "Bounced", "queue reroute": "Rerouted", "queue edit": "Edited the recipients of", "queue resend": "Resent",
 	"site suspend": "Suspended", "site resume": "Resumed", "site reroute": "Rerouted the domain", "read content": "Read the content of",
-	"cluster drain": "Stopped", "cluster remove": "Removed the node", "cluster transfer": "Handed a shard to", "cluster backup": "Began a backup",
-	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Took back", "cluster token": "Drew a token", "cluster certificate issue": "Issued a certificate for",
-	"cluster access revoke": "Took all rights from", "view": "Drew a link into this view", "lift": "Lifted the suppression of",
+	"cluster drain": "Stopped", "cluster remove": "Removed node", "cluster transfer": "Transferred shard leadership to", "cluster backup": "Started a backup",
+	"cluster config push": "Pushed", "cluster config confirm": "Confirmed", "cluster config back": "Rolled back", "cluster token": "Created a token", "cluster certificate issue": "Issued a certificate for",
+	"cluster access revoke": "Revoked access for", "view": "Created a web UI login link", "lift": "Removed the suppression of",
 }
 
 func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 	row := AuditRow{Time: c.Exactly(a.At.Time), Node: a.Node, Who: Of(Named(a.By)), What: Of(Quoted(a.What))}
 	switch verb := done[a.What]; {
 	case a.What == "site reroute" && a.How == "" && a.Error == "":
-		row.What = Of("Ended the rerouting of")
+		row.What = Of("Restored normal routing for")
 	case verb != "" && (a.Error == "" || a.Count > 0):
 		row.What = Of(verb)
 	}
@@ -95,7 +95,7 @@ func auditRow(c Clock, a *api.AuditedAct) AuditRow {
 		if shown := touched[:min(len(touched), fewNames)]; len(shown) == a.Count && a.Count > 0 {
 			row.What = Of(row.What, ": ", list(fewNames, shown))
 		} else if len(shown) > 0 {
-			row.What = Of(row.What, ", among them ", list(fewNames, shown))
+			row.What = Of(row.What, ", including ", list(fewNames, shown))
 		}
 	case len(touched) > 0:
 		row.What = Of(row.What, " ", list(fewNames, touched))

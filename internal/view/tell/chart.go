@@ -50,9 +50,9 @@ const (
 	sentOut   series = "Delivered"
 	deferrals series = "Deferred"
 	failures  series = "Failed"
-	refusals  series = "Refused"
-	halfTime  series = "Half within"
-	mostTime  series = "95 % within"
+	refusals  series = "Rejected"
+	halfTime  series = "Median"
+	mostTime  series = "p95"
 )
 
 // value is that of a point; known is false where it has none.
@@ -226,15 +226,15 @@ func (f *frame) totals(all ...series) string {
 	}
 	text := strings.Join(parts, ", ") + "."
 	if _, most, at := f.sum(all[0]); most > 0 {
-		text += " Most " + strings.ToLower(string(all[0])) + " " + f.clock.In(at) + ": " + Count(most) + "."
+		text += " Peak: " + Count(most) + " " + strings.ToLower(string(all[0])) + " " + f.clock.In(at) + "."
 	}
 	return text
 }
 
 func (f *frame) counts(title string, all ...series) *Chart {
-	unit := " an hour"
+	unit := " per hour"
 	if f.step == time.Minute {
-		unit = " a minute"
+		unit = " per minute"
 	}
 	chart := f.draw(title+unit, linear, all...)
 	chart.Sentence = f.totals(all...)
@@ -247,12 +247,12 @@ func (f *frame) queue() *Chart {
 	const long = 20
 	title := "Messages in the queue"
 	if f.step > time.Minute {
-		title += ", at the fullest of each hour"
+		title += " (hourly maximum)"
 	}
 	chart := f.draw(title, linear, queued)
-	chart.Sentence = "None was waiting when it was counted."
+	chart.Sentence = "The queue was empty in every sample."
 	if _, most, at := f.sum(queued); most > 0 {
-		chart.Sentence = "Most " + f.clock.In(at) + ": " + Count(most) + "."
+		chart.Sentence = "Peak: " + Count(most) + " " + f.clock.In(at) + "."
 	}
 	now, _ := queued.value(&f.points[len(f.points)-1])
 	length := func(i int) (uint64, bool) { return queued.value(&f.points[i]) }
@@ -264,7 +264,7 @@ func (f *frame) queue() *Chart {
 				}
 				n, _ = length(i - 1)
 			}
-			chart.Sentence += " It began to grow " + f.clock.In(f.points[i+1].At.Time) + "."
+			chart.Sentence += " The queue started growing " + f.clock.In(f.points[i+1].At.Time) + "."
 			break
 		}
 	}
@@ -280,10 +280,10 @@ func (f *frame) flow(of string) *Chart {
 }
 
 func (f *frame) times(total *api.Counts) *Chart {
-	chart := f.draw("Time until delivery", doubling, halfTime, mostTime)
+	chart := f.draw("Delivery latency", doubling, halfTime, mostTime)
 	chart.Sentence = "Nothing was delivered."
 	if _, most, at := f.sum(halfTime); most > 0 {
-		chart.Sentence = "Half within " + Took(uint64(total.HalfWithinMS)) + ", 95 % within " + Took(uint64(total.MostWithinMS)) + "."
+		chart.Sentence = "Median " + Took(uint64(total.HalfWithinMS)) + ", p95 " + Took(uint64(total.MostWithinMS)) + "."
 		if most > uint64(total.HalfWithinMS) {
 			chart.Sentence += " Slowest " + f.clock.In(at) + "."
 		}

@@ -31,7 +31,7 @@ func TestChartHasScaleAndValues(t *testing.T) {
 		}
 	}), false).Charts
 	queue, flow, times := all[0], all[1], all[3]
-	if queue.Scale != [3]string{"120,000", "60,000", "0"} || queue.Sentence != "Most at 9:59: 100,020. It began to grow at 9:40." {
+	if queue.Scale != [3]string{"120,000", "60,000", "0"} || queue.Sentence != "Peak: 100,020 at 9:59. The queue started growing at 9:40." {
 		t.Errorf("%q, %q", queue.Scale, queue.Sentence)
 	}
 	if newest, oldest := queue.Steps[0], queue.Steps[59]; newest.At != "9:59, so far" || newest.Values[0] != "100,020" || oldest.Values[0] != "–" || strings.Count(queue.Open, "M") != 1 {
@@ -58,7 +58,7 @@ func TestWhatIsUnusualIsNamed(t *testing.T) {
 		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, HalfWithinMS: took}, Before: &api.Counts{Recipients: before, HalfWithinMS: tookBefore}}
 	}
 	rows := []api.TopRow{row("more", 900, 300, 80, 20), row("slower", 500, 400, 5120, 640), row("few", 9, 1, 2560, 1280)}
-	for by, want := range map[string]string{"app": "more sends more than the day before", "domain": "slower is slower than the day before"} {
+	for by, want := range map[string]string{"app": "more sent more than in the previous day", "domain": "slower is slower than in the previous day"} {
 		if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: by, Last: "day"}, &api.Top{Rows: rows}).Todo; len(todo) != 1 || todo[0].What.String() != want {
 			t.Errorf("by %s: %+v", by, todo)
 		}

@@ -31,8 +31,8 @@ func spansOf(last string, to func(last string) string) (list []Filter, words str
 
 // whose say whose mail it is, and by which key a search finds it.
 var whose = map[string]struct{ words, key string }{
-	"domain": {"Mail to ", "to"}, "host": {"Mail by the host ", "host"}, "client": {"Mail of the client ", "client"},
-	"login": {"Mail of the login ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail of the application ", "app"},
+	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
+	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
 }
 
 // ChartsURL is the page with the charts of a name; of all mail without one.
@@ -49,16 +49,16 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	var during string
 	out.Spans, during = spansOf(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
 	out.Headline = Of("All mail in ", during)
-	out.Acts = []Button{{Name: "Who sent most", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "What was refused", To: SearchURL("is:refused")}}
+	out.Acts = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
 	if w, named := whose[q.Of]; named {
 		term := Term(w.key, q.Name)
 		out.Headline = Of(w.words, Named(spelt(q.Name)), " in ", during)
-		out.Acts = []Button{{Name: "See the messages", To: SearchURL(term)}}
+		out.Acts = []Button{{Name: "View messages", To: SearchURL(term)}}
 		if q.Of != "host" {
-			out.Acts = append(out.Acts, Button{Name: "What was refused", To: SearchURL(term + " is:refused")})
+			out.Acts = append(out.Acts, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
 		}
 		if q.Of == "domain" || q.Of == "host" {
-			out.Acts = append(out.Acts, Button{Name: "See the site", To: SiteURL(q.Name)})
+			out.Acts = append(out.Acts, Button{Name: "View destination", To: SiteURL(q.Name)})
 		} else if may {
 			out.Acts = append(out.Acts, suspends(term)...)
 		}
@@ -66,15 +66,15 @@ func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
 	f := frameOf(c, data)
 	out.Charts = []*Chart{f.queue(), f.flow(q.Of), f.counts("Deferred and failed recipients", deferrals, failures), f.times(&data.Total)}
 	if q.Of != "host" {
-		out.Charts = append(out.Charts, f.counts("Refusals", refusals))
+		out.Charts = append(out.Charts, f.counts("Rejections", refusals))
 	}
-	out.Note = Of("Counted at ", c.Exactly(data.AsOf.Time), ". The last bar is hollow: its time is not over. Times until delivery are rounded up, to twice as much at most.", partial(data.Partial))
+	out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partial(data.Partial))
 	return out
 }
 
 func partial(is bool) string {
 	if is {
-		return " At times there were too many names to count them all: small numbers may be too low."
+		return " Some intervals had too many distinct names to track, so small counts may be too low."
 	}
 	return ""
 }
@@ -87,7 +87,7 @@ func day(c Clock, of string, data *api.Chart) *Chart {
 	}
 	f := frameOf(c, data)
 	chart := f.flow(of)
-	chart.Sentence += " Counted at " + c.Exactly(data.AsOf.Time) + "."
+	chart.Sentence += " Data as of " + c.Exactly(data.AsOf.Time) + "."
 	return chart
 }
 
@@ -98,7 +98,7 @@ func outcomes(data *api.Chart) (all []Outcome) {
 	}
 	t := &data.Total
 	if t.HalfWithinMS > 0 {
-		all = append(all, Outcome{delivered, Of("half within ", Took(uint64(t.HalfWithinMS)), ", 95 % within ", Took(uint64(t.MostWithinMS)))})
+		all = append(all, Outcome{delivered, Of("with a median latency of ", Took(uint64(t.HalfWithinMS)), ", p95 ", Took(uint64(t.MostWithinMS)))})
 	}
 	if t.Failed > 0 {
 		all = append(all, Outcome{hasFailed, Of("for ", To(SearchURL("is:failed since:1d"), Some(t.Failed, "recipient", "recipients")))})

@@ -104,11 +104,11 @@ func (c Clock) Called() string {
 	offset = offset[:1] + strings.TrimPrefix(offset[1:], "0")
 	if name == "UTC" || name == "Local" || name == "" {
 		if offset == "+0" {
-			return "Times are UTC."
+			return "Times are in UTC."
 		}
-		return "Times are UTC" + offset + "."
+		return "Times are in UTC" + offset + "."
 	}
-	return "Times are " + strings.ReplaceAll(name, "_", " ") + "’s, UTC" + offset + "."
+	return "Times are in " + strings.ReplaceAll(name, "_", " ") + " time, UTC" + offset + "."
 }
 
 // Ago is how long something has lasted, as "2 h 51 min".
@@ -155,17 +155,6 @@ func Some(n uint64, one, many string) string {
 
 // Messages counts messages.
 func Messages(n uint64) string { return Some(n, "message", "messages") }
-
-// small are numbers that stand as words at the beginning of a sentence.
-var small = []string{"No", "One", "Two", "Three", "Four", "Five", "Six", "Seven", "Eight", "Nine", "Ten", "Eleven", "Twelve"}
-
-// Word is a number at the beginning of a sentence.
-func Word(n int) string {
-	if n < len(small) {
-		return small[n]
-	}
-	return Count(uint64(n))
-}
 
 // Size is a length in bytes: "18 KB".
 func Size(n int64) string {

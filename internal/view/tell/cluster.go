@@ -54,26 +54,26 @@ var troubles = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
 func NodesOf(c Clock, s *api.Status) []Node {
 	var rows []Node
 	for _, n := range s.Nodes {
-		row := Node{Name: n.Name, State: State("Works/delivered"), Leads: leads(n.Leads), Free: "–", Version: cmp.Or(n.Version, "–")}
+		row := Node{Name: n.Name, State: State("Up/delivered"), Leads: leads(n.Leads), Free: "–", Version: cmp.Or(n.Version, "–")}
 		if n.Free > 0 {
 			row.Free = Size(int64(n.Free))
 		}
 		switch {
 		case !n.Alive:
-			row.State, row.Free = State("Gone/failed"), "–"
+			row.State, row.Free = State("Down/failed"), "–"
 			for _, a := range s.Alarms {
 				if a.Name == NodeGone && strings.Contains(a.What, n.Name+" ") {
 					row.Since = " " + c.Since(a.Since.Time)
 				}
 			}
 		case n.Leaving:
-			row.State = State("Leaves/deferred")
+			row.State = State("Leaving/deferred")
 		case n.Draining:
-			row.State = State("Stops/deferred")
+			row.State = State("Draining/deferred")
 		case n.Low:
 			row.State = State("Disk full/failed")
 		case n.SlowDisk:
-			row.State = State("Disk slow/deferred")
+			row.State = State("Slow disk/deferred")
 		}
 		row.Stop = mayStop(s, n)
 		rows = append(rows, row)
@@ -84,17 +84,21 @@ func NodesOf(c Clock, s *api.Status) []Node {
 	return rows
 }
 
+// leads lists shards by ID. It includes the noun, so that the IDs cannot be mistaken for counts.
 func leads(shards []uint16) string {
-	if len(shards) == 0 {
-		return "none"
+	switch len(shards) {
+	case 0:
+		return "no shards"
+	case 1:
+		return fmt.Sprint("shard ", shards[0])
 	}
-	return strings.Trim(strings.ReplaceAll(fmt.Sprint(shards), " ", ", "), "[]")
+	return "shards " + strings.Trim(strings.ReplaceAll(fmt.Sprint(shards), " ", ", "), "[]")
 }
 
 // mayStop says whether a node can be missed now.
 func mayStop(s *api.Status, n api.Node) string {
 	if !n.Alive {
-		return "It is gone already"
+		return "Already down"
 	}
 	if why := s.Needs(n.Name); why != "" {
 		return "No: " + why
@@ -110,7 +114,7 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
 		switch {
-		case n.State.Word() == "Gone":
+		case n.State.Word() == "Down":
 			gone = append(gone, Piece{Text: n.Name})
 		case n.Stop == "Yes":
 			yes = append(yes, Piece{Text: n.Name})
@@ -123,25 +127,25 @@ func ClusterOf(c Clock, s *api.Status, may bool) Cluster {
 	}
 	switch {
 	case len(no) == 0 && len(yes) > 1:
-		out.Headline = Of("Any node may be stopped, one at a time")
-		out.More = Of("The others do its work meanwhile. Wait until it is back and has caught up before you stop the next.")
+		out.Headline = Of("Any one node can be stopped safely")
+		out.More = Of("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
 	case len(yes) > 0:
-		out.Headline = Of(list(9, yes), " may be stopped, ", list(9, no), " may not")
-		out.More = Of("Without it mail would wait: ", why, ".")
+		out.Headline = Of(list(9, yes), " can be stopped safely, but ", list(9, no), " cannot")
+		out.More = Of("Stopping a required node would interrupt mail flow: ", why, ".")
 	case len(no) > 0:
-		out.Headline = Of("No node may be stopped")
-		out.More = Of("Mail would wait: ", why, ".")
+		out.Headline = Of("No node can be stopped safely")
+		out.More = Of("Stopping a node would interrupt mail flow: ", why, ".")
 		if len(gone) > 0 {
-			out.More = Of("Start ", list(9, gone), " first. Mail would wait: ", why, ".")
+			out.More = Of("Start ", list(9, gone), " first. Stopping another node would interrupt mail flow: ", why, ".")
 		}
 	default:
-		out.Headline = Of("No node answers")
+		out.Headline = Of("No node is responding")
 	}
 	for _, a := range s.Alarms {
 		out.Alarms = append(out.Alarms, alarmed(c, s, &a))
 	}
 	for _, z := range s.Zones {
-		out.Zones = append(out.Zones, Of("Without zone ", z.Name, ": "+z.Without(len(s.Shards))+"."))
+		out.Zones = append(out.Zones, Of("If zone ", z.Name, " fails: "+z.Without(len(s.Shards))+"."))
 	}
 	for _, sh := range s.Shards {
 		out.Shards = append(out.Shards, shardOf(s, &sh))
@@ -155,11 +159,11 @@ func alarmed(c Clock, s *api.Status, a *api.Alarm) Todo {
 	if a.Urgent || a.Name == NodeGone {
 		t.Class = "failed"
 	}
-	t.Text = Of(" ", c.Since(a.Since.Time))
+	t.Text = Of(" (", c.Since(a.Since.Time))
 	if a.Node != "" && a.Name != NodeGone && len(s.Nodes) > 1 {
-		t.Text = Of(t.Text, ", says ", a.Node)
+		t.Text = Of(t.Text, ", reported by ", a.Node)
 	}
-	t.Text = Of(t.Text, ".")
+	t.Text = Of(t.Text, ").")
 	return t
 }
 
@@ -174,9 +178,9 @@ func shardOf(s *api.Status, sh *api.Shard) Shard {
 		names = append(names, r.Node)
 		switch {
 		case gone[r.Node]:
-			late = append(late, r.Node+" is gone")
+			late = append(late, r.Node+" is down")
 		case !r.Follows(sh):
-			late = append(late, fmt.Sprintf("%s by %s entries", r.Node, Count(sh.Applied-r.Applied)))
+			late = append(late, fmt.Sprintf("%s is %s log entries behind", r.Node, Count(sh.Applied-r.Applied)))
 		}
 	}
 	row.Replicas, row.Behind = strings.Join(names, ", "), cmp.Or(strings.Join(late, ", "), "none")

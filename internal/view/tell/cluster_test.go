@@ -30,10 +30,10 @@ func cluster(gone, late string) *api.Status {
 
 func TestMayANodeBeStopped(t *testing.T) {
 	for _, x := range []struct{ gone, late, want string }{
-		{"", "", "Any node may be stopped, one at a time"},
-		{"n3", "", "No node may be stopped"},
+		{"", "", "Any one node can be stopped safely"},
+		{"n3", "", "No node can be stopped safely"},
 		// With n2 behind, n1 and n3 are the majority that is up to date.
-		{"", "n2", "n2 may be stopped, n1 and n3 may not"},
+		{"", "n2", "n2 can be stopped safely, but n1 and n3 cannot"},
 	} {
 		if got := ClusterOf(noon(), cluster(x.gone, x.late), true).Headline.String(); got != x.want {
 			t.Errorf("gone %q, late %q: %q, want %q", x.gone, x.late, got, x.want)
@@ -45,7 +45,7 @@ func TestMayANodeBeStopped(t *testing.T) {
 func TestMayTheLastNodeOfAZoneBeStopped(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
-	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 may be stopped, n3 may not" || got.More.String() != "Without it mail would wait: new mail has to be in two zones." {
+	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail has to be in two zones." {
 		t.Errorf("%q, %q", got.Headline, got.More)
 	}
 }
@@ -60,9 +60,9 @@ func TestIsMailAllRight(t *testing.T) {
 	alone := cluster("n3", "")
 	alone.Shards[0].OneZone, alone.Shards[1].OneZone = true, true
 	for want, s := range map[string]*api.Status{
-		"No new mail is accepted: no other zone keeps up": alone,
-		"Mail flows.": cluster("", ""), "No mail is accepted: n2 and n3 are gone": headless, "Mail to shard 2 waits: n2 is gone": one,
-		"Mail is accepted, and does not move": stuck, "Nobody knows whether mail flows: the cluster does not answer": nil,
+		"The cluster is not accepting new mail: it cannot replicate to a second zone": alone,
+		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
+		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
 	} {
 		o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
 		if got := o.Headline.String(); got != want {
@@ -78,11 +78,11 @@ func TestWhatIsMissingIsSaid(t *testing.T) {
 	for _, n := range o.Notes {
 		notes = append(notes, n.String())
 	}
-	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards do not answer") || !strings.Contains(got, "n3 does not answer") || len(o.Figures) > 0 || o.Nowhere != "It is being counted." {
+	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.Nowhere != "Counting queued mail…" {
 		t.Errorf("%q, %v, %q", got, o.Figures, o.Nowhere)
 	}
 	f := FoundOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
-	if got := f.Headline.String() + " " + f.Complete.String(); !strings.Contains(got, "not all have answered") || !strings.Contains(got, "shard 2: no answer") {
+	if got := f.Headline.String() + " " + f.Complete.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("a search that lacks a shard says %q", got)
 	}
 	site := SiteOf(noon(), &SiteKnown{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
@@ -124,7 +124,7 @@ func TestSitesAreTheClusters(t *testing.T) {
 	for _, x := range SitesOf(noon(), all, nil, true).Todo {
 		todo = append(todo, x.What.String()+x.Text.String())
 	}
-	want := "mx.x.example refuses connections. At least 7 messages wait. Next attempt at 12:06.|Mail by the site mx.x.example is suspended by tom since 9:00: they move"
+	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06.|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
 	if got := strings.Join(todo, "|"); got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -27,10 +27,10 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 	out := Configurations{Headline: Of("Configuration")}
 	switch u := status.Unconfirmed; {
 	case u != nil && u.TakenBack != "":
-		out.Headline, out.More = Of("Configuration ", u.Number, " was taken back"), Of("Why: ", Named(u.TakenBack), ".")
+		out.Headline, out.More = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Named(u.TakenBack), ".")
 	case u != nil:
-		out.Headline, out.Waits = Of("Configuration ", u.Number, " waits to be confirmed"), u.Number
-		out.More = Of(fmt.Sprintf("It takes itself back %s, and before if more than %.0f %% of recipients are refused or %.0f %% of first attempts fail.",
+		out.Headline, out.Waits = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
+		out.More = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients are rejected or more than %.0f%% of first delivery attempts fail.",
 			c.In(u.Until.Time), 100*u.Most.Refused, 100*u.Most.Undelivered))
 	}
 	for _, p := range slices.Backward(status.Configurations) {
@@ -74,21 +74,21 @@ type DiffLine struct{ Class, Text string }
 
 // ForecastOf tells a forecast.
 func ForecastOf(c Clock, f *api.Forecast) Forecast {
-	out := Forecast{Summary: "Played " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
+	out := Forecast{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
 	switch {
 	case f.Changed > 0:
 		out.Headline = Of(Some(uint64(f.Changed), "decision", "decisions"), " would change")
 	case f.Decisions == 0:
-		out.Headline = Of("No mail of that time is on record")
+		out.Headline = Of("No mail was recorded in this period")
 	case f.Unknown > 0:
-		out.Headline = Of("Nothing would change that the record can tell")
+		out.Headline = Of("No changes found, but some decisions cannot be predicted")
 	default:
 		out.Headline = Of("Nothing would change for this mail")
 	}
 	for _, section := range []struct {
 		title, class string
 		list         []api.Effect
-	}{{"What would change", "deferred", f.Changes}, {"What nobody can tell", "doubt", f.Unknowns}} {
+	}{{"What would change", "deferred", f.Changes}, {"What cannot be predicted", "doubt", f.Unknowns}} {
 		told := Effects{Title: section.title}
 		for i := range section.list {
 			told.List = append(told.List, effectOf(c, &section.list[i], section.class))
@@ -111,7 +111,7 @@ func effectOf(c Clock, e *api.Effect, class string) Effect {
 		d := &e.Examples[i]
 		link := Leading(MessageURL(d.ID), d.ID)
 		if d.ID == "" {
-			link = To("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "refused "+c.In(d.At.Time))
+			link = To("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "rejected "+c.In(d.At.Time))
 		}
 		out.Examples = append(out.Examples, Of(link, " ", Named(d.Words(e.Kind))))
 	}

@@ -20,7 +20,7 @@ func TestWhatCameBackIsShown(t *testing.T) {
 		t.Errorf("rows %v, recipients %v", m.Rows, m.Recipients)
 	}
 	page := fmt.Sprint(m.Headline, m.Facts, m.Answer)
-	for _, want := range []string{"Bounced later for", "not delivered", "The receiving server answered", "Journal"} {
+	for _, want := range []string{"Bounced after delivery for", "not delivered", "The receiving server replied", "Journal"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("%q is not in %s", want, page)
 		}

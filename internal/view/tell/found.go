@@ -51,14 +51,14 @@ type Hint struct{ Typed, To, Finds string }
 
 // hints are for who has typed nothing yet.
 var hints = []Hint{
-	{"maria@campus.example", "", "sender or recipient, also before an alias"},
-	{"campus.example", "", "a domain or a host"},
-	{"192.0.2.14", "", "a client or a host"},
-	{"<inv-2217@shop.example>", "", "a Message-ID; the id of the queue finds its message, too"},
-	{"9:30", "", "accepted around then; also wed, 12-16 14:00..15:00"},
-	{`"mailbox is full"`, "", "words of the subject or of an answer"},
-	{"partner.example is:refused", "", "what was refused at the door, and why"},
-	{"from:shop.example -is:delivered since:2d", "", "keys: to from subject host reply client login app tag is since until; - leaves out"},
+	{"maria@campus.example", "", "Sender or recipient address, including the address before alias expansion"},
+	{"campus.example", "", "Domain or host name"},
+	{"192.0.2.14", "", "IP address of a client or next hop"},
+	{"<inv-2217@shop.example>", "", "Message-ID header; you can also enter a queue ID"},
+	{"9:30", "", "Mail accepted around that time; other forms are “wed” and “12-16 14:00..15:00”"},
+	{`"mailbox is full"`, "", "Words in the subject or in a server’s reply"},
+	{"partner.example is:refused", "", "Mail that was rejected during the SMTP session, with the reason"},
+	{"from:shop.example -is:delivered since:2d", "", "Filters: to, from, subject, host, reply, client, login, app, tag, is, since, until. A leading “-” excludes matches"},
 }
 
 // found are the states as searches and their answers have them, in the order of filters.
@@ -82,10 +82,10 @@ func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 	switch {
 	case n == 0 && s.Cursor == "":
 		if len(s.Missing) > 0 {
-			out.Headline = Of(out.Headline, " so far: not all have answered")
+			out.Headline = Of(out.Headline, " so far: some shards did not respond")
 		}
 	case s.Cursor != "":
-		out.Headline = Of("The newest ", these(n, query))
+		out.Headline = Of("The latest ", these(n, query))
 		if n == 0 {
 			out.Headline = Of(these(n, query), " so far")
 		}
@@ -97,18 +97,18 @@ func FoundOf(c Clock, query string, s *api.Search, may bool) Found {
 		out.Rows = append(out.Rows, row(c, m))
 	}
 	if len(s.Understood) > 0 {
-		out.Notes = append(out.Notes, Of("Looked for: ", Named(strings.Join(s.Understood, "; "))))
+		out.Notes = append(out.Notes, Of("Searched for: ", Named(strings.Join(s.Understood, "; "))))
 	}
 	out.Filters = filters(query, counts, int(n), s.Cursor != "")
 	if n > 0 {
 		if may {
-			out.Acts = append(out.Acts, Button{Name: "Do something with these…", To: "/act?q=" + escape(query)})
+			out.Acts = append(out.Acts, Button{Name: "Bulk actions…", To: "/act?q=" + escape(query)})
 			out.Acts = append(out.Acts, suspends(query)...)
 		}
-		out.Acts = append(out.Acts, Button{Name: "Save as CSV", To: "/messages.csv?q=" + escape(query)})
+		out.Acts = append(out.Acts, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
 	}
 	if s.Cursor != "" {
-		out.On = append(out.On, Button{Name: "Go on with older ones", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
+		out.On = append(out.On, Button{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(s.Cursor), Main: n == 0})
 	}
 	out.Complete = complete(c, s)
 	return out
@@ -124,7 +124,7 @@ func suspends(query string) (acts []Button) {
 				ok = strings.ContainsAny(name, "@.") // the null sender, and what stands before an @, cannot be suspended
 			}
 			if ok && name != "" && !strings.Contains(name, `"`) {
-				acts = append(acts, Button{Name: "Suspend all mail of " + Visible(name) + "…", To: OrderURL(subject, name, "suspend")})
+				acts = append(acts, Button{Name: "Suspend all mail from " + Visible(name) + "…", To: OrderURL(subject, name, "suspend")})
 			}
 		}
 	}
@@ -145,8 +145,8 @@ func (f *Found) Meant(queries []string) {
 // Unsearched is the page before anything was typed, and after a mistake.
 func Unsearched(headline, mistake string) Found {
 	out := Found{Headline: Of(headline), Help: make([]Hint, len(hints)), Acts: []Button{
-		{Name: "The newest", To: SearchURL("since:1h")}, {Name: "What waits", To: SearchURL("is:open")}, {Name: "What failed since yesterday", To: SearchURL("is:failed since:1d")},
-		{Name: "What was refused", To: SearchURL("is:refused")},
+		{Name: "Last hour", To: SearchURL("since:1h")}, {Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
+		{Name: "Rejected mail", To: SearchURL("is:refused")},
 	}}
 	if mistake != "" {
 		out.Mistake = Of(Named(mistake))
@@ -196,7 +196,7 @@ func without(query string) string {
 }
 
 func row(c Clock, m *api.Found) FoundRow {
-	subject := cmp.Or(strings.TrimSpace(m.Subject), "without a subject")
+	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
 	r := FoundRow{State: stateFound(m.State), At: c.At(m.At.Time), Subject: Of(Leading(MessageURL(string(m.ID)), subject))}
 	var to []Piece
 	for _, a := range m.To {
@@ -208,7 +208,7 @@ func row(c Clock, m *api.Found) FoundRow {
 	}
 	from := Of(Named(m.From))
 	if m.From == "" || m.From == "<>" {
-		from = Of("A report")
+		from = Of("Null sender")
 	}
 	r.Who = Of(from, " to ", who)
 	if m.Reply != "" {
@@ -231,14 +231,14 @@ func complete(c Clock, s *api.Search) Line {
 	var l Line
 	switch {
 	case len(s.Missing) > 0:
-		l = Of("Something may be missing: ", Named(strings.Join(s.Missing, "; ")), ".")
+		l = Of("Results may be incomplete: ", Named(strings.Join(s.Missing, "; ")), ".")
 	case s.Cursor != "":
-		l = Of("There may be more: the search goes on with older ones when you say so.")
+		l = Of("There may be more results. Choose “Show older” to continue the search.")
 	default:
-		l = Of("There is no other message: every shard has answered.")
+		l = Of("The search is complete: all shards responded.")
 	}
 	if s.Since != nil && !s.Since.IsZero() {
-		l = Of(l, " The history goes back to ", s.Since.In(c.Zone).Format("2 January"), "; what ended before is forgotten.")
+		l = Of(l, " The history goes back to ", s.Since.In(c.Zone).Format("2 January"), "; messages completed before then are no longer retained.")
 	}
 	return l
 }

@@ -71,9 +71,9 @@ func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
 		m.unheard(f, birth(id, show))
 		switch {
 		case show.KeptUntil != nil:
-			m.More = Of(closed(m.More), "It can be sent again until ", c.At(show.KeptUntil.Time), ".")
+			m.More = Of(closed(m.More), "It can be resent until ", c.At(show.KeptUntil.Time), ".")
 		case len(m.Lost.Addresses) > 0:
-			m.More = Of(closed(m.More), "To send it again takes its sender, ", Named(birth(id, show).From), ": its content is not kept.")
+			m.More = Of(closed(m.More), "Only the sender, ", Named(birth(id, show).From), ", can resend it, because its content was not retained.")
 		}
 	}
 	for _, one := range f.worstFirst() {
@@ -109,7 +109,7 @@ func (m *Message) ListFrom(first int) {
 		return MessageURL(string(m.ID)) + "?recipients=" + strconv.Itoa(first) + "#recipients"
 	}
 	m.Recipients = m.Recipients[first:end]
-	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed ones first.")
+	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed recipients first.")
 	if first > 0 {
 		m.Others = Of(m.Others, " ", To(page(max(first-mostListed, 0)), "Previous"))
 	}
@@ -143,17 +143,17 @@ func (m *Message) Meant(addresses []string) {
 		all = append(all, Leading(SearchURL(a), a))
 	}
 	if len(all) > 0 {
-		m.More = Of("Mail arrives at ", list(len(all), all), ", which looks like it. ", m.More)
+		m.More = Of("Mail has been delivered to a similar address: ", list(len(all), all), ". ", m.More)
 	}
 }
 
 // Heard says what is known of the report to the sender; "" is for none.
 func (m *Message) Heard(report mail.MessageID) {
 	if report == "" {
-		m.More = Of("Its sender was not told. ", m.More)
+		m.More = Of("The sender was not notified. ", m.More)
 		return
 	}
-	m.More = Of(Named(m.Lost.Sender), " was told: ", To(MessageURL(string(report)), "the report"), ". ", m.More)
+	m.More = Of(Named(m.Lost.Sender), " was notified with a ", To(MessageURL(string(report)), "bounce message"), ". ", m.More)
 }
 
 // birth is how the message came; nil where its history has begun later.
@@ -168,7 +168,7 @@ func birth(id mail.MessageID, show *api.Show) *api.Event {
 
 func facts(id mail.MessageID, e *api.Event) []Fact {
 	b := e.Born
-	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue id", Of(Quoted(string(id)))}}
+	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
 	if b.HeaderID != "" {
 		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
 	}
@@ -184,7 +184,7 @@ func facts(id mail.MessageID, e *api.Event) []Fact {
 		all = append(all, Fact{"Rules", Of(Named(strings.Join(b.Rules, ", ")))})
 	}
 	if b.JournalReport != "" {
-		all = append(all, Fact{"Journal", Of(To(MessageURL(string(b.JournalReport)), "the report"))})
+		all = append(all, Fact{"Journal", Of(To(MessageURL(string(b.JournalReport)), "View journal report"))})
 	}
 	return all
 }
@@ -192,7 +192,7 @@ func facts(id mail.MessageID, e *api.Event) []Fact {
 // sender is a reverse-path as people know it.
 func sender(from string) string {
 	if from == "" || from == "<>" {
-		return "nobody: a report"
+		return "<> (null sender)"
 	}
 	return from
 }
@@ -239,12 +239,12 @@ func comes(c Clock, m *api.Message) []Row {
 			rows = append(rows, Row{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
 		}
 	}
-	add(attempt, "Attempt", Of("For ", list(fewNames, who)))
+	add(attempt, "Retry", Of("For ", list(fewNames, who)))
 	if m.From != "" && m.From != "<>" {
-		add(warning, "Warning", Of(Named(m.From), " is told that it is late"))
-		add(failure, "Failure", Of("If it still fails, it goes back to ", Named(m.From)))
+		add(warning, "Warning", Of(Named(m.From), " is sent a delay warning"))
+		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Named(m.From)))
 	} else {
-		add(failure, "Failure", Of("If it still fails, it ends"))
+		add(failure, "Expiry", Of("If still undelivered, the message is discarded"))
 	}
 	return rows
 }
@@ -262,7 +262,7 @@ func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
 		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reason(m.HeldWhy)
 	}
 	if m.Restored {
-		return Of("Held: it comes from a backup"), Of("It may have been delivered before the backup was restored. Release it to send it.")
+		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
 	}
 	var open []*api.Recipient
 	for i := range m.Recipients {
@@ -272,7 +272,7 @@ func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
 		}
 	}
 	if len(open) == 0 {
-		return Of("Nearly done"), nil
+		return Of("Delivery is finishing"), nil
 	}
 	first := open[0]
 	who := Of(Named(first.Address))
@@ -297,7 +297,7 @@ func again(c Clock, history []api.Event) Line {
 	if tried == nil || came == nil || c.Now.Sub(tried.At.Time) > moment {
 		return nil
 	}
-	return Of("It was tried once more at ", c.Exactly(came.At.Time), ", in vain. ")
+	return Of("It was retried at ", c.Exactly(came.At.Time), " and deferred again. ")
 }
 
 // reason is why something is as it is, as a sentence of its own.
@@ -305,7 +305,7 @@ func reason(why string) Line {
 	if why == "" {
 		return nil
 	}
-	return Of("The reason given: ", Quoted(why), ".")
+	return Of("Reason: ", Quoted(why), ".")
 }
 
 // waits says what an open recipient waits for.
@@ -316,21 +316,21 @@ func waits(c Clock, r *api.Recipient, who Line) Line {
 	}
 	switch {
 	case r.State == "held":
-		return Of("A rule has somebody decide about ", who)
+		return Of("Held by a rule for ", who)
 	case r.State == "in_flight":
 		return Of("Being sent to ", who)
 	case what == "order":
-		return Of("Waits for ", who, ": its mail is suspended")
+		return Of("Queued for ", who, ": delivery is suspended")
 	case what == "date" && r.Waits.Until != nil:
-		return Of("Waits until ", c.At(r.Waits.Until.Time), ", as its sender wants it")
+		return Of("Scheduled for ", c.At(r.Waits.Until.Time), " at the sender’s request")
 	case what == "site":
-		return Of("Waits for ", who, ": ", resting(r.Waits.Why))
+		return Of("Queued for ", who, ": ", resting(r.Waits.Why))
 	case r.Error != "" || r.Reply != "":
-		return Of("Waits for ", who, ": ", Why(r.Error, r.Reply))
+		return Of("Deferred for ", who, ": ", Why(r.Error, r.Reply))
 	case r.Doubts > 0:
-		return Of("In doubt: ", who, " may have it already")
+		return Of("In doubt: ", who, " may already have received it")
 	}
-	return Of("On its way to ", who)
+	return Of("Queued for delivery to ", who)
 }
 
 // resting is why a site gets nothing for now, or one attempt alone, by its last failure.
@@ -345,7 +345,7 @@ func resting(why string) string {
 // others says what became of those that nothing waits for.
 func others(f *fates) Line {
 	if lost := len(f.some("failed", "expired")); lost > 0 {
-		return Of(delivery(len(f.some("delivered"))), "It failed for ", Some(uint64(lost), "other", "others"), ". ")
+		return Of(delivery(len(f.some("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
 	}
 	return delivery(len(f.some("delivered")))
 }
@@ -356,9 +356,9 @@ func delivery(have int) Line {
 	case 0:
 		return nil
 	case 1:
-		return Of("The other recipient has it. ")
+		return Of("Delivered to 1 other recipient. ")
 	}
-	return Of("The other ", Count(uint64(have)), " recipients have it. ")
+	return Of("Delivered to ", Count(uint64(have)), " other recipients. ")
 }
 
 // coming says when it goes on.
@@ -379,7 +379,7 @@ func coming(c Clock, open []*api.Recipient) Line {
 	case last == nil:
 		return Of("The next attempt is ", c.In(next.Time), ".")
 	}
-	return Of("The next attempt is ", c.In(next.Time), ". It is given up ", c.In(last.Time), ".")
+	return Of("The next attempt is ", c.In(next.Time), ". The message expires ", c.In(last.Time), ".")
 }
 
 // endedHead is the headline of a message that is over.
@@ -394,7 +394,7 @@ func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
 	}
 	switch acts := f.some("removed", "bounced"); {
 	case len(history) == 0:
-		return Of("Nothing is on record of this message"), nil
+		return Of("Message not found"), nil
 	case len(lost) > 0:
 		head = Of("Failed for ", Some(uint64(len(lost)), "recipient", "recipients"))
 		if len(lost) == 1 {
@@ -407,11 +407,11 @@ func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
 		return endedBy(history)
 	case len(have) == 1 && all == 1:
 		return Of("Delivered to ", Named(have[0].address), " ", c.In(have[0].last.At.Time)),
-			Of(Named(cmp.Or(host(have[0].last), "Its mailbox")), " took it: ", replyText("", have[0].last.Reply))
+			Of(Named(cmp.Or(host(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
 	case len(have) == all && all > 0:
-		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last one has it since ", c.At(end), ".")
+		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last delivery was ", c.In(end), ".")
 	}
-	return Of("It is over"), nil
+	return Of("No longer in the queue"), nil
 }
 
 // endedBy is the headline of a message that a person has ended.
@@ -419,17 +419,17 @@ func endedBy(history []api.Event) (head, more Line) {
 	for i := len(history) - 1; i >= 0; i-- {
 		switch e := &history[i]; e.Event {
 		case "removed":
-			return Of("Removed by ", Named(e.By)), Of(reason(e.Why), " Nobody was told.")
+			return Of("Removed by ", Named(e.By)), Of(reason(e.Why), " The sender was not notified.")
 		case "bounced":
-			return Of("Bounced by ", Named(e.By)), Of(reason(e.Why), " The sender was told.")
+			return Of("Bounced by ", Named(e.By)), Of(reason(e.Why), " The sender was notified.")
 		}
 	}
-	return Of("It is over"), nil
+	return Of("No longer in the queue"), nil
 }
 
 func (f *fate) why() string {
 	if f.last == nil || f.last.Attempted == nil {
-		return "it failed"
+		return "delivery failed"
 	}
 	return Why(f.last.Error, f.last.Reply)
 }
@@ -439,5 +439,5 @@ func (f *fate) senderStatus() Line {
 	if f.report == "" {
 		return nil
 	}
-	return Of("Its sender was told: ", To(MessageURL(string(f.report)), "the report"), ". ")
+	return Of("The sender was notified with a ", To(MessageURL(string(f.report)), "bounce message"), ". ")
 }

@@ -65,34 +65,34 @@ func open() *api.Show {
 
 func TestAMessageThatWaits(t *testing.T) {
 	m := MessageOf(noon(), id, open(), false)
-	if got := m.Headline.String(); got != "Waits for maria@campus.example: the mailbox is full" {
+	if got := m.Headline.String(); got != "Deferred for maria@campus.example: the mailbox is full" {
 		t.Errorf("headline %q", got)
 	}
-	if got := m.More.String(); got != "The other 2 recipients have it. The next attempt is at 12:31. It is given up on Monday at 9:31." {
+	if got := m.More.String(); got != "Delivered to 2 other recipients. The next attempt is at 12:31. The message expires on Monday at 9:31." {
 		t.Errorf("more %q", got)
 	}
 	var rows []string
 	for _, r := range append(m.Rows, m.Next...) {
 		rows = append(rows, r.Time+" "+r.State.Word()+" "+r.Text.String())
 	}
-	want := `9:31:11 Accepted For 2 recipients, from app1.shop.example [192.0.2.14] with login billing, 18 KB
-9:31:11 Expanded orders@shop.example is an alias: lena@shop.example and tom@shop.example get it instead
-9:31:12 Delivered lena@shop.example to mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4XyZ
-9:31:12 Deferred maria@campus.example by mx1.campus.example: 452 4.2.2 Mailbox is full
-9:31:19 In doubt tom@shop.example: n2 stopped while it sent this. Sent again, it may arrive twice
-9:31:19 Moved n1 goes on in place of n2
-9:31:20 Delivered tom@shop.example to mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4Xz1
-11:31:12 Deferred maria@campus.example, 3 more times since 9:46, with the same answer. Show each
-12:31 Attempt For maria@campus.example
-14:01 Warning billing@shop.example is told that it is late
-Mon 9:31 Failure If it still fails, it goes back to billing@shop.example`
+	want := `9:31:11 Accepted For 2 recipients, from app1.shop.example [192.0.2.14], authenticated as billing, 18 KB
+9:31:11 Expanded orders@shop.example is an alias for lena@shop.example and tom@shop.example
+9:31:12 Delivered lena@shop.example via mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4XyZ
+9:31:12 Deferred maria@campus.example at mx1.campus.example: 452 4.2.2 Mailbox is full
+9:31:19 In doubt tom@shop.example: n2 stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate
+9:31:19 Moved n1 took over delivery from n2
+9:31:20 Delivered tom@shop.example via mail.shop.example in 0.3 s: 250 2.0.0 Ok: queued as 4Xz1
+11:31:12 Deferred maria@campus.example, 3 more times since 9:46, with the same result. Show all attempts
+12:31 Retry For maria@campus.example
+14:01 Warning billing@shop.example is sent a delay warning
+Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.example`
 	if got := strings.Join(rows, "\n"); got != want {
 		t.Errorf("the timeline is\n%s\nwant\n%s", got, want)
 	}
 	if n := len(MessageOf(noon(), id, open(), true).Rows); n != 10 {
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
-	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server answered on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are Berlin’s, UTC+1."} {
+	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 December 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 December 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 December 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
 		if !strings.Contains(m.Answer, part) {
 			t.Errorf("the answer lacks %q:\n%s", part, m.Answer)
 		}
@@ -103,16 +103,16 @@ Mon 9:31 Failure If it still fails, it goes back to billing@shop.example`
 func TestWhatARetryCameTo(t *testing.T) {
 	show := open()
 	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
-	if got, want := MessageOf(noon(), id, show, false).More.String(), "It was tried once more at 12:03:05, in vain. The other 2"; !strings.HasPrefix(got, want) {
+	if got, want := MessageOf(noon(), id, show, false).More.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestWhyASiteRests(t *testing.T) {
 	for why, want := range map[string]string{
-		"mx.x.example: connection refused":                              "the server refuses connections",
-		"it is being tried; before: mx.x.example: 421 4.3.2 Not now":    "the server takes no mail at the moment",
-		"it is being tried; before: mx.x.example: dial tcp: no address": "the server cannot be reached",
+		"mx.x.example: connection refused":                              "the server is refusing connections",
+		"it is being tried; before: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
+		"it is being tried; before: mx.x.example: dial tcp: no address": "the server is unreachable",
 	} {
 		if got := resting(why); got != want {
 			t.Errorf("%s: %q, want %q", why, got, want)
@@ -124,13 +124,13 @@ func TestHeadlinesOfWhatIsOver(t *testing.T) {
 	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "tom@shop.example", To: []string{"a@x.example"}, Subject: "Photos"}}
 	told := api.Event{Event: "accepted", At: at("09:31:12"), ID: report, Born: &api.Born{To: []string{"tom@shop.example"}, Cause: id}}
 	for want, history := range map[string][]api.Event{
-		"Delivered to a@x.example at 9:31 | mx.x.example took it: 250 Ok":                                                                                                 {born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
-		"Failed for a@x.example: the message is too big | Its sender was told: the report. To send it again takes its sender, tom@shop.example: its content is not kept.": {born, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), told},
-		"Delivered to a@x.example at 9:31 | mx.x.example took it: 250 2.0.0 Ok": {
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 Ok": {born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 Ok", "n1")},
+		"Failed for a@x.example: the message is too big | The sender was notified with a bounce message. Only the sender, tom@shop.example, can resend it, because its content was not retained.": {born, tried("failed", "09:31:12", "a@x.example", "mx.x.example", "552 5.3.4 Too big", "n1"), told},
+		"Delivered to a@x.example at 9:31 | mx.x.example accepted it: 250 2.0.0 Ok": {
 			born, tried("delivered", "09:31:12", "a@x.example", "mx.x.example", "250 2.0.0 Ok", "n1"), {Event: "in_doubt", At: at("09:40:00"), ID: id, Recipient: "a@x.example"},
 		},
-		"Removed by lena | The reason given: test mail. Nobody was told.": {born, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Why: "test mail"}},
-		"Nothing is on record of this message | ":                         nil,
+		"Removed by lena | Reason: test mail. The sender was not notified.": {born, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Why: "test mail"}},
+		"Message not found | ": nil,
 	} {
 		m := MessageOf(noon(), id, &api.Show{History: history}, false)
 		if got := m.Headline.String() + " | " + m.More.String(); got != want {
@@ -165,8 +165,8 @@ func TestSentencesOfAnEndedMessageStandApart(t *testing.T) {
 	born := api.Event{Event: "accepted", At: at("09:31:11"), ID: id, Born: &api.Born{From: "a@x.example", To: []string{"b@x.example"}}}
 	removed := api.Event{Event: "removed", At: at("09:31:12"), ID: id}
 	for want, last := range map[string]api.Event{
-		"queued as 4XyZ. It can be sent again":  tried("delivered", "09:31:12", "b@x.example", "mx.x.example", "250 queued as 4XyZ", "n1"),
-		"Nobody was told. It can be sent again": removed,
+		"queued as 4XyZ. It can be resent":              tried("delivered", "09:31:12", "b@x.example", "mx.x.example", "250 queued as 4XyZ", "n1"),
+		"The sender was not notified. It can be resent": removed,
 	} {
 		m := MessageOf(noon(), id, &api.Show{History: []api.Event{born, last}, KeptUntil: &kept}, false)
 		if got := m.More.String(); !strings.Contains(got, want) {

@@ -65,7 +65,7 @@ func OverviewOf(c Clock, k *Known) Overview {
 	o.Headline = headline(k, len(o.Todo))
 	if k.Status != nil {
 		o.Nodes = NodesOf(c, k.Status)
-		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", To("/cluster", "See the cluster"))
+		o.Stop = Of(ClusterOf(c, k.Status, false).Headline, ". ", To("/cluster", "View cluster"))
 	}
 	if t := k.Totals; t != nil {
 		o.Figures = []Figure{
@@ -82,7 +82,7 @@ func OverviewOf(c Clock, k *Known) Overview {
 // waitingAt are rows of where mail waits, or a sentence in their place.
 func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	if b == nil {
-		return nil, "It is being counted."
+		return nil, "Counting queued mail…"
 	}
 	for i, w := range b.Domains {
 		if i == fewSites && len(b.Domains) > fewSites+1 {
@@ -95,9 +95,9 @@ func waitingAt(c Clock, b *api.Backlog) (rows []WaitingRow, nowhere string) {
 	}
 	switch {
 	case len(b.Missing) > 0:
-		nowhere = "Something may be missing: " + Visible(strings.Join(b.Missing, "; "))
+		nowhere = "Results may be incomplete: " + Visible(strings.Join(b.Missing, "; "))
 	case len(rows) == 0:
-		nowhere = "Nowhere: what comes in goes out."
+		nowhere = "No mail is waiting."
 	}
 	return rows, strings.TrimSpace(nowhere + counted(c, b).String())
 }
@@ -141,7 +141,7 @@ func replied(reply string) Line {
 // due for long.
 func headline(k *Known, todo int) Line {
 	if k.Status == nil {
-		return Of("Nobody knows whether mail flows: the cluster does not answer")
+		return Of("Mail status is unknown: the cluster is not responding")
 	}
 	var stuck, gone []Piece
 	led, alone := 0, 0
@@ -163,21 +163,21 @@ func headline(k *Known, todo int) Line {
 	late := slices.ContainsFunc(k.Status.Alarms, func(a api.Alarm) bool { return a.Name == "QuorumtaMailDoesNotMove" })
 	switch {
 	case led == 0:
-		return Of("No mail is accepted", causes(gone))
+		return Of("The cluster is not accepting mail", causes(gone))
 	case len(stuck) == 1:
-		return Of("Mail to shard ", stuck[0], " waits", causes(gone))
+		return Of("Mail in shard ", stuck[0], " is delayed", causes(gone))
 	case len(stuck) > 1:
-		return Of("Mail to shards ", list(9, stuck), " waits", causes(gone))
+		return Of("Mail in shards ", list(9, stuck), " is delayed", causes(gone))
 	case alone == led:
-		return Of("No new mail is accepted: no other zone keeps up")
+		return Of("The cluster is not accepting new mail: it cannot replicate to a second zone")
 	case late:
-		return Of("Mail is accepted, and does not move")
+		return Of("Mail is being accepted, but delivery is stalled")
 	case todo == 0:
-		return Of("Mail flows.")
+		return Of("Mail is flowing.")
 	case todo == 1:
-		return Of("Mail flows. One thing needs somebody.")
+		return Of("Mail is flowing. 1 issue needs attention.")
 	}
-	return Of("Mail flows. ", Word(todo), " things need somebody.")
+	return Of("Mail is flowing. ", todo, " issues need attention.")
 }
 
 func causes(gone []Piece) Line {
@@ -185,9 +185,9 @@ func causes(gone []Piece) Line {
 	case 0:
 		return nil
 	case 1:
-		return Of(": ", gone[0], " is gone")
+		return Of(": ", gone[0], " is down")
 	}
-	return Of(": ", list(9, gone), " are gone")
+	return Of(": ", list(9, gone), " are down")
 }
 
 // todo is what needs somebody: lost safety, sites that fail, what is in doubt, what is held.
@@ -198,23 +198,23 @@ func todo(c Clock, k *Known) (all []Todo) {
 				continue // its site is told below
 			}
 			t := alarmed(c, k.Status, &a)
-			t.Text, t.Link = Of(t.Text, " ", t.Do), Of(To("/cluster", "See the cluster"))
+			t.Text, t.Link = Of(t.Text, " ", t.Do), Of(To("/cluster", "View cluster"))
 			all = append(all, t)
 		}
 	}
 	all = append(all, failing(c, k.Sites.together(), k.Backlog, k.May)...)
 	if d := k.Doubts; d != nil && len(d.Messages) > 0 {
 		all = append(all, Todo{
-			Class: "doubt", What: Of(some(d), " in doubt"), Text: Of(": a node stopped while it sent them. Sent again, they may arrive twice."),
-			Link: Of(To(SearchURL("is:in-doubt"), "Decide about them")),
+			Class: "doubt", What: Of(some(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
+			Link: Of(To(SearchURL("is:in-doubt"), "Review messages")),
 		})
 	}
 	if h := k.Held; h != nil && len(h.Messages) > 0 {
-		t := Todo{Class: "held", What: Of(some(h), " held"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "See the messages"))}
+		t := Todo{Class: "held", What: Of(some(h), " on hold"), Text: Of("."), Link: Of(To(SearchURL("is:held"), "View messages"))}
 		if h.Cursor == "" {
 			t.Text = Of(". ", heldSince(c, h))
 		} else if k.Totals != nil && k.Totals.Held > 1 { // the search has not seen all
-			t.What = Of(Messages(k.Totals.Held), " are held")
+			t.What = Of(Messages(k.Totals.Held), " are on hold")
 		}
 		all = append(all, t)
 	}
@@ -225,9 +225,9 @@ func todo(c Clock, k *Known) (all []Todo) {
 func heldSince(c Clock, h *api.Search) string {
 	came := h.Messages[len(h.Messages)-1].At.Time
 	if len(h.Messages) == 1 {
-		return "It came " + c.In(came) + "."
+		return "It was accepted " + c.In(came) + "."
 	}
-	return "The oldest came " + c.In(came) + "."
+	return "The oldest was accepted " + c.In(came) + "."
 }
 
 // some counts what was found: "2 messages are", "more than 100 messages are".
@@ -267,25 +267,25 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i, s := range sites {
 		if i == fewSites {
-			all = append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more sites fail"), Text: Of("."), Link: Of(To("/sites", "See them"))})
+			all = append(all, Todo{Class: "deferred", What: Of(Count(uint64(len(sites)-i)), " more destinations are failing"), Text: Of("."), Link: Of(To("/sites", "View destinations"))})
 			break
 		}
 		name, page := SiteName(s.Key, s.Hosts), sitePage(s.Key, s.Hosts)
 		if domain := calledBy(&s, b); domain != "" {
 			name, page = domain, SiteURL(domain)
 		}
-		t := Todo{Class: "deferred", What: Of(Named(name), " ", refuses(s.Why)), Link: Of(To(page, "See the site"))}
+		t := Todo{Class: "deferred", What: Of(Named(name), " ", refuses(s.Why)), Link: Of(To(page, "View destination"))}
 		if s.Failing != nil {
-			t.Text = Of(" ", c.Since(s.Failing.Time))
+			t.Text = Of(" (", c.Since(s.Failing.Time), ")")
 		}
 		t.Text = Of(t.Text, ". ")
 		switch n := waitsAt(&s, known, b); {
 		case n > 0:
-			t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " waits. ")
+			t.Text = Of(t.Text, "Mail for ", Some(n, "recipient", "recipients"), " is queued. ")
 		case s.Waiting == 1:
-			t.Text = Of(t.Text, "1 message waits. ")
+			t.Text = Of(t.Text, "1 message is queued. ")
 		case s.Waiting > 1:
-			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " wait. ") // a node knows just those that are next in line
+			t.Text = Of(t.Text, "At least ", Messages(uint64(s.Waiting)), " are queued. ") // a node knows just those that are next in line
 		}
 		if s.Suspended != nil {
 			t.Text = Of(t.Text, "Next attempt ", c.In(s.Suspended.Time), ".")
@@ -293,13 +293,13 @@ func failing(c Clock, s *api.Sites, b *api.Backlog, may bool) (all []Todo) {
 		all = append(all, t)
 	}
 	for _, o := range s.Orders {
-		t := Todo{Class: "held", What: Of(cmp.Or(whose[o.Subject].words, "Mail by the site "), Named(o.Name), " is suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "See the site"))}
+		t := Todo{Class: "held", What: Of(cmp.Or(whose[o.Subject].words, "Mail to destination "), Named(o.Name), " has been suspended"), Text: Of(" by ", Named(o.By), " ", c.Since(o.At.Time), "."), Link: Of(To(SiteURL(o.Name), "View destination"))}
 		switch {
 		case o.Subject == "site" || o.Subject == "domain" && !may:
 		case may:
-			t.Link = Of(To(OrderURL(o.Subject, o.Name, "resume"), "Resume it…"))
+			t.Link = Of(To(OrderURL(o.Subject, o.Name, "resume"), "Resume…"))
 		default:
-			t.Link = Of(To(SearchURL(Term(map[string]string{"login": "login", "sender": "from"}[o.Subject], o.Name)+" is:open"), "See the messages"))
+			t.Link = Of(To(SearchURL(Term(map[string]string{"login": "login", "sender": "from"}[o.Subject], o.Name)+" is:open"), "View messages"))
 		}
 		if o.Why != "" {
 			t.Text = Of(" by ", Named(o.By), " ", c.Since(o.At.Time), ": ", Quoted(o.Why))
@@ -314,7 +314,7 @@ func reroutes(c Clock, s *api.Sites) (all []Todo) {
 	for i := range s.Reroutes {
 		r := &s.Reroutes[i]
 		all = append(all, Todo{
-			Class: "held", What: Of("Mail to ", Named(r.Domain), " is rerouted"), Text: Of(" ", rerouting(c, r)), Link: Of(To(SiteURL(r.Domain), "See the site")),
+			Class: "held", What: Of("Mail to ", Named(r.Domain), " has been rerouted"), Text: Of(" ", rerouting(c, r)), Link: Of(To(SiteURL(r.Domain), "View destination")),
 		})
 	}
 	return all
@@ -340,21 +340,21 @@ func refuses(why string) string {
 	_, reply, _ := strings.Cut(why, ": ")
 	switch {
 	case strings.Contains(reply, "refused"):
-		return "refuses connections"
+		return "is refusing connections"
 	case strings.Contains(reply, "timeout"), strings.Contains(reply, "timed out"):
-		return "does not answer"
+		return "is not responding"
 	case code.MatchString(reply):
-		return "says: " + Why("", reply)
+		return "is not accepting mail: " + Why("", reply)
 	}
-	return "cannot be reached"
+	return "is unreachable"
 }
 
 // missing says who has not answered: a number that lacks something is not taken for the whole.
 func missing(k *Known) (notes []Line) {
 	if k.Totals == nil {
-		notes = append(notes, Of("How much is in the queue is not known: the shards do not answer."))
+		notes = append(notes, Of("The queue size is unknown because the shards are not responding."))
 	} else if n := len(k.Totals.Stale); n > 0 {
-		notes = append(notes, Of("These numbers may lack the newest mail of ", Some(uint64(n), "shard", "shards"), ", which answered without a leader."))
+		notes = append(notes, Of("These counts may omit recent mail in ", Some(uint64(n), "shard", "shards"), " without a leader."))
 	}
 	if l := k.Sites.silent(); len(l) > 0 {
 		notes = append(notes, l)

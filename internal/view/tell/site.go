@@ -34,11 +34,11 @@ type SiteRow struct {
 func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 	s := all.together()
 	out := Sites{Todo: failing(c, s, b, may)}
-	out.Headline = Of("Every site takes mail")
+	out.Headline = Of("All destinations are reachable")
 	if n := len(out.Todo); n == 1 {
-		out.Headline = Of("One thing needs somebody")
+		out.Headline = Of("1 issue needs attention")
 	} else if n > 1 {
-		out.Headline = Of(Word(n), " things need somebody")
+		out.Headline = Of(n, " issues need attention")
 	}
 	sites := slices.Clone(s.Sites)
 	slices.SortStableFunc(sites, func(a, b api.Site) int {
@@ -64,7 +64,7 @@ func SitesOf(c Clock, all Everywhere, b *api.Backlog, may bool) Sites {
 			Connections: connections(x), Rules: strings.Join(x.Rules, ", "),
 		})
 	}
-	out.Note = Of(all.silent(), " Nodes know the sites that they have mail or connections for.", counted(c, b))
+	out.Note = Of(all.silent(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Only destinations with queued mail or open connections are listed.", counted(c, b))
 	return out
 }
 
@@ -73,9 +73,9 @@ func siteState(c Clock, x *api.Site) (State, Line) {
 	case x.Ordered:
 		return State("Suspended/held"), nil
 	case x.Suspended != nil:
-		return State("Fails/failed"), Of(", next attempt ", c.In(x.Suspended.Time))
+		return State("Failing/failed"), Of(", next attempt ", c.In(x.Suspended.Time))
 	case fails(x):
-		return State("Fails/failed"), Of(" ", c.Since(x.Failing.Time))
+		return State("Failing/failed"), Of(" ", c.Since(x.Failing.Time))
 	}
 	return State("Works/delivered"), nil
 }
@@ -176,7 +176,7 @@ func (k *SiteKnown) waiting() (sum api.Waiting) {
 // hour in which it was tried shows that.
 func quiet(k *SiteKnown) Line {
 	if k.Open == nil || len(k.Open.Missing) > 0 {
-		return Of("Not all is known of ", Named(k.Name), " at the moment")
+		return Of("Information about ", Named(k.Name), " is currently incomplete")
 	}
 	var last api.Outcomes
 	if k.Outcomes != nil {
@@ -186,11 +186,11 @@ func quiet(k *SiteKnown) Line {
 	}
 	switch {
 	case last.Delivered > 0:
-		return Of(Named(k.Name), " takes mail")
+		return Of(Named(k.Name), " is accepting mail")
 	case last.Failed+last.Expired > 0:
-		return Of("The last mail to ", Named(k.Name), " has failed")
+		return Of("Recent mail to ", Named(k.Name), " failed")
 	}
-	return Of("No mail waits for ", Named(k.Name))
+	return Of("No mail is queued for ", Named(k.Name))
 }
 
 // SiteOf tells what is wrong at a site. may: the reader may act.
@@ -218,12 +218,12 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 			out.Hosts = append(out.Hosts, Host{Name: h, State: state})
 		}
 		if len(x.Rules) > 0 {
-			out.Rules = Of("By the rules ", Named(strings.Join(x.Rules, ", ")), ".")
+			out.Rules = Of("Limits set by rules: ", Named(strings.Join(x.Rules, ", ")), ".")
 		}
 	}
-	out.Replies, out.Silent = grouped(c, k), Of("No mail waits because of an answer of theirs.")
+	out.Replies, out.Silent = grouped(c, k), Of("No queued mail has been deferred by this destination.")
 	if k.Open != nil && k.Open.Cursor != "" {
-		out.Sample = "Of the newest " + Messages(n) + "."
+		out.Sample = "Based on the latest " + Messages(n) + "."
 	}
 	switch {
 	case len(all.Orders) > 0:
@@ -233,16 +233,16 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 	case rests != nil:
 		out.Headline = Of(Named(k.Name), " ", refuses(rests.Why))
 		if rests.Failing != nil {
-			out.Headline = Of(out.Headline, " ", c.Since(rests.Failing.Time))
+			out.Headline = Of(out.Headline, " (", c.Since(rests.Failing.Time), ")")
 		}
 	case n > 0 && len(out.Replies) == 0:
-		out.Headline = Of("Mail is on its way to ", Named(k.Name))
+		out.Headline = Of("Mail is being delivered to ", Named(k.Name))
 	case n > 0:
 		out.Headline = Of("Mail waits for ", Named(k.Name))
 	}
 	if rests != nil {
 		host, reply, _ := strings.Cut(rests.Why, ": ")
-		out.Silent = Of("None of them can be reached. At ", Named(host), " it was: ", replyText("", reply), ".")
+		out.Silent = Of("No host is available. The last attempt, at ", Named(host), ", failed: ", replyText("", reply), ".")
 	}
 	out.More = siteMore(c, k, n, oldest, rests)
 	out.Acts = siteActs(k, len(all.Orders) > 0, n, may)
@@ -255,7 +255,7 @@ func SiteOf(c Clock, k *SiteKnown, may bool) Site {
 func limits(nodes Everywhere) (rows []Limit) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if nodes[node] == nil {
-			rows = append(rows, Limit{Node: node, Gone: "does not answer"})
+			rows = append(rows, Limit{Node: node, Gone: "not responding"})
 			continue
 		}
 		for i := range nodes[node].Sites {
@@ -267,7 +267,7 @@ func limits(nodes Everywhere) (rows []Limit) {
 }
 
 func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site) Line {
-	l := Of("No message waits for it.")
+	l := Of("No messages are queued for this destination.")
 	if n > 0 {
 		waits := " waits"
 		if n > 1 {
@@ -276,20 +276,20 @@ func siteMore(c Clock, k *SiteKnown, n uint64, oldest time.Time, rests *api.Site
 		l = Of(Messages(n), waits, ", the oldest for ", c.Ago(oldest), ".")
 		switch w := k.waiting(); {
 		case k.Open.Cursor != "" && w.Recipients > 0:
-			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " waits, the oldest for ", c.Ago(w.Oldest.Time), ".", counted(c, k.Backlog))
+			l = Of("Mail for ", Some(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", counted(c, k.Backlog))
 		case k.Open.Cursor != "":
-			l = Of("More than ", Messages(n), " wait.")
+			l = Of("More than ", Messages(n), " are queued.")
 		}
 	} else if k.Open == nil || len(k.Open.Missing) > 0 {
-		l = Of("How much waits for it is not known at the moment.")
+		l = Of("The amount of queued mail is currently unknown.")
 	} else if rests != nil && rests.Waiting > 0 {
-		l = Of("Mail waits for it that was not tried yet.")
+		l = Of("Mail is queued but has not been attempted yet.")
 	}
 	if k.Open != nil && len(k.Open.Missing) > 0 {
-		l = Of(l, " Something may be missing: ", Named(strings.Join(k.Open.Missing, "; ")), ".")
+		l = Of(l, " Results may be incomplete: ", Named(strings.Join(k.Open.Missing, "; ")), ".")
 	}
 	if rests != nil && rests.Suspended != nil {
-		l = Of(l, " One is tried ", c.In(rests.Suspended.Time), "; when that goes, all go.")
+		l = Of(l, " One message will be tried ", c.In(rests.Suspended.Time), "; if it succeeds, the rest follow.")
 	}
 	return l
 }
@@ -314,9 +314,9 @@ func siteActs(k *SiteKnown, ordered bool, n uint64, may bool) (acts []Button) {
 	}
 	switch {
 	case n > 0 && k.Open.Cursor != "":
-		acts = append(acts, Button{Name: "See the messages", To: "/messages?q=" + query})
+		acts = append(acts, Button{Name: "View messages", To: "/messages?q=" + query})
 	case n > 0:
-		acts = append(acts, Button{Name: "See the " + Messages(n), To: "/messages?q=" + query})
+		acts = append(acts, Button{Name: "View " + Messages(n), To: "/messages?q=" + query})
 	}
 	return append(acts, Button{Name: "Charts", To: ChartsURL(k.Of(), name, "day")})
 }
@@ -406,12 +406,12 @@ func orders(c Clock, s *api.Sites) (all []Line) {
 			Scale              float64
 		}
 		_ = json.Unmarshal(x.Lesson, &about)
-		l := Of("Slowed down by the rule ", Named(about.Rule), " ", c.Since(x.At.Time), ", after ", Quoted(about.Reply))
+		l := Of("Throttled by rule ", Named(about.Rule), " ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
 		switch {
 		case about.Avoid != "":
-			l = Of("Gets no mail from ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after ", Quoted(about.Reply))
+			l = Of("Not sending from source ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
 		case about.Scale > 0 && about.Reply == "":
-			l = Of("Takes mail well: its limits are ", strconv.Itoa(int(100*about.Scale)), " % of those of ", Named(about.Rule), " ", c.Since(x.At.Time))
+			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*about.Scale)), "% of those in rule ", Named(about.Rule), " ", c.Since(x.At.Time))
 		}
 		all = append(all, l)
 	}

@@ -116,9 +116,9 @@ func (e Everywhere) silent() Line {
 	case 0:
 		return nil
 	case 1:
-		return Of(all[0], " does not answer: what it alone knows is missing.")
+		return Of(all[0], " is not responding, so its data is missing.")
 	}
-	return Of(list(9, all), " do not answer: what they alone know is missing.")
+	return Of(list(9, all), " are not responding, so their data is missing.")
 }
 
 // Known reports whether some node knows a site.

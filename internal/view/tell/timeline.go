@@ -99,7 +99,7 @@ func (t *telling) addRow(group []api.Event) {
 	case "claimed":
 		t.claimed(e)
 	case "delivered":
-		t.row(e, delivered, Of(about, " to ", Named(cmp.Or(host(e), "its mailbox")), took(e), ": ", replyText(e.Error, e.Reply)))
+		t.row(e, delivered, Of(about, " via ", Named(cmp.Or(host(e), "the local mailbox")), took(e), ": ", replyText(e.Error, e.Reply)))
 	case "deferred":
 		if !t.again(key, e) {
 			t.row(e, deferred, t.failure(about, e))
@@ -107,17 +107,17 @@ func (t *telling) addRow(group []api.Event) {
 	case "failed":
 		t.row(e, hasFailed, t.failure(about, e))
 	case "expired":
-		t.row(e, expired, Of(about, ": tried for ", For(e.At.Sub(t.born())), ". At last: ", replyText(e.Error, e.Reply)))
+		t.row(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.born())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
 		if e.Node == "" { // no attempt was cut off
-			t.row(e, doubtful, Of(about, " has it, but its client was told to send it again. It may arrive twice"))
+			t.row(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
-		t.row(e, doubtful, Of(about, ": ", Named(e.Node), " stopped while it sent this. Sent again, it may arrive twice"))
+		t.row(e, doubtful, Of(about, ": ", Named(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
 	case "bounce_received", "complaint_received":
 		t.feedback(e, about)
 	case "warned":
-		t.row(e, warned, Of("The sender was told that ", about, " has to wait"))
+		t.row(e, warned, Of("The sender was notified that delivery to ", about, " is delayed"))
 	default:
 		t.act(e, about)
 	}
@@ -149,7 +149,7 @@ func (t *telling) failure(about Line, e *api.Event) Line {
 		return about
 	}
 	if h := host(e); h != "" {
-		return Of(about, " by ", Named(h), ": ", replyText(e.Error, e.Reply))
+		return Of(about, " at ", Named(h), ": ", replyText(e.Error, e.Reply))
 	}
 	return Of(about, ": ", replyText(e.Error, e.Reply))
 }
@@ -170,18 +170,18 @@ func (t *telling) again(who string, e *api.Event) bool {
 	last.times++
 	row := &t.rows[last.row]
 	row.At, row.Node = e.At.Time, e.Node
-	times := "once more, with the same answer"
+	times := "once more, with the same result"
 	if last.times > 1 {
-		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same answer"
+		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same result"
 	}
-	row.Text = Of(About(e.Recipient), ", ", times, ". ", To("?each=1", "Show each"))
+	row.Text = Of(About(e.Recipient), ", ", times, ". ", To("?each=1", "Show all attempts"))
 	return true
 }
 
 // claimed tells when another node goes on: after its death, or because shards were moved.
 func (t *telling) claimed(e *api.Event) {
 	if t.leads != "" && e.Node != t.leads {
-		t.row(e, moved, Of(Named(e.Node), " goes on in place of ", Named(t.leads)))
+		t.row(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.leads)))
 	}
 	t.leads = e.Node
 }

@@ -45,8 +45,8 @@ type Cell struct {
 
 // countedKinds are what mail is counted by: the names in requests, on buttons, and over the table.
 var countedKinds = []struct{ by, button, head string }{
-	{"sender", "Senders", "Sender"}, {"login", "Logins", "Login"}, {"client", "Clients", "Client"}, {"app", "Applications", "Application"},
-	{"domain", "Domains", "Domain of recipients"}, {"host", "Hosts", "Host"},
+	{"sender", "Senders", "Sender"}, {"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"app", "Applications", "Application"},
+	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
 }
 
 // column is a number of a name. compared: that of the time before stands below it.
@@ -61,8 +61,8 @@ var columns = []column{
 	{"Recipients", "recipients", func(c *api.Counts) uint64 { return c.Recipients }, true},
 	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
 	{"Delivered", "", func(c *api.Counts) uint64 { return c.Delivered }, false},
-	{"Half within", "time", func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) }, true},
-	{"Refused", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
+	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) }, true},
+	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
 	{"Deferred", "deferred", func(c *api.Counts) uint64 { return c.Deferred }, false},
 	{"Failed", "failed", func(c *api.Counts) uint64 { return c.Failed }, false},
 	{"Bounced later", "bounces", func(c *api.Counts) uint64 { return c.Bounces }, false},
@@ -70,12 +70,12 @@ var columns = []column{
 }
 
 func columnsOf(by string) []column {
-	left := []string{"Delivered", "Half within"}
+	left := []string{"Delivered", "Median latency"}
 	switch by {
 	case "domain":
 		left = []string{"Messages", "Delivered"}
 	case "host":
-		left = []string{"Recipients", "Messages", "Refused", "Bounced later", "Complaints"}
+		left = []string{"Recipients", "Messages", "Rejected", "Bounced later", "Complaints"}
 	}
 	return slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return slices.Contains(left, c.name) })
 }
@@ -113,9 +113,9 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 			out.Kind = k.head
 		}
 	}
-	out.Headline = Of("Who sent most in ", during)
+	out.Headline = Of("Top senders in ", during)
 	if q.By == "domain" || q.By == "host" {
-		out.Headline = Of("Where mail went in ", during)
+		out.Headline = Of("Top destinations in ", during)
 	}
 	list := columnsOf(q.By)
 	for i, col := range list {
@@ -138,10 +138,10 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 	}
 	out.Note = Of("From ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
 	if earlier {
-		out.Todo, out.Legend = unusual(q, top), "Below a number stands that of the "+q.Last+" before."
+		out.Todo, out.Legend = unusual(q, top), "The smaller figures are for the previous "+q.Last+"."
 	}
 	if top.Names > mostTop {
-		out.Note = Of(out.Note, " The first ", mostTop, " of ", Count(uint64(top.Names)), ".")
+		out.Note = Of(out.Note, " Showing the top ", mostTop, " of ", Count(uint64(top.Names)), ".")
 	}
 	out.Note = Of(out.Note, partial(top.Partial))
 	return out
@@ -157,16 +157,16 @@ func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
 	}
 	for i := range top.Rows {
 		r := &top.Rows[i]
-		t := Todo{Class: "deferred", Link: Of(To(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "See its charts"))}
+		t := Todo{Class: "deferred", Link: Of(To(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "View charts"))}
 		switch b := r.Before; {
 		case b == nil || len(all) == most:
 			continue
 		case goes && b.HalfWithinMS > 0 && r.HalfWithinMS >= max(4*b.HalfWithinMS, noticed):
-			t.What = Of(Named(spelt(r.Name)), " is slower than the ", q.Last, " before")
-			t.Text = Of(": half of its mail arrives within ", Took(uint64(r.HalfWithinMS)), ", not ", Took(uint64(b.HalfWithinMS)), ".")
+			t.What = Of(Named(spelt(r.Name)), " is slower than in the previous ", q.Last)
+			t.Text = Of(": median latency is ", Took(uint64(r.HalfWithinMS)), ", up from ", Took(uint64(b.HalfWithinMS)), ".")
 		case !goes && r.Recipients >= 2*b.Recipients+max(some, total/100):
-			t.What = Of(Named(spelt(r.Name)), " sends more than the ", q.Last, " before")
-			t.Text = Of(": to ", Count(r.Recipients), " recipients, not ", Count(b.Recipients), ".")
+			t.What = Of(Named(spelt(r.Name)), " sent more than in the previous ", q.Last)
+			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")
 		default:
 			continue
 		}

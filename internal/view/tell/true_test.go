@@ -21,11 +21,11 @@ func TestAFailingSiteNeverTakesMail(t *testing.T) {
 		return list
 	}
 	for want, k := range map[string]SiteKnown{
-		"x refuses connections since 9:00":    {Nodes: nodes, Open: &api.Search{}},
-		"Not all is known of x at the moment": {},
-		"No mail waits for x":                 {Open: &api.Search{}},
-		"The last mail to x has failed":       {Open: &api.Search{}, Outcomes: day(api.Outcomes{Delivered: 9}, api.Outcomes{Failed: 2})},
-		"x takes mail":                        {Open: &api.Search{}, Outcomes: day(api.Outcomes{Failed: 2}, api.Outcomes{Delivered: 9})},
+		"x is refusing connections (since 9:00)":      {Nodes: nodes, Open: &api.Search{}},
+		"Information about x is currently incomplete": {},
+		"No mail is queued for x":                     {Open: &api.Search{}},
+		"Recent mail to x failed":                     {Open: &api.Search{}, Outcomes: day(api.Outcomes{Delivered: 9}, api.Outcomes{Failed: 2})},
+		"x is accepting mail":                         {Open: &api.Search{}, Outcomes: day(api.Outcomes{Failed: 2}, api.Outcomes{Delivered: 9})},
 	} {
 		k.Name = "x"
 		if got := SiteOf(noon(), &k, true).Headline.String(); got != want {
@@ -35,7 +35,7 @@ func TestAFailingSiteNeverTakesMail(t *testing.T) {
 	counted := at("11:59:00")
 	all := SitesOf(noon(), nodes, &api.Backlog{AsOf: &counted, Domains: []api.Waiting{{Domain: "x.example", Host: "mx.x.example", Recipients: 30234}}}, true)
 	row := all.Rows[0]
-	if row.State.Word() != "Fails" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 recipients" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
+	if row.State.Word() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 recipients" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
 		t.Errorf("%+v", all)
 	}
 }
@@ -87,7 +87,7 @@ func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 func TestAnAnswerKeepsWhatIsOurs(t *testing.T) {
 	answer := MessageOf(noon(), id, long(), false).Answer
 	if strings.Contains(answer, "private.example") ||
-		!strings.Contains(answer, "all@club.example: delivered to some people at this address; for others not delivered, no such mailbox.") {
+		!strings.Contains(answer, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
 		t.Error(answer)
 	}
 	away := long()
