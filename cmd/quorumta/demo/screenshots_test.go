@@ -1,0 +1,95 @@
+package demo
+
+import (
+	"bytes"
+	"flag"
+	"image"
+	"image/color"
+	"image/draw"
+	"image/png"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"quorumta/cmd/quorumta/demo/scene"
+)
+
+var updateScreenshots = flag.Bool("screenshots", false, "write the screenshots of the web UI to docs/images")
+
+// screenshotWidth is the width of the browser window in pixels.
+const screenshotWidth = 1200
+
+// TestScreenshots captures the pages that the README and the manual show. To update the images:
+//
+//	go test ./cmd/quorumta/demo -run TestScreenshots -screenshots
+func TestScreenshots(t *testing.T) {
+	dir := t.TempDir()
+	if *updateScreenshots {
+		dir = "../../../docs/images"
+	}
+	b, s := browse(t), stage(t)
+	b.do(chromedp.EmulateViewport(screenshotWidth, 600), theme(screenshotWidth))
+	b.enter(s)
+	const sender = "accounts@" + scene.Well // the background traffic does not use this address
+	b.send(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full, "lena@" + scene.Well, "tom@" + scene.Well}, Subject: "Invoice 2218"})
+	b.reloadUntil(s.URL(s.alive())+"/messages?q=from:"+sender, "Mailbox is full")
+	b.click(".mail a")
+	b.see("Delivered to 2 other recipients")
+	b.see("Route for")
+	b.screenshot(filepath.Join(dir, "web-message.png"))
+
+	b.reloadUntil(s.URL(s.alive())+"/", "is refusing connections", scene.Full, "median latency")
+	b.screenshot(filepath.Join(dir, "web-overview.png"))
+}
+
+// reloadUntil loads a page repeatedly until it contains all of the texts.
+func (b *browser) reloadUntil(url string, texts ...string) {
+	b.t.Helper()
+	for deadline := time.Now().Add(2 * patience); ; time.Sleep(time.Second) {
+		b.do(chromedp.Navigate(url))
+		missing := slices.IndexFunc(texts, func(text string) bool { return !b.says(text) })
+		if missing < 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			b.t.Fatalf("%s does not contain %q", url, texts[missing])
+		}
+	}
+}
+
+// screenshot writes the whole page to a PNG file.
+func (b *browser) screenshot(path string) {
+	b.t.Helper()
+	var captured []byte
+	b.do(chromedp.Evaluate("document.activeElement.blur()", nil), chromedp.FullScreenshot(&captured, 100))
+	page, err := png.Decode(bytes.NewReader(captured))
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	var out bytes.Buffer
+	if err := (&png.Encoder{CompressionLevel: png.BestCompression}).Encode(&out, reduceColors(page)); err != nil {
+		b.t.Fatal(err)
+	}
+	if err := os.WriteFile(path, out.Bytes(), 0o644); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// reduceColors returns the image in its 256 most frequent colors, which makes the file much smaller.
+func reduceColors(img image.Image) *image.Paletted {
+	bounds, counts := img.Bounds(), map[color.Color]int{}
+	for y := bounds.Min.Y; y < bounds.Max.Y; y++ {
+		for x := bounds.Min.X; x < bounds.Max.X; x++ {
+			counts[img.At(x, y)]++
+		}
+	}
+	colors := slices.SortedFunc(maps.Keys(counts), func(a, b color.Color) int { return counts[b] - counts[a] })
+	reduced := image.NewPaletted(bounds, colors[:min(len(colors), 256)])
+	draw.Draw(reduced, bounds, img, bounds.Min, draw.Src)
+	return reduced
+}
