@@ -172,7 +172,7 @@ func TestFaults(t *testing.T) {
 		{"list expected", "steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]", "steps: F 2h", `a list is expected here`},
 		{"alias", "do: reject", "do: *reject", `21:50: not YAML: *reject refers to nothing`},
 		{"missing file", "mx.pem", "none.pem", `cannot read`},
-		{"twice", "data: data", "data: data\ndata: more", `key "data" stands here twice`},
+		{"twice", "data: data", "data: data\ndata: more", `duplicate key "data", it is already set at`},
 		{"recipients", "recipients: 1000", "recipients: 10", `fewer than 100 recipients are not allowed`},
 		{"even replicas", "replicas: 5", "replicas: 4", `9:13: 4 replicas are not possible, write 1, 3 or 5: an even number`},
 		{"no replicas", "replicas: 5", "replicas: 0", `9:13: 0 replicas are not possible`},

@@ -25,7 +25,7 @@ type File struct {
 	Data    string    `yaml:"data"`
 	Cluster Cluster   `yaml:"cluster"`
 	Admin   Admin     `yaml:"admin"`
-	View    View      `yaml:"view"`
+	View    View      `yaml:"web"`
 	API     value.API `yaml:"api"`
 	// Nets and Lists are named for conditions and listeners.
 	Nets  map[string]*lookups.Nets  `yaml:"nets"`

@@ -38,7 +38,7 @@ func (c *checker) port(path string, l *Listener) {
 		c.net(path+".bare_lf", l.BareLF, "bare_lf names one of nets: whose clients may end lines with LF alone")
 	}
 	if l.Once != "" && l.Once != "off" {
-		c.net(path+".once", l.Once, "once names one of nets: whose messages are taken once, though they are sent again; off is for nobody")
+		c.net(path+".deduplicate", l.Once, "once names one of nets: whose messages are taken once, though they are sent again; off is for nobody")
 	}
 	if strings.Contains(strings.ReplaceAll(l.Banner, "${hostname}", ""), "${") {
 		c.faultAt(path+".banner", "a banner knows ${hostname} alone", `write banner: "${hostname} ESMTP ready"`)

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"quorumta/internal/config/alias"
 	"quorumta/internal/config/part"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
@@ -76,7 +77,7 @@ func read(path string) (*source.Tree, *strict.Decoder, error) {
 func decoder(path string) *strict.Decoder {
 	return &strict.Decoder{
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Suggest: suggest,
-		Environment: strict.NewEnvironment(os.LookupEnv, formOf),
+		Environment: strict.NewEnvironment(os.LookupEnv, formOf), StandardName: alias.Standard,
 	}
 }
 

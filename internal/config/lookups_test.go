@@ -110,7 +110,7 @@ func TestTablesAreChecked(t *testing.T) {
 		{`folder: people`, `folder: people, form: nets`, "form says how a file is written"},
 		{`folder: people`, `folder: peopel`, "it is no folder"},
 		{`people/${domain}`, `peopel/${domain}`, "it is no folder"},
-		{`pairs: "a.example=b.example"`, `pairs: "a=b", keep: 5m`, "are for sql and ldap"},
+		{`pairs: "a.example=b.example"`, `pairs: "a=b", keep: 5m`, "applies only to sql and ldap lookups"},
 	} {
 		if !strings.Contains(text, c.old) {
 			t.Fatalf("the example has no %q", c.old)

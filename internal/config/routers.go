@@ -15,7 +15,7 @@ type Router struct {
 	Hosts Hosts  `yaml:"hosts"`
 	MX    *MX    `yaml:"mx"`
 	// WaysOut are hosts with transports of their own, in order.
-	WaysOut []WayOut `yaml:"ways_out"`
+	WaysOut []WayOut `yaml:"upstreams"`
 	// Fallback are hosts for what cannot reach those of Hosts or MX, in order.
 	Fallback []string `yaml:"fallback"`
 	// Accept names a transport that needs no hosts.

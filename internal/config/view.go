@@ -8,10 +8,10 @@ type View = value.View
 // view checks who may look, and how.
 func (c *checker) view() {
 	v := &c.file.View
-	c.address("view.listen", v.Listen, false)
-	v.Check(within{c, "view"}.Fault, c.file.shows(v.Certificate))
+	c.address("web.listen", v.Listen, false)
+	v.Check(within{c, "web"}.Fault, c.file.shows(v.Certificate))
 	for path, name := range v.Files() {
-		c.readable("view."+path, *name)
+		c.readable("web."+path, *name)
 	}
-	c.loginsOf("view", &Listener{Logins: v.Logins})
+	c.loginsOf("web", &Listener{Logins: v.Logins})
 }

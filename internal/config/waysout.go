@@ -28,7 +28,7 @@ func (r *Router) WayOut(i int) *Router {
 // waysOut checks each way out of a router as a router with hosts.
 func (c *checker) waysOut(path string, r *Router) {
 	for i, way := range r.WaysOut {
-		at, one := path+".ways_out["+strconv.Itoa(i)+"]", r.WayOut(i)
+		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)
 		switch {
 		case len(way.Hosts) == 0:
 			c.faultAt(at, "hosts is missing", `write {hosts: ["smtp.isp.example:587"], transport: NAME}`)

@@ -140,6 +140,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	if len(shared.Text) == 0 {
 		return nil, errNothingShared
 	}
+	text = shared.Text // members that run an older version can read this form
 	content, err := pack(text)
 	if err != nil {
 		return nil, err

@@ -10,6 +10,9 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/config/alias"
+	"quorumta/internal/config/part"
 )
 
 // hidden stands for what is not shown.
@@ -50,11 +53,12 @@ func Conceal(text []byte) ([]byte, error) {
 	if len(doc.Content) == 0 {
 		return nil, nil // there are comments alone
 	}
-	conceal(shownKeys(), doc.Content[0], "")
+	root := alias.ToStandard(doc.Content[0], part.RenamedKeys(text))
+	conceal(shownKeys(), root, "")
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
-	err := errors.Join(e.Encode(doc.Content[0]), e.Close())
+	err := errors.Join(e.Encode(root), e.Close())
 	return out.Bytes(), err
 }
 
@@ -69,7 +73,7 @@ func conceal(keys map[string]string, n *yaml.Node, path string) {
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			name := n.Content[i]
 			name.HeadComment, name.LineComment, name.FootComment = "", "", ""
-			below := strings.TrimPrefix(path+"."+name.Value, ".")
+			below := strings.TrimPrefix(path+"."+alias.Standard(path, name.Value), ".")
 			if _, known := keys[below]; !known {
 				below = path + ".NAME"
 			}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config/keytable"
+	"quorumta/internal/config/part"
 )
 
 // Each key of the manual takes a side: whoever adds one has to say whether its values can be shown.
@@ -86,5 +87,25 @@ unknown: {key: hush}
 	}
 	if nothing, err := Conceal([]byte("# hush\n")); err != nil || len(nothing) != 0 {
 		t.Errorf("of comments alone: %q, %v", nothing, err)
+	}
+}
+
+// A key is shown or hidden in the same way under both of its names, and keeps the name that
+// the administrator wrote.
+func TestConcealAliases(t *testing.T) {
+	for _, names := range [][2]string{{"web", "upstreams"}, {"view", "ways_out"}} {
+		routers := "routers: [{" + names[1] + ": [{hosts: [a.example], password: hush}]}]\n"
+		shown, err := Conceal([]byte(names[0] + `: {listen: ":8443", openid: {issuer: "https://hush:hush@id.example"}}` + "\n" + routers))
+		want := names[0] + `: {listen: ":8443", openid: {issuer: 'https://id.example'}}` + "\n" + strings.Replace(routers, "hush", hidden, 1)
+		if err != nil || string(shown) != want {
+			t.Errorf("got %v\n%s\nwant\n%s", err, shown, want)
+		}
+		shared, err := part.Parse([]byte(routers))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if shown, err := Conceal(shared.Text); err != nil || string(shown) != strings.Replace(routers, "hush", hidden, 1) {
+			t.Errorf("a pushed configuration is shown as %v\n%s", err, shown)
+		}
 	}
 }

@@ -219,7 +219,7 @@ func secured(o Options) (*tls.Config, error) {
 	case o.File.View.TLS == "off":
 		return nil, nil
 	case o.Shown == nil:
-		return nil, o.File.Fault("view", "there is no certificate to show")
+		return nil, o.File.Fault("web", "there is no certificate to show")
 	}
 	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // until the cluster has exchanged it
 	if err != nil {
@@ -250,7 +250,7 @@ func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 	var err error
 	if f.Passwords != "" {
 		if door.Passwords, err = access.OpenFile(f.Passwords); err != nil {
-			return nil, o.File.Fault("view.passwords", err.Error())
+			return nil, o.File.Fault("web.passwords", err.Error())
 		}
 	}
 	if len(f.Logins) > 0 {
@@ -262,7 +262,7 @@ func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 	}
 	if f.OpenID != nil {
 		if door.OpenID, err = openID(f); err != nil {
-			return nil, o.File.Fault("view.openid", err.Error())
+			return nil, o.File.Fault("web.openid", err.Error())
 		}
 	}
 	return access.New(door), nil

@@ -6,11 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"quorumta/internal/config"
+	"quorumta/internal/config/alias"
 )
 
 // least is a configuration that says no more than it must.
@@ -27,7 +29,7 @@ routers: [{name: internet, mx: {}}]
 // values are written as before. What a file does not say means the same, and so does
 // every word of one that has all keys.
 func TestOfferedConfiguration(t *testing.T) {
-	Check(t, "testdata/configuration.txt", keys(reflect.TypeFor[config.File](), ""))
+	Check(t, "testdata/configuration.txt", withLegacyNames(keys(reflect.TypeFor[config.File](), "")))
 	Check(t, "testdata/defaults.txt", loaded(t, least))
 	everything, err := os.ReadFile("testdata/everything.yaml")
 	if err != nil {
@@ -60,6 +62,23 @@ func loaded(t *testing.T, text string) []string {
 	items := values(reflect.ValueOf(f).Elem(), "")
 	for i, item := range items {
 		items[i] = strings.ReplaceAll(item, dir+"/", "")
+	}
+	return withLegacyNames(items)
+}
+
+// withLegacyNames adds a copy of each "path: meaning" item with the legacy names in its path.
+func withLegacyNames(items []string) []string {
+	for _, item := range items {
+		path, _, _ := strings.Cut(item, ": ")
+		standard := strings.Split(path, ".")
+		legacy := slices.Clone(standard)
+		for i, element := range standard {
+			name, _, _ := strings.Cut(element, "[")
+			if k, ok := alias.Find(strings.Join(standard[:i], "."), name); ok {
+				legacy[i] = k.Legacy + element[len(name):]
+			}
+		}
+		items = append(items, strings.Join(legacy, ".")+item[len(path):])
 	}
 	return items
 }

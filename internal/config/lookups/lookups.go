@@ -40,8 +40,8 @@ type Lookup struct {
 	Timeout value.Duration `yaml:"timeout"`
 	// Keep is how long an answer is kept, KeepMissing that there is none; 0 means
 	// a minute, and 10 s.
-	Keep        value.Duration `yaml:"keep"`
-	KeepMissing value.Duration `yaml:"keep_missing"`
+	Keep        value.Duration `yaml:"cache_ttl"`
+	KeepMissing value.Duration `yaml:"negative_ttl"`
 	// Connections is the most at once; 0 means 4.
 	Connections int `yaml:"connections"`
 }

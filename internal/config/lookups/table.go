@@ -18,8 +18,10 @@ func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domain) }
 
 // checkTable looks at the keys of a table in a file, a folder or pairs.
 func (l *Lookup) checkTable(c Checker) {
-	if l.Timeout != 0 || l.Keep != 0 || l.KeepMissing != 0 || l.Connections != 0 {
-		c.Fault("", "timeout, keep, keep_missing and connections are for sql and ldap", "a file is read again when it changes")
+	for key, set := range map[string]bool{"timeout": l.Timeout != 0, "cache_ttl": l.Keep != 0, "negative_ttl": l.KeepMissing != 0, "connections": l.Connections != 0} {
+		if set {
+			c.Fault(key, "this setting applies only to sql and ldap lookups", "remove it (table files are reloaded automatically when they change)")
+		}
 	}
 	c.Choice("form", l.Form, "", "nets", "patterns")
 	if l.File == "" && l.Form != "" {

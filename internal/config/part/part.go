@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"quorumta/internal/config/alias"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
 	"quorumta/internal/textfile"
@@ -22,15 +23,18 @@ import (
 
 // own are the keys whose values differ from node to node. All others say how
 // the cluster treats mail, and are the same everywhere.
-var own = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "view"}
+var own = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "web"}
 
 // Part is some of a configuration's keys, as text that another file can have word for word.
 // What was included stands in it, and variables by their names.
 type Part struct {
+	// Text uses legacy key names, so that older versions can read it.
 	Text []byte
+	// written is the same text with the key names that the administrator used.
+	written []byte
 	// Digest is the same for parts that say the same, however they are written.
 	Digest string
-	// origins are where the values of Text stood, by where they stand in it.
+	// origins are where the values of written stood, by where they stand in it.
 	origins map[[2]int]string
 }
 
@@ -55,17 +59,17 @@ func parts(path string, text []byte) (node, shared Part, err error) {
 	d := &strict.Decoder{ // variables may name files that are included
 		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
 	}
-	tree := source.Read(d, text)
+	tree := source.Read(d, renamedLine.ReplaceAll(text, nil))
 	if len(d.Faults) > 0 {
 		return node, shared, d.Faults.Sorted()
 	}
 	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
 		return node, shared, errors.New("read the configuration: it has no keys")
 	}
-	if node, err = encode(d, pick(tree.Root, true)); err != nil {
+	if node, err = encode(d, pick(tree.Root, true), nil); err != nil {
 		return node, shared, err
 	}
-	shared, err = encode(d, pick(tree.Root, false))
+	shared, err = encode(d, pick(tree.Root, false), RenamedKeys(text))
 	return node, shared, err
 }
 
@@ -73,7 +77,7 @@ func parts(path string, text []byte) (node, shared Part, err error) {
 func pick(root *yaml.Node, mine bool) *yaml.Node {
 	some := &yaml.Node{Kind: yaml.MappingNode}
 	for i := 0; i+1 < len(root.Content); i += 2 {
-		if slices.Contains(own, root.Content[i].Value) == mine {
+		if slices.Contains(own, alias.Standard("", root.Content[i].Value)) == mine {
 			some.Content = append(some.Content, root.Content[i], root.Content[i+1])
 		}
 	}
@@ -83,7 +87,8 @@ func pick(root *yaml.Node, mine bool) *yaml.Node {
 // followed begins the comment that Merge writes.
 const followed = "# From here on "
 
-func encode(d *strict.Decoder, n *yaml.Node) (p Part, err error) {
+// encode converts a mapping to a Part and restores the standard names of the renamed keys.
+func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err error) {
 	p = Part{Digest: digestOf(n), origins: map[[2]int]string{}}
 	if len(n.Content) == 0 {
 		return p, nil
@@ -93,19 +98,29 @@ func encode(d *strict.Decoder, n *yaml.Node) (p Part, err error) {
 		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, followed) })
 		n.Content[i].HeadComment = strings.TrimSpace(strings.Join(lines, ""))
 	}
-	var out bytes.Buffer
-	e := yaml.NewEncoder(&out)
-	e.SetIndent(2)
-	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
-		return p, fmt.Errorf("write the shared configuration: %w", err)
+	restored := alias.ToStandard(n, renamed)
+	if p.written, err = marshal(restored); err != nil {
+		return p, err
 	}
-	p.Text = out.Bytes()
+	if p.Text, err = portable(restored); err != nil {
+		return p, err
+	}
 	var again yaml.Node
-	if err := yaml.Unmarshal(p.Text, &again); err != nil || len(again.Content) == 0 {
+	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
 		return p, fmt.Errorf("write the shared configuration: it cannot be read again: %w", err)
 	}
 	p.trace(d, n, again.Content[0])
 	return p, nil
+}
+
+func marshal(n *yaml.Node) ([]byte, error) {
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
+		return nil, fmt.Errorf("write the shared configuration: %w", err)
+	}
+	return out.Bytes(), nil
 }
 
 // trace notes where the values stood, of a tree and the same one read again.
@@ -138,17 +153,19 @@ func (p Part) Origin(line, column int) (place string, ok bool) {
 // Merge is a node's file with its own part and the shared one, which begins at that line. who
 // says where that is from.
 func Merge(node, shared Part, who string) (text []byte, line int) {
-	text = slices.Concat(node.Text, []byte(followed+who+"\n"))
-	return append(text, shared.Text...), bytes.Count(text, []byte("\n")) + 1
+	text = slices.Concat(node.written, []byte(followed+who+"\n"))
+	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
 }
 
 // Digest is that of what a file shares, by the file's mapping.
 func Digest(root *yaml.Node) string { return digestOf(pick(root, false)) }
 
-// digestOf is the same for trees that say the same.
+// digestOf is the same for trees that say the same. It hashes legacy key names, so that
+// older versions compute the same digest.
 func digestOf(n *yaml.Node) string {
 	h := sha256.New()
-	digest(h, n)
+	legacy, _ := alias.ToLegacy(n)
+	digest(h, legacy)
 	return hex.EncodeToString(h.Sum(nil))
 }
 

@@ -8,6 +8,8 @@
 package strict
 
 import (
+	"cmp"
+	"fmt"
 	"math"
 	"reflect"
 	"strconv"
@@ -56,6 +58,9 @@ type Decoder struct {
 	broken map[string]bool
 	// Environment is what ${env.NAME} stands for; nil: for itself.
 	Environment *Environment
+	// StandardName maps an alias of a key in the section at a path to the name in the key's
+	// struct tag. Paths always use that name. If it is nil, keys have no aliases.
+	StandardName func(path, key string) string
 }
 
 // Position is a place in a file, from 1. File is "" for the decoder's own.
@@ -183,13 +188,33 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 
 // field reads the value of a struct's key.
 func (d *Decoder) field(v reflect.Value, key, value *yaml.Node, path string) {
+	name := d.keyName(path, key)
 	for f, fv := range v.Fields() {
-		if tag := f.Tag.Get("yaml"); tag != "" && tag == key.Value {
-			d.Decode(value, fv, Join(path, key.Value))
+		if tag := f.Tag.Get("yaml"); tag != "" && tag == name {
+			d.Decode(value, fv, Join(path, name))
 			return
 		}
 	}
 	d.Fault(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, keys(v)))
+}
+
+// keyName returns the standard name of a key in the section at path.
+func (d *Decoder) keyName(path string, key *yaml.Node) string {
+	if d.StandardName == nil {
+		return key.Value
+	}
+	return d.StandardName(path, key.Value)
+}
+
+// reportDuplicate reports a key that is already set, under the same name or under an alias.
+func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
+	at := d.At(first)
+	place := cmp.Or(at.File, d.File) + ":" + strconv.Itoa(at.Line)
+	if first.Value == second.Value {
+		d.Fault(d.At(second), "duplicate key "+strconv.Quote(second.Value), "it is already set at "+place)
+		return
+	}
+	d.Fault(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, place), "keep only "+strconv.Quote(standard))
 }
 
 // keys are those of a struct.
@@ -215,14 +240,15 @@ func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Nod
 		d.unread(path, "keys and values are expected here", hint)
 		return
 	}
-	seen := map[string]bool{}
+	seen := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
-		if seen[key.Value] {
-			d.Fault(d.At(key), "key "+strconv.Quote(key.Value)+" stands here twice", "")
+		name := d.keyName(path, key)
+		if first := seen[name]; first != nil {
+			d.reportDuplicate(first, key, name)
 			continue
 		}
-		seen[key.Value] = true
+		seen[name] = key
 		f(key, value)
 	}
 }

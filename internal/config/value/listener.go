@@ -24,7 +24,7 @@ type Listener struct {
 	BareLF string `yaml:"bare_lf"`
 	// Once names the net whose clients' messages are taken once, though they are sent
 	// again; "off" for nobody, "" for logins alone.
-	Once string `yaml:"once"`
+	Once string `yaml:"deduplicate"`
 	// Limits are its own, over those of all listeners.
 	Limits ListenerLimits `yaml:"limits"`
 	// Proxy names the net whose PROXY headers are believed and demanded.

@@ -40,9 +40,9 @@ type ViewOpenID struct {
 
 // ViewRoles say who may do what: names, or groups of the provider; "*" is everybody.
 type ViewRoles struct {
-	Look       []string `yaml:"look"`
-	Operate    []string `yaml:"operate"`
-	Administer []string `yaml:"administer"`
+	Look       []string `yaml:"viewer"`
+	Operate    []string `yaml:"operator"`
+	Administer []string `yaml:"admin"`
 }
 
 // Files are the paths that are set, by their keys.

@@ -4,7 +4,7 @@ package value
 // no listeners, no view and no port for applications.
 func (c Cluster) Unfit(listeners, view, api bool) map[string]string {
 	paths := map[string]string{}
-	for path, has := range map[string]bool{"listeners": listeners, "view.listen": view, "api.listen": api} {
+	for path, has := range map[string]bool{"listeners": listeners, "web.listen": view, "api.listen": api} {
 		if c.Witness && has {
 			paths[path] = "leave that to the other members"
 		}

@@ -21,7 +21,7 @@ func Ways(l *config.Listener) map[string]string {
 	put("banner", l.Banner, l.Banner != "")
 	put("bare_lf", l.BareLF, l.BareLF != "")
 	put("logins", l.Logins, len(l.Logins) > 0)
-	put("once", l.Once, l.Once != "")
+	put("once", l.Once, l.Once != "") // the legacy name of deduplicate: the joining node may run an older version
 	put("mode", l.Mode, l.Mode != "")
 	if t := l.TLS; t != nil && (t.Min != "" || len(t.Ciphers) > 0) {
 		section := map[string]any{"mode": l.Security()}

@@ -1,0 +1,109 @@
+package config
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"quorumta/internal/config/alias"
+	"quorumta/internal/config/part"
+)
+
+// standardNames uses every key that has an alias. It also uses the same words as map keys
+// and as keys of other sections, where they are not aliases.
+const standardNames = `node: n1
+hostname: relay.example
+data: /data
+cluster: {members: {n1: "10.0.0.1:7900"}, tls: {ca: ca.pem, cert: n1.pem, key: n1.key}}
+web: {listen: "127.0.0.1:8025", tls: off, roles: {viewer: [ann], operator: [bob], admin: [cy]}}
+listeners: [{name: mx, address: ":25", deduplicate: inside}]
+postmaster: postmaster@corp.example
+nets: {inside: [10.0.0.0/8], view: [10.1.0.0/16], "web": [10.2.0.0/16]}
+keep: {history: 3d}
+lookups:
+  - {name: people, cache_ttl: 2m, negative_ttl: 3s, sql: {driver: sqlite, dsn: people.db, query: "select 1"}}
+routers:
+  - {name: out, upstreams: [{hosts: [a.example]}], tls: verify}
+`
+
+func legacyNames(text string) string {
+	return strings.NewReplacer("\nweb:", "\nview:", "viewer:", "look:", "operator:", "operate:", "admin:", "administer:",
+		"deduplicate:", "once:", "cache_ttl:", "keep:", "negative_ttl:", "keep_missing:", "upstreams:", "ways_out:").Replace(text)
+}
+
+func TestAliasesMeanTheSame(t *testing.T) {
+	for _, k := range alias.Keys() {
+		if !strings.Contains(standardNames, k.Standard+":") || !strings.Contains(legacyNames(standardNames), k.Legacy+":") {
+			t.Errorf("the test configuration does not use %s", k.Path())
+		}
+	}
+	path := write(t, standardNames)
+	standard, err := Load(path, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	legacy, err := LoadText([]byte(legacyNames(standardNames)), path, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if standard.Digest() != legacy.Digest() {
+		t.Error("the digest depends on key names")
+	}
+	standard.sources, standard.env, legacy.sources, legacy.env = sources{}, nil, sources{}, nil
+	if !reflect.DeepEqual(standard, legacy) || len(legacy.Nets) != 3 || legacy.View.Roles.Operate[0] != "bob" {
+		t.Errorf("the configurations differ:\n%+v\n%+v", standard, legacy)
+	}
+}
+
+func TestAliasErrors(t *testing.T) {
+	t.Setenv("TTL", "soon")
+	for _, c := range []struct{ old, new, want string }{
+		{"cache_ttl: 2m", "cache_ttl: 2m, keep: 1m", `quorumta.yaml:11:35: "keep" and "cache_ttl" (at `},
+		{"viewer: [ann]", "look: [ann], viewer: [di]", `are two names for the same key`},
+		{"keep: {history: 3d}", "include: more.yaml", `more.yaml:2:1: "view" and "web" (at `},
+		{"deduplicate: inside", "once: outside", "quorumta.yaml:6:46: "},
+		{"upstreams: [{hosts: [a.example]}]", "ways_out: [{hosts: [a.example], weight: -1}]", "quorumta.yaml:13:57: "},
+		{"cache_ttl: 2m", `keep: "${env.TTL}"`, "quorumta.yaml:11:27: "},
+		{"tls: verify", "once: inside", `unknown key "once"`},
+	} {
+		path := write(t, strings.Replace(standardNames, c.old, c.new, 1))
+		if err := os.WriteFile(filepath.Join(filepath.Dir(path), "more.yaml"), []byte("\nview: {}\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("%s: got %v, want one error with %s", c.new, err, c.want)
+		}
+	}
+}
+
+// Older versions receive only legacy names, and this version writes the administrator's names.
+func TestSharedPartIsPortable(t *testing.T) {
+	node, shared, err := part.Read(write(t, standardNames))
+	if err != nil {
+		t.Fatal(err)
+	}
+	legacyNode, legacy, err := part.Read(write(t, legacyNames(standardNames)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	comment, ok := strings.CutPrefix(string(shared.Text), string(legacy.Text))
+	if !ok || !strings.HasPrefix(comment, "#") || strings.Count(comment, "\n") != 1 || strings.Contains(string(legacy.Text), "roles") {
+		t.Errorf("want the legacy shared keys and one comment, got:\n%s", shared.Text)
+	}
+	received, err := part.Parse(shared.Text)
+	if err != nil || received.Digest != legacy.Digest || string(received.Text) != string(shared.Text) {
+		t.Fatalf("the part changed in transit: %v\n%s", err, received.Text)
+	}
+	if text, _ := part.Merge(node, received, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != standardNames {
+		t.Errorf("standard names were not restored:\n%s", text)
+	}
+	if text, _ := part.Merge(legacyNode, legacy, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != legacyNames(standardNames) {
+		t.Errorf("legacy names were not preserved:\n%s", text)
+	}
+	both, err := part.Parse([]byte("lookups: [{keep: 1m, cache_ttl: 2m}]\n"))
+	if err != nil || string(both.Text) != "lookups: [{keep: 1m, cache_ttl: 2m}]\n" {
+		t.Errorf("conflicting names must reach the decoder unchanged: %v\n%s", err, both.Text)
+	}
+}
