@@ -62,15 +62,15 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-dead"}
 		switch spare := len(alive) - need; {
 		case spare < 0:
-			a.Urgent, a.Do = true, "The others are no majority: clients are told to try later. Start it."
+			a.Urgent, a.Do = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."
 		case expected[name]:
 			continue
 		case leaving[name]:
-			a.Do = fmt.Sprintf("%s do its work, and it is being removed. quorumta cluster status shows which of its replicas are left.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", and(alive))
 		case spare == 0:
-			a.Do = fmt.Sprintf("%s do its work. If one more stops, clients are told to try later. Start it again.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", and(alive))
 		default:
-			a.Do = fmt.Sprintf("%s do its work. Start it again.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s. Restart the node.", and(alive))
 		}
 		all = append(all, a)
 	}

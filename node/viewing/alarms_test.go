@@ -44,7 +44,7 @@ func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 // A dead node that is being removed must not be started.
 func TestNobodyIsToldToStartWhatIsRemoved(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
-	if all := (missing{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Start") {
+	if all := (missing{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
 		t.Errorf("%+v", all)
 	}
 }
