@@ -26,30 +26,37 @@ import (
 	"quorumta/node/launch"
 )
 
-// cli is the command line.
+// cli is the command line. The help lists the groups in the order of their first command.
 type cli struct {
-	Serve   serveCmd            `cmd:"" help:"Run one node in the foreground. SIGTERM drains, SIGHUP reloads."`
-	Init    founding.Command    `cmd:"" help:"Write a new cluster: certificates and one configuration per node."`
-	Check   checkCmd            `cmd:"" help:"Read a configuration over: file:line:column: what, hint."`
-	Import  migrate.Commands    `cmd:"" help:"Write a configuration that does what Postfix's or Exim's does."`
-	Cluster clustering.Commands `cmd:"" help:"The cluster's life."`
-	Queue   messages.Commands   `cmd:"" help:"Messages, one or by selection."`
-	Record  messages.Record     `embed:""`
-	Site    sites.Commands      `cmd:"" help:"Where mail goes, and what of it is to wait."`
-	API     apiCommands         `cmd:"" name:"api" help:"Applications that send mail by HTTP."`
-	Rate    rateCommands        `cmd:"" help:"Limits for what comes in, and who has used how much."`
-	Test    testCmd             `cmd:"" help:"What would happen to mail, and why."`
-	Recover recoverCmd          `cmd:"" help:"Make a survivor of a lost majority a cluster of its own."`
-	View    viewCmd             `cmd:"" help:"Print a link that lets you into the view, in a browser."`
+	Setup   setupCommands       `embed:"" group:"Setup commands:"`
+	Queue   messages.Commands   `cmd:"" group:"Mail commands:" help:"List, inspect, hold, retry or remove queued messages."`
+	Site    sites.Commands      `cmd:"" group:"Mail commands:" help:"Inspect, suspend or reroute delivery to destinations."`
+	Rate    rateCommands        `cmd:"" group:"Mail commands:" help:"Inspect or reset inbound rate limit counters."`
+	API     apiCommands         `cmd:"" group:"Mail commands:" name:"api" help:"Manage access to the HTTP API for sending mail."`
+	Record  messages.Record     `embed:"" group:"Diagnostic commands:"`
+	Test    testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
+	Web     viewCmd             `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
+	View    viewCmd             `cmd:"" hidden:"" help:"Alias of quorumta web."`
+	Cluster clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
+	Recover recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum."`
 	About   about               `embed:""`
 }
 
-// about is what the program shows and tells of itself.
+// setupCommands are the commands that create, validate and run a node.
+type setupCommands struct {
+	Init   founding.Command `cmd:"" help:"Generate configuration and certificates for a new cluster or node."`
+	Import migrate.Commands `cmd:"" help:"Convert a Postfix, Exim or Sendmail configuration."`
+	Check  checkCmd         `cmd:"" help:"Validate a configuration file and report the location of errors."`
+	Serve  serveCmd         `cmd:"" help:"Run a node in the foreground."`
+}
+
+// about holds the commands that describe the program itself.
 type about struct {
-	Demo        demo.Command     `cmd:"" help:"Run a cluster of processes here under load, and pass a verdict."`
-	Manual      manual.Command   `cmd:"" help:"Write manual pages, and completion for shells, into a folder."`
-	Version     versionCmd       `cmd:"" help:"Print the program's version."`
-	ShowVersion kong.VersionFlag `name:"version" help:"Print the program's version."`
+	Demo        demo.Command       `cmd:"" group:"Other commands:" help:"Run a temporary local cluster and verify that no mail is lost."`
+	Manual      manual.Command     `cmd:"" group:"Other commands:" help:"Generate man pages and shell completion scripts."`
+	Help        manual.HelpCommand `cmd:"" group:"Other commands:" help:"Show help for a command."`
+	Version     versionCmd         `cmd:"" group:"Other commands:" help:"Print the version."`
+	ShowVersion kong.VersionFlag   `name:"version" help:"Print the version."`
 }
 
 // streams are where a command prints.
@@ -75,8 +82,8 @@ func run(ctx context.Context, args []string, s streams) int {
 	s = s.ToTerminal()
 	parser, err := kong.New(&c,
 		kong.Name("quorumta"),
-		kong.Description("A mail relay that does not lose mail when a machine dies."),
-		kong.UsageOnError(),
+		kong.Description("A highly available SMTP relay with a replicated mail queue."),
+		manual.HelpFormat(),
 		kong.Vars{"version": "quorumta " + version()},
 		kong.Writers(s.Out, s.Err),
 		kong.BindTo(ctx, (*context.Context)(nil)),
@@ -89,7 +96,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	}
 	k, err := parser.Parse(messages.Typed(args))
 	if err != nil {
-		fmt.Fprintf(s.Err, "quorumta: %v (see quorumta --help)\n", err)
+		manual.ExplainUsage(s.Err, err)
 		return console.ExitUsage
 	}
 	if err := k.Run(); err != nil {
@@ -108,7 +115,7 @@ func otherCommands(args []string) (patterns []string) {
 	others := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
 		return len(args) > 0 && args[0] == strings.ToLower(name)
 	})
-	if len(others) == len(all) || args[0] == "manual" {
+	if len(others) == len(all) || args[0] == "manual" || args[0] == "help" {
 		return nil
 	}
 	return []string{`^cli\.(` + strings.Join(others, "|") + `)$`}

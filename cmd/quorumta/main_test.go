@@ -28,13 +28,13 @@ func TestOtherCommandsAreLeftOut(t *testing.T) {
 		}
 		return lines
 	}
-	for _, command := range []string{"serve", "queue", "api", "search", "version"} {
+	for _, command := range []string{"serve", "queue", "api", "search", "web", "view", "version"} {
 		if got, want := offered("", command, "--help"), offered(command); len(want) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%s is read with %q, want %q", command, got, want)
 		}
 	}
 	all := offered("")
-	for _, first := range []string{"--help", "manual", "Queue", "qeue", "about"} {
+	for _, first := range []string{"--help", "help", "manual", "Queue", "qeue", "about"} {
 		if got := offered("", first); !slices.Equal(got, all) {
 			t.Errorf("%s is read with %d flags of %d", first, len(got), len(all))
 		}

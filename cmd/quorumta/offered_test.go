@@ -53,7 +53,7 @@ func offeredBy(n *kong.Node, name string) (items []string) {
 			items = append(items, fmt.Sprintf("%s -%c: --%s", name, f.Short, f.Name))
 		}
 		for _, alias := range f.Aliases {
-			items = append(items, fmt.Sprintf("%s --%s: --%s", name, alias, f.Name))
+			items = append(items, valueItems(name+" --"+alias, f.Value)...)
 		}
 		for _, variable := range f.Envs {
 			items = append(items, fmt.Sprintf("%s $%s: --%s", name, variable, f.Name))

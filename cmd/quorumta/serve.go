@@ -16,6 +16,11 @@ type serveCmd struct {
 	Node   string `help:"Which node of the file; without it, the file's own."`
 }
 
+// Help implements kong.HelpProvider.
+func (*serveCmd) Help() string {
+	return "SIGHUP reloads the configuration. SIGTERM drains the node: it transfers its shard leadership, finishes deliveries in progress and exits."
+}
+
 // Run runs the node until SIGTERM has drained it.
 func (c *serveCmd) Run(ctx context.Context, s streams) error {
 	hup := make(chan os.Signal, 1)

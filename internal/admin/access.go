@@ -49,10 +49,10 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	}
 	now := time.Now()
 	out := &api.Access{
-		Name: q.Name, Role: q.Role, Kind: kind, By: attributed(ctx, q.By),
+		Name: q.Name, Role: api.StoredRole(q.Role), Kind: kind, By: attributed(ctx, q.By),
 		Given: api.Time{Time: now}, Expires: api.Time{Time: now.Add(life)},
 	}
-	a := cluster.Access{Name: q.Name, Role: cluster.Role(q.Role), Expires: out.Expires.Unix(), By: out.By}
+	a := cluster.Access{Name: q.Name, Role: cluster.Role(out.Role), Expires: out.Expires.Unix(), By: out.By}
 	if kind == "token" {
 		secret, text := token.NewAccess()
 		hash := sha256.Sum256(secret)

@@ -38,7 +38,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 			if a.Void {
 				expires = "cut off"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, a.Role, a.Kind, a.Given.Format(time.DateOnly), expires, a.By)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role), a.Kind, a.Given.Format(time.DateOnly), expires, a.By)
 		}
 		initial := "every certificate of the name"
 		if list.InitialSince != nil {
@@ -47,7 +47,7 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 		if list.CASince != nil {
 			initial += ", of the CA made " + list.CASince.Format(time.RFC3339)
 		}
-		fmt.Fprintf(w, "admin\tadminister\t%s\n", initial)
+		fmt.Fprintf(w, "admin\tadmin\t%s\n", initial)
 		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Void }) {
 			fmt.Fprintln(s.Err, "who is cut off has a certificate of a CA that was exchanged: quorumta cluster certificate issue NAME")
 		}
@@ -71,14 +71,15 @@ func (c *revokeCmd) Run(ctx context.Context, s console.Streams) error {
 type certificateCmd struct {
 	Renew    renewCmd    `cmd:"" help:"Give a member, or all, new certificates while mail flows. They do so themselves a month before the end."`
 	Issue    issueCmd    `cmd:"" help:"Write a folder with a certificate for an administrator."`
-	Exchange exchangeCmd `cmd:"" help:"Have all members change to a new CA while mail flows, and trust the old one no more."`
+	Rotate   exchangeCmd `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
+	Exchange exchangeCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
 	Install  installCmd  `cmd:"" help:"Write what the exchange gave a node into the files of its configuration."`
 }
 
 type issueCmd struct {
 	console.Target
 	Name string `arg:"" help:"Name of the administrator, for the record."`
-	Role string `help:"look, operate or administer." required:"" enum:"look,operate,administer"`
+	Role string `help:"Role to grant: viewer (read-only), operator (also manages the queue) or admin (full access)." required:"" enum:"viewer,operator,admin,look,operate,administer"`
 	Dir  string `help:"Folder to write, for --credentials." required:""`
 	For  string `help:"How long it is good for: 30d, 365d." default:"365d"`
 }
@@ -94,14 +95,14 @@ func (c *issueCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	ask := func(client *api.Client, ctx context.Context) (*api.Access, error) {
-		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: c.Role, Key: public, LifeSeconds: api.Life(life), By: console.Whoami()})
+		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), Key: public, LifeSeconds: api.Life(life), By: console.Whoami()})
 		if err != nil {
 			return nil, err
 		}
 		return a, write(c.Dir, a, key)
 	}
 	return console.Query(ctx, &c.Target, s, ask, func(a *api.Access) error {
-		_, err := fmt.Fprintf(s.Out, "%s may %s until %s: quorumta … --admin HOST:PORT --credentials %s\n", a.Name, a.Role, a.Expires.Format(time.DateOnly), c.Dir)
+		_, err := fmt.Fprintf(s.Out, "%s has the %s role until %s; add these flags to commands: --admin HOST:PORT --credentials %s\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.DateOnly), c.Dir)
 		return err
 	})
 }

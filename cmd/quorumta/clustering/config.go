@@ -19,12 +19,13 @@ import (
 )
 
 type configCmd struct {
-	Push    pushCmd    `cmd:"" help:"Have all members read a configuration over, and run it."`
-	List    listCmd    `cmd:"" help:"Configurations that were pushed, and who runs them."`
-	Show    showCmd    `cmd:"" help:"Print a configuration that was pushed, without its secrets."`
-	Diff    diffCmd    `cmd:"" help:"What a push of a file would change: in the text and, with --since, for mail."`
-	Confirm confirmCmd `cmd:"" help:"Have a push stay that would take itself back."`
-	Back    backCmd    `cmd:"" help:"Have all members run a former configuration again."`
+	Push     pushCmd    `cmd:"" help:"Have all members read a configuration over, and run it."`
+	List     listCmd    `cmd:"" help:"Configurations that were pushed, and who runs them."`
+	Show     showCmd    `cmd:"" help:"Print a configuration that was pushed, without its secrets."`
+	Diff     diffCmd    `cmd:"" help:"What a push of a file would change: in the text and, with --since, for mail."`
+	Confirm  confirmCmd `cmd:"" help:"Have a push stay that would take itself back."`
+	Rollback backCmd    `cmd:"" help:"Roll back all nodes to an earlier configuration."`
+	Back     backCmd    `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
 }
 
 type pushCmd struct {

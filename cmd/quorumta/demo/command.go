@@ -14,7 +14,7 @@ type Command struct {
 	Nodes    int           `help:"Number of nodes." default:"3"`
 	For      time.Duration `help:"How long load is made; 30s, with --chaos 60s, with --view until it is interrupted."`
 	Chaos    bool          `help:"Kill nodes with SIGKILL meanwhile."`
-	View     bool          `help:"Show it in a browser instead, with buttons that kill nodes."`
+	View     bool          `name:"web" aliases:"view" help:"Show the cluster in the web UI, with buttons to kill and restart nodes."`
 	Rate     float64       `help:"Messages a second, 10 KB each." default:"200"`
 	Sessions int           `help:"Connections that carry them." default:"20"`
 	Keep     bool          `help:"Leave configurations, data and logs behind, and say where."`

@@ -153,7 +153,7 @@ func (s *Stage) URL(n *proc.Node) string { return "http://" + viewOf(n.SMTP) }
 func (s *Stage) Link(ctx context.Context) (string, error) {
 	for _, n := range s.Cluster.Nodes {
 		if n.Running() {
-			if text, err := n.Command(ctx, "view"); err == nil {
+			if text, err := n.Command(ctx, "web"); err == nil {
 				return strings.TrimSpace(string(text)), nil
 			}
 		}

@@ -62,8 +62,10 @@ func Write(program *kong.Node, dir string) error {
 type command struct {
 	// Path is how it is called, behind the program's name: "queue list"; "" is the program.
 	Path, Help string
-	Arguments  []*kong.Value
-	Flags      []*kong.Flag
+	// Detail is the long description, if any.
+	Detail    string
+	Arguments []*kong.Value
+	Flags     []*kong.Flag
 	// Below are the commands of a group.
 	Below []command
 	// Inherited are how many flags, at the beginning, are those of every command.
@@ -78,7 +80,7 @@ func (c command) At() string { return strings.TrimRight(" "+c.Path, " ") }
 
 // commands are the program and all that it offers, each before what is below it.
 func commands(n *kong.Node) []command {
-	c := command{Path: n.Path(), Help: n.Help, Arguments: n.Positional}
+	c := command{Path: n.Path(), Help: n.Help, Detail: n.Detail, Arguments: n.Positional}
 	for _, group := range n.AllFlags(true) {
 		c.Flags = append(c.Flags, group...)
 	}

@@ -1,7 +1,6 @@
 package manual
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -104,10 +103,26 @@ func (p *page) command(c command) {
 		fmt.Fprintf(p, ".SS %s\n", escape(p.program+" "+c.Path))
 	}
 	fmt.Fprintf(p, "%s\n", escape(c.Help))
+	p.detail(c.Detail)
 	for _, a := range c.Arguments {
 		fmt.Fprintf(p, ".TP\n.I %s\n%s\n", escape(a.Name), escape(about(a)))
 	}
 	p.flags(c.Flags[c.Inherited:])
+}
+
+// detail writes a command's long description. Indented paragraphs keep their line breaks.
+func (p *page) detail(text string) {
+	for paragraph := range strings.SplitSeq(text, "\n\n") {
+		if strings.HasPrefix(paragraph, " ") {
+			p.WriteString(".PP\n.nf\n")
+			for line := range strings.SplitSeq(paragraph, "\n") {
+				fmt.Fprintln(p, escape(line))
+			}
+			p.WriteString(".fi\n")
+		} else if paragraph != "" {
+			fmt.Fprintf(p, ".PP\n%s\n", escape(paragraph))
+		}
+	}
 }
 
 func (p *page) flags(all []*kong.Flag) {
@@ -122,22 +137,10 @@ func (p *page) flags(all []*kong.Flag) {
 		}
 		p.WriteString(escape(name))
 		if !f.IsBool() {
-			fmt.Fprintf(p, " \\fI%s\\fR", escape(cmp.Or(f.PlaceHolder, strings.ToUpper(f.Name))))
+			fmt.Fprintf(p, " \\fI%s\\fR", escape(placeholder(f)))
 		}
 		fmt.Fprintf(p, "\n%s\n", escape(about(f.Value)))
 	}
-}
-
-// about is what is said of a flag or an argument.
-func about(v *kong.Value) string {
-	text := v.Help
-	if all := values(v); len(all) > 0 && !strings.Contains(text, all[0]) {
-		text += " One of " + strings.Join(all, ", ") + "."
-	}
-	if v.HasDefault && v.Default != "" && !strings.Contains(text, v.Default) {
-		text += " By default " + v.Default + "."
-	}
-	return text
 }
 
 func (p *page) ending() {

@@ -16,7 +16,7 @@ type chosen struct {
 	selection
 	IDs []string `arg:"" optional:"" name:"id" help:"Messages; without any, those chosen by flags."`
 	All bool     `help:"Without ids and flags: really all messages."`
-	Why string   `help:"Goes on record."`
+	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // act does the act to the messages and says to how many.

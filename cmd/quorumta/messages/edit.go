@@ -46,7 +46,7 @@ type editCmd struct {
 	Add     []string `help:"An address that gets the message as well." placeholder:"ADDRESS" sep:"none"`
 	Drop    []string `help:"A recipient that gets nothing any more; nobody is told." placeholder:"ADDRESS" sep:"none"`
 	Replace []string `help:"A recipient whose mail goes to another address." placeholder:"OLD=NEW" sep:"none"`
-	Why     string   `help:"Goes on record."`
+	Why     string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run changes the recipients.
@@ -106,7 +106,7 @@ type resendCmd struct {
 	console.Target
 	ID  string   `arg:"" help:"The message."`
 	To  []string `help:"Who gets it, again for each; without it all recipients that it came with." placeholder:"ADDRESS" sep:"none"`
-	Why string   `help:"Goes on record."`
+	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run makes a new message of the old one, and prints its id.

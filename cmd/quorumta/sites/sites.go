@@ -118,7 +118,7 @@ type subject struct {
 	Sender bool   `help:"A sender's address, or a domain of senders." xor:"subject"`
 	Domain bool   `help:"A domain of recipients." xor:"subject"`
 	Login  bool   `help:"Who logged in to submit." xor:"subject"`
-	Why    string `help:"Goes on record."`
+	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 func (c *subject) order(ctx context.Context, s console.Streams, q api.OrderRequest, done string) error {
@@ -186,7 +186,7 @@ type rerouteCmd struct {
 	Host   []string `help:"name, name:port, [address]:port or name/mx; again for those that are tried after it." placeholder:"HOST"`
 	Clear  bool     `help:"The routers have their say again."`
 	For    string   `help:"For how long: 30m, 4h, 7d; without it until --clear." placeholder:"TIME"`
-	Why    string   `help:"Goes on record."`
+	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run gives the order, or ends it.

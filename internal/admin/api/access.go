@@ -6,10 +6,33 @@ import (
 	"time"
 )
 
+// roles pairs the name of each role with the value that is stored and that appears in JSON.
+var roles = []struct{ name, stored string }{{"viewer", "look"}, {"operator", "operate"}, {"admin", "administer"}}
+
+// StoredRole returns the stored value for a role name. Any other string is returned unchanged.
+func StoredRole(name string) string {
+	for _, r := range roles {
+		if r.name == name {
+			return r.stored
+		}
+	}
+	return name
+}
+
+// RoleName returns the documented name for a stored role. Any other string is returned unchanged.
+func RoleName(stored string) string {
+	for _, r := range roles {
+		if r.stored == stored {
+			return r.name
+		}
+	}
+	return stored
+}
+
 // AccessRequest asks for a right to the admin port.
 type AccessRequest struct {
 	Name string `json:"name"`
-	// Role is look, operate or administer.
+	// Role is viewer, operator or admin, or the stored value of one of them.
 	Role string `json:"role"`
 	// LifeSeconds is how long the right lasts; 0 means a year for a certificate, and a
 	// day for a token.

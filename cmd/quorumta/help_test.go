@@ -1,0 +1,100 @@
+package main
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/alecthomas/kong"
+
+	"quorumta/cmd/quorumta/console"
+)
+
+// runLine runs a command line in this process.
+func runLine(t *testing.T, line string) (stdout, stderr string, status int) {
+	t.Helper()
+	var out, errs strings.Builder
+	status = run(t.Context(), strings.Fields(line), streams{Out: &out, Err: &errs})
+	return out.String(), errs.String(), status
+}
+
+// An old name selects the same command with the same values as the standard name.
+func TestAliases(t *testing.T) {
+	t.Parallel()
+	parse := func(line string) any {
+		parser, err := kong.New(new(cli), kong.Vars{"version": ""})
+		if err != nil {
+			t.Fatal(err)
+		}
+		k, err := parser.Parse(strings.Fields(line))
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		return k.Selected().Target.Addr().Interface()
+	}
+	for standard, old := range map[string]string{
+		"web --json":                         "view --json",
+		"cluster config rollback 3":          "cluster config back 3",
+		"cluster certificate rotate --dir d": "cluster certificate exchange --dir d",
+		"queue hold --all --reason spam":     "queue hold --all --why spam",
+		"queue edit ID --reason typo":        "queue edit ID --why typo",
+		"queue resend ID --reason lost":      "queue resend ID --why lost",
+		"site suspend s --reason repair":     "site suspend s --why repair",
+		"site reroute d --reason moved":      "site reroute d --why moved",
+		"demo --web":                         "demo --view",
+	} {
+		if got, want := parse(old), parse(standard); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s is %+v, but %s is %+v", old, got, standard, want)
+		}
+	}
+	for _, role := range []string{"viewer", "operator", "admin", "look", "operate", "administer"} {
+		parse("cluster certificate issue ann --dir d --role " + role)
+	}
+}
+
+func TestHelpFitsOnAScreen(t *testing.T) {
+	t.Parallel()
+	out, _, status := runLine(t, "help")
+	if lines := strings.Count(out, "\n"); status != console.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") {
+		t.Errorf("status %d, %d lines:\n%s", status, lines, out)
+	}
+}
+
+// Every command has help, which documents the standard names only.
+func TestHelpCommand(t *testing.T) {
+	t.Parallel()
+	parser, err := kong.New(new(cli), kong.Vars{"version": ""})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range parser.Model.Leaves(true) {
+		out, errs, status := runLine(t, "help "+c.Path())
+		if status != console.ExitOK || !strings.HasPrefix(out, "Usage: quorumta "+c.Path()) || strings.Contains(out, "--why") {
+			t.Errorf("help %s: status %d\n%s%s", c.Path(), status, out, errs)
+		}
+	}
+	out, _, _ := runLine(t, "help cluster")
+	if !strings.Contains(out, "config rollback") || strings.Contains(out, "config back") || strings.Contains(out, "exchange") {
+		t.Errorf("help cluster:\n%s", out)
+	}
+	out, _, _ = runLine(t, "help queue list")
+	if text := strings.Join(strings.Fields(out), " "); !strings.Contains(text, "--limit=N") || !strings.Contains(text, "Default: 100.") {
+		t.Errorf("help queue list:\n%s", out)
+	}
+}
+
+func TestUsageErrorsPointToHelp(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		"":                   "Setup commands:",
+		"cluster config":     "cluster config rollback",
+		"queue list --bogus": "(see quorumta help queue list)",
+		"queue show":         "(see quorumta help queue show)",
+		"bogus":              "(see quorumta help)",
+		"help queue bogus":   "(see quorumta help queue)",
+	} {
+		if out, errs, status := runLine(t, line); status != console.ExitUsage || out != "" || !strings.Contains(errs, want) {
+			t.Errorf("%q: status %d, stdout %q, stderr %q; want %q", line, status, out, errs, want)
+		}
+	}
+}

@@ -1,0 +1,93 @@
+package manual
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+
+	"quorumta/cmd/quorumta/console"
+)
+
+// HelpCommand is "help".
+type HelpCommand struct {
+	Command []string `arg:"" optional:"" help:"Command to describe, such as \"queue list\". Default: list all commands."`
+}
+
+// Run prints the same text as --help does for the named command.
+func (c HelpCommand) Run(k *kong.Context) error {
+	named, err := kong.Trace(k.Kong, c.Command)
+	if err != nil {
+		return err
+	}
+	if named.Error != nil {
+		return console.UsageError{Text: fmt.Sprintf("%v (see %s)", named.Error, helpFor(named))}
+	}
+	return named.PrintUsage(false)
+}
+
+// HelpFormat returns the parser option that lays out --help.
+func HelpFormat() kong.Option { return kong.Help(printHelp) }
+
+// printHelp lists only the top-level commands for the program itself, and all subcommands for a command.
+func printHelp(o kong.HelpOptions, k *kong.Context) error {
+	o.Compact, o.FlagsLast, o.WrapUpperBound, o.ValueFormatter = true, true, 120, about
+	o.NoExpandSubcommands = k.Selected() == nil
+	for _, f := range k.Flags() {
+		f.PlaceHolder = placeholder(f)
+	}
+	return kong.DefaultHelpPrinter(o, k)
+}
+
+// ExplainUsage reports a command line that could not be parsed. If only the subcommand is missing, it
+// lists the subcommands.
+func ExplainUsage(w io.Writer, err error) {
+	parse, ok := errors.AsType[*kong.ParseError](err)
+	if !ok || parse.Context == nil {
+		fmt.Fprintln(w, "quorumta:", err)
+		return
+	}
+	k := parse.Context
+	if n := k.Selected(); k.Error == nil && (n == nil || !n.Leaf()) {
+		k.Stdout = w
+		if k.PrintUsage(false) == nil {
+			return
+		}
+	}
+	fmt.Fprintf(w, "quorumta: %v (see %s)\n", err, helpFor(k))
+}
+
+// helpFor returns the command line that prints the help for the selected command.
+func helpFor(k *kong.Context) string {
+	if n := k.Selected(); n != nil {
+		return k.Model.Name + " help " + n.Path()
+	}
+	return k.Model.Name + " help"
+}
+
+// placeholder returns the word that stands for a flag's value, such as FILE.
+func placeholder(f *kong.Flag) string {
+	switch {
+	case f.PlaceHolder != "":
+		return f.PlaceHolder
+	case f.Tag.Type == "existingfile":
+		return "FILE"
+	case f.Target.Type() == reflect.TypeFor[time.Duration]():
+		return "DURATION"
+	case f.Target.CanInt() || f.Target.CanUint() || f.Target.CanFloat():
+		return "N"
+	}
+	return strings.ToUpper(f.Name)
+}
+
+// about returns the help for a flag or argument, followed by its default value unless the text gives one.
+func about(v *kong.Value) string {
+	if v.Default == "" || strings.Contains(v.Help, "Default") {
+		return v.Help
+	}
+	return v.Help + " Default: " + v.Default + "."
+}
