@@ -1,6 +1,6 @@
-// Package demo shows the main job on one machine: a cluster of real processes
-// between a built-in load and a built-in next hop, with a live view, and with
-// nodes that die while one watches.
+// Package demo runs a cluster of real processes on one machine, between a built-in
+// load generator and a built-in next hop. It can kill nodes while mail flows, and
+// verifies at the end that every accepted message was delivered.
 package demo
 
 import (
@@ -8,12 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"time"
 
 	"quorumta/bench/load"
-	"quorumta/bench/proc"
 	"quorumta/bench/trial"
 	"quorumta/bench/verdict"
 )
@@ -32,141 +30,118 @@ type Options struct {
 	// Rate is messages a second, Sessions how many connections carry them.
 	Rate     float64
 	Sessions int
-	// Live rewrites the view in place, as a terminal can.
-	Live bool
 }
-
-// The rhythm of chaos: a node is killed after a time of calm, and started
-// again after a time of being missed.
-const (
-	calm   = 5 * time.Second
-	missed = 3 * time.Second
-)
 
 // settle is how long the queue may take to empty at the end.
 const settle = 2 * time.Minute
 
-// ErrBroken is returned when the promise was broken.
-var ErrBroken = errors.New("the promise was broken: see the table above")
+// ErrBroken is returned when mail was lost, or was delivered when it should not have been.
+var ErrBroken = errors.New("the demo found lost or unexpected mail: see the table above; run it with --keep to keep the node logs")
 
 // Run shows the demo and returns ErrBroken if anything acknowledged was lost
 // or came twice without being in doubt.
 func Run(ctx context.Context, o Options, out io.Writer) error {
-	dir, err := os.MkdirTemp("", "quorumta-demo-")
+	dir, cleanup, err := prepare(o, out)
 	if err != nil {
-		return fmt.Errorf("make a folder for the demo: %w", err)
+		return err
 	}
-	if o.Keep {
-		fmt.Fprintln(out, "configurations, data and logs are in", dir)
-	} else {
-		defer func() { _ = os.RemoveAll(dir) }()
-	}
-	fmt.Fprintf(out, "starting %d nodes on loopback, each a process with a disk folder of its own …\n", o.Nodes)
+	defer cleanup()
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: dir, Nodes: o.Nodes})
 	if err != nil {
-		return fmt.Errorf("start the cluster: %w", err)
+		return fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
 	defer t.Close()
-	v, err := play(ctx, o, t, out)
-	if err != nil {
-		return err
-	}
-	if err := v.Print(out); err != nil {
-		return err
-	}
-	if !v.OK() {
-		return ErrBroken
-	}
-	fmt.Fprintf(out, "lost %d\n", v.Lost)
-	return nil
-}
-
-// play runs load, chaos and view side by side, then waits for the last
-// delivery and passes the verdict.
-func play(ctx context.Context, o Options, t *trial.Trial, out io.Writer) (verdict.Verdict, error) {
 	l, err := t.NewLoad(load.Options{Sessions: o.Sessions, Rate: o.Rate, Duration: o.For})
 	if err != nil {
-		return verdict.Verdict{}, err
+		return err
 	}
-	w := &view{trial: t, load: l, out: out, live: o.Live, started: time.Now()}
-	during, over := context.WithCancel(ctx)
-	chaos := make(chan error, 1)
+	rate := fmt.Sprintf("%g messages per second", o.Rate)
+	if o.Rate == 0 {
+		rate = "messages as fast as possible"
+	}
+	fmt.Fprintf(out, "Relaying %s to a test SMTP server for %g s.\n\n", rate, o.For.Seconds())
+	report, err := relay(ctx, o, newTimeline(t, l, out))
+	if err != nil {
+		return err
+	}
+	v, err := t.Judge(ctx)
+	if err != nil {
+		return err
+	}
+	return printResult(out, v, report)
+}
+
+// prepare creates the directory for the nodes and announces their start. cleanup removes the directory
+// unless it is to be kept.
+func prepare(o Options, out io.Writer) (dir string, cleanup func(), err error) {
+	if dir, err = os.MkdirTemp("", "quorumta-demo-"); err != nil {
+		return "", nil, fmt.Errorf("cannot create a temporary directory for the demo: %w", err)
+	}
+	nodes := fmt.Sprintf("%d nodes on this machine, each with its own process and data directory", o.Nodes)
+	if o.Nodes == 1 {
+		nodes = "1 node on this machine"
+	}
+	fmt.Fprintf(out, "Starting %s.\n", nodes)
+	if o.Keep {
+		fmt.Fprintln(out, "Configuration, data and logs will be kept in", dir)
+		return dir, func() {}, nil
+	}
+	return dir, func() { _ = os.RemoveAll(dir) }, nil
+}
+
+// relay sends the load while the timeline reports on it, then waits for the queue to empty.
+func relay(ctx context.Context, o Options, line *timeline) (load.Report, error) {
+	if err := line.begin(ctx); err != nil {
+		return load.Report{}, err
+	}
+	sending, stop := context.WithCancel(ctx)
+	defer stop()
+	reported := make(chan error, 1)
 	go func() {
 		if !o.Chaos {
-			chaos <- nil
+			line.reportProgress(sending, o.For)
+			reported <- nil
 			return
 		}
-		chaos <- kill(during, t, w.printLine)
+		err := line.killNodes(ctx, sending, o.For)
+		stop()
+		reported <- err
 	}()
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		w.run(during)
-	}()
-	l.Run(ctx)
-	over()
-	err = <-chaos
-	<-watched
-	if err == nil {
-		err = ctx.Err()
+	report := line.load.Run(sending)
+	stop()
+	if err := <-reported; ctx.Err() != nil {
+		return report, errors.New("the demo was interrupted")
+	} else if err != nil {
+		return report, err
 	}
-	if err != nil {
-		return verdict.Verdict{}, err
-	}
-	w.printLine("load has ended; waiting for the last deliveries")
 	waiting, cancel := context.WithTimeout(ctx, settle)
 	defer cancel()
-	if err := t.WaitEmpty(waiting); err != nil {
-		w.printLine("some mail is still queued: " + err.Error())
+	if err := line.trial.WaitEmpty(waiting); err != nil {
+		line.printf("Sending has stopped, but mail is still queued: %v", err)
+	} else {
+		line.printf("Sending has stopped and the queue is empty.")
 	}
-	w.show(ctx)
-	return t.Judge(ctx)
+	return report, nil
 }
 
-// kill kills one node after the other with SIGKILL and starts it again, and
-// leaves all of them running when ctx ends.
-func kill(ctx context.Context, t *trial.Trial, say func(string)) error {
-	for pause(ctx, calm) {
-		victim, err := choose(ctx, t)
-		if err != nil {
-			return nil // ctx has ended, or nobody can be asked: nothing more to kill
-		}
-		say("SIGKILL to " + victim.Name)
-		victim.Kill()
-		pause(ctx, missed)
-		say("starting " + victim.Name + " again")
-		if err := victim.Start(); err != nil {
-			return err
-		}
-		ready, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-		err = victim.WaitReady(ready)
-		cancel()
-		if err != nil {
-			return err
-		}
+// printResult prints the final tally, or the full evidence if the run failed.
+func printResult(out io.Writer, v verdict.Verdict, r load.Report) error {
+	fmt.Fprintf(out, "\nResult: accepted %d, delivered %d, lost %d, duplicated %d\n", v.Acknowledged, v.Delivered, v.Lost, v.SecondCopies)
+	if !v.OK() {
+		return errors.Join(v.Print(out), ErrBroken)
 	}
-	return nil
-}
-
-// choose takes the node with the most unfinished mail, or any every other
-// time.
-func choose(ctx context.Context, t *trial.Trial) (*proc.Node, error) {
-	if rand.IntN(2) == 0 {
-		return t.Cluster.Nodes[rand.IntN(len(t.Cluster.Nodes))], nil
+	if v.SecondCopies > 0 {
+		fmt.Fprintln(out, "  Duplicates come from deliveries cut off by a kill; the history records each.")
 	}
-	return t.Busiest(ctx)
-}
-
-// pause waits and reports whether ctx goes on.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
+	if n := r.Transient + r.Unknown; n > 0 {
+		fmt.Fprintf(out, "  Not acknowledged, so a real client would retry: %d (%d arrived anyway).\n", n, v.Recovered)
 	}
+	if r.Permanent > 0 {
+		fmt.Fprintf(out, "  Rejected with a 5xx reply: %d.\n", r.Permanent)
+	}
+	fmt.Fprintf(out, "  Longest pause in accepting mail: %.2f s.\n", r.LongestGap.Seconds)
+	_, err := fmt.Fprintln(out, "verdict: PASS (every accepted message was delivered)")
+	return err
 }

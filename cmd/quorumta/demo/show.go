@@ -36,16 +36,11 @@ const (
 // Show runs a cluster among people who write to each other, and shows its view in a browser
 // until ctx ends.
 func Show(ctx context.Context, o Options, out io.Writer) error {
-	dir, err := os.MkdirTemp("", "quorumta-demo-")
+	dir, cleanup, err := prepare(o, out)
 	if err != nil {
-		return fmt.Errorf("make a folder for the demo: %w", err)
+		return err
 	}
-	if o.Keep {
-		fmt.Fprintln(out, "configurations, data and logs are in", dir)
-	} else {
-		defer func() { _ = os.RemoveAll(dir) }()
-	}
-	fmt.Fprintf(out, "starting %d nodes on loopback, each a process with a disk folder of its own …\n", o.Nodes)
+	defer cleanup()
 	t, err := Begin(ctx, o.Binary, dir, o.Nodes)
 	if err != nil {
 		return err
@@ -53,10 +48,10 @@ func Show(ctx context.Context, o Options, out io.Writer) error {
 	defer t.Close()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return fmt.Errorf("listen for the browser: %w", err)
+		return fmt.Errorf("cannot open a port for the web UI: %w", err)
 	}
 	at := "http://" + l.Addr().String() + "/"
-	fmt.Fprintf(out, "\nThe cluster is at work. Look at it: %s\nIts buttons kill a node and start it again. Ctrl-C ends the demo.\n", at)
+	fmt.Fprintf(out, "\nThe cluster is running. Open the web UI at %s\nUse the buttons at the top to kill and restart nodes. Press Ctrl-C to stop.\n", at)
 	if os.Getenv("DISPLAY")+os.Getenv("WAYLAND_DISPLAY") != "" {
 		if opener, err := exec.LookPath("xdg-open"); err == nil {
 			_ = exec.CommandContext(ctx, opener, at).Start() // the address is printed anyway
@@ -92,11 +87,11 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 	shop := &scene.Shop{Away: hops.Away()}
 	known := filepath.Join(dir, "applications")
 	var line string
-	if shop.Key, line, err = keys.New("shop", "of the demo"); err != nil {
+	if shop.Key, line, err = keys.New("shop", "demo"); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(known, []byte(line+"\n"), 0o600)); err != nil {
-		return nil, fmt.Errorf("write the keys of applications: %w", err)
+		return nil, fmt.Errorf("cannot write the API key file: %w", err)
 	}
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s := &Stage{cancel: cancel, own: http.NewCrossOriginProtection()}
@@ -115,7 +110,7 @@ func Begin(ctx context.Context, binary, dir string, nodes int) (*Stage, error) {
 	if err != nil {
 		cancel()
 		s.ended.Wait()
-		return nil, fmt.Errorf("start the cluster: %w", err)
+		return nil, fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
 	s.ended.Go(func() { scene.Write(running, s.Cluster.SMTP(), 400*time.Millisecond) })
 	s.ended.Go(func() { shop.Sell(running, 3*time.Second) })
@@ -158,7 +153,7 @@ func (s *Stage) Link(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	return "", errors.New("no node runs: start one")
+	return "", errors.New("no node is running; start one first")
 }
 
 // strip stands above the pages: what is run, with buttons.
@@ -183,13 +178,13 @@ func (s *Stage) Handler() http.Handler {
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
 			w.WriteHeader(http.StatusBadGateway)
-			fmt.Fprint(w, "<!doctype html><title>No node answers</title><h1>No node answers</h1>")
+			fmt.Fprint(w, "<!doctype html><title>No node is responding</title><h1>No node is responding</h1>")
 			_, _ = w.Write(s.buttons())
 		},
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if host, _, _ := net.SplitHostPort(r.Host); host != "127.0.0.1" && host != "localhost" {
-			http.Error(w, "open it as 127.0.0.1", http.StatusMisdirectedRequest) // no other site's name leads here
+			http.Error(w, "open the demo at 127.0.0.1 or localhost", http.StatusMisdirectedRequest) // no other site's name leads here
 			return
 		}
 		if _, err := r.Cookie("quorumta"); err != nil && r.Method == http.MethodGet && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/m")) {
