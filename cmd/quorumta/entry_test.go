@@ -222,7 +222,7 @@ func TestNobodyGetsInWhoDoesNotBelong(t *testing.T) {
 		t.Fatalf("a member: %v", err)
 	}
 	anna := filepath.Join(t.TempDir(), "anna")
-	must(t, "cluster", "certificate", "issue", "anna", "--role", "operate", "--dir", anna, "--config", c.config("n1"))
+	must(t, "cluster", "certificate", "issue", "anna", "--role", "operator", "--dir", anna, "--config", c.config("n1"))
 	waitFor(t, "the node that is asked to know of the operator's rights", func(context.Context) bool {
 		return c.steer(anna, "queue", "count") == nil
 	})

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -85,6 +86,30 @@ func TestEveryProcedureNeedsARole(t *testing.T) {
 	for _, all := range []string{"ClusterToken", "ClusterRemove", "ClusterBackup", "AccessGrant", "AuthorityExchange", "SomethingNew"} {
 		if needed("/v1/"+all) != cluster.Administer {
 			t.Errorf("%s needs %q", all, needed("/v1/"+all))
+		}
+	}
+}
+
+// A role may be granted under either name; the answer and the list report the stored value.
+func TestRoleNames(t *testing.T) {
+	h := open(t)
+	address, ca := remote(t, h, &lines{})
+	client := api.DialTLS(address, &tls.Config{RootCAs: ca.pool, Certificates: []tls.Certificate{ca.issue("admin", net.IPv4(127, 0, 0, 1))}})
+	defer client.Close()
+	wait(t, func() bool { _, err := client.Count(t.Context(), api.CountRequest{}); return err == nil })
+	for name, stored := range map[string]cluster.Role{"viewer": cluster.Look, "operator": cluster.Operate, "admin": cluster.Administer} {
+		if got := api.RoleName(string(stored)); got != name {
+			t.Errorf("%s is shown as %s, want %s", stored, got, name)
+		}
+		for _, role := range []string{name, string(stored)} {
+			a, err := client.Grant(t.Context(), api.AccessRequest{Name: "bot-" + role, Role: role, By: "anna"})
+			if err != nil || a.Role != string(stored) {
+				t.Fatalf("grant %s: %+v, %v", role, a, err)
+			}
+			wait(t, func() bool {
+				list, err := client.AccessList(t.Context())
+				return err == nil && slices.ContainsFunc(list.Access, func(x api.Access) bool { return x.Name == a.Name && x.Role == a.Role })
+			})
 		}
 	}
 }
