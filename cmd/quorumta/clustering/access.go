@@ -73,7 +73,7 @@ type certificateCmd struct {
 	Issue    issueCmd    `cmd:"" help:"Write a folder with a certificate for an administrator."`
 	Rotate   exchangeCmd `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
 	Exchange exchangeCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
-	Install  installCmd  `cmd:"" help:"Write what the exchange gave a node into the files of its configuration."`
+	Install  installCmd  `cmd:"" help:"Save the certificates from a CA rotation to the files that the node's configuration names."`
 }
 
 type issueCmd struct {

@@ -163,7 +163,7 @@ type bounceCmd struct{ chosen }
 
 // Help says what the sender reads.
 func (c *bounceCmd) Help() string {
-	return "The messages are held and, when nobody is sending them, ended. --why stands in the report to the sender."
+	return "Each message is put on hold, and is bounced once any delivery attempt in progress has finished. The text of --reason is included in the bounce message."
 }
 
 // Run returns the messages.
