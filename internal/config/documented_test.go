@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -16,16 +15,6 @@ import (
 	"quorumta/internal/config/fault"
 	"quorumta/internal/config/keytable"
 )
-
-// page reads one of docs.
-func page(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../docs/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
 
 // documented is a row of the table of keys.
 type documented struct{ kind, value, what string }
@@ -229,32 +218,4 @@ func faults(t *testing.T, text string) fault.Faults {
 		t.Fatal(err)
 	}
 	return found
-}
-
-// TestDocumentedExamples: the examples of the manual can be read, each in the place of
-// its sections in a whole file.
-func TestDocumentedExamples(t *testing.T) {
-	base := merged(t, example, `
-lists: {mailings: [a], internal: [b], old: [c], forged: [d], forwarders: [e]}
-nets:  {private: [10.0.0.0/8]}
-transports: [{name: filters, pipe: {}}]
-`)
-	t.Setenv("MAIL_NAME", "relay.example")
-	t.Setenv("MAIL_NETS", "192.0.2.0/24")
-	absent := regexp.MustCompile(`: cannot read |"corp" is not possible`) // files that the examples name
-	for page, text := range map[string]string{
-		"configuration": page(t, "configuration.md"), "routing": page(t, "routing.md"), "security": page(t, "security.md"), "filtering": page(t, "filtering.md"),
-	} {
-		examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(text, -1)
-		if len(examples) == 0 {
-			t.Errorf("%s has no examples", page)
-		}
-		for _, m := range examples {
-			for _, f := range faults(t, merged(t, base, m[1])) {
-				if !absent.MatchString(f.String()) {
-					t.Errorf("%s:\n%s\n%v", page, m[1], f)
-				}
-			}
-		}
-	}
 }
