@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Machines that move, or are lost for good. The steps are those of docs/operations.md.
+// Machines that move, or are lost for good. The steps are those of docs/high-availability.md.
 
 // memberMoves stops a node and starts it at another address, of which the others are not told.
 func memberMoves(ctx context.Context, r *round) error {

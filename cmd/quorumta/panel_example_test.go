@@ -16,7 +16,7 @@ func TestPanelExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## Accounts of a hosting panel\n")
+	_, section, _ := strings.Cut(string(page), "\n## Hosting panels\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := regexp.MustCompile("(?s)```(?:yaml)?\n(.*?)```").FindAllStringSubmatch(section, -1)
 	if len(blocks) < 2 {

@@ -459,11 +459,11 @@ func (w *world) prepare(title string) {
 		}
 	}
 	switch title {
-	case "Mailboxes in Dovecot":
+	case "Deliver to Dovecot":
 		d := smtptest.DovecotMailboxes(w.t, "ann@corp.example")
 		d.Start(w.t)
 		must("mkdir /run/dovecot && ln -s " + d.Socket + " /run/dovecot/lmtp")
-	case "rspamd that refuses":
+	case "Reject spam with rspamd":
 		err := netns.Within(fmt.Sprintf("/proc/%d/root/run/netns/mx1", w.pid), func() error {
 			filtertest.Rspamd(w.t, `worker "normal" { bind_socket = "127.0.0.1:11333"; count = 1; }`, "")
 			return nil
@@ -472,9 +472,9 @@ func (w *world) prepare(title string) {
 			w.t.Fatal(err)
 		}
 		must("until curl -s -o /dev/null http://127.0.0.1:11333/ping; do sleep 0.1; done")
-	case "A domain takes no mail", "An account sends spam", "Backup and restore":
+	case "Work around a failing destination", "Stop an account that sends spam", "Back up and restore a single node":
 		must("echo hello | sendmail ann@slow.example")
-	case "Three machines, with certificates from Let's Encrypt":
+	case "Set up three nodes with Let's Encrypt":
 		w.sign()
 	}
 }

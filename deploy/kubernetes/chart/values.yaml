@@ -1,5 +1,5 @@
 # Before the first installation, "quorumta init" writes the keys of the nodes, and each node's
-# folder becomes a Secret of the pod's name: docs/operations.md, "Kubernetes".
+# folder becomes a Secret of the pod's name: docs/installation.md, "Kubernetes".
 image:
   repository: quorumta
   tag: latest
