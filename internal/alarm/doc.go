@@ -1,5 +1,4 @@
-// Package alarm knows what needs somebody: a table of conditions on the node's own metrics,
-// each with a sentence that says what is wrong and one that says what to do. The view,
-// "cluster status", the log and the rules for Prometheus (deploy/prometheus) all come from
-// this table.
+// Package alarm defines the built-in alerts and evaluates them against a node's own metrics.
+// Each alert has a condition, a summary and a suggested action. The web UI, "cluster status",
+// the log and the Prometheus rules in deploy/prometheus all use this one table.
 package alarm

@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// Rule is an alarm that can be raised.
+// Rule defines an alert.
 type Rule struct {
-	// Name is the alarm's in Prometheus and in the log.
+	// Name identifies the alert in Prometheus and in the log.
 	Name string
-	// Urgent wakes somebody; others wait until the morning.
+	// Urgent marks a critical alert. All others are warnings.
 	Urgent bool
-	// Common is what all nodes say of the cluster, and none of itself: it is told once.
+	// Common marks an alert about the whole cluster, which is shown once instead of per node.
 	Common bool
 	When   Condition
-	// For is how long it has to be so.
+	// For is how long the condition must hold before the alert fires.
 	For time.Duration
-	// What is wrong, as a sentence, and what to Do about it. {shard} and the like are the
-	// labels of the metric.
+	// What is the summary and Do the suggested action. Placeholders such as {shard} in What
+	// are replaced with the metric's labels.
 	What, Do string
-	// Counted is what {count} in Do is the sum of.
+	// Counted selects the series whose sum replaces {count} in Do.
 	Counted Counted
-	// See is the part of docs/operations.md that says more.
+	// See is the anchor of the relevant section in docs/troubleshooting.md.
 	See string
 }
 
@@ -110,7 +110,7 @@ func (c Condition) Words() string {
 	case Below:
 		return m + " < " + limit
 	case Beyond:
-		return m + " is more than " + limit + " from 0"
+		return m + " > " + limit + " or < -" + limit
 	case Grew:
 		return "any increase of " + m
 	}

@@ -65,11 +65,11 @@ func TestAlarms(t *testing.T) {
 	}{
 		{0, due + "3\n" + led + "1\n", ""},
 		{15 * time.Second, due + "3\n" + led + "0\n", ""}, // an election is no alarm
-		{15 * time.Second, due + "3\n" + led + "0\n", "Shard 2 has no leader: its mail waits"},
+		{15 * time.Second, due + "3\n" + led + "0\n", "Shard 2 has no leader: its mail is delayed"},
 		{15 * time.Second, due + "3\n" + led + "1\n", ""},
 		{5 * time.Minute, due + "1800\n" + led + "1\n", ""}, // a site has failed for long, and its mail came to another node
 		{15 * time.Second, due + "2101\n" + led + "1\n", ""},
-		{time.Minute, due + "2161\n" + led + "1\n", "Mail is due for more than 35 minutes and does not move"},
+		{time.Minute, due + "2161\n" + led + "1\n", "Mail has been due for delivery for more than 35 minutes"},
 	} {
 		if got := w.after(step.after, step.page); got != step.want {
 			t.Errorf("at %v: %q, want %q", w.now, got, step.want)
@@ -88,7 +88,7 @@ func TestFirstEvents(t *testing.T) {
 	if got := w.after(0, full+"7\n"); got != "" {
 		t.Errorf("at the start: %s", got)
 	}
-	if got := w.after(15*time.Second, full+"7\n"+dropped+"1\n"); !strings.Contains(got, "Lines of the log are lost") {
+	if got := w.after(15*time.Second, full+"7\n"+dropped+"1\n"); !strings.Contains(got, "Log lines are being dropped") {
 		t.Errorf("after a first event: %q", got)
 	}
 	if got := w.after(15*time.Second, full+"8\n"+dropped+"1\n"); !strings.HasPrefix(got, "The disk is full; ") {
@@ -106,7 +106,7 @@ func TestShares(t *testing.T) {
 	}
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))
-	if got := w.after(5*time.Minute, page("2800", "200")); !strings.HasPrefix(got, "More than a twentieth") {
+	if got := w.after(5*time.Minute, page("2800", "200")); !strings.HasPrefix(got, "More than 5%") {
 		t.Errorf("every tenth is told to try later: %q", got)
 	}
 	if got := w.after(6*time.Minute, page("9000", "200")); got != "" {
@@ -214,7 +214,7 @@ func TestHowManyWait(t *testing.T) {
 	w := watch(t)
 	const page = "# TYPE quorumta_delivery_site_failing_seconds gauge\nquorumta_delivery_site_failing_seconds{site=\"smart\",named=\"true\"} 200\n" +
 		"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"held\"} 7\nquorumta_queue_messages{state=\"due\"} 30\nquorumta_queue_messages{state=\"deferred\"} "
-	for _, x := range [][2]string{{"12", "42 messages wait"}, {"1200000", "1200030 messages wait"}} {
+	for _, x := range [][2]string{{"12", "42 messages are waiting"}, {"1200000", "1200030 messages are waiting"}} {
 		w.after(15*time.Second, page+x[0]+"\n")
 		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Do, x[1]) {
 			t.Errorf("%+v, want %s", all, x[1])
@@ -237,7 +237,7 @@ func TestOneTroubleIsOneAlarm(t *testing.T) {
 		all = append(all, w.Own()...)
 	}
 	got := Merge(all)
-	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Do, "42 messages wait at these nodes") || got[1] != all[2] {
+	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Do, "42 messages are waiting on these nodes") || got[1] != all[2] {
 		t.Errorf("%+v", got)
 	}
 }

@@ -59,7 +59,7 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 	}
 	need := (len(dead)+len(alive))/2 + 1
 	for _, name := range dead {
-		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-dead"}
+		a := api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone", See: "a-node-is-down"}
 		switch spare := len(alive) - need; {
 		case spare < 0:
 			a.Urgent, a.Do = true, "The remaining nodes have no quorum, so clients receive temporary failures (4xx). Restart the node."

@@ -8,7 +8,7 @@ type Alarm struct {
 	// Urgent: it cannot wait until the morning.
 	Urgent bool `json:"urgent"`
 	Since  Time `json:"since"`
-	// What is wrong, what to Do, and the part of docs/operations.md that says more.
+	// What is the summary, Do the suggested action, and See an anchor in docs/troubleshooting.md.
 	What string `json:"what"`
 	Do   string `json:"do"`
 	See  string `json:"see,omitempty"`

@@ -1,4 +1,4 @@
-# What has just begun is an alarm, though a counter appears only with its first event.
+# A counter appears only with its first event. That first event must fire the alert.
 rule_files: [../../../deploy/prometheus/alerts.yml]
 evaluation_interval: 30s
 tests:
@@ -18,31 +18,31 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: quorumta, instance: n1}
             exp_annotations:
-              summary: A client was told to try again, and its message may go out all the same
-              description: "The log names the message: see whether it arrived twice."
-              see: docs/operations.md#a-client-was-told-451-and-the-message-may-go-out
+              summary: A client got a 451 reply, but its message may still be delivered
+              description: "Find the message ID in the log and check whether the message was delivered twice."
+              see: docs/troubleshooting.md#a-message-may-be-delivered-despite-a-451-reply
       - eval_time: 12m
         alertname: QuorumtaDiskFull
         exp_alerts:
           - exp_labels: {severity: page, job: quorumta, instance: n1}
             exp_annotations:
               summary: The disk is full
-              description: Make room on the disk of the data, or give it more. Clients are told to try later meanwhile.
-              see: docs/operations.md#a-disk-is-full
+              description: Free up space on the data disk or enlarge it. Clients may get temporary failures until then.
+              see: docs/troubleshooting.md#a-disk-is-full
       - {eval_time: 5m, alertname: QuorumtaShardWithoutLeader, exp_alerts: []}
       - eval_time: 12m
         alertname: QuorumtaShardWithoutLeader
         exp_alerts:
           - exp_labels: {severity: page, job: quorumta, shard: "2"}
             exp_annotations:
-              summary: "Shard 2 has no leader: its mail waits"
-              description: "Start the nodes that are down, or mend the network between them: a majority is needed. Nothing is lost."
-              see: docs/operations.md#no-majority
+              summary: "Shard 2 has no leader: its mail is delayed"
+              description: "Restore quorum: start the nodes that are down, or repair the network between them. No mail is lost."
+              see: docs/troubleshooting.md#no-quorum
       - eval_time: 15m
         alertname: QuorumtaNodeDown
         exp_alerts:
           - exp_labels: {severity: ticket, job: quorumta, instance: n3}
             exp_annotations:
-              summary: n3 does not answer
-              description: The others do its work. Start it again.
-              see: docs/operations.md#a-node-is-dead
+              summary: n3 is down
+              description: The other nodes have taken over its work. Restart the node.
+              see: docs/troubleshooting.md#a-node-is-down
