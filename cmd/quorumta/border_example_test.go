@@ -90,14 +90,14 @@ func TestBorderExample(t *testing.T) {
 	}
 	for _, x := range []struct{ name, client, from, to, text, refused, has string }{
 		{"somebody", outside, "eve@buyer.example", "finn@orchard.example", "\r\nx\r\n", "", "\r\nAuthentication-Results: gate.orchard.example"},
-		{"nobody", outside, "eve@buyer.example", "hans@orchard.example", "\r\nx\r\n", "550 5.1.1 Nobody here is called hans", ""},
+		{"nobody", outside, "eve@buyer.example", "hans@orchard.example", "\r\nx\r\n", "550 5.1.1 No such user: hans", ""},
 		{"another shop", outside, "eve@buyer.example", "till@cider.example", "\r\nx\r\n", "", ""},
 		{"elsewhere", outside, "eve@buyer.example", "x@elsewhere.example", "\r\nx\r\n", "550", ""},
-		{"a worm", outside, "eve@buyer.example", "finn@orchard.example", "\r\nworm\r\n", "554 5.7.1 Apple.Worm is in it", ""},
+		{"a worm", outside, "eve@buyer.example", "finn@orchard.example", "\r\nworm\r\n", "554 5.7.1 Virus found: Apple.Worm", ""},
 		{"a worm from inside", inside, "finn@orchard.example", "greta@orchard.example", "\r\nworm\r\n", "554", ""},
 		{"a program", outside, "eve@buyer.example", "finn@orchard.example", attached("Invoice.PDF.exe"), "554 5.7.1 Programs", ""},
 		{"a picture", outside, "eve@buyer.example", "finn@orchard.example", attached("apple.png"), "", "apple.png"},
-		{"replica watches", outside, "eve@buyer.example", "finn@orchard.example", "\r\nx\r\n", "550 5.7.1 We need neither", ""},
+		{"replica watches", outside, "eve@buyer.example", "finn@orchard.example", "\r\nx\r\n", "550 5.7.1 Unsolicited offers are not accepted", ""},
 		{"much spam", outside, "eve@buyer.example", "finn@orchard.example", "\r\nscore=13.0\r\n", "554 5.7.1 This looks like spam: 13.0", ""},
 		{"some spam", outside, "eve@buyer.example", "finn@orchard.example", "X-Junk: no\r\n\r\nscore=7.5\r\n", "", "\r\nX-Junk: yes"},
 		{"a forged bank", outside, "help@bank.example", "finn@orchard.example", "\r\nx\r\n", "", "\r\nX-Junk: yes"},

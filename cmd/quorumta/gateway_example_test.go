@@ -82,8 +82,8 @@ func TestGatewayExample(t *testing.T) {
 		{"between servers", inside, "ann@canal.example", "cy@lock3.canal.example", "", &barges},
 		{"relaying", known, "eve@buyer.example", "x@elsewhere.example", "550", nil},
 		{"a network", "198.51.100.7", "eve@buyer.example", "ann@canal.example", "550 5.7.1 Your network sends nothing but spam", nil},
-		{"a sender", known, "news17@buyer.example", "ann@canal.example", "550 5.7.1 We have ordered none", nil},
-		{"a sender's domain", known, "eve@big.bargain.example", "ann@canal.example", "550 5.7.1 Not from there", nil},
+		{"a sender", known, "news17@buyer.example", "ann@canal.example", "550 5.7.1 Newsletters are not accepted", nil},
+		{"a sender's domain", known, "eve@big.bargain.example", "ann@canal.example", "550 5.7.1 Sender domain is blocked", nil},
 		{"somebody new", stranger, "eve@buyer.example", "ann@canal.example", "450 4.7.1", nil},
 	} {
 		err := sendText(address, x.client, x.from, x.to, "Subject: "+x.name+"\r\n\r\nx\r\n")

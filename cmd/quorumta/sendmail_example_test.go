@@ -81,7 +81,7 @@ func TestSendmailExample(t *testing.T) {
 		{"no RELAY", outside, "eve@buyer.example", "x@elsewhere.example", "550", ""},
 		{"ours", outside, "eve@buyer.example", "ann@quay.example", "", "eve@buyer.example to ann@quay.example"},
 		{"below ours", outside, "eve@buyer.example", "cy@yard.quay.example", "", "eve@buyer.example to cy@yard.quay.example"},
-		{"an error for a net", "203.0.113.4", "eve@buyer.example", "ann@quay.example", "550 5.7.1 Send by your provider", ""},
+		{"an error for a net", "203.0.113.4", "eve@buyer.example", "ann@quay.example", "550 5.7.1 Send through your provider", ""},
 		{"OK in it", "203.0.113.25", "eve@buyer.example", "ann@quay.example", "", "eve@buyer.example to ann@quay.example"},
 		{"OK is no RELAY", "203.0.113.25", "eve@buyer.example", "x@elsewhere.example", "550", ""},
 		{"a client's name", "198.51.100.7", "eve@buyer.example", "ann@quay.example", "550", ""},
@@ -92,7 +92,7 @@ func TestSendmailExample(t *testing.T) {
 		{"an error for a recipient", outside, "eve@buyer.example", "tides@quay.example", "550 5.7.1 Tides", ""},
 		{"virtusertable", outside, "eve@buyer.example", "Hire@boats.example", "", "eve@buyer.example to ann@quay.example"},
 		{"an alias there", outside, "eve@buyer.example", "crew@boats.example", "", "eve@buyer.example to ann@quay.example ben@quay.example"},
-		{"nobody there", outside, "eve@buyer.example", "owner@boats.example", "550 5.1.1 Nobody on board", ""},
+		{"nobody there", outside, "eve@buyer.example", "owner@boats.example", "550 5.1.1 No such user", ""},
 		{"an error in mailertable", inside, "ann@quay.example", "x@sold.example", "", ""},
 		{"an alias of the host", inside, "x@quay.example", "root@hub.quay.example", "", "x@quay.example to noc@quay.example"},
 	} {

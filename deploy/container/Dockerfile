@@ -1,16 +1,16 @@
-# The relay in a container, as a user without rights. From the checkout:
+# Runs quorumta as an unprivileged user. From the source tree:
 #
 #   docker build -f deploy/container/Dockerfile -t quorumta .
 #   docker run -d -p 25:2525 -v quorumta:/var/lib/quorumta -e MAIL_NAME=relay.corp.example \
 #     -e MAIL_NETS=10.0.0.0/8 quorumta
 #
-# A configuration of your own is mounted as /config/quorumta.yaml.
+# To use your own configuration, mount it as /config/quorumta.yaml.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-# The program's version is the checkout's commit, which Go takes from .git.
+# Go reads the version from .git.
 RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w" -o /out/ ./cmd/quorumta ./cmd/quorumta-client
 
 FROM busybox:musl
@@ -26,7 +26,7 @@ ENV MAIL_SMARTHOST=""
 USER 7900:7900
 VOLUME /var/lib/quorumta
 EXPOSE 2525
-# A node that drains goes on until its mail has moved on: docker stop --time 90.
+# Draining can take up to 85 seconds, so use: docker stop --time 90.
 STOPSIGNAL SIGTERM
 HEALTHCHECK --start-period=60s CMD wget -q -O /dev/null http://127.0.0.1:9125/readyz
 ENTRYPOINT ["/usr/bin/quorumta-start"]

@@ -1,9 +1,10 @@
-# What the container runs with, where no other file is mounted here. The environment says
-#   MAIL_NAME        its name in mail; needed
-#   MAIL_NETS        networks that may relay, beside those of the container; none
-#   MAIL_SMARTHOST   host:port that takes all mail; without it MX records decide
-#   MAIL_POSTMASTER  who gets its errors
-# It is put beside the keys, to which the short paths lead.
+# The container's default configuration. It uses these environment variables:
+#   MAIL_NAME        host name (required)
+#   MAIL_NETS        networks that may relay, in addition to loopback
+#   MAIL_SMARTHOST   smarthost, as host:port; the default is to deliver by MX records
+#   MAIL_POSTMASTER  postmaster address
+#   MAIL_SIZE        maximum message size (default 50MB)
+# At startup this file is copied next to the keys, so relative paths refer to them.
 node: n1
 hostname: "${env.MAIL_NAME}"
 postmaster: "${env.MAIL_POSTMASTER:-postmaster@localhost.localdomain}"
@@ -13,7 +14,7 @@ admin: {socket: /run/quorumta/admin.sock, queue: /run/quorumta/queue, metrics: "
 tls: {cert: mx.pem, key: mx.key}
 nets:
   trusted: "127.0.0.0/8 ::1 ${env.MAIL_NETS:-}"
-  # No mail host on the internet has one of these addresses, whatever its DNS says.
+  # MX records that point to these private addresses are ignored.
   private: [0.0.0.0/8, 10.0.0.0/8, 100.64.0.0/10, 127.0.0.0/8, 169.254.0.0/16, 172.16.0.0/12, 192.168.0.0/16, "::1/128", "fc00::/7", "fe80::/10"]
 listeners: [{name: mx, address: ":2525", tls: offer}]
 limits: {message: "${env.MAIL_SIZE:-50MB}"}

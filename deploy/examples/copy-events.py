@@ -3,8 +3,8 @@
 
 copy-events.py CREDENTIALS DATABASE HOST:PORT...
 
-CREDENTIALS is a folder that `quorumta cluster token --role look --dir` has written. A page and its
-cursor are stored in one transaction, so that the program may be killed at any time.
+CREDENTIALS is a directory written by `quorumta cluster token --role viewer --dir`. Each page is
+stored in the same transaction as its cursor, so the script can safely be killed at any time.
 """
 import http.client
 import itertools
@@ -38,5 +38,5 @@ for node in itertools.cycle(nodes):
                 db.execute("delete from place")
                 db.execute("insert into place values (?)", (page["cursor"],))
     except (OSError, ValueError, http.client.HTTPException) as error:
-        print(f"{node}: {error}; the next node is asked", file=sys.stderr)
+        print(f"{node}: {error}; trying the next node", file=sys.stderr)
         time.sleep(0.5)

@@ -1,4 +1,4 @@
-# The package of the sendmail command, for nfpm. ${…} are main.go's.
+# nfpm definition of the sendmail package. main.go sets the ${…} variables.
 name: quorumta-client
 arch: ${ARCH}
 version_schema: none
@@ -9,10 +9,9 @@ priority: optional
 maintainer: ${MAINTAINER}
 license: see /usr/share/doc/quorumta-client/copyright
 description: |
-  sendmail command for relays of quorumta
-  Takes mail from the programs of a host, such as cron and PHP, to a node of
-  quorumta on this machine or elsewhere. While no node takes any, the mail waits
-  on this machine.
+  sendmail command for quorumta clusters
+  Submits mail from local programs, such as cron and PHP, to a local or remote
+  quorumta node. If no node is available, it spools the mail and retries.
 contents:
   - {src: "${STAGE}/quorumta-client", dst: /usr/bin/quorumta-client, expand: true, file_info: {mode: 0755}}
   - {src: "../quorumta-client.service", dst: /usr/lib/systemd/system/quorumta-client.service, expand: true, file_info: {mode: 0644}}

@@ -76,7 +76,7 @@ func (j *job) clientPage(text []byte) ([]byte, error) {
 	_, body, _ := bytes.Cut(text, []byte("\n"))
 	body = regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`).ReplaceAll(body, []byte("$1"))
 	body = regexp.MustCompile(`(?m)^## `).ReplaceAll(body, []byte("# "))
-	const head = "% QUORUMTA-CLIENT 8\n\n# NAME\n\nquorumta-client, sendmail, mailq, newaliases, rmail, runq - take mail from the programs of a host\n\n# DESCRIPTION\n\n"
+	const head = "% QUORUMTA-CLIENT 8\n\n# NAME\n\nquorumta-client, sendmail, mailq, newaliases, rmail, runq - submit mail from local programs\n\n# DESCRIPTION\n\n"
 	cmd := exec.Command(filepath.Join(j.Stage, "go-md2man"))
 	cmd.Stdin = bytes.NewReader(append([]byte(head), body...))
 	return cmd.Output()
@@ -123,7 +123,7 @@ func (j *job) documents() error {
 		if err != nil {
 			return err
 		}
-		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Made from the checkout of this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.Made.Format(time.RFC1123Z))
+		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.Made.Format(time.RFC1123Z))
 		if err := errors.Join(
 			os.WriteFile(filepath.Join(j.Stage, name+".rpm.copyright"), rights, 0o644),
 			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), asDebianHas(rights), 0o644),
@@ -154,7 +154,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 		return nil, err
 	}
 	if len(own) == 0 {
-		own = []byte("Who publishes quorumta says under which licence. The checkout names none.\n")
+		own = []byte("quorumta has no license yet.\n")
 	}
 	fmt.Fprintf(&b, "quorumta\n\n%s", own)
 	out, err := j.output("go", "list", "-deps", "-json=Module", "./cmd/"+program)

@@ -52,7 +52,7 @@ func main() {
 
 func (j *job) run() (err error) {
 	if j.Root, err = j.output("git", "rev-parse", "--show-toplevel"); err != nil {
-		return fmt.Errorf("packages are made in a checkout: %w", err)
+		return fmt.Errorf("run this command in a Git checkout of quorumta: %w", err)
 	}
 	if j.To, err = filepath.Abs(j.To); err != nil {
 		return err
@@ -77,13 +77,13 @@ func (j *job) date() error {
 	if os.Getenv("DEBEMAIL") == "" {
 		who, err := j.output("git", "log", "-1", "--format=%an <%ae>")
 		if err != nil {
-			return fmt.Errorf("the checkout has no history: %w", err)
+			return fmt.Errorf("read the Git history: %w", err)
 		}
 		j.Maintainer = who
 	}
 	out, err := j.output("git", "log", "-1", "--format=%ct %h")
 	if err != nil {
-		return fmt.Errorf("the checkout has no history: %w", err)
+		return fmt.Errorf("read the Git history: %w", err)
 	}
 	seconds, hash, _ := strings.Cut(out, " ")
 	at, err := strconv.ParseInt(seconds, 10, 64)

@@ -1,4 +1,4 @@
-# The package of a node, for nfpm. ${…} are main.go's.
+# nfpm definition of the server package. main.go sets the ${…} variables.
 name: quorumta
 arch: ${ARCH}
 version_schema: none
@@ -9,11 +9,12 @@ priority: optional
 maintainer: ${MAINTAINER}
 license: see /usr/share/doc/quorumta/copyright
 description: |
-  clustered mail relay that survives the loss of machines
-  A mail transport agent whose nodes work as one. Each accepts mail, and
-  answers only when a majority of them has it on disk; any can deliver it.
+  highly available SMTP relay with a replicated queue
+  A mail transport agent that replicates its queue with Raft. It acknowledges
+  a message only after a quorum of nodes has stored it, and delivery fails
+  over automatically when a node is lost.
   .
-  "quorumta init" sets up the node of this machine.
+  Run "quorumta init" to set up a node on this machine.
 contents:
   - {src: "${STAGE}/quorumta", dst: /usr/bin/quorumta, expand: true, file_info: {mode: 0755}}
   - {src: "../quorumta.service", dst: /usr/lib/systemd/system/quorumta.service, expand: true, file_info: {mode: 0644}}

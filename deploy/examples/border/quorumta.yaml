@@ -1,6 +1,9 @@
-# The border of a company: what the internet sends to its domains comes here, and what is good
-# goes to the servers behind. "domains" says where these are, "people" who is there, "headers"
-# what nobody wants. SpamAssassin and ClamAV run on this machine. To begin with:
+# An inbound gateway that filters internet mail and relays it to internal servers.
+# It expects SpamAssassin and ClamAV on this machine. Edit hostname, postmaster and
+# the tables: "domains" maps domains to servers, "people" lists valid recipients,
+# and "headers" holds header checks.
+#
+# To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
@@ -16,7 +19,7 @@ lookups:
   - {name: headers, file: headers, form: patterns}
 filters:
   - {name: spam, spamd: "127.0.0.1:783", if: '!(client.ip in nets.inside)', on_error: skip}
-  - {name: virus, clamd: /run/clamav/clamd.ctl}     # away: mail waits at its senders
+  - {name: virus, clamd: /run/clamav/clamd.ctl}     # mail is deferred while clamd is down
 policy:
   authentication_results: '!(client.ip in nets.inside)'
   connect:
@@ -24,12 +27,12 @@ policy:
   rcpt:
     - {name: inside, if: client.ip in nets.inside, do: accept}
     - {name: relaying, if: '!(rcpt.domain in lookups.domains)', do: reject}
-    - {name: unknown, if: '!(rcpt in lookups.people)', do: reject, reply: "550 5.1.1 Nobody here is called ${rcpt.local}"}
-    - {name: no_answer, if: '!dns.takes_mail(sender.domain)', do: reject, reply: "550 5.1.8 ${sender.domain} takes no mail"}
+    - {name: unknown, if: '!(rcpt in lookups.people)', do: reject, reply: "550 5.1.1 No such user: ${rcpt.local}"}
+    - {name: no_answer, if: '!dns.takes_mail(sender.domain)', do: reject, reply: "550 5.1.8 ${sender.domain} does not accept mail"}
     - {name: rest, do: accept}
   content:
-    - {name: virus, if: filters.virus.found != "", do: reject, reply: "554 5.7.1 ${filters.virus.found} is in it"}
-    - {name: programs, if: 'parts.exists(p, p.extension in ["exe", "scr", "js", "vbs", "iso", "lnk"])', do: reject, reply: 554 5.7.1 Programs are not taken by mail}
+    - {name: virus, if: filters.virus.found != "", do: reject, reply: "554 5.7.1 Virus found: ${filters.virus.found}"}
+    - {name: programs, if: 'parts.exists(p, p.extension in ["exe", "scr", "js", "vbs", "iso", "lnk"])', do: reject, reply: 554 5.7.1 Programs are not accepted as attachments}
     - {name: inside, if: client.ip in nets.inside, do: accept}
     - {name: headers, verdict: lookups.headers.find(fields)}
     - {name: spam, if: filters.spam.score >= 12, do: reject, reply: "554 5.7.1 This looks like spam: ${filters.spam.score}"}

@@ -1,10 +1,16 @@
-# For a relay beside applications in containers: one image, and the environment says the rest.
-#   RELAY_NAME, RELAY_ADMIN        its name, and who gets its errors
-#   RELAY_NETS, RELAY_LOGINS       who may send: networks, and logins as "shop=password till=password"
-#   RELAY_SENDERS                  domains that they may send as
-#   RELAY_PROVIDER, RELAY_USER     where mail goes, host:port, and the login there
-#   RELAY_SECRET, RELAY_SIZE       file with its password, mode 0600; largest message
-# /etc/quorumta is a volume. To begin with:
+# A relay for containerized applications, configured by environment variables:
+#   RELAY_NAME      host name
+#   RELAY_ADMIN     postmaster address
+#   RELAY_NETS      networks that may relay
+#   RELAY_LOGINS    users who may relay, as "shop=password till=password"
+#   RELAY_SENDERS   permitted sender domains
+#   RELAY_PROVIDER  smarthost, as host:port
+#   RELAY_USER      user name at the smarthost
+#   RELAY_SECRET    file with the smarthost password, mode 0600
+#   RELAY_SIZE      maximum message size (default 20MB)
+# Mount /etc/quorumta as a volume.
+#
+# To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
@@ -23,8 +29,8 @@ limits: {message: "${env.RELAY_SIZE:-20MB}"}
 policy:
   rcpt:
     - {name: strangers, if: '!(client.ip in nets.apps) && client.login == ""', do: reject}
-    - {name: senders, if: '!(sender.domain in lists.senders)', do: reject, reply: "550 5.7.1 RELAY_SENDERS does not have ${sender.domain}"}
-    - {name: nowhere, if: '!dns.takes_mail(rcpt.domain)', do: reject, reply: "550 5.1.2 ${rcpt.domain} takes no mail"}
+    - {name: senders, if: '!(sender.domain in lists.senders)', do: reject, reply: "550 5.7.1 ${sender.domain} is not in RELAY_SENDERS"}
+    - {name: nowhere, if: '!dns.takes_mail(rcpt.domain)', do: reject, reply: "550 5.1.2 ${rcpt.domain} does not accept mail"}
     - {name: rest, do: accept}
 transports: [{name: provider, smtp: {auth: {user: "${env.RELAY_USER}", password_file: "${env.RELAY_SECRET}"}}}]
 routers: [{name: provider, hosts: ["${env.RELAY_PROVIDER}"], transport: provider, tls: verify}]

@@ -1,6 +1,10 @@
-# Between the internet and a company's servers, both ways. A milter looks at all mail, and tables
-# say who is ours, who is not welcome, and where mail goes; strangers are asked to come again.
-# To begin with: quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
+# A two-way gateway between the internet and internal servers. It passes all mail
+# through a milter and greylists unknown clients. Edit hostname, postmaster, the
+# outbound relay and the tables: "ours" (relay domains), "servers" (internal
+# networks), "clients" and "senders" (access tables), and "routes" (next hops).
+#
+# To generate the keys, run:
+# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}
@@ -16,7 +20,7 @@ listeners: [{name: mx, address: ":25", bare_lf: servers, extensions: {DSN: serve
 rates:
   - {name: strangers, if: '!(client.ip in nets.servers)', per: client.ip, connections: 30/1m, messages: 60/1m}
 filters:
-  - {name: look, milter: "127.0.0.1:8891", on_error: skip}     # what it wants held waits for an operator
+  - {name: look, milter: "127.0.0.1:8891", on_error: skip}     # quarantined mail is put on hold
 policy:
   rcpt:
     - {name: servers, if: client.ip in nets.servers, do: accept}

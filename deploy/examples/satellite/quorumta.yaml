@@ -1,6 +1,9 @@
-# For a host that is no mail server: what its programs send goes to the company's smart
-# hosts, with a login. Accounts write as "senders" has it, and "aliases" says who gets their
-# mail. smarthost.secret has the password there, mode 0600. To begin with:
+# A null client that sends mail from local programs to authenticated smarthosts.
+# Edit the host names and addresses below, and the tables: "senders" rewrites the
+# senders of local accounts, and "aliases" forwards their mail. Put the smarthost
+# password in smarthost.secret, mode 0600.
+#
+# To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
@@ -9,7 +12,7 @@ hostname: loom4.mill.example
 postmaster: admins@mill.example
 nets: {host: [127.0.0.0/8, "::1"]}
 listeners: [{name: host, address: "127.0.0.1:25", submission: {headers_remove: [X-PHP-*]}}]
-limits: {message: 20MB}                 # what the smart hosts take
+limits: {message: 20MB}                 # the smarthosts' size limit
 lookups: [{name: senders, file: senders}]
 policy: {rcpt: [{name: host, if: client.ip in nets.host, do: accept}]}
 rewrites:

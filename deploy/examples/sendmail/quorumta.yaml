@@ -1,5 +1,8 @@
-# For whoever knows the tables of a Sendmail by heart: they stay as they are, beside this
-# file, and count as soon as they are written, without makemap. To begin with:
+# A relay that reads existing Sendmail tables unchanged. Put them next to this file
+# and edit the domain names below. Changes to a table take effect immediately,
+# without makemap.
+#
+# To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
@@ -24,12 +27,12 @@ policy:
   rcpt:
     - {name: sender, verdict: lookups.senders.find(sender)}
     - {name: recipient, if: 'lookups.recipients.find(rcpt) != "RELAY"', verdict: lookups.recipients.find(rcpt)}
-    - {name: client, verdict: 'lookups.clients.find([client.ip, client.name])'}     # RELAY ends here
+    - {name: client, verdict: 'lookups.clients.find([client.ip, client.name])'}     # RELAY accepts and skips later rules
     - {name: relaying, if: '!(rcpt.domain in lists.local || rcpt.domain in lookups.relayed || lookups.recipients.find(rcpt) == "RELAY")', do: reject}
-    - {name: sender_domain, if: 'lookups.senders.find(sender) != "OK" && !dns.takes_mail(sender.domain)', do: reject, reply: "553 5.1.8 Nobody can answer to ${sender.domain}"}
+    - {name: sender_domain, if: 'lookups.senders.find(sender) != "OK" && !dns.takes_mail(sender.domain)', do: reject, reply: "553 5.1.8 Sender domain ${sender.domain} does not accept mail"}
     - {name: unknown, verdict: rcpt.refusal}
     - {name: rest, do: accept}
-rewrites:       # whole addresses first, then names at any host of ours
+rewrites:       # try the full address, then the local part
   - {name: genericstable, if: 'address.domain.endsWith("quay.example")', to: 'lookups.genericstable.find([address, address.local])', in: [envelope_from, from, reply_to, sender]}
 routers:
   - {name: virtual, if: rcpt.domain in lists.local, redirect: {lookups: [virtusertable], qualify_domain: hub.quay.example}}

@@ -1,6 +1,9 @@
-# For people and machines that send from anywhere: with a login over TLS, or a certificate
-# that the CA in machines.pem has signed. "logins" has the hashes of passwords, mode 0600,
-# and "senders" who may write as whom. To begin with, also with a certificate for clients:
+# A submission server. Clients authenticate with a password over TLS, or with a
+# certificate signed by the CA in machines.pem. Edit hostname, postmaster and the
+# tables: "logins" holds password hashes (mode 0600), and "senders" lists the users
+# who may send from each address.
+#
+# To generate the keys, run:
 # quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
@@ -19,5 +22,5 @@ listeners:
 policy:
   rcpt:
     - {name: known, if: client.login != "" || client.certificate != "", do: accept}
-    - {name: strangers, do: reject, reply: 530 5.7.0 Log in first}
+    - {name: strangers, do: reject, reply: 530 5.7.0 Authentication required}
 routers: [{name: internet, mx: {}, ignore_target_hosts: [private]}]

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: quorumta
-description: A mail relay that does not lose mail when a machine dies.
+description: A highly available SMTP relay with a Raft-replicated queue.
 type: application
 version: 1.0.0
 kubeVersion: ">=1.25.0-0"

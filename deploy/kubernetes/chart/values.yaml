@@ -1,28 +1,28 @@
-# Before the first installation, "quorumta init" writes the keys of the nodes, and each node's
-# folder becomes a Secret of the pod's name: docs/installation.md, "Kubernetes".
+# Before installing, generate the keys with "quorumta init" and store each node's directory in
+# a Secret named after its pod. See "Kubernetes" in docs/installation.md.
 image:
   repository: quorumta
   tag: latest
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The members of the cluster, an odd number: as many as init has written.
+# Number of nodes. It must be odd and match the number that init generated.
 nodes: 3
-# The cluster has started before. Nodes that have lost their data then ask the others to take
-# them back, in place of founding a cluster. Every "helm upgrade" means that, too.
+# Set to true once the cluster has started, so that a node with an empty volume rejoins it
+# instead of bootstrapping again. Any "helm upgrade" has the same effect.
 founded: false
 
-# Nodes may run on one machine where there are fewer machines than nodes. The loss of one that has a
-# majority of them stops all mail.
+# Allow several nodes on one machine. Losing a machine that runs a majority of the nodes
+# stops all mail.
 shareMachines: false
 
 # Domain of the nodes' host names: POD.DOMAIN.
 domain: cluster.local
 postmaster: postmaster@localhost.localdomain
-# A Secret of type kubernetes.io/tls for clients, as cert-manager keeps it. Without it they see
-# the certificate that init wrote.
+# A kubernetes.io/tls Secret with the certificate to present to clients, for example from
+# cert-manager. The default is the certificate that init generated.
 tlsSecret: ""
-# All other sections of the configuration, by the names that docs/configuration.md gives them.
+# The rest of the configuration. docs/reference.md lists all keys.
 config:
   nets:
     trusted: [10.0.0.0/8, 127.0.0.0/8]
@@ -34,14 +34,14 @@ config:
       - {name: trusted, if: client.ip in nets.trusted, do: accept}
   routers:
     - {name: internet, mx: {}, ignore_target_hosts: [private]}
-# Variables for the configuration, and Secrets that it names as files in /secrets/NAME.
+# Environment variables for the configuration, and Secrets to mount at /secrets/NAME.
 env: []
 secrets: []
 
 service:
   type: ClusterIP
   annotations: {}
-  # Clients' addresses decide who may relay: Local keeps them for LoadBalancer and NodePort.
+  # Relay permission depends on client addresses. Local preserves them for LoadBalancer and NodePort.
   externalTrafficPolicy: Local
   ports:
     - {name: smtp, port: 25, targetPort: 2525}

@@ -1,5 +1,5 @@
 {{- if eq (mod (int .Values.nodes) 2) 0 }}
-{{- fail "nodes: an even number survives no more losses than one fewer: choose an odd one" }}
+{{- fail "nodes must be an odd number: an even number adds no fault tolerance" }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

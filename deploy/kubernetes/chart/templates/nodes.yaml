@@ -6,8 +6,8 @@ metadata:
 spec:
   serviceName: {{ .Release.Name }}-nodes
   replicas: {{ .Values.nodes }}
-  podManagementPolicy: Parallel # none is ready before a majority runs
-  minReadySeconds: 10           # a node that is back catches up before the next one goes
+  podManagementPolicy: Parallel # no pod is ready until a quorum is running
+  minReadySeconds: 10           # let a restarted node catch up before the next one stops
   selector:
     matchLabels: {{- include "quorumta.labels" . | nindent 6 }}
   template:
@@ -19,9 +19,9 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      terminationGracePeriodSeconds: 95 # a drain ends within 85 s
+      terminationGracePeriodSeconds: 95 # draining takes at most 85 s
       automountServiceAccountToken: false
-      enableServiceLinks: false # variables of a Service's name are none of the configuration's
+      enableServiceLinks: false # keep Service variables out of the configuration's environment
       securityContext:
         runAsNonRoot: true
         runAsUser: 7900
@@ -38,7 +38,7 @@ spec:
       {{- with .Values.tolerations }}
       tolerations: {{- toYaml . | nindent 8 }}
       {{- end }}
-      affinity: # of two nodes on one machine, it would take both
+      affinity: # one machine failure must not take down two nodes
         podAntiAffinity:
           {{- if .Values.shareMachines }}
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -71,7 +71,7 @@ spec:
             - {name: cluster, containerPort: 7900}
             - {name: admin, containerPort: 7980}
             - {name: metrics, containerPort: 9125}
-          startupProbe: # a node that joins copies its shards first
+          startupProbe: # a joining node copies its shards first
             httpGet: {path: /healthz, port: metrics}
             periodSeconds: 5
             failureThreshold: 120
@@ -94,7 +94,7 @@ spec:
             - {name: run, mountPath: /run/quorumta}
             - {name: run, mountPath: /tmp, subPath: tmp}
             - {name: config, mountPath: /config, readOnly: true}
-            - {name: keys, mountPath: /keys, subPathExpr: $(QUORUMTA_NODE), readOnly: true} # its own alone
+            - {name: keys, mountPath: /keys, subPathExpr: $(QUORUMTA_NODE), readOnly: true} # only this node's keys
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
@@ -117,7 +117,7 @@ spec:
                   optional: true # some nodes may have no ca.key
                   items:
                     {{- range list "ca.pem" "ca.key" "first-start.json" "mx.pem" "mx.key" (print $node ".pem") (print $node ".key") }}
-                    - {key: {{ . }}, path: {{ $node }}/{{ $node }}/{{ . }}} # links in the volumes of nodes lead to /keys/POD
+                    - {key: {{ . }}, path: {{ $node }}/{{ $node }}/{{ . }}} # symlinks in the nodes' volumes point to /keys/POD
                     {{- end }}
               {{- end }}
         {{- if .Values.tlsSecret }}

@@ -1,4 +1,4 @@
-# Clients come by this one, to nodes that take mail.
+# The Service for clients. It routes only to ready nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -15,7 +15,7 @@ spec:
   selector: {{- include "quorumta.labels" . | nindent 4 }}
   ports: {{- toYaml .Values.service.ports | nindent 4 }}
 ---
-# The nodes find each other by this one, before they take mail.
+# The Service through which nodes find each other, even before they are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,7 +30,7 @@ spec:
     - {name: admin, port: 7980}
     - {name: metrics, port: 9125}
 ---
-# A majority has to stay: planned work takes one node at a time.
+# Preserve quorum by evicting only one node at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
