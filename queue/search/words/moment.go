@@ -133,7 +133,7 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 	for _, word := range strings.Fields(text) {
 		next, ok := parseMoment(word, now)
 		if !ok || m.timed() || m.dated() && next.dated() {
-			return from, until, mistake("%q is no time: write an age as 2d or 90m, a time of day as 9:30, a day as wed, 12-16 or 2026-12-16, or both as 2026-12-16T9:30", text)
+			return from, until, mistake("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30)", text)
 		}
 		if m.dated() {
 			next.day = m.day
@@ -141,7 +141,7 @@ func Moment(text string, now time.Time) (from, until time.Time, err error) {
 		m = next
 	}
 	if m.unit == 0 {
-		return from, until, mistake("a time is missing: write an age as 2d, a time of day as 9:30 or a day as wed")
+		return from, until, mistake("a time is missing: use an age (2d), a time of day (9:30) or a day (wed)")
 	}
 	day := today(now)
 	if !m.dated() && m.on(day).After(now) {

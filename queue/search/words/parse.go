@@ -29,14 +29,14 @@ type word struct {
 func Parse(text string, now time.Time) (Query, error) {
 	var q Query
 	if len(text) > longest {
-		return q, mistake("a search has %d characters at most", longest)
+		return q, mistake("a search is limited to %d characters", longest)
 	}
 	list, err := split(text)
 	if err != nil {
 		return q, err
 	}
 	if len(list) > most {
-		return q, mistake("a search has %d words at most; put those that belong together into quotation marks", most)
+		return q, mistake("a search is limited to %d words; put a phrase in quotation marks to make it count as one", most)
 	}
 	for len(list) > 0 {
 		t, used, err := next(list, now)
@@ -93,7 +93,7 @@ func split(text string) ([]word, error) {
 			last := opening[rest[0]]
 			length := slices.IndexFunc(rest[1:], func(r rune) bool { return r == last || r == '"' || r == '”' })
 			if length < 0 {
-				return nil, mistake("a quotation mark has no end: %s", string(rest))
+				return nil, mistake("missing closing quotation mark: %s", string(rest))
 			}
 			w.text, w.quoted = w.text+string(rest[1:1+length]), true
 			rest = rest[length+2:]
@@ -131,10 +131,10 @@ func keyed(w word, now time.Time) (Term, error) {
 		if near := nearest(w.key); near != "" {
 			hint = "; did you mean " + near + ":?"
 		}
-		return Term{}, mistake("there is no key %q%s The keys are %s. What has a colon in it by itself goes into quotation marks", w.key, orPoint(hint), strings.Join(keys, ", "))
+		return Term{}, mistake("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, orPoint(hint), strings.Join(keys, ", "))
 	}
 	if strings.TrimSpace(w.text) == "" {
-		return Term{}, mistake("%s: has nothing behind it; write the value right behind the colon, as in %s", w.key, examples[w.key])
+		return Term{}, mistake("%s: needs a value directly after the colon, as in %s", w.key, examples[w.key])
 	}
 	switch kind := Kind(w.key); kind {
 	case To, From, Host, Client:
@@ -217,7 +217,7 @@ func named(kind Kind, text string) (Term, error) {
 		return Term{Kind: From, Text: "<>"}, nil
 	}
 	if why := mail.Misspelt(text); why != "" {
-		return Term{}, mistake("%q can be no address and no domain: %s", text, why)
+		return Term{}, mistake("%q is not a valid address or domain: %s", text, why)
 	}
 	return Term{Kind: kind, Text: mail.Fold(text)}, nil
 }
@@ -226,7 +226,7 @@ func named(kind Kind, text string) (Term, error) {
 func spoken(kind Kind, text string) (Term, error) {
 	plain := Plain(text)
 	if plain == "" {
-		return Term{}, mistake("%q has no letter and no digit to look for", text)
+		return Term{}, mistake("cannot search for %q: it contains no letter and no digit", text)
 	}
 	return Term{Kind: kind, Text: plain}, nil
 }
@@ -243,7 +243,7 @@ func state(text string) (Term, error) {
 		name = Refused
 	}
 	if !slices.Contains(append(States(), Open, Ended, Refused), name) {
-		return Term{}, mistake("there is no state %q. The states are %s; open and ended stand for some of them, and refused finds what was not accepted", text, strings.Join(States(), ", "))
+		return Term{}, mistake("unknown state %q. The states are %s. You can also use open (still queued), ended (completed) or refused (not accepted)", text, strings.Join(States(), ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }
@@ -258,7 +258,7 @@ func bare(w word) (Term, error) {
 		inner, ok = strings.CutSuffix(inner, ">")
 		switch {
 		case !ok:
-			return Term{}, mistake("%s has no > at its end", text)
+			return Term{}, mistake("%s is missing the closing >", text)
 		case inner == "":
 			return Term{Kind: From, Text: "<>"}, nil
 		}

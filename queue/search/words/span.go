@@ -58,7 +58,7 @@ func span(list []word, now time.Time) (t Term, used int, err error) {
 		t.From, t.Until = s.of[0].about(now)
 	}
 	if !t.From.IsZero() && !t.Until.IsZero() && !t.From.Before(t.Until) {
-		return t, used, mistake("a range of times ends before it begins")
+		return t, used, mistake("the time range ends before it begins")
 	}
 	return t, used, nil
 }
