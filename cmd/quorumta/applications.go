@@ -12,12 +12,12 @@ import (
 
 // apiCommands are the commands about applications.
 type apiCommands struct {
-	Key apiKeyCmd `cmd:"" help:"Make a key by which an application sends mail."`
+	Key apiKeyCmd `cmd:"" help:"Generate an API key that an application can use to send mail."`
 }
 
 type apiKeyCmd struct {
-	Name string `arg:"" help:"Name of the application: small letters, digits, - and ."`
-	Add  string `help:"The file of api.keys, which gets the line that lets the key in. Without it, the line is printed behind the key." placeholder:"FILE"`
+	Name string `arg:"" help:"Name of the application: lowercase letters, digits, hyphens and dots."`
+	Add  string `help:"Append the key's hash to this file, which should be the one that api.keys names. Default: print the line to add after the key." placeholder:"FILE"`
 }
 
 // Run draws a key. It is printed here and stands nowhere else.
@@ -33,14 +33,14 @@ func (c *apiKeyCmd) Run(s console.Streams) error {
 	// The node reads it as its own user. Of a key that is random and long a hash tells nothing.
 	f, err := os.OpenFile(c.Add, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return fmt.Errorf("add the key: %w", err)
+		return fmt.Errorf("cannot add the key to the key file: %w", err)
 	}
 	if end := make([]byte, 1); lastOctet(f, end) && end[0] != '\n' {
 		line = "\n" + line
 	}
 	_, err = f.WriteString(line + "\n")
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("add the key: %w", err)
+		return fmt.Errorf("cannot add the key to the key file: %w", err)
 	}
 	_, err = fmt.Fprintln(s.Out, key)
 	return err

@@ -90,7 +90,7 @@ func TestStatusWithoutLeaders(t *testing.T) {
 		out, said, status = command(t, "cluster", "status", "--config", c.Nodes[0].Config)
 		return strings.Contains(out, "SHARD") && status == 75
 	})
-	if !strings.Contains(said, "no shard has a leader") || strings.Contains(out, "mail flows") {
+	if !strings.Contains(said, "no leader for any shard") || strings.Contains(out, "mail is still flowing") {
 		t.Errorf("it says\n%s%s", out, said)
 	}
 }

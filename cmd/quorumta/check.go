@@ -10,9 +10,9 @@ import (
 
 // checkCmd reads a configuration over.
 type checkCmd struct {
-	Config string `help:"The file." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of the file; without it, the file's own."`
-	Force  bool   `help:"Let an even number of members pass."`
+	Config string `help:"Configuration file to validate." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting."`
+	Force  bool   `help:"Allow an even number of cluster members."`
 }
 
 // Run prints everything that is wrong, a line each.

@@ -33,7 +33,7 @@ func TestBackThoughItsNodeDied(t *testing.T) {
 			return status == 0 && strings.Contains(out, what)
 		}
 	}
-	waitFor(t, "another node to say by when it is to be back", shows("to be back unless delivered by "))
+	waitFor(t, "another node to say by when it is to be back", shows("bounce unless delivered by "))
 	c.Nodes[0].Kill()
 	waitFor(t, "it to be returned", shows("expired"))
 	if early := left - time.Since(began); early > 0 {

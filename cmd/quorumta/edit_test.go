@@ -52,7 +52,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	}
 	edit(1, "<c@them.example> is no open recipient", "edit", id, "--drop", "c@them.example")
 	edit(2, "OLD=NEW", "edit", id, "--replace", "b@them.example")
-	edit(2, "say whom", "edit", id)
+	edit(2, "nothing to change", "edit", id)
 	edit(2, "--host nobody:x", "reroute", id, "--host", "nobody:x")
 	edit(1, "no such message", "edit", "000"+id[3:], "--drop", "b@them.example")
 	queue("reroute", id, "--host", server.Address, "--why", "the host is gone")

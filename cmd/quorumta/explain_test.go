@@ -58,8 +58,8 @@ routers:
 			"TLS is encrypted; tls: require; DANE: on, an address has no TLSA records; MTA-STS: off",
 			"leaves EHLO out.us.example",
 			`rule careful: 3 connections, 600 messages a minute`,
-			"retry rule hurry, step F 1h 20m; a failure is final from ",
-			"the sender is told of the delay at the first attempt after ",
+			"retry rule hurry, step F 1h 20m; bounces at the first failure after ",
+			"the sender gets a delay warning at the first attempt after ",
 		)
 	}
 	must(t, "site", "suspend", "127.0.0.1", "--why", "they asked", "--config", c.Nodes[1].Config)

@@ -69,10 +69,10 @@ func TestForecastIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{
-		"4 messages and 0 refusals. Of 4 decisions, 3 would change, and of 1 nobody can tell.",
-		"2 recipients at bank.example of erp@corp.example would be refused instead of taken: rule invoices, in place of rule loopback.",
-		"1 recipient at bank.example of ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, in place of router smarthost.",
-		`1 recipient at bank.example of bob@corp.example: the record lacks header["x-team"].`, "not played: freeze.", "name: invoices",
+		"4 messages and 0 rejections. Of 4 decisions, 3 would change and 1 cannot be predicted.",
+		"2 recipients at bank.example from erp@corp.example would be rejected instead of accepted: rule invoices, instead of rule loopback.",
+		"1 recipient at bank.example from ann@corp.example would go to mx2.bank.example instead of " + tr.Sink.Address() + ": router bank, instead of router smarthost.",
+		`1 recipient at bank.example from bob@corp.example: the history does not record header["x-team"].`, "not played: freeze.", "name: invoices",
 	}
 	said := must(t, "cluster", "config", "diff", path, "--since", "1h", "--config", n.Config)
 	v := entered(t, n.Config)
@@ -160,12 +160,12 @@ func TestPushTakesItselfBack(t *testing.T) {
 	shut := changed(t, first.Config, loopbackRule, "    - {name: all, if: 'rcpt.domain != \"nowhere.example\"', do: reject}\n"+loopbackRule)
 	_, _ = first.Command(t.Context(), "cluster", "config", "push", harmless, "--confirm", "1s") // it may be back before the command ends
 	waitFor(t, "the first push to end", runs(original, "n1 n2 n3 ", "in time"))
-	refused(t, 1, "was taken back", "cluster", "config", "confirm", "--config", other.Config)
+	refused(t, 1, "has already been rolled back", "cluster", "config", "confirm", "--config", other.Config)
 
 	must(t, "cluster", "config", "push", harmless, "--confirm", "10m", "--config", first.Config)
-	refused(t, 1, "not confirmed yet", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
-	must(t, "cluster", "config", "back", "--config", first.Config)
-	waitFor(t, "the second push to end", runs(original, "n1 n2 n3 ", "has said so"))
+	refused(t, 1, "still awaiting confirmation", "cluster", "config", "push", shut, "--confirm", "10m", "--config", first.Config)
+	must(t, "cluster", "config", "rollback", "--config", first.Config)
+	waitFor(t, "the second push to end", runs(original, "n1 n2 n3 ", "requested it"))
 
 	l, err := tr.NewLoad(load.Options{Sessions: 6, Rate: 30})
 	if err != nil {
@@ -188,14 +188,14 @@ func TestPushTakesItselfBack(t *testing.T) {
 	waitFor(t, "mail to be refused", func(context.Context) bool { return l.Report().Permanent > 0 })
 	began := time.Now()
 	first.Kill()
-	waitFor(t, "the push that refuses all to end", runs(confirmed, "n2 n3 ", "were refused"))
+	waitFor(t, "the push that refuses all to end", runs(confirmed, "n2 n3 ", "were rejected"))
 	t.Logf("back after %v", time.Since(began))
 	flows()
 	if err := first.Start(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were refused"))
-	if said := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(said, "cluster config confirm") || !strings.Contains(said, "nobody has confirmed it") {
+	waitFor(t, "the node that pushed to follow", runs(confirmed, "n1 n2 n3 ", "were rejected"))
+	if said := must(t, "audit", "--config", other.Config); confirmed == original || !strings.Contains(said, "cluster config confirm") || !strings.Contains(said, "not confirmed in time") {
 		t.Error(said)
 	}
 }

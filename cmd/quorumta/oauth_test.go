@@ -290,7 +290,7 @@ func (x *tokenTrial) failureIsShown() {
 			return status == 0 && strings.Contains(out+errs, text)
 		})
 	}
-	const why = "and is not renewed: the token server replies 401 invalid_client"
+	const why = "and renewal is failing: the token server replies 401 invalid_client"
 	shows(why, "cluster", "status")
 	shows(why, "check")
 	waitFor(x.t, "the metric", func(context.Context) bool {

@@ -195,6 +195,6 @@ func TestQueueAsOfThen(t *testing.T) {
 	if len(list("--at", at, "--state", "held").Messages) != 1 || len(list("--at", "1h").Messages)+len(list("--at", "now").Messages) != 0 {
 		t.Error("a selection, or another time")
 	}
-	refused(t, 1, "reaches back to", "queue", "list", "--at", "30d", "--config", n.Config)
-	refused(t, 1, "had not come then", "queue", "show", id, "--at", "1h", "--config", n.Config)
+	refused(t, 1, "before the start of the history", "queue", "list", "--at", "30d", "--config", n.Config)
+	refused(t, 1, "did not exist at that time", "queue", "show", id, "--at", "1h", "--config", n.Config)
 }

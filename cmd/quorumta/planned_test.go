@@ -45,7 +45,7 @@ func TestStepsThatStopMail(t *testing.T) {
 	must(t, "cluster", "drain", "n3", "--force", "--config", config)
 	waitFor(t, "the majority to be missed", func(context.Context) bool {
 		_, said, status := command(t, "queue", "count", "--config", config)
-		return status == 75 && strings.Contains(said, "no leader in reach for shards 1 2 3")
+		return status == 75 && strings.Contains(said, "cannot reach a leader for shards 1 2 3")
 	})
-	refused(t, 75, "no leader in reach", "queue", "list", "--config", config)
+	refused(t, 75, "cannot reach a leader", "queue", "list", "--config", config)
 }

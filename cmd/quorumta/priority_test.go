@@ -77,7 +77,7 @@ func TestUrgentMailGoesFirst(t *testing.T) {
 			return strings.Contains(out, what)
 		}
 	}
-	waitFor(t, "the one connection to be taken", shows(send("first", "", ""), "is being tried"))
+	waitFor(t, "the one connection to be taken", shows(send("first", "", ""), "is being delivered"))
 	for i := range 20 {
 		send("bulk "+strconv.Itoa(i), " MT-PRIORITY=3", "Precedence: bulk\r\n")
 	}

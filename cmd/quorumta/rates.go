@@ -14,15 +14,15 @@ import (
 
 // rateCommands are the commands about limits for what comes in.
 type rateCommands struct {
-	List  rateListCmd  `cmd:"" help:"Who has used most of a limit, in the whole cluster."`
-	Show  rateShowCmd  `cmd:"" help:"All that is counted of one login, address or network."`
-	Reset rateResetCmd `cmd:"" help:"Forget what was counted of it."`
+	List  rateListCmd  `cmd:"" help:"List the highest rate limit counters across the cluster."`
+	Show  rateShowCmd  `cmd:"" help:"Show all rate limit counters for one user, address or network."`
+	Reset rateResetCmd `cmd:"" help:"Reset the rate limit counters for one user, address or network."`
 }
 
 type rateListCmd struct {
 	console.Target
-	Rate  string `arg:"" optional:"" help:"The name of a rate; without it, all."`
-	Limit int    `help:"How many at most, up to 1000." default:"100"`
+	Rate  string `arg:"" optional:"" help:"Name of a rate limit. Default: all rate limits."`
+	Limit int    `help:"Maximum number of counters to list, up to 1000." default:"100"`
 }
 
 // Run prints the counts.
@@ -32,7 +32,7 @@ func (c *rateListCmd) Run(ctx context.Context, s console.Streams) error {
 
 type rateShowCmd struct {
 	console.Target
-	Key string `arg:"" help:"What is counted by, as rate list has it."`
+	Key string `arg:"" help:"User, address or network, as shown by \"rate list\"."`
 }
 
 // Run prints the counts of one key.
@@ -58,7 +58,7 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 		fmt.Fprintf(w, "%s\t%s\t%s\n", console.OneLine(x.Rate), console.OneLine(x.Key), describeRate(x))
 	}
 	if all.Silent != "" {
-		fmt.Fprintln(s.Err, "not all members have answered:", console.OneLine(all.Silent))
+		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", console.OneLine(all.Silent))
 	}
 	return w.Flush()
 }
@@ -67,7 +67,7 @@ func printRates(ctx context.Context, s console.Streams, t console.Target, q api.
 func describeRate(x api.RateCount) string {
 	until := x.Until.UTC().Format(time.RFC3339)
 	if x.First != nil {
-		return "first seen " + x.First.UTC().Format(time.RFC3339) + ", remembered until " + until
+		return "first seen " + x.First.UTC().Format(time.RFC3339) + ", expires " + until
 	}
 	text, what := strconv.FormatInt(x.Used, 10), strings.ReplaceAll(x.What, "_", " ")
 	if x.Limit != nil {
@@ -78,8 +78,8 @@ func describeRate(x api.RateCount) string {
 
 type rateResetCmd struct {
 	console.Target
-	Key  string `arg:"" help:"What is counted by, as rate list has it."`
-	Rate string `help:"Only what this rate has counted."`
+	Key  string `arg:"" help:"User, address or network, as shown by \"rate list\"."`
+	Rate string `help:"Reset only the counter of this rate limit. Default: all rate limits."`
 }
 
 // Run has the counts forgotten.
@@ -97,8 +97,8 @@ func (c *rateResetCmd) Run(ctx context.Context, s console.Streams) error {
 		return console.PrintJSON(s.Out, api.Done{Count: n})
 	}
 	if n == 0 {
-		return fmt.Errorf("nothing is counted of %s: quorumta rate list has the keys", console.OneLine(c.Key))
+		return fmt.Errorf("no rate limit counters exist for %s; run quorumta rate list to see the current keys", console.OneLine(c.Key))
 	}
-	fmt.Fprintf(s.Out, "%s: forgotten (%d)\n", console.OneLine(c.Key), n)
+	fmt.Fprintf(s.Out, "%s: counters reset (%d)\n", console.OneLine(c.Key), n)
 	return nil
 }

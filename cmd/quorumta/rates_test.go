@@ -62,7 +62,7 @@ func TestRatesHoldForTheCluster(t *testing.T) {
 		t.Error(out)
 	}
 	must(t, "rate", "reset", "load@bench.example", "--config", config)
-	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 || !strings.Contains(errs, "nothing is counted") {
+	if _, errs, status := command(t, "rate", "reset", "nobody@bench.example", "--config", config); status != 1 || !strings.Contains(errs, "no rate limit counters exist") {
 		t.Error(status, errs)
 	}
 	if got := taken(); got < limit-slack || got > limit+slack {

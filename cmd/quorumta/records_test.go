@@ -101,7 +101,7 @@ func TestRecords(t *testing.T) {
 	}; !slices.Equal(acts, want) {
 		t.Errorf("the acts are %q, want %q", acts, want)
 	}
-	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "missing: what n1 has refused") {
+	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: what n1 has refused") {
 		t.Errorf("of the dead node's refusals: %s", said)
 	}
 	eventually(t, second, "events", "--since", "1h")

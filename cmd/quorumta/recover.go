@@ -12,10 +12,10 @@ import (
 
 // recoverCmd makes a survivor a cluster of its own.
 type recoverCmd struct {
-	Config  string `help:"Configuration of the survivor, which does not run." required:"" type:"existingfile"`
-	Sure    bool   `help:"Needed to change anything: the majority is lost for good, and with it what only the majority had." name:"i-know-what-may-be-lost"`
-	Deliver bool   `help:"Let delivery go on at once: some of what the lost members delivered last may go out a second time. Without it, what is in the queue waits for queue release --restored."`
-	JSON    bool   `help:"Print the stable form." name:"json"`
+	Config  string `help:"Configuration file of the surviving node. The node must be stopped." required:"" type:"existingfile"`
+	Sure    bool   `help:"Confirm that the other nodes are permanently lost, along with any mail that only they stored. Default: only report what this node holds." name:"i-know-what-may-be-lost"`
+	Deliver bool   `help:"Resume delivery immediately. Mail that the lost nodes delivered just before they failed may be sent twice. Default: queued mail waits for \"queue release --restored\"."`
+	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run recovers and prints what may be missing.
@@ -28,8 +28,8 @@ func (c *recoverCmd) Run(s streams) error {
 		if err := c.look(s, f); err != nil {
 			return err
 		}
-		return usageError{Text: "a survivor alone may lack mail that was acknowledged, and what became of mail that it has. " +
-			"If a majority can be brought back, do that instead. If it is lost for good, say --i-know-what-may-be-lost"}
+		return usageError{Text: "nothing was changed: this node may be missing accepted mail and records of completed deliveries. " +
+			"Restore quorum by restarting the other nodes if you can. If they are permanently lost, add --i-know-what-may-be-lost"}
 	}
 	r, err := salvage.Recover(f, version(), c.Deliver, func(what string) { fmt.Fprintln(s.Err, what) })
 	if err != nil {
@@ -53,18 +53,18 @@ func (c *recoverCmd) look(s streams, f *config.File) error {
 	for _, sh := range r.Shards {
 		tellShard(s, sh)
 		if sh.Cut != "" {
-			fmt.Fprintf(s.Out, "  MISSING for certain: %s\n", sh.Cut)
+			fmt.Fprintf(s.Out, "  MISSING data: %s\n", sh.Cut)
 		}
 	}
 	if len(r.Absent) == 0 {
 		return nil
 	}
-	_, err = fmt.Fprintf(s.Out, "no replica here: shards %v\n", r.Absent)
+	_, err = fmt.Fprintf(s.Out, "this node has no replica of shards %v\n", r.Absent)
 	return err
 }
 
 func tellShard(s streams, sh salvage.Shard) {
-	fmt.Fprintf(s.Out, "shard %d: %d open messages, log up to entry %d of term %d, last event %s\n",
+	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
 		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
 }
 
@@ -73,25 +73,25 @@ const shownDoubts = 20
 
 func (c *recoverCmd) print(s streams, f *config.File, r *salvage.Recovered) error {
 	w := s.Out
-	fmt.Fprintf(w, "%s is cluster %s now, alone; it was a member of %s\n", r.Node, r.Cluster, r.Was)
-	fmt.Fprintf(w, "the old data is in %s: remove it when all is well\n", r.Old)
+	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
+	fmt.Fprintf(w, "the old data is in %s; remove it once you have verified the recovery\n", r.Old)
 	for _, sh := range r.Shards {
 		tellShard(s, sh)
 		if sh.Unconfirmed > 0 {
-			fmt.Fprintf(w, "  %d entries were taken over of which it is not known here that a majority had them\n", sh.Unconfirmed)
+			fmt.Fprintf(w, "  %d log entries were kept although they may not have been committed\n", sh.Unconfirmed)
 		}
 		if sh.Cut != "" {
-			fmt.Fprintf(w, "  MISSING for certain: %s\n", sh.Cut)
+			fmt.Fprintf(w, "  MISSING data: %s\n", sh.Cut)
 		}
 		if n := len(sh.InDoubt); n > 0 {
-			fmt.Fprintf(w, "  %d messages were being delivered and may have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, shownDoubts)], " "))
+			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, shownDoubts)], " "))
 		}
 	}
-	fmt.Fprintln(w, "what the others acknowledged, or recorded of deliveries, behind these entries is missing here")
+	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing")
 	if len(r.Absent) > 0 {
-		fmt.Fprintf(w, "MISSING: shards %v had no replica here\n", r.Absent)
+		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.Absent)
 	}
-	fmt.Fprintf(w, "next: quorumta serve --config %s; then, for each new node, quorumta cluster token and init --join.\n", f.Path())
-	_, err := fmt.Fprintf(w, "the old members %v must not be started on their old data: their cluster is gone\n", r.Lost)
+	fmt.Fprintf(w, "next: run quorumta serve --config %s, then add each new node with quorumta cluster token and quorumta init --join\n", f.Path())
+	_, err := fmt.Fprintf(w, "do not start the old members %v with their old data: that cluster no longer exists\n", r.Lost)
 	return err
 }

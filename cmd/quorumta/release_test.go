@@ -35,7 +35,7 @@ func TestReleasedByAnotherNode(t *testing.T) {
 	id := d.give("a@example.org", "b@example.net", " HOLDFOR=8", "Subject: later\r\n\r\nx")
 	waitFor(t, "another node to say what it waits for", func(context.Context) bool {
 		out, _, status := command(t, "queue", "show", id, "--config", c.Nodes[1].Config)
-		return status == 0 && strings.Contains(out, "waits for the time that its sender wants it released at")
+		return status == 0 && strings.Contains(out, "waits for the release time that the sender requested")
 	})
 	c.Nodes[0].Kill()
 	got := func() int {

@@ -113,7 +113,7 @@ func drifts(t *testing.T, file, other string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out := must(t, "cluster", "status", "--config", other); !strings.Contains(out, "n2: its file was changed and not reloaded") {
+	if out := must(t, "cluster", "status", "--config", other); !strings.Contains(out, "n2: its configuration file has changed but has not been reloaded") {
 		t.Errorf("a file that was changed: %s", out)
 	}
 	for _, n := range status(t, other).Nodes {

@@ -79,12 +79,12 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	pushWarning(t, first.Config)
 	refused(t, 2, "--rate", "cluster", "backup", file, "--rate", "fast", "--config", first.Config)
 	must(t, "cluster", "backup", file, "--rate", "50MB", "--config", first.Config)
-	refused(t, 1, "nothing is overwritten", "cluster", "backup", file, "--config", first.Config)
+	refused(t, 1, "already exists", "cluster", "backup", file, "--config", first.Config)
 	refused(t, 1, "before its first start", "cluster", "restore", file, "--config", first.Config)
 	later := file + ".later"
 	must(t, "cluster", "backup", later, "--config", first.Config)
 	tr.Cluster.Kill()
-	if said := must(t, "cluster", "inspect", file); !strings.Contains(said, "200 open messages") || !strings.Contains(said, "configuration ") {
+	if said := must(t, "cluster", "inspect", file); !strings.Contains(said, "200 queued messages") || !strings.Contains(said, "configuration ") {
 		t.Errorf("the backup has %s", said)
 	}
 	var deferred counted
@@ -287,7 +287,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	}
 	holds(t, survivor.Config, count)
 	waitFor(t, "the survivor to have what was pushed", func(context.Context) bool { return runBy(status(t, survivor.Config)) == "n2 " })
-	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from what a survivor had") {
+	if _, said, _ := command(t, "queue", "count", "--config", survivor.Config); !strings.Contains(said, "recovered from a surviving node") {
 		t.Errorf("the count says %s", said)
 	}
 	must(t, "queue", "release", "--restored", "--config", survivor.Config)

@@ -12,8 +12,8 @@ import (
 
 // serveCmd runs one node.
 type serveCmd struct {
-	Config string `help:"The node's configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of the file; without it, the file's own."`
+	Config string `help:"Configuration file of the node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting."`
 }
 
 // Help implements kong.HelpProvider.

@@ -20,45 +20,45 @@ import (
 // testCmd are the commands that try something out.
 type testCmd struct {
 	trial.Commands `embed:""`
-	Session        sessionCmd `cmd:"" help:"Play a dialogue with clients' side of SMTP against a configuration, and see what each rule says. Nothing is sent, stored or listened at."`
+	Session        sessionCmd `cmd:"" help:"Simulate an inbound SMTP session and show which policy rules match. No mail is sent or stored, and no port is opened."`
 }
 
 // sessionCmd is Exim's -bh.
 type sessionCmd struct {
-	File     string `arg:"" optional:"" type:"existingfile" help:"What the client says, a command a line, and the message after DATA. Without it, what is typed."`
-	From     string `required:"" placeholder:"IP" help:"The client's address."`
-	Name     string `placeholder:"NAME" help:"The client's name in the DNS; without it the DNS is asked."`
-	TLS      bool   `name:"tls" help:"The session is encrypted from the beginning."`
-	Login    string `help:"Whom the client has logged in as."`
-	Listener string `help:"The listener's name; without it, the first."`
-	Config   string `help:"The configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node     string `help:"Which node of a file for all; without it, the file's own, or the first."`
+	File     string `arg:"" optional:"" type:"existingfile" help:"File with the client's SMTP commands, one per line, and the message after DATA. Default: standard input."`
+	From     string `required:"" placeholder:"IP" help:"IP address of the simulated client."`
+	Name     string `placeholder:"NAME" help:"Reverse DNS name of the client. Default: look it up in DNS."`
+	TLS      bool   `name:"tls" help:"Treat the session as encrypted with TLS from the start."`
+	Login    string `help:"User name that the client has authenticated as."`
+	Listener string `help:"Name of the listener that the client connects to. Default: the first listener."`
+	Config   string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node     string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
 }
 
 // Run plays the dialogue.
 func (c *sessionCmd) Run(ctx context.Context, out console.Streams) error {
 	addr, err := netip.ParseAddr(c.From)
 	if err != nil {
-		return console.UsageError{Text: "--from " + c.From + ": an address is expected"}
+		return console.UsageError{Text: "--from " + c.From + ": not a valid IP address"}
 	}
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
 		return err
 	}
 	if len(f.Listeners) == 0 {
-		return errors.New("the configuration has no listeners")
+		return errors.New("the configuration has no listeners; add one under listeners to test a session")
 	}
 	at := 0
 	if c.Listener != "" {
 		if at = slices.IndexFunc(f.Listeners, func(l config.Listener) bool { return l.Name == c.Listener }); at < 0 {
-			return console.UsageError{Text: "--listener " + c.Listener + ": the configuration has no such listener"}
+			return console.UsageError{Text: "--listener " + c.Listener + ": the configuration has no listener with this name"}
 		}
 	}
 	var in io.Reader = os.Stdin
 	if c.File != "" {
 		file, err := os.Open(c.File)
 		if err != nil {
-			return fmt.Errorf("read the dialogue: %w", err)
+			return fmt.Errorf("cannot read the session file: %w", err)
 		}
 		defer file.Close()
 		in = file

@@ -38,7 +38,7 @@ func TestSessionShowsRules(t *testing.T) {
 	out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", dialogue)
 	for _, want := range []string{
 		"connect: slow does not hold", "rcpt: trial holds: reject 550 5.7.1 Refused by policy\n", "rcpt: spam holds: reject 554 5.7.1 No spam\n< 554 5.7.1 No spam",
-		"< 550 5.7.1 Relaying denied", "rcpt: look holds: hold\n< 250", "taken: from <a@example.net>", "to <odd@example.org>\n    look holds it", "content: team holds, and goes on\n", "    team sets team: red", "< 221 ",
+		"< 550 5.7.1 Relaying denied", "rcpt: look holds: hold\n< 250", "accepted: from <a@example.net>", "to <odd@example.org>\n    look puts it on hold", "content: team holds, and goes on\n", "    team sets team: red", "< 221 ",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -50,7 +50,7 @@ func TestSessionShowsRules(t *testing.T) {
 	if out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login holds: accept") {
 		t.Error(out)
 	}
-	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 || !strings.Contains(errs, "an address is expected") {
+	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 || !strings.Contains(errs, "not a valid IP address") {
 		t.Error(status, errs)
 	}
 }

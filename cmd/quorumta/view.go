@@ -15,7 +15,7 @@ type viewCmd struct {
 
 // Help is the command's.
 func (*viewCmd) Help() string {
-	return "The link holds for five minutes, and lets its reader do what the caller may do. The configuration turns the view on: view: {listen: …}."
+	return "The link is valid for five minutes and grants the same role that you have. The web UI must be enabled with web.listen in the node's configuration."
 }
 
 // Run prints a link.

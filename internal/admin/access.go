@@ -41,7 +41,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 	}
 	switch {
 	case q.LifeSeconds < 0 || life > longestAccessLife:
-		return nil, invalid("a right lasts between a second and %v days", longestAccessLife.Hours()/24)
+		return nil, invalid("the validity period must be between 1 second and %v days", longestAccessLife.Hours()/24)
 	case life == 0 && kind == "token":
 		life = defaultTokenLife
 	case life == 0:
@@ -62,7 +62,7 @@ func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, 
 		}
 	} else {
 		if _, err := x509.ParsePKIXPublicKey(q.Key); err != nil {
-			return nil, invalid("the key cannot be read: %v", err)
+			return nil, invalid("cannot parse the public key: %v", err)
 		}
 		hash := sha256.Sum256(q.Key)
 		a.Hash = hash[:]
@@ -132,7 +132,7 @@ func (s *Server) exchange(ctx context.Context, q *api.ExchangeRequest) (*api.Exc
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoAuthority)
 	}
 	if _, member := s.node.Map().Member(q.Name); len(q.Key) > 0 && (member || q.Name == "") {
-		return nil, invalid("%q cannot be an administrator's name: choose another", q.Name)
+		return nil, invalid("%q cannot be used as an administrator name because it is empty or the name of a node; choose another with --name", q.Name)
 	}
 	out, err := s.authority.Exchange(ctx)
 	if err != nil || len(q.Key) == 0 {
@@ -142,7 +142,7 @@ func (s *Server) exchange(ctx context.Context, q *api.ExchangeRequest) (*api.Exc
 	return out, err
 }
 
-var errNoAuthority = errors.New("this node does not sign certificates: ask another")
+var errNoAuthority = errors.New("this node cannot sign certificates; send the request to another node")
 
 // refusable is an error of a decision: it says what to do, unless nobody could decide.
 func refusable(err error) error {

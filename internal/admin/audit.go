@@ -118,7 +118,7 @@ func field(key string, value any) string {
 	case value == true:
 		return strings.ReplaceAll(key, "_", " ")
 	case key == "subject":
-		return "as a " + plain(value)
+		return "type " + plain(value)
 	case key == "until":
 		if t, err := time.Parse(time.RFC3339, plain(value)); err == nil {
 			return "until " + t.UTC().Format("2006-01-02 15:04 UTC")
@@ -172,21 +172,21 @@ func addResult(a *audit.Act, answer any) {
 		if n := answer.Pushed.Number; n > 0 {
 			a.Touched = []string{"configuration " + strconv.FormatUint(n, 10)}
 		} else {
-			a.Error = "a node has found mistakes in it"
+			a.Error = "the configuration failed validation on a node"
 		}
 	}
 }
 
 func (s *Server) audit(_ context.Context, q *api.AuditRequest) (*api.Audit, error) {
 	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("a limit is 1 to %d", most)
+		return nil, invalid("the limit must be between 1 and %d", most)
 	}
 	out := &api.Audit{Acts: []api.AuditedAct{}}
 	if s.records.Audit == nil {
 		return out, nil
 	}
 	if !s.queue.NotesKnown() {
-		out.Missing = []string{"this node has not heard from the leaders of all shards since it started"}
+		out.Missing = []string{"this node has not been in contact with every shard leader since it started"}
 	}
 	wanted := strings.Fields(words.Plain(q.Words))
 	for _, a := range s.records.Audit.List(timeOf(q.Since), timeOf(q.Until)) {

@@ -27,9 +27,9 @@ func (s *Server) span(last string) (stats.Span, error) {
 	span, ok := stats.SpanOf(cmp.Or(last, "day"))
 	switch {
 	case s.records.Stats == nil:
-		return span, refused("this node counts nothing")
+		return span, refused("this node does not collect mail statistics; query another node")
 	case !ok:
-		return span, invalid("mail is not counted for the last %q: hour, day and week are", last)
+		return span, invalid("unknown period %q; use hour, day or week", last)
 	}
 	return span, nil
 }
@@ -41,7 +41,7 @@ func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, er
 	}
 	kind, ok := stats.KindOf(q.Of)
 	if !ok || (q.Of == "") != (q.Name == "") {
-		return nil, invalid("a chart is of all mail, or of a domain, host, client, login, sender or app with its name")
+		return nil, invalid("invalid chart subject; omit it to chart all mail, or give a domain, host, client, login, sender or app together with its name")
 	}
 	series, err := s.records.Stats.Series(ctx, stats.NameOf(kind, q.Name), span)
 	if err != nil {
@@ -95,11 +95,11 @@ func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.Top, error) {
 	case err != nil:
 		return nil, err
 	case !ok || kind == stats.All:
-		return nil, invalid("mail is not counted by %q: login, client, sender, app, domain and host are", q.By)
+		return nil, invalid("cannot group by %q; use login, client, sender, app, domain or host", q.By)
 	case order == nil:
-		return nil, invalid("%q is no order: recipients, messages, bytes, refused, deferred, failed, bounces, complaints and time are", q.Order)
+		return nil, invalid("cannot sort by %q; use recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time", q.Order)
 	case q.Limit < 0 || q.Limit > most:
-		return nil, invalid("a limit is 1 to %d", most)
+		return nil, invalid("the limit must be between 1 and %d", most)
 	}
 	totals, err := s.records.Stats.Totals(ctx, kind, span)
 	if err != nil {

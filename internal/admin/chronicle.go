@@ -44,7 +44,7 @@ type chronicle struct {
 // chronicle answers a request for events by time, recipient or sender.
 func (s *Server) chronicle(ctx context.Context, id mail.MessageID, ask *api.EventsRequest, send func(*api.Event) error) error {
 	if ask.Follow && ask.Until != nil {
-		return invalid("what is followed has no end: leave out until")
+		return invalid("follow cannot be combined with until")
 	}
 	c := &chronicle{
 		server: s, ask: ask, send: send, told: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, began: time.Now(),
@@ -126,7 +126,7 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 		return err
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("events are missing: %s", strings.Join(missing, "; "))
+		return fmt.Errorf("the event list is incomplete: %s", strings.Join(missing, "; "))
 	}
 	return nil
 }

@@ -27,17 +27,17 @@ func (s *Server) OfferConfigurations(c Configurations) { s.configurations = c }
 // mostToConfirm is a week, in seconds.
 const mostToConfirm = 7 * 24 * 60 * 60
 
-var errNoConfigurations = errors.New("this node keeps no configurations: ask another")
+var errNoConfigurations = errors.New("this node does not store pushed configurations; send the request to another node")
 
 func (s *Server) push(ctx context.Context, q *api.PushRequest) (*api.PushAnswer, error) {
 	if s.configurations.Push == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
 	if (q.Text == "") == (q.Number == 0) {
-		return nil, invalid("say which configuration: by its text, or by the number of a former one")
+		return nil, invalid("specify either the text of a configuration or the number of an earlier one, but not both")
 	}
 	if q.ConfirmSeconds < 0 || q.ConfirmSeconds > mostToConfirm {
-		return nil, invalid("a push waits to be confirmed for a week at most")
+		return nil, invalid("the confirmation timeout must not be negative or longer than 7 days")
 	}
 	by := *q
 	by.By = attributed(ctx, q.By)
@@ -70,7 +70,7 @@ func (s *Server) Forecast(ctx context.Context, q api.ForecastRequest, tell func(
 	case s.configurations.Forecast == nil:
 		return nil, errNoConfigurations
 	case q.Since.IsZero() || q.Since.Unix() < 0 || q.Until != nil && !q.Since.Before(q.Until.Time):
-		return nil, errors.New("say since when mail is played: a time before its end")
+		return nil, errors.New("the replay needs a start time (since) that is earlier than its end time (until)")
 	}
 	return s.configurations.Forecast(ctx, q, tell)
 }

@@ -17,7 +17,7 @@ func (s *Server) content(ctx context.Context, q *api.ContentRequest) (*api.Conte
 		return nil, invalid("%q: %v", q.ID, err)
 	}
 	if q.MaxBytes < 0 || q.MaxBytes > mostContent {
-		return nil, invalid("max_bytes is 1 to %d", mostContent)
+		return nil, invalid("max_bytes must be between 1 and %d", mostContent)
 	}
 	text, whole, err := s.queue.Text(ctx, id, cmp.Or(q.MaxBytes, mostContent))
 	if err != nil {

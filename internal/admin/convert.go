@@ -80,7 +80,7 @@ func flatten(r state.Record, to []string) []api.Event {
 	case *event.Doubted:
 		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, maybe(e.Due)
 		if e.Recalled {
-			base.Term, base.Why = r.Term, "its client was told to send it again"
+			base.Term, base.Why = r.Term, "the client was told to send the message again"
 		}
 		return each(base, e.Recipients, to)
 	case *event.Delivered:

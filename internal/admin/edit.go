@@ -18,9 +18,9 @@ func (s *Server) reroute(ctx context.Context, q *api.RerouteRequest) (*api.Done,
 	by := attributed(ctx, q.By)
 	switch {
 	case by == "":
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
-		return nil, invalid("name a message, choose some, or say that all are meant")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
 	case q.ID == "":
 		return partly(s.queue.RerouteAll(ctx, queue.Selection(q.Selection), q.Hosts, by, q.Why))
 	}
@@ -40,11 +40,11 @@ func (s *Server) bounceSome(ctx context.Context, q *api.BounceRequest) (*api.Don
 	by := attributed(ctx, q.By)
 	switch {
 	case by == "":
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case s.bounce == nil:
-		return nil, invalid("this node delivers nothing")
+		return nil, invalid("this node does not deliver mail; send the request to another node")
 	case q.ID == "" && q.Selection == (api.Selection{}) && !q.All:
-		return nil, invalid("name a message, choose some, or say that all are meant")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
 	case q.ID == "":
 		return s.bounceAll(ctx, q, by)
 	}
@@ -86,7 +86,7 @@ func (s *Server) bounceAll(ctx context.Context, q *api.BounceRequest, by string)
 func (s *Server) edit(ctx context.Context, q *api.EditRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
@@ -111,7 +111,7 @@ func wish(q *api.EditRequest) (w queue.Wish, err error) {
 		case wrong != nil:
 			err = invalid("%q: %v", text, wrong)
 		case a.IsNull():
-			err = invalid("an address is expected, not none")
+			err = invalid("a recipient address must not be empty")
 		}
 		return a
 	}
@@ -149,17 +149,17 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.Resent,
 	id, err := mail.ParseMessageID(string(q.ID))
 	switch {
 	case by == "":
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case err != nil:
 		return nil, invalid("%q: %v", q.ID, err)
 	case len(q.To) > mostResent:
-		return nil, invalid("name %d recipients at most", mostResent)
+		return nil, invalid("too many recipients; the maximum is %d", mostResent)
 	}
 	var to []mail.Address
 	for _, text := range q.To {
 		a, err := mail.ParseAddress(text)
 		if err != nil || a.Domain == "" {
-			return nil, invalid("%q is no address", text)
+			return nil, invalid("%q is not a valid email address; use the form user@domain", text)
 		}
 		to = append(to, a)
 	}

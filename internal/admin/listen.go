@@ -51,7 +51,7 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 	if o.Listen != "" {
 		l, err := net.Listen("tcp", o.Listen)
 		if err != nil {
-			return fmt.Errorf("listen for administration: %w", errors.Join(err, closeAll(listeners)))
+			return fmt.Errorf("cannot listen on the admin port: %w", errors.Join(err, closeAll(listeners)))
 		}
 		listeners = append(listeners, tls.NewListener(clients.Listen(l, clients.Options{Name: "admin", Most: mostConnections, Each: mostConnections / 4, Guard: o.Guard}), s.secured(o.TLS)))
 	}
@@ -99,17 +99,17 @@ func closeAll(listeners []net.Listener) error {
 // listenSocket makes the socket, in place of one that a dead process left.
 func listenSocket(path string) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("make the folder of the admin socket: %w", err)
+		return nil, fmt.Errorf("cannot create the directory for the admin socket: %w", err)
 	}
 	if err := ClearSocket(path, "admin socket"); err != nil {
 		return nil, err
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("listen on the admin socket: %w", err)
+		return nil, fmt.Errorf("cannot listen on the admin socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o660); err != nil {
-		return nil, errors.Join(fmt.Errorf("restrict the admin socket: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("cannot set the permissions of the admin socket: %w", err), l.Close())
 	}
 	if g, err := user.LookupGroup("quorumta"); err == nil {
 		if gid, err := strconv.Atoi(g.Gid); err == nil {

@@ -28,23 +28,23 @@ func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, er
 	case q.LifeSeconds == 0:
 		life = defaultTokenLife
 	case q.LifeSeconds < 0 || life > longestTokenLife:
-		return nil, invalid("a token lives between a second and %v", longestTokenLife)
+		return nil, invalid("the token's validity period must be between 1s and %v", longestTokenLife)
 	}
 	ca := s.ca
 	if all := s.node.Authorities(); len(all) > 0 {
 		ca = sha256.Sum256(all[0])
 	}
 	if ca == ([32]byte{}) {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("the node does not know the cluster's CA"))
+		return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("cannot create a token because this node does not have the cluster's CA certificate; send the request to another node"))
 	}
 	expires := time.Now().Add(life)
 	secret, err := s.node.NewToken(ctx, life)
 	if err != nil {
-		return nil, fmt.Errorf("draw a token: %w", err)
+		return nil, fmt.Errorf("cannot create a token: %w", err)
 	}
 	t := token.Token{CA: ca}
 	if copy(t.Secret[:], secret) != len(t.Secret) {
-		return nil, fmt.Errorf("draw a token: a secret of %d bytes", len(secret))
+		return nil, fmt.Errorf("cannot create a token: the generated secret has an unexpected length (%d bytes)", len(secret))
 	}
 	return &api.Token{Token: t.String(), Expires: api.Time{Time: expires}}, nil
 }
@@ -53,7 +53,7 @@ func (s *Server) token(ctx context.Context, q *api.TokenRequest) (*api.Token, er
 // is a member until then: no client is refused because a member left.
 func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, error) {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == q.Node }) {
-		return nil, invalid("%q is no member; cluster status names them", q.Node)
+		return nil, invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", q.Node)
 	}
 	if err := s.node.Remove(ctx, q.Node, q.Force); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (s *Server) remove(ctx context.Context, q *api.RemoveRequest) (*api.Done, e
 
 func (s *Server) shards(ctx context.Context, q *api.ShardsRequest) (*api.Done, error) {
 	if err := s.node.SetShards(ctx, q.Count); err != nil {
-		return nil, fmt.Errorf("set the number of shards: %w", err)
+		return nil, fmt.Errorf("cannot set the number of shards: %w", err)
 	}
 	return &api.Done{Count: q.Count}, nil
 }
@@ -88,7 +88,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.Upgrade, 
 		return nil, err
 	}
 	if err := s.node.FinishUpgrade(ctx); err != nil {
-		return nil, fmt.Errorf("finish the upgrade: %w", err)
+		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
 	}
 	// The map that says so comes to this node a little later.
 	waiting, cancel := context.WithTimeout(ctx, mapBound)
@@ -109,13 +109,13 @@ const mapBound = 5 * time.Second
 
 func (s *Server) skip(ctx context.Context, q *api.SkipRequest) (*api.Done, error) {
 	if !slices.Contains(s.node.Shards(), q.Shard) {
-		return nil, invalid("there is no shard %d", q.Shard)
+		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
 	if q.Index == 0 {
-		return nil, invalid("say which entry: the log of the node that stopped names it")
+		return nil, invalid("specify the index of the entry to skip; it is in the log of the node whose replica stopped")
 	}
 	if err := s.node.Skip(ctx, q.Shard, q.Index, q.Force); err != nil {
-		return nil, fmt.Errorf("skip entry %d of shard %d: %w", q.Index, q.Shard, err)
+		return nil, fmt.Errorf("cannot skip entry %d of shard %d: %w", q.Index, q.Shard, err)
 	}
 	return &api.Done{}, nil
 }
@@ -133,15 +133,15 @@ func (s *Server) Offer(ca [32]byte, backup Backup) { s.ca, s.backup = ca, backup
 func (s *Server) backUp(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
 	switch {
 	case s.backup == nil:
-		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("the node makes no backups"))
+		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("this node cannot create backups; send the request to another node"))
 	case q.Msg.Rate < 0:
-		return invalid("a rate is not negative")
+		return invalid("the backup rate must not be negative")
 	}
 	w := parts{out}
 	s.record(ctx, "ClusterBackup", q.Msg, nil, nil)
 	err := s.backup(ctx, w, q.Msg.Rate, func(p api.Progress) { _ = out.Send(&api.BackupPart{Progress: &p}) })
 	if err != nil {
-		return coded(fmt.Errorf("back up: %w", err))
+		return coded(fmt.Errorf("cannot back up the queue: %w", err))
 	}
 	return nil
 }

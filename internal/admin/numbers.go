@@ -13,7 +13,7 @@ import (
 
 func (s *Server) count(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
 	if q.Limit < 0 || q.Limit > mostGroups {
-		return nil, invalid("a limit is 1 to %d", mostGroups)
+		return nil, invalid("the limit must be between 1 and %d", mostGroups)
 	}
 	if q.Selection == (api.Selection{}) && q.By == "" {
 		t, err := s.queue.Count(ctx)
@@ -65,7 +65,7 @@ func ages(groups []queue.AgeGroup, by string, limit int) *api.Ages {
 
 func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backlog, error) {
 	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("a limit is 1 to %d", most)
+		return nil, invalid("the limit must be between 1 and %d", most)
 	}
 	domains, asOf, missing, err := s.queue.Backlog(ctx)
 	if err != nil {
@@ -96,11 +96,11 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	from, until = from.Truncate(time.Hour), until.Truncate(time.Hour)
 	switch {
 	case until.Before(from):
-		return nil, invalid("until is before since")
+		return nil, invalid("the end time (until) is earlier than the start time (since)")
 	case until.Sub(from) > longestSpan:
-		return nil, invalid("since and until are at most %d days apart", longestSpan/(24*time.Hour))
+		return nil, invalid("the period between since and until must not exceed %d days", longestSpan/(24*time.Hour))
 	case q.Limit < 0 || q.Limit > most:
-		return nil, invalid("a limit is 0 to %d", most)
+		return nil, invalid("the limit must be between 0 and %d", most)
 	}
 	counted, err := s.queue.Outcomes(ctx, queue.Outcomes{From: from, Until: until, Domain: mail.Fold(q.Domain), Each: q.Limit > 0})
 	if err != nil {

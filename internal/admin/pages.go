@@ -52,11 +52,11 @@ func (s *Server) cursorOf(q *api.EventPageRequest) (*eventCursor, error) {
 		sound = sound && (m.Next == "" || err == nil)
 	}
 	if !sound {
-		return nil, invalid("that is no cursor of events: use that of the page before")
+		return nil, invalid("invalid event cursor; use the cursor returned with the previous page")
 	}
 	// The history goes by whole days, and none that is younger than keep.history.
 	if begins := s.queue.HistoryBegins().Truncate(24 * time.Hour); c.Whole < begins.UnixMilli() {
-		return nil, refused("events behind this cursor may be forgotten: the history begins on %s. Begin anew without it, and keep each number once",
+		return nil, refused("events after this cursor may have expired, because the history begins on %s; start again without a cursor and deduplicate the events by number",
 			begins.UTC().Format(time.DateOnly))
 	}
 	return c, nil

@@ -18,11 +18,11 @@ const longestProfile = 5 * time.Minute
 func (s *Server) profile(ctx context.Context, q *api.ProfileRequest) (*api.Profile, error) {
 	most := time.Duration(q.Seconds) * time.Second
 	if most <= 0 || most > longestProfile {
-		return nil, invalid("a profile takes from a second to %v", longestProfile)
+		return nil, invalid("the profile duration must be between 1s and %v", longestProfile)
 	}
 	var cpu bytes.Buffer
 	if err := pprof.StartCPUProfile(&cpu); err != nil {
-		return nil, fmt.Errorf("another profile is being made: %w", err)
+		return nil, fmt.Errorf("another CPU profile is being recorded; try again when it has finished: %w", err)
 	}
 	timer := time.NewTimer(most)
 	defer timer.Stop()

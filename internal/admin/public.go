@@ -47,7 +47,7 @@ func (s *Server) listBriefly(ctx context.Context, q *api.ListRequest) (*api.List
 // countBriefly refuses expressions, by which one could ask for what concerns the sender alone.
 func (s *Server) countBriefly(ctx context.Context, q *api.CountRequest) (*api.Totals, error) {
 	if q.If != "" {
-		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("expressions take the rights of an operator"))
+		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("expressions are not allowed on the public mailq socket; use the admin socket or the admin port"))
 	}
 	return s.count(ctx, q)
 }
@@ -62,14 +62,14 @@ const (
 func (s *Server) ServeEverybody(ctx context.Context, path string, guard clients.Guard) error {
 	log := guard.Log
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("make the folder of the socket for mailq: %w", err)
+		return fmt.Errorf("cannot create the directory for the mailq socket: %w", err)
 	}
-	if err := ClearSocket(path, "socket for mailq"); err != nil {
+	if err := ClearSocket(path, "mailq socket"); err != nil {
 		return err
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return fmt.Errorf("listen for mailq: %w", err)
+		return fmt.Errorf("cannot listen on the mailq socket: %w", err)
 	}
 	h := &http.Server{
 		Handler: fault.Handler(func() *slog.Logger { return log }, s.everybody()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
@@ -79,10 +79,10 @@ func (s *Server) ServeEverybody(ctx context.Context, path string, guard clients.
 	defer context.AfterFunc(ctx, func() { _ = h.Close() })()
 	if err := os.Chmod(path, 0o666); err != nil {
 		_ = l.Close()
-		return fmt.Errorf("let everybody use the socket for mailq: %w", err)
+		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
 	if err := h.Serve(clients.Listen(l, clients.Options{Name: "queue", Most: everybodys, Each: ofAccount, Guard: guard})); ctx.Err() == nil {
-		return fmt.Errorf("answer mailq: %w", err)
+		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func (s *Server) OfferRates(r Rates) { s.rates = r }
 
 func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
 	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("a limit is 1 to %d", most)
+		return nil, invalid("the limit must be between 1 and %d", most)
 	}
 	if q.Limit == 0 {
 		q.Limit = 100
@@ -28,10 +28,10 @@ func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates,
 
 func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.Done, error) {
 	if attributed(ctx, q.By) == "" {
-		return nil, invalid("say by whom: it stands in the log")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	if q.Key == "" {
-		return nil, invalid("name the key whose counts are to be forgotten; rate list has them")
+		return nil, invalid("specify the key whose counters to reset; run quorumta rate list to see the current keys")
 	}
 	return partly(s.rates.Reset(ctx, q.Rate, q.Key))
 }

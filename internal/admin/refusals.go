@@ -23,7 +23,7 @@ func (s *Server) searchRefusals(ctx context.Context, q *api.SearchRequest) (*api
 	if q.Cursor != "" {
 		n, err := strconv.ParseInt(q.Cursor, 10, 64)
 		if err != nil || n <= 0 {
-			return nil, invalid("%q is no cursor of refusals: use that of the answer before", q.Cursor)
+			return nil, invalid("invalid cursor %q; use the cursor returned with the previous page of rejections", q.Cursor)
 		}
 		before = time.UnixMicro(n)
 	}
@@ -100,7 +100,7 @@ func (r *refusalEvents) news(ctx context.Context) error {
 // alone answers a request for refusals and nothing else.
 func (r *refusalEvents) alone(ctx context.Context, follow bool) error {
 	if r.reader == nil {
-		return invalid("what was refused has no id")
+		return invalid("rejected mail has no message ID, so an ID cannot be combined with a request for rejections")
 	}
 	err := r.until(ctx, time.Time{})
 	for follow && err == nil {

@@ -23,7 +23,7 @@ func (s *Server) reroutes(domain string) (list []api.Reroute) {
 func (s *Server) checkHosts(hosts []string) error {
 	for _, host := range hosts {
 		if len(strings.Fields(host)) != 1 {
-			return invalid("%q is no host", host)
+			return invalid("%q is not a valid host; use name, name:port, [address]:port or name/mx", host)
 		}
 		if s.sites.CheckHost == nil {
 			continue
@@ -40,11 +40,11 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Done, 
 	a, err := mail.ParseAddress("postmaster@" + domain)
 	switch {
 	case by == "":
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	case s.sites.Reroutes == "":
-		return nil, invalid("this node does not deliver")
+		return nil, invalid("this node does not deliver mail; send the request to another node")
 	case err != nil || a.Domain == "" || strings.Contains(domain, "@"):
-		return nil, invalid("%q is no domain", q.Domain)
+		return nil, invalid("%q is not a valid domain name", q.Domain)
 	}
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err

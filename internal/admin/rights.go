@@ -77,12 +77,12 @@ func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 		if !who.role.Includes(need) {
 			s.log.WarnContext(r.Context(), "operator refused", "method", r.URL.Path, "by", who.name, "role", string(who.role), "needed", string(need), "peer", r.RemoteAddr)
 			err := connect.NewError(connect.CodePermissionDenied,
-				fmt.Errorf("%s has no right to do this: it takes the role %q, which an administrator of the cluster can give", who.name, need))
+				fmt.Errorf("permission denied for %s: this action requires the %q role, which a cluster administrator can grant", who.name, api.RoleName(string(need))))
 			if who.role == "" {
 				w.Header().Set("Connection", "close")
 			}
 			if err := refusals.Write(w, r, err); err != nil {
-				s.log.Debug("cannot refuse an operator", "err", err)
+				s.log.Debug("failed to send a permission error to an admin client", "err", err)
 			}
 			return
 		}
@@ -133,7 +133,7 @@ func (v *visitors) review(log *slog.Logger) {
 	for conn, all := range v.open {
 		for who, entitled := range all {
 			if !entitled() {
-				log.Info("administrator's connection closed: a right was taken away", "by", who, "peer", conn.RemoteAddr().String())
+				log.Info("closed an admin connection because its access was revoked or has expired", "by", who, "peer", conn.RemoteAddr().String())
 				over = append(over, conn)
 				break
 			}
@@ -185,7 +185,7 @@ func (s *Server) secured(base *tls.Config) *tls.Config {
 			}
 			cert := state.PeerCertificates[0]
 			if s.node.RoleOf(cert) == "" {
-				return fmt.Errorf("the certificate of %q has no rights here", cert.Subject.CommonName)
+				return fmt.Errorf("the certificate of %q does not grant access to the admin port", cert.Subject.CommonName)
 			}
 			return nil
 		}

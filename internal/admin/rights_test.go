@@ -138,13 +138,13 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	if _, err := looker.Show(t.Context(), api.ShowRequest{ID: id}); err != nil {
 		t.Errorf("who may look cannot: %v", err)
 	}
-	if _, err := looker.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), `"operate"`) {
+	if _, err := looker.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), `"operator"`) {
 		t.Errorf("who may look holds mail: %v", err)
 	}
 	if _, err := operator.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err != nil {
 		t.Errorf("who may operate cannot: %v", err)
 	}
-	if _, err := operator.Token(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"administer"`) {
+	if _, err := operator.Token(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
 		t.Errorf("who may operate makes members: %v", err)
 	}
 	// Those that were missing on record.

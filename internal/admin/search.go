@@ -19,7 +19,7 @@ func zone(name string) (*time.Location, error) {
 	if where, err := time.LoadLocation(name); err == nil && name != "Local" {
 		return where, nil
 	}
-	return nil, invalid("no such time zone here: %q; write it as Europe/Berlin or +01:00", name)
+	return nil, invalid("unknown time zone %q; use a name such as Europe/Berlin or an offset such as +01:00", name)
 }
 
 // parseSearch reads what a search for messages or refusals asks for.
@@ -33,7 +33,7 @@ func parseSearch(q *api.SearchRequest) (words.Query, error) {
 		return what, invalid("%v", err)
 	}
 	if q.Limit < 0 || q.Limit > most {
-		return what, invalid("a limit is 1 to %d", most)
+		return what, invalid("the limit must be between 1 and %d", most)
 	}
 	return what, nil
 }
@@ -48,7 +48,7 @@ func (s *Server) search(ctx context.Context, q *api.SearchRequest) (*api.Search,
 	}
 	if q.Cursor != "" {
 		if _, err := mail.ParseMessageID(q.Cursor); err != nil {
-			return nil, invalid("%q is no cursor: use that of the answer before", q.Cursor)
+			return nil, invalid("invalid cursor %q; use the cursor returned with the previous page", q.Cursor)
 		}
 	}
 	if q.Limit == 0 {

@@ -76,9 +76,9 @@ func TestSearchesThatCannotBeUnderstood(t *testing.T) {
 	h := open(t)
 	for want, q := range map[string]api.SearchRequest{
 		"did you mean from:?": {Query: "form:x.example"},
-		"is no cursor":        {Cursor: "7"},
-		"no such time zone":   {Zone: "Mars/Olympus"},
-		"a limit is":          {Limit: 5000},
+		"invalid cursor":      {Cursor: "7"},
+		"unknown time zone":   {Zone: "Mars/Olympus"},
+		"the limit must be":   {Limit: 5000},
 	} {
 		if _, err := h.client.Search(t.Context(), q); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", q, err)

@@ -202,7 +202,7 @@ func (s *Server) drainNode(ctx context.Context, q *api.DrainRequest) (*api.Done,
 		}
 	}
 	if _, err := s.node.Call(ctx, q.Node, callDrain, nil); err != nil {
-		return nil, fmt.Errorf("drain %s: %w", q.Node, err)
+		return nil, fmt.Errorf("cannot drain %s: %w", q.Node, err)
 	}
 	return &api.Done{}, nil
 }
@@ -223,17 +223,17 @@ func (s *Server) missed(ctx context.Context, name string) error {
 			away = append(away, n.Name)
 		}
 	}
-	first := "wait until the others have caught up (quorumta cluster status)"
+	first := "wait until the other nodes have caught up (see quorumta cluster status)"
 	if len(away) > 0 {
 		first = "start " + strings.Join(away, " and ") + " first"
 	}
-	return refused("%s stays: mail would wait without it, for %s; %s, or use --force", name, why, first)
+	return refused("cannot stop %s without delaying mail, because %s; %s, or use --force", name, why, first)
 }
 
 // member tells of a node that there is not.
 func (s *Server) member(name string) error {
 	if !slices.ContainsFunc(s.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name }) {
-		return invalid("%q is no member; cluster status names them", name)
+		return invalid("%q is not a member of the cluster; run quorumta cluster status to list the nodes", name)
 	}
 	return nil
 }
@@ -241,20 +241,20 @@ func (s *Server) member(name string) error {
 func (s *Server) transfer(ctx context.Context, q *api.TransferRequest) (*api.Done, error) {
 	// 0 is the cluster's own group; a node that has just joined knows no shards yet.
 	if shards := s.node.Shards(); q.Shard != 0 && len(shards) > 0 && !slices.Contains(shards, q.Shard) {
-		return nil, invalid("there is no shard %d; cluster status names them", q.Shard)
+		return nil, invalid("shard %d does not exist; run quorumta cluster status to list the shards", q.Shard)
 	}
 	if err := s.member(q.Node); err != nil {
 		return nil, err
 	}
 	if err := s.node.Transfer(ctx, q.Shard, q.Node); err != nil {
-		return nil, fmt.Errorf("hand shard %d to %s: %w", q.Shard, q.Node, err)
+		return nil, fmt.Errorf("cannot transfer the leadership of shard %d to %s: %w", q.Shard, q.Node, err)
 	}
 	return &api.Done{}, nil
 }
 
 func (s *Server) list(ctx context.Context, q *api.ListRequest) (*api.List, error) {
 	if q.Limit < 0 || q.Limit > most {
-		return nil, invalid("a limit is 1 to %d", most)
+		return nil, invalid("the limit must be between 1 and %d", most)
 	}
 	if q.Limit == 0 {
 		q.Limit = 100
@@ -337,17 +337,17 @@ func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) 
 	switch act {
 	case queue.ActHold, queue.ActRelease, queue.ActRetry, queue.ActRemove, queue.ActResume:
 	default:
-		return nil, invalid("%q is no act: hold, release, retry, remove and resume are", q.Act)
+		return nil, invalid("unknown action %q; use hold, release, retry, remove or resume", q.Act)
 	}
 	by := attributed(ctx, q.By)
 	if by == "" {
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	if q.ID == "" && q.Selection == (api.Selection{}) && !q.All {
-		return nil, invalid("name a message, choose some, or say that all are meant")
+		return nil, invalid("no messages selected; give a message ID or a selection, or set all")
 	}
 	if q.ID == "" && len(q.Recipients) > 0 {
-		return nil, invalid("name the message whose recipients are meant")
+		return nil, invalid("a message ID is required when recipients are specified")
 	}
 	if q.ID == "" {
 		return partly(s.queue.OperateAll(ctx, act, queue.Selection(q.Selection), by, q.Why))
@@ -368,7 +368,7 @@ func (s *Server) act(ctx context.Context, q *api.ActRequest) (*api.Done, error) 
 func (s *Server) resume(ctx context.Context, q *api.ResumeRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	return &api.Done{}, s.queue.Resume(ctx, by)
 }

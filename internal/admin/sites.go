@@ -99,14 +99,14 @@ func lessonSite(n queue.Note) string {
 func (s *Server) siteOrder(ctx context.Context, q *api.OrderRequest) (*api.Done, error) {
 	by := attributed(ctx, q.By)
 	if by == "" {
-		return nil, invalid("say by whom: it goes on record")
+		return nil, invalid("the request must name a user in the by field, for the audit log")
 	}
 	if s.sites.Key == nil {
-		return nil, invalid("this node does not deliver")
+		return nil, invalid("this node does not deliver mail; send the request to another node")
 	}
 	key, ok := s.sites.Key(q.Subject, q.Name)
 	if !ok || q.Name == "" {
-		return nil, invalid("%q is nothing that can be suspended: site, sender, domain and login are, by name", q.Subject)
+		return nil, invalid("cannot suspend or resume %q; specify a site, sender, domain or login together with its name", q.Subject)
 	}
 	if !q.End {
 		n := queue.Note{Key: key, By: by, Why: q.Why}

@@ -36,8 +36,8 @@ func TestTheWayPastAnEntryThatCannotBeFolded(t *testing.T) {
 		index uint64
 		words string
 	}{
-		{9, index, "there is no shard 9"},
-		{shard, 0, "say which entry"},
+		{9, index, "shard 9 does not exist"},
+		{shard, 0, "specify the index"},
 		{shard, index + 1, "--force"},
 		{shard, index - 1, "--force"},
 	} {

@@ -17,20 +17,20 @@ func ClearSocket(path, name string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("look at the %s: %w", name, err)
+		return fmt.Errorf("cannot check the path of the %s: %w", name, err)
 	case info.Mode().Type() != fs.ModeSocket:
-		return fmt.Errorf("%s is there, and is no socket: it is left alone; name another path for the %s", path, name)
+		return fmt.Errorf("%s already exists and is not a socket; remove it or configure a different path for the %s", path, name)
 	}
 	c, err := net.Dial("unix", path)
 	switch {
 	case err == nil:
 		_ = c.Close()
-		return fmt.Errorf("the %s %s is answered by another process: is the node running already?", name, path)
+		return fmt.Errorf("the %s %s is in use by another process; check whether the node is already running", name, path)
 	case !errors.Is(err, syscall.ECONNREFUSED): // of another kind, or another user's
-		return fmt.Errorf("the %s %s may be in use, and is left alone: %w", name, path, err)
+		return fmt.Errorf("the %s %s was not replaced because it may be in use: %w", name, path, err)
 	}
 	if err := os.Remove(path); err != nil {
-		return fmt.Errorf("remove the old %s: %w", name, err)
+		return fmt.Errorf("cannot remove the stale %s: %w", name, err)
 	}
 	return nil
 }

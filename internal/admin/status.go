@@ -78,7 +78,7 @@ func (s *Server) queued(ctx context.Context) map[uint16]uint64 {
 	defer cancel()
 	t, err := s.queue.Count(ctx)
 	if err != nil {
-		s.log.Debug("not all shards answer for what waits in them", "error", err)
+		s.log.Debug("some shards did not report their queue size", "error", err)
 	}
 	return t.Shards
 }

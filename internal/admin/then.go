@@ -18,10 +18,10 @@ import (
 // reached fails for a time of which the history cannot tell.
 func (s *Server) reached(at time.Time) error {
 	if at.After(s.queue.Time().Add(skew)) {
-		return invalid("%s is yet to come", at.UTC().Format(time.RFC3339))
+		return invalid("%s is in the future; specify a time in the past", at.UTC().Format(time.RFC3339))
 	}
 	if begins := s.queue.HistoryBegins(); at.Before(begins) {
-		return refused("the history reaches back to %s; keep.history says how far", begins.UTC().Format(time.RFC3339))
+		return refused("that time is before the start of the history (%s); keep.history sets how long the history is retained", begins.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -32,10 +32,10 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 		return nil, err
 	}
 	if q.Restored {
-		return nil, invalid("which messages waited after a restore is in no history: leave out the state, or the time")
+		return nil, invalid("the restored state is not recorded in the history, so it cannot be selected for a past time; omit either the state or the time")
 	}
 	if _, err := mail.ParseMessageID(q.Cursor); q.Cursor != "" && err != nil {
-		return nil, invalid("%q is no cursor: use that of the page before", q.Cursor)
+		return nil, invalid("invalid cursor %q; use the cursor returned with the previous page", q.Cursor)
 	}
 	list, page, err := s.queue.ListAt(ctx, at, queue.Selection(q.Selection), q.Cursor, q.Limit)
 	if err != nil {
@@ -51,13 +51,13 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.List, err
 // showAt is a message and its history up to a time.
 func (s *Server) showAt(id mail.MessageID, records []state.Record, at time.Time) (*api.Show, error) {
 	if len(records) == 0 {
-		return nil, refused("nothing is on record of %s: it is no id of this cluster, or older than keep.history", id)
+		return nil, refused("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
 	}
 	if at.After(s.queue.Time().Add(skew)) {
 		return nil, s.reached(at)
 	}
 	if records[0].At.After(at) {
-		return nil, refused("%s had not come then: it came at %s", id, records[0].At.Format(time.RFC3339))
+		return nil, refused("message %s did not exist at that time; it was accepted at %s", id, records[0].At.Format(time.RFC3339))
 	}
 	out := &api.Show{History: []api.Event{}}
 	if m, open := state.Then(records, at); open {
@@ -123,13 +123,13 @@ func triedNext(records []state.Record, n uint32, at time.Time) string {
 		switch e := r.Event.(type) {
 		case *event.Claimed:
 			if slices.Contains(e.Recipients, n) {
-				return "it was tried " + r.At.Sub(at).Round(time.Second/10).String() + " later"
+				return "delivery was attempted " + r.At.Sub(at).Round(time.Second/10).String() + " later"
 			}
 		case *event.Deferred:
 			if slices.Contains(e.Recipients, n) {
-				return "it was put off " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + reply(e.Attempt.Reply)
+				return "it was deferred " + r.At.Sub(at).Round(time.Second/10).String() + " later: " + reply(e.Attempt.Reply)
 			}
 		}
 	}
-	return "it has not been tried since: its site may be suspended, or at a limit"
+	return "no attempt has been made since; the destination may be suspended or at a limit"
 }

@@ -12,7 +12,7 @@ func TestTransferOfWhatIsNotThere(t *testing.T) {
 	for want, x := range map[string]struct {
 		shard uint16
 		node  string
-	}{"there is no shard 99": {99, "n1"}, `"n9" is no member`: {1, "n9"}} {
+	}{"shard 99 does not exist": {99, "n1"}, `"n9" is not a member`: {1, "n9"}} {
 		if err := h.client.Transfer(t.Context(), x.shard, x.node); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %s", err, want)
 		}

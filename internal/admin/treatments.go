@@ -38,7 +38,7 @@ func treatments(list []event.Treatment, to []string) []api.Treatment {
 // release lets recipients go whom a rule holds.
 func (s *Server) release(ctx context.Context, act queue.Act, id mail.MessageID, to []string, by string) (*api.Done, error) {
 	if act != queue.ActRelease {
-		return nil, invalid("recipients can be named for a release, not for %q", act)
+		return nil, invalid("recipients can be specified only for release, not for %q", act)
 	}
 	var list []mail.Address
 	for _, text := range to {

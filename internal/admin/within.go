@@ -39,7 +39,7 @@ type people struct {
 // role to ask.
 func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.ViewLink, error) {
 	if s.people.link == nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("this node serves no view: write view: {listen: 127.0.0.1:8025, tls: off} into its configuration, and restart it"))
+		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
 	}
 	return &api.ViewLink{URL: s.people.link(attributed(ctx, ""), string(cluster.Administer))}, nil
 }

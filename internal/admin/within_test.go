@@ -18,7 +18,7 @@ func TestClientsWithinTheProcess(t *testing.T) {
 	if err != nil || totals.Total != 1 {
 		t.Errorf("counted %+v, %v", totals, err)
 	}
-	if _, err := looks.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), "ann has no right") {
+	if _, err := looks.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id}); err == nil || !strings.Contains(err.Error(), "permission denied for ann") {
 		t.Errorf("who may look held a message: %v", err)
 	}
 	if _, err := operates.Act(t.Context(), api.ActRequest{Act: api.ActHold, ID: id, Why: "wrong list"}); err != nil {

@@ -145,7 +145,7 @@ func TestAPanicEndsItsPageAlone(t *testing.T) {
 	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.slow.wait()
 	defer v.works.wait()
-	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "fault of the program", "/": "is not responding"} {
+	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
 		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}

@@ -35,7 +35,7 @@ type Archive struct {
 }
 
 // ErrClosed is returned where the node ends: another one can be asked.
-var ErrClosed = errors.New("the node ends: ask another one")
+var ErrClosed = errors.New("the node is shutting down; send the request to another node")
 
 // New makes the archive of a node that has not been run yet: it handles calls
 // of the node's.
@@ -119,13 +119,13 @@ func (a *Archive) borrow(ctx context.Context, shard uint16) (*source, error) {
 			return nil, errors.Join(last, ctx.Err())
 		}
 	}
-	return nil, fmt.Errorf("back up shard %d: %w", shard, last)
+	return nil, fmt.Errorf("cannot back up shard %d: %w", shard, last)
 }
 
 func (a *Archive) borrowAt(ctx context.Context, shard uint16, leader string) (*source, error) {
 	switch leader {
 	case "":
-		return nil, fmt.Errorf("%w: it has none", cluster.ErrNotLeader)
+		return nil, fmt.Errorf("%w: the shard has no leader", cluster.ErrNotLeader)
 	case a.node.Name():
 		view, done, err := a.pin(ctx, shard)
 		if err != nil {
@@ -163,7 +163,7 @@ func (a *Archive) view(ctx context.Context, shard uint16) (backup.Source, func()
 	s, ok := view.(backup.Source)
 	if !ok {
 		done()
-		return nil, nil, errors.New("the store's views cannot be copied")
+		return nil, nil, errors.New("this node's storage does not support backups")
 	}
 	return s, done, nil
 }

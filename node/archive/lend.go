@@ -93,7 +93,7 @@ func (s *lendings) add(view backup.Source, size int64, done func()) (loan, error
 		return loan{}, ErrClosed
 	}
 	if len(s.open) >= mostLoans {
-		return loan{}, fmt.Errorf("%d backups are being made already: try again later", mostLoans)
+		return loan{}, fmt.Errorf("%d backups are already running; try again later", mostLoans)
 	}
 	r, w := io.Pipe()
 	go func() {
@@ -114,7 +114,7 @@ func (s *lendings) end(id string) {
 	s.mu.Unlock()
 	if l != nil {
 		l.expire.Stop()
-		_ = l.pipe.CloseWithError(errors.New("nobody reads any more")) // never fails
+		_ = l.pipe.CloseWithError(errors.New("the backup reader has disconnected")) // never fails
 	}
 }
 
@@ -132,14 +132,14 @@ func (s *lendings) endAll() {
 // read answers with the next bytes of a loan.
 func (a *Archive) read(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if len(body) != idSize+8 {
-		return nil, errors.New("a request of a wrong length")
+		return nil, errors.New("malformed backup request: wrong length")
 	}
 	id, offset := string(body[:idSize]), int64(binary.BigEndian.Uint64(body[idSize:]))
 	a.lendings.mu.Lock()
 	l := a.lendings.open[id]
 	a.lendings.mu.Unlock()
 	if l == nil {
-		return nil, errors.New("the loan has ended: begin the backup again")
+		return nil, errors.New("the shard's snapshot for this backup has expired; start the backup again")
 	}
 	part, err := l.at(offset)
 	if err != nil || len(part) == 0 {
@@ -160,7 +160,7 @@ func (l *lending) at(offset int64) ([]byte, error) {
 		}
 	case l.offset:
 	default:
-		return nil, fmt.Errorf("asked for byte %d, and %d is next", offset, l.offset)
+		return nil, fmt.Errorf("backup data was requested out of order: offset %d instead of %d", offset, l.offset)
 	}
 	part := make([]byte, chunk)
 	n, err := io.ReadFull(l.pipe, part)
@@ -197,7 +197,7 @@ func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (
 		return nil, err
 	}
 	if len(b.loan.ID) != idSize {
-		return nil, fmt.Errorf("%s lends under a name that is none", leader)
+		return nil, fmt.Errorf("%s returned an invalid snapshot ID for the backup", leader)
 	}
 	return &source{b, leader, func() {}}, nil // the loan ends by itself
 }
@@ -214,7 +214,7 @@ func (b borrowed) WriteTo(w io.Writer) (int64, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if err != nil {
-			return offset, fmt.Errorf("read from %s: %w", b.node, err)
+			return offset, fmt.Errorf("cannot read backup data from %s: %w", b.node, err)
 		}
 		n, err := w.Write(part)
 		offset += int64(n)

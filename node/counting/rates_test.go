@@ -136,13 +136,13 @@ rates:
 		return r.says(dialogue.Client{TLS: true, Login: login}, append([]string{"EHLO x"}, message("a@corp.example", "b@example.org")...)...)
 	}
 	for i, c := range []struct{ login, want string }{
-		{"bob@corp.example", "taken:"},
-		{"BOB@corp.example", "taken:"},
+		{"bob@corp.example", "accepted:"},
+		{"BOB@corp.example", "accepted:"},
 		{"bob+1@corp.example", "< 450 4.7.1 bob+1@corp.example has sent enough"},
 		{"bob@corp.example", "< 450 4.7.1"},
-		{"ann@corp.example", "taken:"},
-		{"ann@corp.example", "taken:"},
-		{"joe@corp.example", "taken:"},
+		{"ann@corp.example", "accepted:"},
+		{"ann@corp.example", "accepted:"},
+		{"joe@corp.example", "accepted:"},
 		{"joe@corp.example", "< 450 4.7.1"},
 		{"eve@corp.example", "< 451 4.3.5"}, // the table has no number
 	} {
@@ -154,7 +154,7 @@ rates:
 
 // A table that cannot be asked for a limit has the client come again, or the rate is skipped.
 func TestRatesWithoutAnswer(t *testing.T) {
-	for onError, want := range map[string]string{"defer": "< 451 4.3.5", "skip": "taken:"} {
+	for onError, want := range map[string]string{"defer": "< 451 4.3.5", "skip": "accepted:"} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "quota"), []byte("x 1\n"), 0o600); err != nil {
 			t.Fatal(err)
@@ -191,7 +191,7 @@ func TestWhatIsAbove(t *testing.T) {
 	say := func(lines ...string) string {
 		return r.says(dialogue.Client{}, append([]string{"EHLO x"}, lines...)...)
 	}
-	if out := say(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "taken:") != 2 || strings.Count(out, "held holds it") != 1 {
+	if out := say(append(message("a@held.example", "b@x.example"), message("a@held.example", "b@x.example")...)...); strings.Count(out, "accepted:") != 2 || strings.Count(out, "held puts it on hold") != 1 {
 		t.Error(out)
 	}
 	if out := say(message("a@dropped.example", "first@x.example", "second@x.example")...); !strings.Contains(out, "to <first@x.example>") || strings.Contains(out, "to <second@x.example>") {
@@ -211,7 +211,7 @@ func TestUsedIsAFact(t *testing.T) {
 rates: [{name: hour, per: sender.domain, messages: 100/1h}]
 `)
 	r, again := received(t, f), message("a@example.net", "b@example.org")
-	if out := r.says(dialogue.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "taken:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
+	if out := r.says(dialogue.Client{}, slices.Concat([]string{"EHLO x"}, again, again, again)...); strings.Count(out, "accepted:") != 2 || !strings.Contains(out, "< 550 5.7.1 3 of you") {
 		t.Error(out)
 	}
 }
@@ -441,18 +441,18 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 	}
 	for _, do := range []struct{ do, refused string }{
 		{"", "< 450 4.7.1 Too much mail lately"}, {", do: reject", "< 550 5.7.1 Too much mail lately"},
-		{", do: discard", "< 250 2.0.0 Ok"}, {", do: hold", "taken:"},
+		{", do: discard", "< 250 2.0.0 Ok"}, {", do: hold", "accepted:"},
 	} {
 		for _, announce := range []string{"", " SIZE=1", " SIZE=3000"} {
 			r := received(t, load(t, t.TempDir(), toAll+"rates: [{name: volume, per: client.ip, bytes: 2KB/1h"+do.do+"}]\n"))
-			if out := r.says(dialogue.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "taken:") {
+			if out := r.says(dialogue.Client{}, sized(announce, 900)...); announce != " SIZE=3000" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: the first: %s", announce, do.do, out)
 			}
 			out := r.says(dialogue.Client{}, sized(announce, 3000)...)
-			if !strings.Contains(out, do.refused) || strings.Contains(out, "taken:") != (do.refused == "taken:") {
+			if !strings.Contains(out, do.refused) || strings.Contains(out, "accepted:") != (do.refused == "accepted:") {
 				t.Errorf("%q%s: a large one: want %s, got %s", announce, do.do, do.refused, out)
 			}
-			if out := r.says(dialogue.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "taken:") {
+			if out := r.says(dialogue.Client{}, sized("", 900)...); do.do == "" && !strings.Contains(out, "accepted:") {
 				t.Errorf("%q%s: another small one: %s", announce, do.do, out)
 			}
 		}

@@ -66,7 +66,7 @@ func (*upload) Abort() {}
 // Commit implements smtp.Upload.
 func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	say := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
-	say("taken: from <%s>, %d octets, by %s", s.Envelope.From, u.content.Len(), strings.Join(s.Rules, ", "))
+	say("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(s.Rules, ", "))
 	for i, r := range s.Envelope.Recipients {
 		say("to <%s>", r.Address)
 		for _, t := range s.Treatments {
@@ -83,7 +83,7 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 				say("  %s removes %s", t.Rule, name)
 			}
 			if t.Hold {
-				say("  %s holds it", t.Rule)
+				say("  %s puts it on hold", t.Rule)
 			}
 		}
 	}
@@ -94,10 +94,10 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	}
 	for _, e := range s.Header {
 		if e.Was != "" {
-			say("the field %s goes", e.Was)
+			say("header removed: %s", e.Was)
 		}
 		if e.Put != "" {
-			say("new in the header: %s", strings.TrimRight(e.Put, "\r\n"))
+			say("header added: %s", strings.TrimRight(e.Put, "\r\n"))
 		}
 	}
 	return trialID, nil
@@ -154,12 +154,12 @@ func (f from) RemoteAddr() net.Addr {
 func selfSigned(name string) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("make a key: %w", err)
+		return tls.Certificate{}, fmt.Errorf("cannot generate a TLS key for the test session: %w", err)
 	}
 	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotAfter: time.Now().Add(24 * time.Hour)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("make a certificate: %w", err)
+		return tls.Certificate{}, fmt.Errorf("cannot generate a TLS certificate for the test session: %w", err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }

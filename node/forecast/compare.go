@@ -20,7 +20,7 @@ type change struct {
 }
 
 // verdicts are what is done, as it is said of recipients.
-var verdicts = map[string]string{"accept": "taken", "hold": "held", "discard": "discarded", "defer": "told to come again", "reject": "refused"}
+var verdicts = map[string]string{"accept": "accepted", "hold": "held", "discard": "discarded", "defer": "deferred", "reject": "rejected"}
 
 func refuses(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
 
@@ -30,7 +30,7 @@ func compare(before, after *api.Fate) (list []change) {
 	if before.Do != after.Do {
 		what := "would be " + verdicts[after.Do] + " instead of " + verdicts[before.Do]
 		if after.Unseen {
-			what += ", as far as their mail came"
+			what += ", unless a later SMTP stage rejects them"
 		}
 		return []change{{"verdict", what, ruleOf(before), ruleOf(after)}}
 	}
@@ -38,9 +38,9 @@ func compare(before, after *api.Fate) (list []change) {
 		return nil
 	}
 	if !slices.EqualFunc(before.To, after.To, func(b, a api.Way) bool { return b.Address == a.Address }) {
-		c := byRules("recipients", "would go to other addresses", before, after)
+		c := byRules("recipients", "would be delivered to different addresses", before, after)
 		if c.before == c.after {
-			c.before, c.after = "", "aliases, or the tables and texts of rules"
+			c.before, c.after = "", "changes to aliases, tables or rule values"
 		}
 		list = append(list, c)
 	}
@@ -59,14 +59,14 @@ func compare(before, after *api.Fate) (list []change) {
 		}
 	}
 	if before.Sender != after.Sender {
-		list = append(list, byRules("sender", "would have another sender", before, after))
+		list = append(list, byRules("sender", "would have a different sender", before, after))
 	}
 	if before.Priority != after.Priority {
 		list = append(list, byRules("priority", fmt.Sprintf("would have priority %d instead of %d", after.Priority, before.Priority), before, after))
 	}
 	if !slices.Equal(before.Header, after.Header) {
 		if names := otherFields(before.Header, after.Header); names != "" {
-			list = append(list, change{kind: "header", what: "would differ in the header fields " + names})
+			list = append(list, change{kind: "header", what: "would have different values for the headers " + names})
 		}
 	}
 	return list
@@ -83,7 +83,7 @@ func way(w *api.Way) string {
 	case w.Reply[0] == '5':
 		return "bounce"
 	}
-	return "wait"
+	return "be deferred"
 }
 
 func rerouted(before, after *api.Way) change {
@@ -96,7 +96,7 @@ func rerouted(before, after *api.Way) change {
 	case after.Reply == "":
 		c.what = "would not " + way(before) + ", but go to " + after.Via
 	default:
-		c.what = "would not " + way(before) + ", but " + way(after)
+		c.what = "would not " + way(before) + ", but would " + way(after)
 	}
 	return c
 }

@@ -57,7 +57,7 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 		return nil, err
 	}
 	if len(stale) > 0 {
-		missing = append(missing, "The newest mail may be missing: no leader is in reach for shards "+strings.Trim(fmt.Sprint(stale), "[]")+".")
+		missing = append(missing, "The most recent mail may be missing: cannot reach a leader for shards "+strings.Trim(fmt.Sprint(stale), "[]")+".")
 	}
 	for _, node := range slices.Sorted(maps.Keys(refused.Missing)) {
 		missing = append(missing, "Missing: "+refused.Missing[node].Error()+".")

@@ -87,7 +87,7 @@ func (s *side) assume(a route.Assumption) error {
 	taken := (a.MX || a.MayPass) && s.mail.takenBy(a.Rcpt) == a.Router
 	s.byDNS = s.byDNS || a.MX && !taken
 	if a.MayPass && !taken {
-		return s.Past.Miss("what the DNS says of the hosts of router " + a.Router)
+		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (s *side) refusal(ask func(context.Context, *policy.Facts) (string, error))
 		if reply, kept := s.Past.Inputs.KeptRefusal(f); kept {
 			return reply, nil
 		}
-		return "", s.Past.Miss("whether the DNS knows the domain, for rcpt.known")
+		return "", s.Past.Miss("the DNS result for the recipient domain, which rcpt.known needs")
 	}
 }
 
@@ -128,7 +128,7 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 	}
 	isNew, asked := m.greylisted[key]
 	if !asked {
-		return 0, false, g.Past.Miss("whether greylisting would have known the sender")
+		return 0, false, g.Past.Miss("the greylisting state of the sender")
 	}
 	if isNew {
 		return 0, false, nil

@@ -62,10 +62,10 @@ func (t *tally) add(m *recorded) {
 		t.message(m.history)
 	}
 	if m.count > 1 {
-		t.lacks(m, m.count-1, "the recipients of refusals that came in floods, and were only counted")
+		t.lacks(m, m.count-1, "the recipients of bulk rejections, which were only counted")
 	}
 	if m.unplayable {
-		t.lacks(m, len(m.To), "what rules were shown, since the mail came before the last upgrade was finished")
+		t.lacks(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
 		return
 	}
 	t.compare(m, m.fates[0], m.fates[1])
@@ -149,9 +149,9 @@ func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
 		t.effects = map[change]*effect{}
 	}
 	if t.effects[c] == nil && len(t.effects) >= mostEffects {
-		c = change{kind: c.kind, what: "would change in still other ways"}
+		c = change{kind: c.kind, what: "would change in other ways"}
 		if c.kind == unknown {
-			c.what = "still other things"
+			c.what = "other information"
 		}
 	}
 	e := t.effects[c]
@@ -190,15 +190,15 @@ func (t *tally) forecast() *api.Forecast {
 	for _, list := range [][]api.Effect{f.Changes, f.Unknowns} {
 		slices.SortFunc(list, func(a, b api.Effect) int { return cmp.Or(b.Decisions-a.Decisions, strings.Compare(a.Text, b.Text)) })
 	}
-	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change, and of %s nobody can tell.",
-		some(f.Messages, "message"), some(f.Refusals, "refusal"), some(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
+	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change and %s cannot be predicted.",
+		some(f.Messages, "message"), some(f.Refusals, "rejection"), some(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
 	share := func(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
 	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
 	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}
 	f.After = api.Shares{Refused: share(t.refused+t.moved, asked), Undelivered: share(t.undelivered+t.stuck, tried)}
 	if t.otherwise > 0 {
-		f.Notes = append(f.Notes, fmt.Sprintf("Today's configuration takes or refuses %s otherwise than the record has it: rules or tables were others then, "+
-			"or a limit had counted more. The changes are those from today's.", some(t.otherwise, "message")))
+		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from what the history shows, because rules, tables "+
+			"or rate limit counters have changed. The changes listed are relative to the current configuration.", some(t.otherwise, "message")))
 	}
 	return f
 }
@@ -221,13 +221,13 @@ func (e *effect) sentence(c change) string {
 		who += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
 	}
 	if len(e.senders) == 1 && e.senders[0] != "" {
-		who += " of " + e.senders[0]
+		who += " from " + e.senders[0]
 	}
 	if e.Messages != e.Decisions && c.kind != unknown {
 		who += " (" + some(e.Messages, "message") + ")"
 	}
 	if c.kind == unknown {
-		return who + ": the record lacks " + c.what + "."
+		return who + ": the history does not record " + c.what + "."
 	}
 	text := who + " " + c.what
 	switch {
@@ -238,5 +238,5 @@ func (e *effect) sentence(c change) string {
 	case c.after == "":
 		return text + ": without " + c.before + "."
 	}
-	return text + ": " + c.after + ", in place of " + c.before + "."
+	return text + ": " + c.after + ", instead of " + c.before + "."
 }

@@ -27,7 +27,7 @@ func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err erro
 	}
 	node, _, err := part.Read(r.o.File)
 	if err != nil {
-		return out, fmt.Errorf("this node's own file cannot be read: %w", err)
+		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
 	text, first := part.Merge(node, shared, "as it is being read over")
 	path := r.pushedPath()
@@ -37,7 +37,7 @@ func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err erro
 	}
 	defer func() { _ = os.Remove(path) }()
 	if err != nil {
-		return out, fmt.Errorf("the node cannot write its configuration, which has to belong to its user: %w", err)
+		return out, fmt.Errorf("the node cannot write its configuration file; make the file and its directory writable by the node's user: %w", err)
 	}
 	found := r.o.Check(ctx, path)
 	for line := range strings.Lines(found.Said) {
@@ -67,7 +67,7 @@ func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string
 		today, err = config.Load(r.o.File, r.o.Node.Name())
 	}
 	if err != nil {
-		return nil, nil, "", fmt.Errorf("this node's own file cannot be read: %w", err)
+		return nil, nil, "", fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
 	merged, first := part.Merge(node, shared, "as it is being played")
 	if tomorrow, err = config.LoadText(merged, r.pushedPath(), r.o.Node.Name()); err != nil {
@@ -75,7 +75,7 @@ func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string
 	}
 	before, err := rules.Conceal(own.Text)
 	after, also := rules.Conceal(shared.Text)
-	return today, tomorrow, udiff.Unified("what the node has", "the new one", string(before), string(after)), errors.Join(err, also)
+	return today, tomorrow, udiff.Unified("current configuration", "new configuration", string(before), string(after)), errors.Join(err, also)
 }
 
 // writable reports why a file, or what a link leads to, cannot be replaced.

@@ -107,7 +107,7 @@ func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, 
 	case q.ConfirmSeconds == 0:
 		return nil
 	case w.runs && w.State != stateConfirmed:
-		return fmt.Errorf("configuration %d is not confirmed yet: quorumta cluster config confirm, or quorumta cluster config back", w.pushed.Number)
+		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", w.pushed.Number)
 	}
 	var former []byte
 	var err error
@@ -122,11 +122,11 @@ func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, 
 		former, err = pack(former)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the configuration before: %w", err)
+		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
 	}
 	foretold, err := r.o.Foretell(ctx, text)
 	if err != nil {
-		return fmt.Errorf("play the last mail through it: %w", err)
+		return fmt.Errorf("cannot replay recent mail through the new configuration: %w", err)
 	}
 	now := r.o.Now()
 	p := probation{Digest: digest, After: before.Number, Since: now.Unix(), Until: now.Unix() + q.ConfirmSeconds, Most: api.Shares{
@@ -140,23 +140,23 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	w := r.watched()
 	switch told := r.Unconfirmed(); {
 	case told != nil && told.TakenBack != "":
-		return nil, fmt.Errorf("configuration %d was taken back: %s", told.Number, told.TakenBack)
+		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", told.Number, told.TakenBack)
 	case told == nil:
-		return nil, errors.New("no push waits to be confirmed")
+		return nil, errors.New("no configuration is awaiting confirmation")
 	case q.Number != 0 && q.Number != told.Number:
-		return nil, fmt.Errorf("it is configuration %d that waits to be confirmed, not %d: look at it", told.Number, q.Number)
+		return nil, fmt.Errorf("configuration %d is awaiting confirmation, not %d; review it with quorumta cluster config show", told.Number, q.Number)
 	}
 	told := &api.Unconfirmed{Number: w.pushed.Number, Until: api.Time{Time: time.Unix(w.Until, 0)}, Most: w.Most}
 	var err error
 	if q.Back {
-		told.TakenBack = q.By + " has said so"
+		told.TakenBack = q.By + " requested it"
 		err = r.decideBack(ctx, w, told.TakenBack)
 	} else {
 		w.State = stateConfirmed
 		err = r.keepProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
 	}
 	if errors.Is(err, cluster.ErrOvertaken) {
-		return nil, errors.New("it was confirmed or taken back this moment: quorumta cluster config list says which")
+		return nil, errors.New("the configuration was confirmed or rolled back at the same moment; run quorumta cluster config list to see the outcome")
 	}
 	return told, err
 }
@@ -168,7 +168,7 @@ func (r *Rollout) decideBack(ctx context.Context, w watched, why string) error {
 		return err
 	}
 	w.State, w.Why = stateBack, why
-	return r.keepProbation(ctx, w.probation, fmt.Sprintf("%s, taking back %d", r.o.Node.Name(), w.pushed.Number), former, w.item)
+	return r.keepProbation(ctx, w.probation, fmt.Sprintf("%s, rolling back %d", r.o.Node.Name(), w.pushed.Number), former, w.item)
 }
 
 // takeBack pushes the configuration before.
@@ -200,7 +200,7 @@ func (r *Rollout) watch(ctx context.Context) {
 			err := r.look(ctx, w)
 			if err != nil && !errors.Is(err, cluster.ErrOvertaken) && ctx.Err() == nil && err.Error() != said {
 				said = err.Error()
-				r.o.Log.Warn("a configuration cannot be taken back yet: it is tried again", "number", w.pushed.Number, "error", err)
+				r.o.Log.Warn("configuration rollback failed; retrying", "number", w.pushed.Number, "error", err)
 			}
 		}
 		select {
@@ -213,7 +213,7 @@ func (r *Rollout) watch(ctx context.Context) {
 
 // look does the next step of taking a push back, if one is due.
 func (r *Rollout) look(ctx context.Context, w watched) error {
-	why := "nobody has confirmed it in time"
+	why := "it was not confirmed in time"
 	if w.State == stateOpen && r.o.Now().Unix() < w.Until {
 		if why = r.countAll(ctx, w.pushed.Number).beyond(w.Most); why == "" {
 			return nil
@@ -226,7 +226,7 @@ func (r *Rollout) look(ctx context.Context, w watched) error {
 	}
 	err := r.decideBack(ctx, w, why)
 	if err == nil {
-		r.o.Log.Warn("a configuration is taken back", "number", w.pushed.Number, "why", why)
+		r.o.Log.Warn("rolling back configuration", "number", w.pushed.Number, "why", why)
 		r.o.TakenBack(ctx, w.pushed.Number, why)
 	}
 	return err

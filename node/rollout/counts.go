@@ -55,9 +55,9 @@ func (o outcomes) beyond(most api.Shares) string {
 	}
 	switch {
 	case exceeds(o.Refused, o.Taken, most.Refused):
-		return fmt.Sprintf("%d of %d recipients were refused, and %.0f %% may be", o.Refused, o.Refused+o.Taken, 100*most.Refused)
+		return fmt.Sprintf("%d of %d recipients were rejected, above the limit of %.0f%%", o.Refused, o.Refused+o.Taken, 100*most.Refused)
 	case exceeds(o.Undelivered, o.Delivered, most.Undelivered):
-		return fmt.Sprintf("%d of %d first attempts were deferred or failed, and %.0f %% may", o.Undelivered, o.Undelivered+o.Delivered, 100*most.Undelivered)
+		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*most.Undelivered)
 	}
 	return ""
 }

@@ -31,7 +31,7 @@ func pack(text []byte) ([]byte, error) {
 func unpack(content []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(content))
 	if err != nil {
-		return nil, fmt.Errorf("unpack the configuration: %w", err)
+		return nil, fmt.Errorf("cannot decompress the configuration: %w", err)
 	}
 	text, err := io.ReadAll(io.LimitReader(r, mostText))
 	return text, errors.Join(err, r.Close())

@@ -27,7 +27,7 @@ const (
 	takeBound = 30 * time.Second
 )
 
-var errNothingShared = errors.New("the configuration has no keys that nodes share: policy, routers and the like are")
+var errNothingShared = errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
 
 type (
 	check struct {
@@ -93,7 +93,7 @@ func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text
 		}
 	}
 	if x.Number == 0 || number != 0 && x.Number != number {
-		return x, nil, fmt.Errorf("the cluster has no configuration %d: quorumta cluster config list names those that it keeps", number)
+		return x, nil, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
 	}
 	content, err := r.o.Node.Content(ctx, x)
 	if err != nil {
@@ -157,7 +157,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	}
 	if err != nil {
 		if errors.Is(err, cluster.ErrOvertaken) {
-			return nil, errors.New("somebody else has pushed a configuration meanwhile: look at it, and push again")
+			return nil, errors.New("another configuration was pushed at the same time; review it with quorumta cluster config show, then push again")
 		}
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCheck, check{text}, &c)
 			switch {
 			case errors.Is(err, cluster.ErrNoMethod):
-				n.Wrong, n.Error = true, "its program is older, and cannot take a configuration: upgrade it first"
+				n.Wrong, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
 			case errors.Is(err, cluster.ErrUnreachable):
 				n.Away = true
 			case err != nil:

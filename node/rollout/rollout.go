@@ -113,7 +113,7 @@ func (r *Rollout) Run(ctx context.Context) error {
 		var retry <-chan time.Time
 		if err != nil {
 			if !again {
-				r.o.Log.Error("a configuration that was pushed is not taken: the old one stays, and it is tried again",
+				r.o.Log.Error("failed to apply the pushed configuration; keeping the current one and retrying",
 					"number", newest.Number, "error", err)
 			}
 			retry, pause = time.After(pause), min(2*pause, longestPause)
@@ -163,9 +163,9 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 		err = durable.Replace(filepath.Join(r.o.Data, takenFile), note)
 	}
 	if err != nil {
-		return fmt.Errorf("note which configuration the node has: %w", err)
+		return fmt.Errorf("cannot record which configuration the node has applied: %w", err)
 	}
-	r.o.Log.Info("the cluster's configuration is taken", "number", x.Number, "by", x.By)
+	r.o.Log.Info("applied the pushed configuration", "number", x.Number, "by", x.By)
 	return nil
 }
 
@@ -185,7 +185,7 @@ func (r *Rollout) last() (t taken) {
 		err = json.Unmarshal(text, &t)
 	}
 	if err != nil {
-		r.o.Log.Warn("which configuration the node has cannot be read: the newest is taken once more", "error", err)
+		r.o.Log.Warn("cannot read which configuration was last applied; applying the latest one again", "error", err)
 		return taken{}
 	}
 	return t
@@ -198,7 +198,7 @@ func (r *Rollout) write(ctx context.Context, shared part.Part, last taken, from 
 	defer r.writing.Unlock()
 	before, err := os.ReadFile(r.o.File)
 	if err != nil {
-		return fmt.Errorf("read the configuration: %w", err)
+		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
 	node, now, err := part.Read(r.o.File)
 	if err != nil {
@@ -207,12 +207,12 @@ func (r *Rollout) write(ctx context.Context, shared part.Part, last taken, from 
 	if now.Digest != shared.Digest {
 		if now.Digest != last.Digest {
 			if err := replace(r.o.File, r.o.File+".before", before); err != nil {
-				return fmt.Errorf("keep the file as it was: %w", err)
+				return fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 			}
 		}
 		text, _ := part.Merge(node, shared, from)
 		if err := replace(r.o.File, r.o.File, text); err != nil {
-			return fmt.Errorf("write the configuration: %w", err)
+			return fmt.Errorf("cannot write the configuration file: %w", err)
 		}
 	}
 	if r.running() == shared.Digest {

@@ -23,7 +23,7 @@ func TestUnixSockets(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info, err)
 	}
-	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "answered by another process") {
+	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "in use by another process") {
 		t.Errorf("a living socket: %v", err)
 	}
 	first.(*net.UnixListener).SetUnlinkOnClose(false) // as a process does that is killed
@@ -40,7 +40,7 @@ func TestUnixSockets(t *testing.T) {
 	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "is no socket") {
+	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "is not a socket") {
 		t.Errorf("a file: %v", err)
 	}
 }

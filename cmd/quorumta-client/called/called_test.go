@@ -70,12 +70,12 @@ func TestCommandLine(t *testing.T) {
 		{"sendmail -i -f a..b@@ bob", text, 65, "", "not a mail address"},
 		{"sendmail -i", text, 64, "", "nobody is named"},
 		{"sendmail -Z bob", text, 64, "", "no option -Z"},
-		{"quorumta-client sendmail -v bob@x.example", text, 0, "1 recipients taken", ""},
+		{"quorumta-client sendmail -v bob@x.example", text, 0, "1 recipients accepted", ""},
 		{"quorumta-client", "", 64, "", "usage"},
 		{"newaliases", "", 0, "", ""},
 		{"exim -N bob", text, 0, "", "delivery bypassed by -N option\n"},
-		{"sendmail -bv bob@x.example", "", 0, "bob@x.example is taken\n", ""},
-		{"sendmail -bv bob nobody later", "", 2, "nobody is refused: 550 5.1.1 nobody has that name\nlater cannot be told now", "not every"},
+		{"sendmail -bv bob@x.example", "", 0, "bob@x.example is accepted\n", ""},
+		{"sendmail -bv bob nobody later", "", 2, "nobody is rejected: 550 5.1.1 nobody has that name\nlater cannot be verified now", "some addresses"},
 		{"sendmail -bs", "EHLO x\r\nMAIL FROM:<a@x>\r\nRCPT TO:<c@x.example>\r\nDATA\r\nSubject: x\r\n\r\n..\r\n.\r\nQUIT\r\n", 0, "\r\n221 ", ""},
 	} {
 		status, out, said := h.call(x.line, x.in)
@@ -124,7 +124,7 @@ func TestNoNode(t *testing.T) {
 		t.Errorf("-bv: exit %d", status)
 	}
 	h.configure("nodes: [" + h.socket + "]\ndrop: none\n")
-	if status, _, said := h.call("sendmail -i bob", text); status != 75 || !strings.Contains(said, "it cannot wait here") {
+	if status, _, said := h.call("sendmail -i bob", text); status != 75 || !strings.Contains(said, "spooling it on this host also failed") {
 		t.Errorf("exit %d, %q", status, said)
 	}
 }
@@ -132,11 +132,11 @@ func TestNoNode(t *testing.T) {
 func TestConfig(t *testing.T) {
 	h := newHost(t)
 	for text, want := range map[string]string{
-		"node: x\n":                         `client.yaml:1:1: unknown key "node", known here: nodes, domain, drop, queue, admin, tls, ca`,
+		"node: x\n":                         `client.yaml:1:1: unknown key "node", valid keys: nodes, domain, drop, queue, admin, tls, ca`,
 		"nodes: x\n":                        "client.yaml:1:8: a list is expected here",
-		"nodes: [x\n":                       "not YAML",
-		"drop: x\ntls: may\n":               "client.yaml:2:6: may is not known, off, try, require and verify are",
-		"domain: \"a b\"\n":                 "client.yaml:1:10: a b is not a domain",
+		"nodes: [x\n":                       "invalid YAML",
+		"drop: x\ntls: may\n":               "client.yaml:2:6: may is not a valid TLS mode, use off, try, require or verify",
+		"domain: \"a b\"\n":                 "client.yaml:1:10: a b is not a valid domain name",
 		"tls: verify\nca: x\nnodes: [n1]\n": "no such file",
 	} {
 		h.configure(text)

@@ -101,10 +101,10 @@ func trusted(path string) error {
 		}
 		owner := info.Sys().(*syscall.Stat_t)
 		if owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
-			return fmt.Errorf("%s belongs to the account %d, which could write files as you by it: chown root %s", path, owner.Uid, path)
+			return fmt.Errorf("refusing to use %s: it is owned by user ID %d, who could use it to write files as you; run chown root %s", path, owner.Uid, path)
 		}
 		if info.Mode().IsRegular() && info.Mode().Perm()&0o002 != 0 {
-			return fmt.Errorf("%s can be changed by every account, which could write files as you by it: chmod o-w %s", path, path)
+			return fmt.Errorf("refusing to use %s: it is world-writable, so any user could use it to write files as you; run chmod o-w %s", path, path)
 		}
 	}
 	return nil
@@ -166,7 +166,7 @@ func (c *config) readNode(path string) error {
 		}
 	}
 	if len(c.Nodes) == 0 {
-		return fmt.Errorf("%s: no listener takes mail of programs: {name: local, address: /run/quorumta/sendmail, submission: {}}", path)
+		return fmt.Errorf("%s: no listener is configured for the sendmail command; add {name: local, address: /run/quorumta/sendmail, submission: {}} under listeners", path)
 	}
 	return nil
 }
@@ -174,22 +174,22 @@ func (c *config) readNode(path string) error {
 func (c *config) decode(path string, text []byte) error {
 	d := &strict.Decoder{
 		File: path, Where: map[string]strict.Position{},
-		Suggest: func(_ string, known []string) string { return "known here: " + strings.Join(known, ", ") },
+		Suggest: func(_ string, known []string) string { return "valid keys: " + strings.Join(known, ", ") },
 	}
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
 		m := strict.FindMistake(text, err)
-		d.Fault(m.Position, "not YAML: "+m.What, m.Hint)
+		d.Fault(m.Position, "invalid YAML: "+m.What, m.Hint)
 		return d.Faults
 	}
 	if len(doc.Content) > 0 {
 		d.Decode(doc.Content[0], reflect.ValueOf(c).Elem(), "")
 	}
 	if !slices.Contains([]string{"", "off", "try", "require", "verify"}, c.TLS) {
-		d.FaultAt("tls", c.TLS+" is not known", "off, try, require and verify are")
+		d.FaultAt("tls", c.TLS+" is not a valid TLS mode", "use off, try, require or verify")
 	}
 	if c.Domain != "" && !isDomain(c.Domain) {
-		d.FaultAt("domain", c.Domain+" is not a domain", "")
+		d.FaultAt("domain", c.Domain+" is not a valid domain name", "")
 	}
 	for _, p := range []*string{&c.Drop, &c.Queue, &c.Admin, &c.CA} {
 		if *p != "" && !filepath.IsAbs(*p) {

@@ -35,7 +35,7 @@ func (p *program) content(ctx context.Context, id, what string) error {
 		_, err = out.Write(text)
 	}
 	if err == nil && !said.Whole && what != "vh" {
-		_, err = fmt.Fprintln(p.err, "this is the first mebibyte of it")
+		_, err = fmt.Fprintln(p.err, "output truncated: only the first 1 MiB of the message is shown")
 	}
 	return err
 }

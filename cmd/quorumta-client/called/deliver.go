@@ -42,7 +42,7 @@ func (p *program) deliver(ctx context.Context, c *sendmail.Call) error {
 		return err
 	}
 	if c.Verbose {
-		fmt.Fprintf(p.out, "%d recipients taken by a node, %d refused, %d wait on this host\n", len(r.Taken), len(r.Refused), len(r.Left))
+		fmt.Fprintf(p.out, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Taken), len(r.Refused), len(r.Left))
 	}
 	if len(r.Refused) == 0 {
 		return nil
@@ -84,10 +84,10 @@ func (p *program) keep(m *submit.Message, r submit.Result) error {
 	rest := *m
 	rest.To = r.Left
 	if err := drop.Folder(p.conf.Drop).Put(&rest); err != nil {
-		return &sendmail.Failure{Status: sendmail.Later, Err: fmt.Errorf("no node takes mail: %w; and it cannot wait here: %w", r.Why, err)}
+		return &sendmail.Failure{Status: sendmail.Later, Err: fmt.Errorf("no node accepted the message: %w; spooling it on this host also failed: %w", r.Why, err)}
 	}
 	if log, err := syslog.New(syslog.LOG_MAIL|syslog.LOG_WARNING, "quorumta-client"); err == nil {
-		_ = log.Warning(fmt.Sprintf("no node takes mail, so that a message is on one disk alone until one does: id=%s from=%s recipients=%d folder=%s reason=%q",
+		_ = log.Warning(fmt.Sprintf("no node is accepting mail; message spooled on this host without replication: id=%s from=%s recipients=%d folder=%s reason=%q",
 			m.ID, mail.Printable(m.From), len(r.Left), p.conf.Drop, r.Why))
 		_ = log.Close() // the mail is kept, whether the log hears of it or not
 	}
@@ -108,7 +108,7 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	}
 	list := c.Recipients()
 	if len(list) == 0 {
-		return sendmail.Fail(sendmail.Usage, "no address is named")
+		return sendmail.Fail(sendmail.Usage, "no recipient address given")
 	}
 	replies, err := s.Verify(ctx, caller().Name, list)
 	if err != nil {
@@ -116,19 +116,19 @@ func (p *program) verify(ctx context.Context, c *sendmail.Call) error {
 	}
 	worst := sendmail.Status(0)
 	for i, r := range replies {
-		text := "is taken"
+		text := "is accepted"
 		switch {
 		case r.Permanent():
-			text, worst = "is refused: "+r.String(), willNotBeHad
+			text, worst = "is rejected: "+r.String(), willNotBeHad
 		case !r.Positive():
-			text, worst = "cannot be told now: "+r.String(), max(worst, unknownNow)
+			text, worst = "cannot be verified now: "+r.String(), max(worst, unknownNow)
 		}
 		if _, err := fmt.Fprintf(p.out, "%s %s\n", mail.Printable(list[i]), mail.Printable(text)); err != nil {
 			return err
 		}
 	}
 	if worst != 0 {
-		return sendmail.Fail(worst, "not every address is taken")
+		return sendmail.Fail(worst, "some addresses were rejected or could not be verified")
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func (p *program) talk(ctx context.Context) error {
 	if err != nil {
 		return &sendmail.Failure{Status: sendmail.Config, Err: err}
 	}
-	why := errors.New("no node is named")
+	why := errors.New("no nodes are configured")
 	for _, n := range s.Nodes {
 		conn, err := n.Dial(ctx)
 		if err != nil {
@@ -158,6 +158,6 @@ func (p *program) talk(ctx context.Context) error {
 		}
 		return nil
 	}
-	_, _ = fmt.Fprint(p.out, "421 4.3.2 No node takes mail now\r\n")
+	_, _ = fmt.Fprint(p.out, "421 4.3.2 No node is accepting mail, try again later\r\n")
 	return &sendmail.Failure{Status: sendmail.Later, Err: why}
 }

@@ -47,11 +47,11 @@ func (w *waiting) eximID() string {
 // acts are what Exim's -M does to messages, by what follows the M: our name for it, and what is
 // said when it is done.
 var acts = map[string]struct{ act, said string }{
-	"":   {"retry", "is tried now"},
+	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
 	"t":  {"release", "is no longer frozen"},
 	"rm": {"remove", "has been removed"},
-	"g":  {"", "is returned to its sender"},
+	"g":  {"", "has been bounced"},
 	"vl": {"", ""},
 	"vh": {"", ""},
 	"vb": {"", ""},
@@ -62,10 +62,10 @@ var acts = map[string]struct{ act, said string }{
 func (p *program) operate(ctx context.Context, c *sendmail.Call) error {
 	act, known := acts[c.Detail]
 	if !known {
-		return sendmail.Fail(sendmail.Usage, "-M%s is not known; quorumta queue --help says what can be done to messages", c.Detail)
+		return sendmail.Fail(sendmail.Usage, "option -M%s is not supported; run quorumta help queue to see the available actions", c.Detail)
 	}
 	if len(c.Arguments) == 0 {
-		return sendmail.Fail(sendmail.Usage, "-M%s needs the ids of messages", c.Detail)
+		return sendmail.Fail(sendmail.Usage, "option -M%s requires at least one message ID", c.Detail)
 	}
 	for _, name := range c.Arguments {
 		id, err := p.find(ctx, name)

@@ -26,7 +26,7 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 		pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 		if strings.TrimSpace(string(name)) == "master" && syscall.Kill(pid, 0) == nil {
-			return sendmail.Fail(sendmail.Unavailable, "Postfix runs and sends its mail itself; stop it first: postfix stop")
+			return sendmail.Fail(sendmail.Unavailable, "Postfix is still running and may deliver these messages itself; run postfix stop first")
 		}
 	}
 	folders := []string{folder}
@@ -47,7 +47,7 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 			}
 			if err := p.letter(ctx, path); err != nil {
 				left++
-				fmt.Fprintf(p.err, "%s stays: %v\n", path, err)
+				fmt.Fprintf(p.err, "%s was not sent: %v\n", path, err)
 				return nil
 			}
 			sent++
@@ -57,9 +57,9 @@ func (p *program) postfix(ctx context.Context, folder string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(p.out, "%d messages sent, %d stay in %s\n", sent, left, folder)
+	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, folder)
 	if left > 0 {
-		return sendmail.Fail(sendmail.Later, "some messages were not sent: run the command again")
+		return sendmail.Fail(sendmail.Later, "some messages were not sent; fix the errors above and run the command again")
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ const (
 	mostJumps     = 100_000
 )
 
-var errLetter = errors.New("it is no whole message of Postfix")
+var errLetter = errors.New("incomplete or invalid Postfix queue file")
 
 // next is the next record, wherever a change by a milter has put it.
 func (l *letter) next() (kind byte, text []byte, err error) {

@@ -59,7 +59,7 @@ func TestWhatPostfixHasLeftIsSent(t *testing.T) {
 	node := &nodetest.Node{Most: 9}
 	node.Start(t, "unix", h.socket)
 	status, out, said := h.call("quorumta-client postfix "+left, "")
-	if status == 0 || !strings.Contains(out, "2 messages sent, 1 stay") || !strings.Contains(said, "damaged stays: it is no whole message") {
+	if status == 0 || !strings.Contains(out, "2 messages sent, 1 remain") || !strings.Contains(said, "damaged was not sent: incomplete or invalid") {
 		t.Errorf("status %d: %s%s", status, out, said)
 	}
 	mails := node.Mails()

@@ -113,10 +113,10 @@ func (p *program) list(ctx context.Context, c *sendmail.Call) error {
 	}
 	asked := p.each(ctx, show)
 	if err := p.here(show); asked != nil && err != nil {
-		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("no node answers at %s (admin.queue in its configuration): %w", p.conf.Queue, asked)}
+		return &sendmail.Failure{Status: sendmail.Unavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, asked)}
 	}
 	if asked != nil {
-		fmt.Fprintln(p.err, "no node answers: this is what waits for one on this host")
+		fmt.Fprintln(p.err, "cannot reach a node; showing only the mail spooled on this host")
 	}
 	var err error
 	switch {
@@ -148,7 +148,7 @@ func (p *program) here(f func(*waiting)) error {
 		w := waiting{ID: name, At: m.At, From: m.From, Size: m.Content.Size()}
 		_ = m.Close()
 		for _, to := range m.To {
-			w.Recipients = append(w.Recipients, recipient{Address: to, State: "pending", Error: "it waits for a node on this host"})
+			w.Recipients = append(w.Recipients, recipient{Address: to, State: "pending", Error: "spooled on this host until a node is available"})
 		}
 		f(&w)
 	}
@@ -191,7 +191,7 @@ func (p *program) flush(ctx context.Context, c *sendmail.Call) error {
 		case 'S':
 			q.Sender = what[1:]
 		default:
-			return sendmail.Fail(sendmail.Usage, "-q%s is not known: nodes try again by themselves, as \"retry\" in their configuration says", c.Detail)
+			return sendmail.Fail(sendmail.Usage, "option -q%s is not supported; nodes retry automatically according to the retry section of their configuration", c.Detail)
 		}
 	}
 	return call(ctx, p.conf.Admin, "QueueAct", q, &struct{}{})

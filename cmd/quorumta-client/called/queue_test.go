@@ -43,7 +43,7 @@ const queued = `{"messages":[
 func TestQueue(t *testing.T) {
 	h := newHost(t)
 	h.configure("nodes: [none]\ndrop: drop\nqueue: queue\nadmin: admin\n")
-	if status, out, said := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(said, "no node answers") {
+	if status, out, said := h.call("mailq", ""); status != 0 || out != "Mail queue is empty\n" || !strings.Contains(said, "cannot reach a node") {
 		t.Errorf("no node: exit %d, %q, %q", status, out, said)
 	}
 	h.answering("queue", map[string]string{"/v1/QueueList": queued})

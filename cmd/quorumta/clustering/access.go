@@ -20,8 +20,8 @@ import (
 )
 
 type accessCmd struct {
-	List   accessListCmd `cmd:"" help:"Who may come in by the admin port, and as what."`
-	Revoke revokeCmd     `cmd:"" help:"Take all rights away that an administrator's certificates and tokens have."`
+	List   accessListCmd `cmd:"" help:"List the certificates and tokens that grant access to the admin port, with their roles."`
+	Revoke revokeCmd     `cmd:"" help:"Revoke all certificates and tokens of an administrator."`
 }
 
 type accessListCmd struct {
@@ -32,24 +32,24 @@ type accessListCmd struct {
 func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).AccessList, func(list *api.AccessList) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "NAME\tROLE\tBY\tGIVEN\tEXPIRES\tGIVEN BY")
+		fmt.Fprintln(w, "NAME\tROLE\tTYPE\tISSUED\tEXPIRES\tISSUED BY")
 		for _, a := range list.Access {
 			expires := a.Expires.Format(time.DateOnly)
 			if a.Void {
-				expires = "cut off"
+				expires = "invalid (old CA)"
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role), a.Kind, a.Given.Format(time.DateOnly), expires, a.By)
 		}
-		initial := "every certificate of the name"
+		initial := "any certificate with this name"
 		if list.InitialSince != nil {
 			initial = "certificates issued since " + list.InitialSince.Format(time.RFC3339)
 		}
 		if list.CASince != nil {
-			initial += ", of the CA made " + list.CASince.Format(time.RFC3339)
+			initial += ", signed by the CA created " + list.CASince.Format(time.RFC3339)
 		}
 		fmt.Fprintf(w, "admin\tadmin\t%s\n", initial)
 		if slices.ContainsFunc(list.Access, func(a api.Access) bool { return a.Void }) {
-			fmt.Fprintln(s.Err, "who is cut off has a certificate of a CA that was exchanged: quorumta cluster certificate issue NAME")
+			fmt.Fprintln(s.Err, "certificates signed before the CA was rotated no longer work; replace each with quorumta cluster certificate issue NAME")
 		}
 		return w.Flush()
 	})
@@ -57,20 +57,20 @@ func (c *accessListCmd) Run(ctx context.Context, s console.Streams) error {
 
 type revokeCmd struct {
 	target
-	Name string `arg:"" help:"Name of the administrator; admin is the one whose certificate init wrote."`
+	Name string `arg:"" help:"Name of the administrator. The certificate that init creates is named admin."`
 }
 
 // Run takes the rights away.
 func (c *revokeCmd) Run(ctx context.Context, s console.Streams) error {
-	return c.do(ctx, s, api.Done{}, c.Name+" has no rights any more; open connections have ended", func(client *api.Client, ctx context.Context) error {
+	return c.do(ctx, s, api.Done{}, c.Name+": access revoked and open connections closed", func(client *api.Client, ctx context.Context) error {
 		_, err := client.Revoke(ctx, api.RevokeRequest{Name: c.Name, By: console.Whoami()})
 		return err
 	})
 }
 
 type certificateCmd struct {
-	Renew    renewCmd    `cmd:"" help:"Give a member, or all, new certificates while mail flows. They do so themselves a month before the end."`
-	Issue    issueCmd    `cmd:"" help:"Write a folder with a certificate for an administrator."`
+	Renew    renewCmd    `cmd:"" help:"Renew node certificates without downtime. Nodes also renew them automatically a month before they expire."`
+	Issue    issueCmd    `cmd:"" help:"Issue a client certificate for an administrator and write it to a directory."`
 	Rotate   exchangeCmd `cmd:"" help:"Replace the cluster CA without downtime and stop trusting the old one."`
 	Exchange exchangeCmd `cmd:"" hidden:"" help:"Alias of quorumta cluster certificate rotate."`
 	Install  installCmd  `cmd:"" help:"Save the certificates from a CA rotation to the files that the node's configuration names."`
@@ -78,10 +78,10 @@ type certificateCmd struct {
 
 type issueCmd struct {
 	console.Target
-	Name string `arg:"" help:"Name of the administrator, for the record."`
+	Name string `arg:"" help:"Name of the administrator, as it will appear in the audit log."`
 	Role string `help:"Role to grant: viewer (read-only), operator (also manages the queue) or admin (full access)." required:"" enum:"viewer,operator,admin,look,operate,administer"`
-	Dir  string `help:"Folder to write, for --credentials." required:""`
-	For  string `help:"How long it is good for: 30d, 365d." default:"365d"`
+	Dir  string `help:"New directory to write the certificate and key to. Pass it to --credentials later." required:""`
+	For  string `help:"Validity period of the certificate, such as 30d." default:"365d" placeholder:"DURATION"`
 }
 
 // Run draws a key here, and has the cluster sign for it.
@@ -113,7 +113,7 @@ func lifetime(text string) (time.Duration, error) {
 		return 0, console.UsageError{Text: "--for " + text + ": " + err.Error()}
 	}
 	if life < time.Second {
-		return 0, console.UsageError{Text: "--for " + text + ": a second at least"}
+		return 0, console.UsageError{Text: "--for " + text + ": the validity period must be at least 1s"}
 	}
 	return life, nil
 }
@@ -121,7 +121,7 @@ func lifetime(text string) (time.Duration, error) {
 // newKey draws a key for a folder that is to be written; public is PKIX in DER.
 func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 	if _, err := os.Lstat(dir); err == nil {
-		return nil, nil, fmt.Errorf("%s is there already: choose another --dir, nothing is overwritten", dir)
+		return nil, nil, fmt.Errorf("%s already exists; choose a different --dir", dir)
 	}
 	if key, err = authority.NewKey(); err != nil {
 		return nil, nil, err
@@ -134,7 +134,7 @@ func newKey(dir string) (key *ecdsa.PrivateKey, public []byte, err error) {
 // token.
 func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("write the credentials of %s: %w", a.Name, err)
+		return fmt.Errorf("cannot write the credentials for %s: %w", a.Name, err)
 	}
 	err := os.WriteFile(filepath.Join(dir, "ca.pem"), []byte(a.CA), 0o644)
 	if key == nil {
@@ -146,15 +146,15 @@ func write(dir string, a *api.Access, key *ecdsa.PrivateKey) error {
 
 type exchangeCmd struct {
 	console.Target
-	Dir  string        `help:"Folder to write with a new certificate for --credentials; those of the old CA end. Needed with --admin."`
-	Name string        `help:"Name in that certificate; without it, yours."`
-	Wait time.Duration `help:"How long it may take." default:"2m"`
+	Dir  string        `help:"New directory to write a replacement admin certificate to, because certificates from the old CA stop working. Required with --admin."`
+	Name string        `help:"Administrator name for the replacement certificate. Default: your user name."`
+	Wait time.Duration `help:"Maximum time to wait for the rotation." default:"2m"`
 }
 
 // Run has the CA exchanged.
 func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Admin != "" && c.Dir == "" {
-		return console.UsageError{Text: "say --dir DIR: the certificate in " + c.Credentials + " is of the old CA and opens nothing afterwards"}
+		return console.UsageError{Text: "--dir is required with --admin: the certificate in " + c.Credentials + " stops working after the rotation, so you need a directory for its replacement"}
 	}
 	request := api.ExchangeRequest{By: console.Whoami()}
 	var key *ecdsa.PrivateKey
@@ -178,10 +178,10 @@ func (c *exchangeCmd) Run(ctx context.Context, s console.Streams) error {
 		return e, write(c.Dir, e.Access, key)
 	}
 	return console.Query(ctx, &c.Target, s, ask, func(e *api.Exchanged) error {
-		fmt.Fprintf(s.Out, "%v have certificates of a new CA (SHA-256 %s); the old one is trusted no more\n", e.Members, e.SHA256)
-		fmt.Fprintf(s.Out, "its key is with %v, in credentials.json of their data directories\n", e.Signers)
-		fmt.Fprintln(s.Err, "administrators need new certificates: quorumta cluster certificate issue")
-		_, err := fmt.Fprintln(s.Err, "on each node, so that it can come back if it loses its data: quorumta cluster certificate install --config FILE")
+		fmt.Fprintf(s.Out, "%v now have certificates from the new CA (SHA-256 %s); the old CA is no longer trusted\n", e.Members, e.SHA256)
+		fmt.Fprintf(s.Out, "the new CA's private key is stored on %v, in credentials.json in the data directory\n", e.Signers)
+		fmt.Fprintln(s.Err, "next, give each administrator a new certificate: quorumta cluster certificate issue")
+		_, err := fmt.Fprintln(s.Err, "then run this on each node, so that it can rejoin if it loses its data: quorumta cluster certificate install --config FILE")
 		return err
 	})
 }

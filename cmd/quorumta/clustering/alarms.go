@@ -10,20 +10,23 @@ import (
 	"quorumta/internal/alarm"
 )
 
-// tellAlarms prints what needs somebody, and what to do.
+// tellAlarms prints each active alert with its advice, under a heading for its severity. Scripts match
+// the prefixes "ALARM:" and "look:".
 func tellAlarms(w io.Writer, alarms []api.Alarm) {
-	for i, a := range alarm.Merge(alarms) {
-		if i == 0 {
-			fmt.Fprintln(w)
-		}
-		word := "look"
+	previous := ""
+	for _, a := range alarm.Merge(alarms) {
+		heading, prefix := "Warnings:", "look"
 		if a.Urgent {
-			word = "ALARM"
+			heading, prefix = "Critical alerts:", "ALARM"
+		}
+		if heading != previous {
+			fmt.Fprintf(w, "\n%s\n", heading)
+			previous = heading
 		}
 		by := ""
 		if a.Node != "" {
 			by = " (" + a.Node + ")"
 		}
-		fmt.Fprintf(w, "%s: %s%s, since %s\n    %s\n", word, console.OneLine(a.What), by, a.Since.Format(time.RFC3339), a.Do)
+		fmt.Fprintf(w, "%s: %s%s, since %s\n    %s\n", prefix, console.OneLine(a.What), by, a.Since.Format(time.RFC3339), a.Do)
 	}
 }

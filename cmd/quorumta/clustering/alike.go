@@ -12,7 +12,7 @@ import (
 // tellDifferences prints what all members have to have alike, and do not.
 func tellDifferences(w io.Writer, status *api.Status) {
 	for _, d := range status.Differences {
-		fmt.Fprintf(w, "\n%s HAS TO BE THE SAME on all nodes: %s\n    write the same value into the configuration of each, and restart those that had another\n", d.Setting, d.Text)
+		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
 	if len(status.Configurations) > 0 {
 		return // each is compared with the last that was pushed
@@ -37,5 +37,5 @@ func tellDifferences(w io.Writer, status *api.Status) {
 	for _, d := range digests {
 		all = append(all, d+" ("+strings.Join(by[d], ", ")+")")
 	}
-	fmt.Fprintf(w, "\nnodes treat mail by different configurations: %s\n    quorumta cluster config diff FILE shows what differs, and config push gives all of them one\n", strings.Join(all, ", "))
+	fmt.Fprintf(w, "\nthe nodes are running different configurations: %s\n    compare them with quorumta cluster config diff FILE, then distribute one with quorumta cluster config push\n", strings.Join(all, ", "))
 }

@@ -22,8 +22,8 @@ import (
 
 type backupCmd struct {
 	console.Target
-	File string `arg:"" help:"The file to write; nothing is overwritten."`
-	Rate string `help:"At most so much a second: 512KB, 20MB." placeholder:"SIZE"`
+	File string `arg:"" help:"Output file. It must not already exist."`
+	Rate string `help:"Maximum transfer rate per second, such as 512KB or 20MB. Default: unlimited." placeholder:"SIZE"`
 }
 
 // saved is what "cluster backup --json" prints.
@@ -54,7 +54,7 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 	}
 	if _, err := os.Lstat(c.File); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s is there already: choose another name, nothing is overwritten", c.File)
+		return fmt.Errorf("%s already exists; choose a different file name", c.File)
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -64,29 +64,29 @@ func (c *backupCmd) Run(ctx context.Context, s console.Streams) error {
 	partial := c.File + ".partial"
 	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there: another backup is being written, or was cut off; then remove it", partial)
+		return fmt.Errorf("%s already exists: another backup is running or was interrupted; if none is running, remove the file and try again", partial)
 	}
 	if err != nil {
-		return fmt.Errorf("write the backup: %w", err)
+		return fmt.Errorf("cannot create the backup file: %w", err)
 	}
 	defer func() { _ = os.Remove(partial) }()
 	err = client.Backup(ctx, f, int64(rate), func(p api.Progress) {
 		fmt.Fprintf(s.Err, "%s shard %d (%d of %d) from %s: %d bytes\n", time.Now().UTC().Format(time.TimeOnly), p.Shard, p.Nth, p.Of, p.Node, p.Bytes)
 	})
 	if err = errors.Join(err, f.Sync()); err != nil {
-		return errors.Join(fmt.Errorf("no backup was made: %w", err), f.Close())
+		return errors.Join(fmt.Errorf("backup failed: %w", err), f.Close())
 	}
 	done, err := readOver(f, c.File)
 	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("no backup was made: %w", err)
+		return fmt.Errorf("backup failed: %w", err)
 	}
 	if err := name(partial, c.File); err != nil {
-		return fmt.Errorf("give the backup its name: %w", err)
+		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
 	if c.JSON {
 		return console.PrintJSON(s.Out, done)
 	}
-	_, err = fmt.Fprintf(s.Out, "%s: %d shards, %d bytes, read over and whole\n", c.File, len(done.Shards), done.Bytes)
+	_, err = fmt.Fprintf(s.Out, "%s: %d shards, %d bytes, verified\n", c.File, len(done.Shards), done.Bytes)
 	return err
 }
 

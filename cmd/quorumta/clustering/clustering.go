@@ -17,18 +17,18 @@ import (
 
 // Commands are the commands about the cluster.
 type Commands struct {
-	Status   statusCmd   `cmd:"" help:"Nodes, shards, who leads what."`
-	Digest   digestCmd   `cmd:"" help:"Compare the replicas of every shard."`
-	Drain    drainCmd    `cmd:"" help:"Have a node hand its leads away, finish what is in flight, and end."`
-	Transfer transferCmd `cmd:"" help:"Hand a shard's lead to a node."`
-	Token    tokenCmd    `cmd:"" help:"Print a token that lets one new node join, or with --role one for the admin port."`
-	Join     joinCmd     `cmd:"" help:"Have the cluster take back this node, which has lost its data and kept its certificate."`
-	Remove   removeCmd   `cmd:"" help:"Have a member leave: its replicas move to the others, then it is forgotten."`
-	Shards   shardsCmd   `cmd:"" help:"Set how many shards take new mail; 0: one per member."`
-	Upgrade  upgradeCmd  `cmd:"" help:"How far a rolling upgrade is, and its end."`
-	Skip     skipCmd     `cmd:"" help:"Leave out a log entry whose fold fails, on all replicas; what it was about is held."`
-	Access   accessCmd   `cmd:"" help:"Who may do what by the admin port."`
-	Profile  profileCmd  `cmd:"" help:"Write where the processor time of a node goes, for go tool pprof."`
+	Status   statusCmd   `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
+	Digest   digestCmd   `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical."`
+	Drain    drainCmd    `cmd:"" help:"Shut down a node gracefully: transfer its shard leadership and finish deliveries in progress."`
+	Transfer transferCmd `cmd:"" help:"Transfer the leadership of a shard to another node."`
+	Token    tokenCmd    `cmd:"" help:"Create a single-use token for joining a new node, or with --role an access token for the admin port."`
+	Join     joinCmd     `cmd:"" help:"Rejoin a node that has lost its data directory but still has its certificate."`
+	Remove   removeCmd   `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes."`
+	Shards   shardsCmd   `cmd:"" help:"Set the number of shards that accept new mail."`
+	Upgrade  upgradeCmd  `cmd:"" help:"Check or finalize a rolling upgrade."`
+	Skip     skipCmd     `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold."`
+	Access   accessCmd   `cmd:"" help:"List or revoke access to the admin port."`
+	Profile  profileCmd  `cmd:"" help:"Record a CPU profile of a node for go tool pprof."`
 
 	Given   `embed:""`
 	Backups `embed:""`
@@ -36,15 +36,15 @@ type Commands struct {
 
 // Backups are the commands about backups.
 type Backups struct {
-	Backup  backupCmd  `cmd:"" help:"Write a copy of the running cluster's queue to a file."`
-	Inspect inspectCmd `cmd:"" help:"Read a backup over and say what it has. Its messages: queue list --backup FILE."`
-	Restore restoreCmd `cmd:"" help:"Give a node of a new cluster, before its first start, the queue of a backup."`
+	Backup  backupCmd  `cmd:"" help:"Back up the queue of a running cluster to a file."`
+	Inspect inspectCmd `cmd:"" help:"Verify a backup and summarize its contents. To list its messages, use \"queue list --backup FILE\"."`
+	Restore restoreCmd `cmd:"" help:"Restore a backup onto a node of a new cluster before the node's first start."`
 }
 
 // Given are the commands about what members are given.
 type Given struct {
-	Config      configCmd      `cmd:"" help:"One configuration for all members."`
-	Certificate certificateCmd `cmd:"" help:"Certificates of members and administrators, and the CA."`
+	Config      configCmd      `cmd:"" help:"Distribute, compare and roll back the cluster-wide configuration."`
+	Certificate certificateCmd `cmd:"" help:"Manage node and administrator certificates and the cluster CA."`
 }
 
 // target is the target of a command that has something done.
@@ -80,18 +80,18 @@ func tellStatus(s console.Streams, status *api.Status) error {
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%d\t%d\t%s\t%s\n", sh.ID, leader, sh.Term, sh.Commit, sh.Applied, sh.Queued, replicas(sh), heartbeat(sh))
 		if sh.Stopped != "" {
-			fmt.Fprintf(w, "\tSTOPPED HERE: %s\n", sh.Stopped)
+			fmt.Fprintf(w, "\tSTOPPED ON THIS NODE: %s\n", sh.Stopped)
 		}
 	}
 	tellZones(w, status)
 	tellDifferences(w, status)
 	idle := leaderless(status.Shards)
 	if status.Control.Leader == "" {
-		flows := "mail flows"
+		flows := "mail is still flowing"
 		if len(idle) > 0 {
-			flows = "mail does not depend on it"
+			flows = "this does not itself stop mail"
 		}
-		fmt.Fprintf(w, "\nthe control group has no leader: %s, but members and shards cannot be changed\n", flows)
+		fmt.Fprintf(w, "\nthe control group (which manages membership) has no leader: %s, but nodes and shards cannot be changed\n", flows)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -102,10 +102,10 @@ func tellStatus(s console.Streams, status *api.Status) error {
 	}
 	shards := strings.Trim(fmt.Sprint(idle), "[]")
 	if len(idle) < len(status.Shards) {
-		fmt.Fprintf(s.Out, "\nno leader for shards %s: their mail waits, and the others take what is new\n", shards)
+		fmt.Fprintf(s.Out, "\nno leader for shards %s: their queued mail is delayed, and the other shards accept new mail\n", shards)
 		return nil
 	}
-	return fmt.Errorf("%w: no shard has a leader as far as this node knows, so that no mail is taken or delivered; start the nodes that are down", api.ErrNoMajority)
+	return fmt.Errorf("%w: this node sees no leader for any shard, so no mail is being accepted or delivered; start the nodes that are down", api.ErrNoMajority)
 }
 
 // heartbeat is for how long the shard's replicas wait for a silent leader.
@@ -118,7 +118,7 @@ func heartbeat(sh api.Shard) string {
 
 // tellNodes prints the members, and what is wrong with what they have of their own.
 func tellNodes(w io.Writer, status *api.Status, now time.Time) {
-	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS\tVERSION\tCONFIG\tCERTIFICATE")
+	fmt.Fprintln(w, "NODE\tADDRESS\tALIVE\tLEADS SHARDS\tVERSION\tCONFIG\tCERT EXPIRES")
 	for _, n := range status.Nodes {
 		alive := "yes"
 		switch {
@@ -142,7 +142,7 @@ func tellNodes(w io.Writer, status *api.Status, now time.Time) {
 	var all []string
 	for _, n := range status.Nodes {
 		if len(n.Lacking) > 0 {
-			all = append(all, fmt.Sprintf("%s: its log does not reach back to what %s lacks: until that has caught up, keep the nodes running that have the mail", n.Name, strings.Join(n.Lacking, " and ")))
+			all = append(all, fmt.Sprintf("%s: this witness no longer has the log entries needed by %s; keep the other full nodes running until replication has caught up", n.Name, strings.Join(n.Lacking, " and ")))
 		}
 		for _, what := range append(ailing(n.Own, now), drifted(n.Own, status.Configurations)...) {
 			all = append(all, n.Name+": "+what)
@@ -193,7 +193,7 @@ func replicas(sh api.Shard) string {
 			text += " (catching up)"
 		}
 		if !slices.Contains(sh.Wanted, r.Node) {
-			text += " (going)"
+			text += " (leaving)"
 		}
 		out = append(out, text)
 	}
@@ -205,7 +205,7 @@ func replicas(sh api.Shard) string {
 
 type digestCmd struct {
 	console.Target
-	Deep bool `help:"Compare the whole states, not the running digests alone."`
+	Deep bool `help:"Checksum the complete state of each replica, which is slower. Default: compare only the running checksums."`
 }
 
 // Run prints the digests and fails if replicas differ.
@@ -232,16 +232,16 @@ func (c *digestCmd) Run(ctx context.Context, s console.Streams) error {
 		err = w.Flush()
 	}
 	if err == nil && !digest.Equal() {
-		err = errors.New("replicas differ, or did not answer")
+		err = errors.New("the replicas of a shard differ, or a node did not respond; check the checksums and errors in the output")
 	}
 	return err
 }
 
 type drainCmd struct {
 	console.Target
-	Node  string        `arg:"" help:"Name of the node."`
-	Force bool          `help:"Even where mail waits without it."`
-	Wait  time.Duration `help:"How long to wait for the node to be gone; 0 returns at once." default:"2m"`
+	Node  string        `arg:"" help:"Name of the node to drain."`
+	Force bool          `help:"Drain the node even if the cluster cannot accept or deliver all mail without it."`
+	Wait  time.Duration `help:"Maximum time to wait for the node to exit; 0 returns immediately." default:"2m"`
 }
 
 // Run begins the drain and waits until the node is gone.
@@ -274,15 +274,15 @@ func (c *drainCmd) Run(ctx context.Context, s console.Streams) error {
 		select {
 		case <-tick.C:
 		case <-waiting.Done():
-			return fmt.Errorf("%s is still there after %v", c.Node, c.Wait)
+			return fmt.Errorf("%s is still running after %v; the drain continues, and quorumta cluster status shows its progress", c.Node, c.Wait)
 		}
 	}
 }
 
 type transferCmd struct {
 	target
-	Shard uint16 `arg:"" help:"Number of the shard."`
-	Node  string `arg:"" help:"Name of the node that is to lead it."`
+	Shard uint16 `arg:"" help:"Shard number, as shown by \"cluster status\"."`
+	Node  string `arg:"" help:"Name of the node that should become the leader."`
 }
 
 // Run hands the lead over.

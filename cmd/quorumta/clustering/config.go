@@ -19,21 +19,21 @@ import (
 )
 
 type configCmd struct {
-	Push     pushCmd    `cmd:"" help:"Have all members read a configuration over, and run it."`
-	List     listCmd    `cmd:"" help:"Configurations that were pushed, and who runs them."`
-	Show     showCmd    `cmd:"" help:"Print a configuration that was pushed, without its secrets."`
-	Diff     diffCmd    `cmd:"" help:"What a push of a file would change: in the text and, with --since, for mail."`
-	Confirm  confirmCmd `cmd:"" help:"Have a push stay that would take itself back."`
+	Push     pushCmd    `cmd:"" help:"Validate a configuration on all nodes, then apply it to all of them."`
+	List     listCmd    `cmd:"" help:"List the pushed configurations and the nodes that run each one."`
+	Show     showCmd    `cmd:"" help:"Print a pushed configuration with its secrets hidden."`
+	Diff     diffCmd    `cmd:"" help:"Compare a file with the current configuration and, with --since, preview its impact on mail."`
+	Confirm  confirmCmd `cmd:"" help:"Confirm a pushed configuration and cancel its automatic rollback."`
 	Rollback backCmd    `cmd:"" help:"Roll back all nodes to an earlier configuration."`
 	Back     backCmd    `cmd:"" hidden:"" help:"Alias of quorumta cluster config rollback."`
 }
 
 type pushCmd struct {
 	console.Target
-	File    string `arg:"" help:"The configuration. What a node has of its own in it is left out." type:"existingfile"`
-	Check   bool   `help:"Have it read over, and change nothing."`
-	Force   bool   `help:"Even if all mail would be refused."`
-	Confirm string `help:"Take it back unless it is confirmed within this time, as 10m, and at once where refusals or deferrals rise beyond what the last hour's mail foretells." placeholder:"TIME"`
+	File    string `arg:"" help:"Configuration file to push. Node-specific settings in it are ignored." type:"existingfile"`
+	Check   bool   `help:"Validate the configuration on all nodes without applying it."`
+	Force   bool   `help:"Apply the configuration even if it would reject all mail."`
+	Confirm string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if rejections or deferrals exceed the rate predicted from the last hour's mail." placeholder:"DURATION"`
 }
 
 // Run pushes a file.
@@ -46,7 +46,7 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Confirm != "" {
 		within, err := value.ParseDuration(c.Confirm)
 		if err != nil || within < time.Second {
-			return console.UsageError{Text: "--confirm " + c.Confirm + ": a time such as 10m is expected"}
+			return console.UsageError{Text: "--confirm " + c.Confirm + ": expected a duration of at least 1s, such as 10m"}
 		}
 		q.ConfirmSeconds = int64(within / time.Second)
 	}
@@ -55,8 +55,8 @@ func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
 
 type backCmd struct {
 	console.Target
-	Number uint64 `arg:"" optional:"" help:"Which one, as the command list has it; without it, the one before the newest."`
-	Force  bool   `help:"Even if all mail would be refused."`
+	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: the one before the latest."`
+	Force  bool   `help:"Apply the configuration even if it would reject all mail."`
 }
 
 // Run pushes a configuration that was pushed before.
@@ -76,7 +76,7 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		all := status.Configurations
 		if len(all) < 2 {
-			return errors.New("no former configuration was pushed. To undo the first push, push the file that a node had before it: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
+			return errors.New("there is no earlier pushed configuration to roll back to; to undo the first push, push a node's saved copy: quorumta cluster config push /etc/quorumta/quorumta.yaml.before")
 		}
 		c.Number = all[len(all)-2].Number
 	}
@@ -146,13 +146,13 @@ func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error 
 	}
 	switch {
 	case wrong:
-		fmt.Fprintln(s.Err, "nothing is changed: all members go on with what they have")
+		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
 		return nil
 	case stops && !q.Force && !q.Check:
-		fmt.Fprintln(s.Err, "nothing is changed; if all mail is to stop, use --force")
+		fmt.Fprintln(s.Err, "nothing was changed because this configuration would stop all mail; use --force to apply it anyway")
 		return nil
 	case q.Check:
-		_, err := fmt.Fprintln(s.Out, "the members find nothing wrong; nothing is changed")
+		_, err := fmt.Fprintln(s.Out, "the configuration is valid on all nodes that responded; nothing was changed")
 		return err
 	case done.Unconfirmed != nil && done.Unconfirmed.TakenBack != "":
 		fmt.Fprintln(s.Err, unconfirmed(done.Unconfirmed))
@@ -165,9 +165,9 @@ func tellPush(s console.Streams, done *api.PushAnswer, q api.PushRequest) error 
 		case n.Runs:
 			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
 		case n.Away:
-			fmt.Fprintf(s.Err, "%s does not answer, and takes it when it is back\n", n.Name)
+			fmt.Fprintf(s.Err, "%s is not responding; it will apply the configuration when it returns\n", n.Name)
 		default:
-			fmt.Fprintf(s.Err, "%s does not run it yet, and goes on trying: quorumta cluster status\n", n.Name)
+			fmt.Fprintf(s.Err, "%s has not applied the configuration yet and will keep trying; see quorumta cluster status\n", n.Name)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ type listCmd struct {
 func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error {
 		w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tRUN BY")
+		fmt.Fprintln(w, "NUMBER\tPUSHED\tBY\tACTIVE ON")
 		for _, p := range slices.Backward(status.Configurations) {
 			var nodes []string
 			for _, n := range status.Nodes {
@@ -200,7 +200,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 
 type confirmCmd struct {
 	console.Target
-	Number uint64 `arg:"" optional:"" help:"Which one is meant; without it, whichever waits."`
+	Number uint64 `arg:"" optional:"" help:"Number of the configuration to confirm. Default: the one that is awaiting confirmation."`
 }
 
 // Run has a push stay.
@@ -213,7 +213,7 @@ func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.Co
 	return console.Query(ctx, t, s, ask, func(u *api.Unconfirmed) error {
 		what := "stays"
 		if q.Back {
-			what = "is taken back: the nodes return to the one before"
+			what = "is being rolled back: the nodes are returning to the previous configuration"
 		}
 		_, err := fmt.Fprintln(s.Out, "configuration", u.Number, what)
 		return err
@@ -223,15 +223,15 @@ func confirm(ctx context.Context, t *console.Target, s console.Streams, q api.Co
 // unconfirmed says what becomes of a push that was to be confirmed.
 func unconfirmed(u *api.Unconfirmed) string {
 	if u.TakenBack != "" {
-		return fmt.Sprintf("configuration %d was TAKEN BACK: %s", u.Number, console.OneLine(u.TakenBack))
+		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, console.OneLine(u.TakenBack))
 	}
-	return fmt.Sprintf("configuration %d takes itself back at %s, and before if more than %.0f %% of recipients are refused or %.0f %% of first attempts fail\n"+
+	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients are rejected or %.0f%% of first delivery attempts fail\n"+
 		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Most.Refused, 100*u.Most.Undelivered)
 }
 
 type showCmd struct {
 	console.Target
-	Number uint64 `arg:"" optional:"" help:"Which one, as the command list has it; without it, the newest."`
+	Number uint64 `arg:"" optional:"" help:"Configuration number, as shown by \"cluster config list\". Default: the latest."`
 }
 
 // Run prints a configuration.
@@ -265,15 +265,15 @@ func drifted(own api.Own, all []api.Pushed) (told []string) {
 		return nil
 	}
 	if c.Error != "" {
-		told = append(told, "it cannot take the newest configuration: "+c.Error)
+		told = append(told, "cannot apply the latest configuration: "+c.Error)
 	} else if len(all) > 0 && c.Digest != all[len(all)-1].Digest {
-		told = append(told, fmt.Sprintf("it runs ANOTHER CONFIGURATION than %d, which was pushed last: its file was changed there", all[len(all)-1].Number))
+		told = append(told, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally", all[len(all)-1].Number))
 	}
 	if c.Unread {
-		told = append(told, "its file was changed and not reloaded")
+		told = append(told, "its configuration file has changed but has not been reloaded")
 	}
 	if len(c.Restart) > 0 {
-		told = append(told, "it needs a restart for changes to "+strings.Join(c.Restart, " "))
+		told = append(told, "restart the node to apply changes to "+strings.Join(c.Restart, " "))
 	}
 	return told
 }

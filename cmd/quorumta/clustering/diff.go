@@ -20,11 +20,11 @@ import (
 
 type diffCmd struct {
 	console.Target
-	File    string `arg:"" help:"The file." type:"existingfile"`
-	Number  uint64 `help:"Compare it with this one; without it, with the newest."`
-	Since   string `help:"Play the mail since then through what the node has and through the file, and say what would change: 24h, 9:30, wed." placeholder:"TIME"`
-	Until   string `help:"Play the mail until then." placeholder:"TIME"`
-	Details bool   `help:"With --since: print each decision that changes or is unknown, one JSON object a line."`
+	File    string `arg:"" help:"Configuration file to compare." type:"existingfile"`
+	Number  uint64 `help:"Number of the pushed configuration to compare with. Default: the latest."`
+	Since   string `help:"Replay the mail received since this time through both configurations and report what would change. Examples: 24h, 9:30, wed." placeholder:"TIME"`
+	Until   string `help:"With --since: stop the replay at this time. Default: now." placeholder:"TIME"`
+	Details bool   `help:"With --since: print each changed or unpredictable decision as one JSON object per line."`
 }
 
 // Run prints the difference. Secrets stay away, so that a difference in them alone is told.
@@ -35,11 +35,11 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	switch {
 	case c.Since != "" && c.Number != 0:
-		return console.UsageError{Text: "--since compares with what the node has: leave out --number"}
+		return console.UsageError{Text: "--number cannot be combined with --since, which always compares with the node's current configuration"}
 	case c.Since != "":
 		return c.forecast(ctx, s, shared)
 	case c.Until != "" || c.Details:
-		return console.UsageError{Text: "--until and --details go with --since"}
+		return console.UsageError{Text: "--until and --details require --since"}
 	}
 	text, err := rules.Conceal(shared.Text)
 	if err != nil {
@@ -49,13 +49,13 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 		return client.ShowConfiguration(ctx, c.Number)
 	}
 	return console.Query(ctx, &c.Target, s, show, func(shown *api.ShownConfiguration) error {
-		name := "what the node runs"
+		name := "current configuration"
 		if shown.Pushed.Number != 0 {
 			name = fmt.Sprint("configuration ", shown.Pushed.Number)
 		}
 		changes := udiff.Unified(name, c.File, shown.Text, string(text))
 		if changes == "" && shown.Pushed.Number != 0 && shown.Pushed.Digest != shared.Digest {
-			changes = "secrets differ, and nothing else\n"
+			changes = "only the secrets differ\n"
 		}
 		_, err := io.WriteString(s.Out, changes)
 		return err
@@ -82,7 +82,7 @@ func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared part.P
 	err = client.Forecast(ctx, api.ForecastRequest{Text: string(shared.Text), Since: *since, Until: until, Details: c.Details}, func(p *api.ForecastPart) error {
 		if result = p.Forecast; p.Reached != nil && time.Since(told) >= progressEvery {
 			told = time.Now()
-			fmt.Fprintln(s.Err, "played until", p.Reached.Local().Format(time.DateTime))
+			fmt.Fprintln(s.Err, "replayed mail up to", p.Reached.Local().Format(time.DateTime))
 		}
 		for i := range p.Decisions {
 			if err := lines.Encode(&p.Decisions[i]); err != nil {
@@ -95,7 +95,7 @@ func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared part.P
 	case err != nil && pushedPlace.MatchString(err.Error()):
 		err = errors.New(placed(err.Error(), shared))
 	case err == nil && result == nil:
-		err = errors.New("the node has ended before the forecast did")
+		err = errors.New("the node stopped before the replay finished; run the command again")
 	case err != nil, c.Details:
 	case c.JSON:
 		err = console.PrintJSON(out, result)
@@ -110,18 +110,18 @@ func tellForecast(w io.Writer, f *api.Forecast) {
 	if f.Diff != "" {
 		fmt.Fprintln(w, f.Diff)
 	}
-	fmt.Fprintf(w, "Played since %s: %s\n", f.Since.Local().Format(time.DateTime), f.Summary)
+	fmt.Fprintf(w, "Replayed since %s: %s\n", f.Since.Local().Format(time.DateTime), f.Summary)
 	for _, section := range []struct {
 		title   string
 		effects []api.Effect
-	}{{"WOULD CHANGE", f.Changes}, {"NOBODY CAN TELL", f.Unknowns}} {
+	}{{"WOULD CHANGE", f.Changes}, {"CANNOT BE PREDICTED", f.Unknowns}} {
 		if len(section.effects) > 0 {
 			fmt.Fprintln(w, "\n"+section.title)
 		}
 		for _, e := range section.effects {
 			fmt.Fprintln(w, console.OneLine(e.Text))
 			for _, d := range e.Examples {
-				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "refused "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Words(e.Kind)))
+				fmt.Fprintf(w, "    %s  %s\n", cmp.Or(d.ID, "rejected "+d.At.Local().Format(time.DateTime)), console.OneLine(d.Words(e.Kind)))
 			}
 		}
 	}

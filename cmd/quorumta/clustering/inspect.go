@@ -13,8 +13,8 @@ import (
 )
 
 type inspectCmd struct {
-	File string `arg:"" help:"The backup." type:"existingfile"`
-	JSON bool   `help:"Print the stable form." name:"json"`
+	File string `arg:"" help:"Backup file, as written by \"cluster backup\"." type:"existingfile"`
+	JSON bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run prints what a backup has.
@@ -31,16 +31,16 @@ func (c *inspectCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, all)
 	}
-	fmt.Fprintf(s.Out, "backup of cluster %s, made %s, whole\n", all.Cluster, all.Made.Format(time.RFC3339))
-	fmt.Fprintf(s.Out, "%d open messages (%d due, %d deferred, %d held, %d in flight), %d that had ended\n\n",
+	fmt.Fprintf(s.Out, "backup of cluster %s, created %s, verified\n", all.Cluster, all.Made.Format(time.RFC3339))
+	fmt.Fprintf(s.Out, "%d queued messages (%d due, %d deferred, %d held, %d in flight), %d completed\n\n",
 		all.Open.Total, all.Open.Due, all.Open.Deferred, all.Open.Held, all.Open.InFlight, all.Ended)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "SHARD\tOPEN\tENDED\tBYTES")
+	fmt.Fprintln(w, "SHARD\tQUEUED\tCOMPLETED\tBYTES")
 	for _, x := range all.Shards {
 		fmt.Fprintf(w, "%d\t%d\t%d\t%d\n", x.ID, x.Messages, x.Ended, x.Bytes)
 	}
 	if len(all.Kept) > 0 {
-		fmt.Fprintln(w, "\nALSO IN IT\tNUMBER")
+		fmt.Fprintln(w, "\nOTHER DATA\tCOUNT")
 	}
 	for _, name := range slices.Sorted(maps.Keys(all.Kept)) {
 		fmt.Fprintf(w, "%s\t%d\n", name, all.Kept[name])

@@ -14,8 +14,8 @@ import (
 )
 
 type installCmd struct {
-	Config string `help:"Configuration of a node on this machine." required:"" type:"existingfile"`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Config string `help:"Configuration file of the local node." required:"" type:"existingfile"`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run writes the files that the configuration names.

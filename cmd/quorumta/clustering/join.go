@@ -12,9 +12,9 @@ import (
 )
 
 type joinCmd struct {
-	Config string        `help:"Configuration of this node, which has its certificate and no data." required:"" type:"existingfile"`
-	Wait   time.Duration `help:"How long the cluster may take." default:"30s"`
-	JSON   bool          `help:"Print the stable form." name:"json"`
+	Config string        `help:"Configuration file of the node that is rejoining." required:"" type:"existingfile"`
+	Wait   time.Duration `help:"Maximum time to wait for the cluster to admit the node." default:"30s"`
+	JSON   bool          `help:"Print the output as JSON." name:"json"`
 }
 
 // Run has the cluster take this node back.

@@ -12,14 +12,14 @@ import (
 
 type profileCmd struct {
 	console.Target
-	File string        `arg:"" help:"The file to write; nothing is overwritten."`
-	For  time.Duration `help:"How long the node looks, up to 5m." default:"30s"`
+	File string        `arg:"" help:"Output file. It must not already exist."`
+	For  time.Duration `help:"How long to record the profile, up to 5m." default:"30s"`
 }
 
 // Run writes what the node that is asked has seen of itself.
 func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.For < time.Second {
-		return console.UsageError{Text: "--for takes a second or more"}
+		return console.UsageError{Text: "--for must be at least 1s"}
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -28,7 +28,7 @@ func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 	defer client.Close()
 	f, err := os.OpenFile(c.File, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("write the profile: %w", err)
+		return fmt.Errorf("cannot create the profile file: %w", err)
 	}
 	p, err := client.Profile(ctx, api.ProfileRequest{Seconds: int(c.For.Seconds())})
 	if err == nil {
@@ -47,6 +47,6 @@ func (c *profileCmd) Run(ctx context.Context, s console.Streams) error {
 			Bytes int    `json:"bytes"`
 		}{c.File, len(p.CPU)})
 	}
-	_, err = fmt.Fprintf(s.Out, "%s: go tool pprof -top %s\n", c.File, c.File)
+	_, err = fmt.Fprintf(s.Out, "wrote %s; view it with go tool pprof -top %s\n", c.File, c.File)
 	return err
 }

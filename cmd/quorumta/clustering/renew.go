@@ -12,7 +12,7 @@ import (
 
 type renewCmd struct {
 	console.Target
-	Node string `arg:"" optional:"" help:"Name of the member; without it, all."`
+	Node string `arg:"" optional:"" help:"Name of the node. Default: all nodes."`
 }
 
 // Run has certificates renewed, and fails where one was not.
@@ -25,7 +25,7 @@ func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		for _, m := range done.Members {
 			if m.Error != "" {
-				failed = errors.Join(failed, fmt.Errorf("%s keeps its certificate: %s", m.Name, m.Error))
+				failed = errors.Join(failed, fmt.Errorf("cannot renew the certificate of %s: %s", m.Name, m.Error))
 			}
 		}
 		return done, nil
@@ -33,7 +33,7 @@ func (c *renewCmd) Run(ctx context.Context, s console.Streams) error {
 	err := console.Query(ctx, &c.Target, s, renew, func(done *api.Renewed) error {
 		for _, m := range done.Members {
 			if m.Error == "" {
-				fmt.Fprintf(s.Out, "%s has a new certificate, good until %s\n", m.Name, m.Expires.Format(time.DateOnly))
+				fmt.Fprintf(s.Out, "%s has a new certificate, valid until %s\n", m.Name, m.Expires.Format(time.DateOnly))
 			}
 		}
 		return nil
@@ -58,15 +58,15 @@ const soon = 14 * 24 * time.Hour
 func ailing(own api.Own, now time.Time) (all []string) {
 	for _, c := range own.Certificates {
 		left := c.Expires.Sub(now)
-		what := fmt.Sprintf("the certificate %s is good until %s", c.Name, c.Expires.Format(time.DateTime))
+		what := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Format(time.DateTime))
 		switch {
 		case left < 0:
-			what = fmt.Sprintf("the certificate %s HAS EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
+			what = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
 		case left > soon && c.Error == "":
 			continue
 		}
 		if c.Error != "" {
-			what += ", and is not renewed: " + c.Error
+			what += ", and renewal is failing: " + c.Error
 		}
 		all = append(all, what)
 	}

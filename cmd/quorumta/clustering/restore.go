@@ -10,9 +10,9 @@ import (
 )
 
 type restoreCmd struct {
-	File   string `arg:"" help:"The backup." type:"existingfile"`
-	Config string `help:"Configuration of a node of a new cluster that has not been started, or of one that is a cluster of its own and has lost its data." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	File   string `arg:"" help:"Backup file, as written by \"cluster backup\"." type:"existingfile"`
+	Config string `help:"Configuration file of the node to restore onto: a node of a new cluster that has never been started, or a single-node cluster that has lost its data." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run gives the node its part of the backup.
@@ -28,11 +28,11 @@ func (c *restoreCmd) Run(s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, r)
 	}
-	fmt.Fprintf(s.Out, "%s has shards %v of the backup of %s, with %d open messages\n", r.Node, r.Here, r.Made.Format(time.RFC3339), r.Messages)
-	next := "start the node"
+	fmt.Fprintf(s.Out, "%s: restored shards %v from the backup of %s, with %d queued messages\n", r.Node, r.Here, r.Made.Format(time.RFC3339), r.Messages)
+	next := "next, start the node"
 	if len(f.Cluster.Members) > 1 {
-		next = "restore the same file on every other node of the cluster, then start them all"
+		next = "next, restore the same file on every other node, then start all nodes"
 	}
-	fmt.Fprintln(s.Err, next+"; what was restored waits for quorumta queue release --restored")
+	fmt.Fprintln(s.Err, next+"; restored mail is not delivered until you run quorumta queue release --restored")
 	return nil
 }

@@ -14,7 +14,7 @@ func tellZones(w io.Writer, status *api.Status) {
 		fmt.Fprintln(w)
 	}
 	for _, z := range status.Zones {
-		fmt.Fprintf(w, "without zone %s (%s): %s\n", z.Name, strings.Join(z.Nodes, ", "), z.Without(len(status.Shards)))
+		fmt.Fprintf(w, "if zone %s (%s) fails: %s\n", z.Name, strings.Join(z.Nodes, ", "), z.Without(len(status.Shards)))
 	}
 	var alone []string
 	for _, sh := range status.Shards {
@@ -23,6 +23,6 @@ func tellZones(w io.Writer, status *api.Status) {
 		}
 	}
 	if len(alone) > 0 {
-		fmt.Fprintf(w, "\nno replica in another zone keeps up with shards %s: they take no new mail (cluster.acknowledge: zones)\n", strings.Join(alone, " "))
+		fmt.Fprintf(w, "\nshards %s are not accepting new mail: cluster.acknowledge is set to zones, but no replica in a second zone is up to date\n", strings.Join(alone, " "))
 	}
 }

@@ -25,10 +25,10 @@ var Statuses = []struct {
 	Code  int
 	Means string
 }{
-	{ExitOK, "done"},
-	{ExitFailed, "failed; of `test address`: the mail would wait"},
-	{ExitUsage, "wrong usage; of `test address`: the mail would fail"},
-	{ExitNoMajority, "no majority or no leader at the moment; the same command may work later"},
+	{ExitOK, "The command succeeded."},
+	{ExitFailed, "The command failed. For `test address`: the mail would be deferred."},
+	{ExitUsage, "The command line is invalid. For `test address`: the mail would bounce."},
+	{ExitNoMajority, "The cluster has no quorum or no leader at the moment. The same command may succeed later."},
 }
 
 // Streams are where a command prints.

@@ -20,10 +20,10 @@ import (
 
 // Target is which node a command asks, and in what form it prints.
 type Target struct {
-	Config      string `help:"Configuration of a node on this machine: its socket is asked." type:"existingfile" xor:"target"`
-	Admin       string `help:"HOST:PORT of a node's admin address." xor:"target" placeholder:"HOST:PORT"`
-	Credentials string `help:"Folder with ca.pem, and admin.pem and admin.key or a token, for --admin." default:"/etc/quorumta/admin"`
-	JSON        bool   `help:"Print the stable form." name:"json"`
+	Config      string `help:"Configuration file of a local node; the command connects to that node's admin socket. Default: /etc/quorumta/quorumta.yaml." type:"existingfile" xor:"target"`
+	Admin       string `help:"Connect to a node's admin port at this address instead of the local admin socket." xor:"target" placeholder:"HOST:PORT"`
+	Credentials string `help:"Directory with the credentials for --admin: ca.pem, plus either admin.pem and admin.key or a file named token." default:"/etc/quorumta/admin" placeholder:"DIR"`
+	JSON        bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // TokenFile is the file of a folder of credentials that has a token, in the place of a
@@ -42,7 +42,7 @@ func (t *Target) Dial() (*api.Client, error) {
 	if path == "" {
 		path = defaultConfig
 		if _, err := os.Stat(path); err != nil {
-			return nil, UsageError{"say --config FILE or --admin HOST:PORT: there is no " + defaultConfig}
+			return nil, UsageError{"no node specified; use --config FILE or --admin HOST:PORT, or create " + defaultConfig}
 		}
 	}
 	f, err := config.LoadAny(path, "")
@@ -50,7 +50,7 @@ func (t *Target) Dial() (*api.Client, error) {
 		return nil, err
 	}
 	if f.Admin.Socket == "" {
-		return nil, fmt.Errorf("%s has no admin.socket: say --admin HOST:PORT", path)
+		return nil, fmt.Errorf("%s does not set admin.socket; use --admin HOST:PORT to connect to the admin port", path)
 	}
 	return api.DialSocket(f.Admin.Socket), nil
 }
@@ -61,11 +61,11 @@ func (t *Target) dialTLS() (*api.Client, error) {
 	}
 	pair, err := textfile.KeyPair(filepath.Join(t.Credentials, "admin.pem"), filepath.Join(t.Credentials, "admin.key"))
 	if err != nil {
-		return nil, fmt.Errorf("read the administrator's certificate (--credentials names its folder, init writes it): %w", err)
+		return nil, fmt.Errorf("cannot read the admin certificate: %w; set --credentials to the admin directory that quorumta init created", err)
 	}
 	roots, err := textfile.Roots(filepath.Join(t.Credentials, "ca.pem"))
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster's CA certificate from the --credentials directory: %w", err)
 	}
 	return api.DialTLS(t.Admin, &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, RootCAs: roots,
@@ -76,7 +76,7 @@ func (t *Target) dialTLS() (*api.Client, error) {
 func (t *Target) dialToken(token string) (*api.Client, error) {
 	roots, err := textfile.Roots(filepath.Join(t.Credentials, "ca.pem"))
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA: %w", err)
+		return nil, fmt.Errorf("cannot read the cluster's CA certificate from the --credentials directory: %w", err)
 	}
 	client := api.DialTLS(t.Admin, &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots})
 	client.Bearer(token)

@@ -16,7 +16,7 @@ import (
 
 // Command is "manual".
 type Command struct {
-	Dir string `arg:"" help:"Folder to write into, such as /usr/local/share."`
+	Dir string `arg:"" help:"Directory to install into, such as /usr/local/share."`
 }
 
 // Run writes the files.
@@ -24,7 +24,7 @@ func (c Command) Run(k *kong.Context, s console.Streams) error {
 	if err := Write(k.Model.Node, c.Dir); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(s.Out, "%s has man/man8, bash-completion, zsh and fish\n", c.Dir)
+	_, err := fmt.Fprintf(s.Out, "wrote man pages and bash, zsh and fish completion scripts under %s\n", c.Dir)
 	return err
 }
 

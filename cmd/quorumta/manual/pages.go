@@ -59,11 +59,11 @@ func configuration(program string) string {
 	p := &page{program: program}
 	fmt.Fprintf(p, ".TH %s 5 \"\" %s\n", escape(strings.ToUpper(program+".yaml")), escape(program))
 	p.section("NAME")
-	fmt.Fprintf(p, "%s \\- %s\n", escape(program+".yaml"), escape("configuration of a mail relay"))
+	fmt.Fprintf(p, "%s \\- %s\n", escape(program+".yaml"), escape("configuration file of the quorumta mail relay"))
 	p.section("KEYS")
 	link := regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`)
 	for _, k := range keytable.Keys() {
-		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s; %s. By default: %s.", k.Type, k.What, k.Default), "$1")))
+		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s. Type: %s. Default: %s.", strings.TrimSuffix(k.What, "."), k.Type, k.Default), "$1")))
 	}
 	p.section("SEE ALSO")
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta/configuration.md\n", escape(program))
@@ -149,7 +149,7 @@ func (p *page) ending() {
 		fmt.Fprintf(p, ".TP\n%d\n%s\n", s.Code, escape(strings.ReplaceAll(s.Means, "`", "")))
 	}
 	p.section("FILES")
-	p.WriteString(".TP\n.I /etc/quorumta/quorumta.yaml\nthe configuration of the node on this machine\n")
+	p.WriteString(".TP\n.I /etc/quorumta/quorumta.yaml\nConfiguration file of the local node.\n")
 	p.section("SEE ALSO")
 	fmt.Fprintf(p, ".BR %s (8),\n.I /usr/share/doc/quorumta\n", escape(p.program))
 }

@@ -14,8 +14,8 @@ import (
 type chosen struct {
 	console.Target
 	selection
-	IDs []string `arg:"" optional:"" name:"id" help:"Messages; without any, those chosen by flags."`
-	All bool     `help:"Without ids and flags: really all messages."`
+	IDs []string `arg:"" optional:"" name:"id" help:"Message IDs. Default: the messages that match the selection flags."`
+	All bool     `help:"Apply to every message in the queue. Required if you give neither IDs nor selection flags."`
 	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
@@ -47,10 +47,10 @@ func (c *chosen) actOn(ctx context.Context, s console.Streams, act api.Act, sel 
 // selection, and says to how many it was done. One that has left meanwhile keeps it from no other.
 func (c *chosen) each(s console.Streams, name string, sel api.Selection, act func(*api.Client, mail.MessageID) (int, error)) error {
 	if len(c.IDs) == 0 && sel == (api.Selection{}) && !c.All {
-		return console.UsageError{Text: "name messages, choose them by flags, or say --all"}
+		return console.UsageError{Text: "no messages selected; give message IDs, selection flags such as --domain, or --all"}
 	}
 	if len(c.IDs) > 0 && (sel != api.Selection{} || c.All) {
-		return console.UsageError{Text: "name messages or choose them by flags, not both"}
+		return console.UsageError{Text: "message IDs cannot be combined with selection flags or --all"}
 	}
 	ids := make([]mail.MessageID, 0, len(c.IDs))
 	for _, text := range c.IDs {
@@ -97,8 +97,8 @@ func (c *holdCmd) Run(ctx context.Context, s console.Streams) error {
 
 type releaseCmd struct {
 	chosen
-	Restored  bool     `help:"What waits because it was restored from a backup; alone: all of it. What somebody held stays held."`
-	Recipient []string `help:"Of a message named by its id: only these, whom a rule holds." placeholder:"ADDRESS"`
+	Restored  bool     `help:"Release mail that is waiting after a backup restore or a recovery; without IDs or selection flags, release all of it. Messages that were put on hold stay on hold."`
+	Recipient []string `help:"Release only this recipient from a hold set by a policy rule. Requires one message ID; can be repeated." placeholder:"ADDRESS"`
 }
 
 // Run releases the messages.
@@ -131,14 +131,14 @@ func (c *releaseCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, api.Done{})
 	}
-	_, err = fmt.Fprintln(s.Out, "what was restored goes on")
+	_, err = fmt.Fprintln(s.Out, "delivery of restored mail has resumed")
 	return err
 }
 
 // some releases recipients of a message.
 func (c *releaseCmd) some(ctx context.Context, s console.Streams) error {
 	if len(c.IDs) != 1 || c.Restored {
-		return console.UsageError{Text: "--recipient goes with the id of one message, and not with --restored"}
+		return console.UsageError{Text: "--recipient requires exactly one message ID and cannot be combined with --restored"}
 	}
 	return c.each(s, string(api.ActRelease), api.Selection{}, func(client *api.Client, id mail.MessageID) (int, error) {
 		return client.Act(ctx, api.ActRequest{Act: api.ActRelease, ID: id, Recipients: c.Recipient, By: console.Whoami(), Why: c.Why})

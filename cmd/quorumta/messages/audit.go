@@ -15,10 +15,10 @@ import (
 // Audit lists what operators did.
 type Audit struct {
 	console.Target
-	Since string   `help:"From then on: 2h, 9:30, yesterday, 12-16." placeholder:"TIME"`
-	Until string   `help:"Until then." placeholder:"TIME"`
-	Limit int      `help:"Acts at most, the newest first." default:"50"`
-	Words []string `arg:"" optional:"" help:"What has to stand in an act: a name, an id, a command." placeholder:"WORD"`
+	Since string   `help:"Show only actions since this time, such as 2h, 9:30, yesterday or 12-16." placeholder:"TIME"`
+	Until string   `help:"Show only actions before this time." placeholder:"TIME"`
+	Limit int      `help:"Maximum number of actions to show, newest first." default:"50"`
+	Words []string `arg:"" optional:"" help:"Show only actions that contain all of these words, such as a user name, message ID or command." placeholder:"WORD"`
 }
 
 // Run prints a row for each act.
@@ -29,7 +29,7 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if c.Limit < 1 {
-		return console.UsageError{Text: "--limit is 1 at least"}
+		return console.UsageError{Text: "--limit must be at least 1"}
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -57,7 +57,7 @@ func (c *Audit) Run(ctx context.Context, s console.Streams) error {
 func printActs(s console.Streams, all *api.Audit, now time.Time) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	if len(all.Acts) > 0 {
-		fmt.Fprintln(w, "WHEN\tWHO\tWHAT\tTO WHAT\tWHY")
+		fmt.Fprintln(w, "TIME\tUSER\tACTION\tTARGET\tREASON")
 	}
 	for i := range all.Acts {
 		a := &all.Acts[i]
@@ -66,7 +66,7 @@ func printActs(s console.Streams, all *api.Audit, now time.Time) error {
 			what += " (" + a.How + ")"
 		}
 		if a.Error != "" {
-			what += ", not done: " + a.Error
+			what += ", failed: " + a.Error
 		}
 		if a.Count > min(len(a.Touched), 2) {
 			touched = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, touched), ": ")
@@ -79,13 +79,13 @@ func printActs(s console.Streams, all *api.Audit, now time.Time) error {
 	}
 	err := w.Flush()
 	for _, why := range all.Missing {
-		fmt.Fprintln(s.Err, "some may be missing:", why)
+		fmt.Fprintln(s.Err, "the list may be incomplete:", why)
 	}
 	switch {
 	case all.More:
-		fmt.Fprintln(s.Err, "there are older ones: raise --limit, or say --until")
+		fmt.Fprintln(s.Err, "older actions exist; raise --limit or use --until to see them")
 	case len(all.Acts) == 0:
-		fmt.Fprintln(s.Err, "none found")
+		fmt.Fprintln(s.Err, "no matching actions found")
 	}
 	return err
 }

@@ -16,8 +16,8 @@ import (
 type countCmd struct {
 	source
 	selection
-	By    string `help:"Count recipients by the age of their messages in minutes, and by domain, by host (the one that was tried last) or by sender." enum:",domain,host,sender" default:""`
-	Limit int    `help:"With --by: domains, hosts or senders at most." default:"50"`
+	By    string `help:"Show a table of recipients by message age, like Postfix's qshape, grouped by domain, host (the last one tried) or sender." enum:",domain,host,sender" default:""`
+	Limit int    `help:"With --by: maximum number of rows." default:"50"`
 }
 
 // Run prints the counts.
@@ -50,9 +50,9 @@ func tellTotals(s console.Streams, t *api.Totals) error {
 	for _, why := range t.Suspended {
 		how := "restored from a backup"
 		if why.By == salvage.ByRecover {
-			how = "recovered from what a survivor had"
+			how = "recovered from a surviving node"
 		}
-		fmt.Fprintf(s.Err, "shard %d was %s as of %s: what it held waits for queue release --restored\n",
+		fmt.Fprintf(s.Err, "shard %d was %s as of %s; its mail is not delivered until you run quorumta queue release --restored\n",
 			why.Shard, how, why.Backup.Format(time.RFC3339))
 	}
 	if t.Ages != nil {
@@ -93,7 +93,7 @@ func tellAges(s console.Streams, a *api.Ages) error {
 		}
 	}
 	if a.LeftOut > 0 {
-		fmt.Fprintf(s.Err, "%d more: --limit %d\n", a.LeftOut, len(a.Groups)+a.LeftOut)
+		fmt.Fprintf(s.Err, "%d more rows; use --limit %d to see them all\n", a.LeftOut, len(a.Groups)+a.LeftOut)
 	}
 	return w.Flush()
 }

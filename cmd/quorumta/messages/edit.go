@@ -13,14 +13,14 @@ import (
 
 type rerouteCmd struct {
 	chosen
-	Host  []string `help:"name, name:port, [address]:port or name/mx; again for those that are tried after it." placeholder:"HOST"`
-	Clear bool     `help:"The routers have their say again."`
+	Host  []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
+	Clear bool     `help:"Remove the override and return to normal routing."`
 }
 
 // Run names the hosts of the messages.
 func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
-		return console.UsageError{Text: "say --host or --clear"}
+		return console.UsageError{Text: "specify either --host or --clear, but not both"}
 	}
 	for _, h := range c.Host {
 		if err := route.CheckHost(h); err != nil {
@@ -42,10 +42,10 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 
 type editCmd struct {
 	console.Target
-	ID      string   `arg:"" help:"The message."`
-	Add     []string `help:"An address that gets the message as well." placeholder:"ADDRESS" sep:"none"`
-	Drop    []string `help:"A recipient that gets nothing any more; nobody is told." placeholder:"ADDRESS" sep:"none"`
-	Replace []string `help:"A recipient whose mail goes to another address." placeholder:"OLD=NEW" sep:"none"`
+	ID      string   `arg:"" help:"Message ID."`
+	Add     []string `help:"Add this recipient. Can be repeated." placeholder:"ADDRESS" sep:"none"`
+	Drop    []string `help:"Remove this recipient without notifying the sender. Can be repeated." placeholder:"ADDRESS" sep:"none"`
+	Replace []string `help:"Replace recipient OLD with NEW. Can be repeated." placeholder:"OLD=NEW" sep:"none"`
 	Why     string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
@@ -58,18 +58,18 @@ func (c *editCmd) Run(ctx context.Context, s console.Streams) error {
 	q := api.EditRequest{ID: id, Drop: c.Drop, Add: c.Add, By: console.Whoami(), Why: c.Why}
 	for _, text := range append(c.Drop, c.Add...) {
 		if !isAddress(text) {
-			return console.UsageError{Text: text + " is no address"}
+			return console.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
 		}
 	}
 	for _, text := range c.Replace {
 		r, ok := replacement(text)
 		if !ok {
-			return console.UsageError{Text: "--replace " + text + ": OLD=NEW is expected, two addresses"}
+			return console.UsageError{Text: "--replace " + text + ": expected two email addresses in the form OLD=NEW"}
 		}
 		q.Replace = append(q.Replace, r)
 	}
 	if len(q.Drop)+len(q.Add)+len(q.Replace) == 0 {
-		return console.UsageError{Text: "say whom to --add, to --drop or to --replace"}
+		return console.UsageError{Text: "nothing to change; use --add, --drop or --replace"}
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -104,8 +104,8 @@ func isAddress(text string) bool {
 
 type resendCmd struct {
 	console.Target
-	ID  string   `arg:"" help:"The message."`
-	To  []string `help:"Who gets it, again for each; without it all recipients that it came with." placeholder:"ADDRESS" sep:"none"`
+	ID  string   `arg:"" help:"Message ID."`
+	To  []string `help:"Send to this address. Can be repeated. Default: all of the original recipients." placeholder:"ADDRESS" sep:"none"`
 	Why string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
@@ -117,7 +117,7 @@ func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	for _, text := range c.To {
 		if !isAddress(text) {
-			return console.UsageError{Text: text + " is no address"}
+			return console.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
 		}
 	}
 	client, err := c.Dial()
@@ -132,6 +132,6 @@ func (c *resendCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		return console.PrintJSON(s.Out, made)
 	}
-	_, err = fmt.Fprintf(s.Out, "resend: %s is sent again as %s\n", id, made.ID)
+	_, err = fmt.Fprintf(s.Out, "resend: %s was queued again as %s\n", id, made.ID)
 	return err
 }

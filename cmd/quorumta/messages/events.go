@@ -15,18 +15,18 @@ import (
 // Events prints histories.
 type Events struct {
 	console.Target
-	Follow bool   `help:"Go on with what happens from now on."`
-	ID     string `help:"One message's alone." name:"id"`
+	Follow bool   `help:"Keep running and print new events as they happen."`
+	ID     string `help:"Show only the events of the message with this ID." name:"id"`
 
-	Since     string `help:"In the order of time, from then on: 2h, 9:30, wed, 12-16, now." placeholder:"TIME"`
-	Until     string `help:"In the order of time, until then." placeholder:"TIME"`
-	Recipient string `help:"About mail to the address or domain, in the order of time. With --follow and without --since from now on." placeholder:"ADDRESS"`
-	Sender    string `help:"About mail of the address or domain; <> has none." placeholder:"ADDRESS"`
+	Since     string `help:"Show events since this time in chronological order. Examples: 2h, 9:30, wed, 12-16, now." placeholder:"TIME"`
+	Until     string `help:"Show events before this time in chronological order." placeholder:"TIME"`
+	Recipient string `help:"Show only events for mail to this address or domain, in chronological order. With --follow and no --since, only new events are shown." placeholder:"ADDRESS"`
+	Sender    string `help:"Show only events for mail from this address or domain. Use <> for the null sender." placeholder:"ADDRESS"`
 
-	Deliveries bool `help:"What came of each attempt alone, with who sent the mail: the fields of cPanel's delivery reports." xor:"only"`
-	Refused    bool `help:"What was refused alone. In the order of time it is among the events anyway." xor:"only"`
+	Deliveries bool `help:"Show only the outcome of each delivery attempt, with the fields of cPanel's delivery reports." xor:"only"`
+	Refused    bool `help:"Show only rejected mail. Chronological output, as with --since, includes rejections by default." xor:"only"`
 
-	Format string `help:"As a table with a number for each event, for DuckDB, Spark or a warehouse: parquet, csv or json. Its rows are in no order." enum:",parquet,csv,json" default:""`
+	Format string `help:"Export the events as an unordered table for tools such as DuckDB or Spark: parquet, csv or json. Each event has a unique number." enum:",parquet,csv,json" default:""`
 }
 
 // narrow says in the request when events happened, and whose they are.
@@ -37,7 +37,7 @@ func (c *Events) narrow(q *api.EventsRequest, now time.Time) error {
 		return err
 	}
 	if c.Follow && c.Until != "" {
-		return console.UsageError{Text: "--follow has no end: leave out --until"}
+		return console.UsageError{Text: "--follow cannot be combined with --until"}
 	}
 	return nil
 }

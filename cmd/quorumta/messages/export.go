@@ -20,11 +20,11 @@ const progressEvery = 5 * time.Second
 func (c *Events) export(ctx context.Context, s console.Streams, client *api.Client, q api.EventsRequest) error {
 	switch {
 	case c.Follow:
-		return console.UsageError{Text: "a table has an end: leave out --follow. To keep a copy up to date, see \"The past as tables\" in the manual"}
+		return console.UsageError{Text: "--format cannot be combined with --follow; to keep a copy up to date, see \"Export the history\" in docs/operations.md"}
 	case c.ID != "" || c.Recipient != "" || c.Sender != "" || c.Deliveries:
-		return console.UsageError{Text: "--format writes all events between --since and --until: choose among them in your query"}
+		return console.UsageError{Text: "--format exports all events between --since and --until and cannot be combined with --id, --recipient, --sender or --deliveries; filter the exported table instead"}
 	case c.Format == "parquet" && s.Binary == nil:
-		return console.UsageError{Text: "parquet is not for a terminal: add > events.parquet"}
+		return console.UsageError{Text: "cannot write Parquet data to a terminal; redirect the output, for example with > events.parquet"}
 	}
 	if now := time.Now(); q.Until == nil || q.Until.After(now) {
 		q.Until = &api.Time{Time: now}
@@ -37,7 +37,7 @@ func (c *Events) export(ctx context.Context, s console.Streams, client *api.Clie
 	write := func(e *api.Numbered) error {
 		if rows++; rows%1000 == 0 && time.Since(told) >= progressEvery {
 			told = time.Now()
-			fmt.Fprintln(s.Err, rows, "events so far")
+			fmt.Fprintln(s.Err, rows, "events exported so far")
 		}
 		return table.Write(e)
 	}
@@ -60,7 +60,7 @@ func eachPage(ctx context.Context, client *api.Client, q api.EventPageRequest, f
 			return err
 		}
 		if len(page.Missing) > 0 {
-			return fmt.Errorf("%w: the table is not whole: %s", api.ErrNoMajority, strings.Join(page.Missing, "; "))
+			return fmt.Errorf("%w: the export is incomplete: %s", api.ErrNoMajority, strings.Join(page.Missing, "; "))
 		}
 		for i := range page.Events {
 			if err := f(&page.Events[i]); err != nil {

@@ -19,34 +19,34 @@ import (
 
 // Commands are the commands about messages.
 type Commands struct {
-	List    listCmd    `cmd:"" help:"List open messages."`
-	Count   countCmd   `cmd:"" help:"Count open messages, also by age and domain."`
-	Show    showCmd    `cmd:"" help:"Show a message and its history."`
-	Hold    holdCmd    `cmd:"" help:"Keep messages from being delivered."`
-	Release releaseCmd `cmd:"" help:"End a hold."`
-	Retry   retryCmd   `cmd:"" help:"Try messages now."`
-	Remove  removeCmd  `cmd:"" help:"End messages without a report."`
-	Bounce  bounceCmd  `cmd:"" help:"Return messages to their senders, with a report."`
-	Reroute rerouteCmd `cmd:"" help:"Send messages to other hosts than the routers do."`
-	Edit    editCmd    `cmd:"" help:"Change who gets a message."`
-	Resend  resendCmd  `cmd:"" help:"Send a message again that has ended, while keep.content keeps it."`
+	List    listCmd    `cmd:"" help:"List queued messages."`
+	Count   countCmd   `cmd:"" help:"Count queued messages by state, or by age and domain."`
+	Show    showCmd    `cmd:"" help:"Show a message's state and history, and why it is still queued."`
+	Hold    holdCmd    `cmd:"" help:"Put messages on hold so that they are not delivered."`
+	Release releaseCmd `cmd:"" help:"Release messages from hold."`
+	Retry   retryCmd   `cmd:"" help:"Attempt delivery of deferred messages now."`
+	Remove  removeCmd  `cmd:"" help:"Delete messages from the queue without notifying their senders."`
+	Bounce  bounceCmd  `cmd:"" help:"Stop trying to deliver messages and return them to their senders."`
+	Reroute rerouteCmd `cmd:"" help:"Send queued messages to a different next hop, overriding the routers."`
+	Edit    editCmd    `cmd:"" help:"Add, remove or replace recipients of a queued message."`
+	Resend  resendCmd  `cmd:"" help:"Send a completed message again, if its content is still retained (see keep.content)."`
 }
 
 // Record has the commands that read what is on record of messages.
 type Record struct {
-	Search Search `cmd:"" help:"Find messages, open ones and those that have ended, and what was refused."`
-	Events Events `cmd:"" help:"The history, one JSON object a line."`
-	Top    Top    `cmd:"" help:"Who sent most, or got most, with refusals, bounces and complaints."`
-	Audit  Audit  `cmd:"" help:"What operators did: who, when, why, and to what."`
+	Search Search `cmd:"" help:"Search queued, completed and rejected mail."`
+	Events Events `cmd:"" help:"Print the message history as one JSON object per line."`
+	Top    Top    `cmd:"" help:"Rank senders or destinations by volume, rejections or bounces."`
+	Audit  Audit  `cmd:"" help:"Show the audit log of administrative actions."`
 }
 
 // selection are the flags that choose messages.
 type selection struct {
-	State  string `help:"due, deferred, held, restored or in_flight, as the list has them; pending is due or deferred." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
-	Domain string `help:"Domain of a recipient."`
-	Sender string `help:"Sender's address, or a domain of senders."`
-	Age    string `help:"At least so old: 90s, 15m, 4h, 7d." placeholder:"AGE"`
-	If     string `help:"CEL over sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
+	State  string `help:"Select messages in this state: due, deferred, held, restored, in_flight, or pending (due or deferred)." enum:",due,deferred,held,restored,in_flight,in flight,in-flight,pending" default:""`
+	Domain string `help:"Select messages that have a recipient in this domain."`
+	Sender string `help:"Select messages from this sender address or domain."`
+	Age    string `help:"Select messages that are at least this old, such as 90s, 15m, 4h or 7d." placeholder:"AGE"`
+	If     string `help:"Select messages that match this CEL expression. Variables: sender, recipients, domains, size, age, state, tries, subject." placeholder:"EXPR"`
 }
 
 func (c *selection) choose() (api.Selection, error) {
@@ -75,9 +75,9 @@ func (c *selection) choose() (api.Selection, error) {
 type listCmd struct {
 	source
 	selection
-	Limit  int    `help:"Messages at most; 0 lists all." default:"100"`
-	Cursor string `help:"Where an earlier list ended."`
-	At     string `help:"As the queue was then, while the history reaches back: 2h, 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
+	Limit  int    `help:"Maximum number of messages to list; 0 lists all." default:"100"`
+	Cursor string `help:"Continue a previous listing from the cursor that it printed."`
+	At     string `help:"Show the queue as it was at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03. The time must be within the retained history." placeholder:"TIME" xor:"then"`
 }
 
 // Run prints the list.
@@ -120,7 +120,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.JSON {
 		err = console.PrintJSON(s.Out, all)
 	} else if err = printMessages(s.Out, all.Messages, asOf(client, at)); err == nil && all.Cursor != "" {
-		fmt.Fprintf(s.Err, "more: --cursor %s\n", all.Cursor)
+		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", all.Cursor)
 	}
 	return errors.Join(err, led(all.Stale))
 }
@@ -130,7 +130,7 @@ func led(stale []uint16) error {
 	if len(stale) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: no leader in reach for shards %s; their messages are as the asked node knows them", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
+	return fmt.Errorf("%w: cannot reach a leader for shards %s, so their messages are shown from this node's copy and may be out of date", api.ErrNoMajority, strings.Trim(fmt.Sprint(stale), "[]"))
 }
 
 // takeover is how long a command waits for shards that have lost their leader.
@@ -154,7 +154,7 @@ func atLeaders[A any](ctx context.Context, ask func() (A, error), stale func(A) 
 
 func printMessages(out io.Writer, messages []api.Message, now time.Time) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "ID\tAGE\tSIZE\tSTATE\tTRIES\tFROM\tTO\tLAST REPLY\tWHY IT WAITS")
+	fmt.Fprintln(w, "ID\tAGE\tSIZE\tSTATE\tTRIES\tFROM\tTO\tLAST REPLY\tWAIT REASON")
 	for _, m := range messages {
 		age := now.Sub(m.At.Time).Round(time.Second)
 		for _, r := range m.Recipients {
@@ -183,10 +183,10 @@ func stateOf(m *api.Message, r *api.Recipient, now time.Time) string {
 }
 
 type showCmd struct {
-	ID      string `arg:"" help:"The message's id."`
-	Routes  bool   `help:"Tell, too, where its mail goes now: router by router, host by host, with TLS, limits and orders. It asks the DNS."`
-	Content string `help:"Write what it says to this file, as it would go out. For a node that takes the role administer." type:"path" placeholder:"FILE"`
-	At      string `help:"As it was then, and why it waited: 2h, 14:03, 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
+	ID      string `arg:"" help:"Message ID."`
+	Routes  bool   `help:"Also show how each recipient would be routed now: routers, hosts, TLS policy, limits and suspensions. This performs DNS lookups."`
+	Content string `help:"Save the message to this file in the form in which it would be sent. Requires the admin role." type:"path" placeholder:"FILE"`
+	At      string `help:"Show the message's state and wait reason at this time, such as 2h (ago), 14:03 or 2026-12-03T14:03." placeholder:"TIME" xor:"then"`
 	source
 }
 
@@ -201,7 +201,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if at != nil && (c.Routes || c.Content != "") {
-		return console.UsageError{Text: "--routes and --content are about the present: leave them out, or --at"}
+		return console.UsageError{Text: "--at cannot be combined with --routes or --content, which describe the current state"}
 	}
 	from, err := c.open()
 	if err != nil {
@@ -223,7 +223,7 @@ func (c *showCmd) Run(ctx context.Context, s console.Streams) error {
 
 func tellMessage(s console.Streams, id mail.MessageID, show *api.Show, now time.Time) error {
 	if m := show.Message; m == nil {
-		fmt.Fprintf(s.Out, "%s has ended\n", id)
+		fmt.Fprintf(s.Out, "%s is no longer in the queue\n", id)
 	} else if err := printMessages(s.Out, []api.Message{*m}, now); err != nil {
 		return err
 	} else if err := tellWaits(s.Out, m); err != nil {
@@ -260,7 +260,7 @@ func detail(e api.Event) string {
 		}
 		switch by := b.DeliverBy; {
 		case by != nil && b.Return:
-			add("to be back unless delivered by ", by.Format(time.RFC3339))
+			add("bounce unless delivered by ", by.Format(time.RFC3339))
 		case by != nil:
 			add("to be delivered by ", by.Format(time.RFC3339))
 		}

@@ -51,7 +51,7 @@ func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	if len(found.Refusals) > 0 {
-		fmt.Fprintln(w, "REFUSED\tTIMES\tCLIENT\tFROM\tTO\tRULE\tREPLY")
+		fmt.Fprintln(w, "REJECTED\tCOUNT\tCLIENT\tFROM\tTO\tRULE\tREPLY")
 	}
 	for i := range found.Refusals {
 		r := &found.Refusals[i]
@@ -65,17 +65,17 @@ func printRefusals(s console.Streams, found *api.Refusals, alone bool, now time.
 		return err
 	}
 	for _, why := range found.Missing {
-		fmt.Fprintln(s.Err, "missing:", why)
+		fmt.Fprintln(s.Err, "results may be incomplete:", why)
 	}
 	switch {
 	case found.Cursor != "" && alone:
-		fmt.Fprintf(s.Err, "more: --cursor %s\n", found.Cursor)
+		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", found.Cursor)
 	case found.Cursor != "":
-		fmt.Fprintln(s.Err, "more were refused: add is:refused")
+		fmt.Fprintln(s.Err, "more rejections match; add is:refused to list them")
 	case alone && len(found.Refusals) == 0 && found.Since != nil:
-		fmt.Fprintf(s.Err, "none found; refusals are kept since %s\n", short(found.Since.Local(), now))
+		fmt.Fprintf(s.Err, "no matching rejections found; records go back to %s\n", short(found.Since.Local(), now))
 	case alone && len(found.Refusals) == 0:
-		fmt.Fprintln(s.Err, "none found")
+		fmt.Fprintln(s.Err, "no matching rejections found")
 	}
 	return nil
 }

@@ -15,26 +15,27 @@ import (
 // Search finds messages.
 type Search struct {
 	console.Target
-	Limit  int      `help:"Messages at most." default:"25"`
-	Cursor string   `help:"Where an earlier search ended."`
-	Text   []string `arg:"" optional:"" help:"What to look for; see below." placeholder:"TEXT"`
+	Limit  int      `help:"Maximum number of messages to show." default:"25"`
+	Cursor string   `help:"Continue a previous search from the cursor that it printed."`
+	Text   []string `arg:"" optional:"" help:"Search terms, as described above. Default: all messages." placeholder:"TEXT"`
 }
 
 // Help implements kong.HelpProvider.
 func (*Search) Help() string {
-	return `The form of a word says what it is, and all words have to fit:
+	return `A message matches if it matches all terms. The form of a term determines which field is searched:
 
-  maria@campus.example       a sender or recipient, also before an alias
-  campus.example 192.0.2.14  a domain, a host or a client
-  '<inv-7@shop.example>'     a Message-ID
-  4XyZ                       the id that the other side gave it
-  9:30  wed  '12-16 14:00..15:00'  accepted then
-  '"mailbox is full"'        subject or reply
+  maria@campus.example       sender or recipient, also before alias expansion
+  campus.example 192.0.2.14  domain, next hop or client address
+  '<inv-7@shop.example>'     Message-ID header
+  4XyZ                       queue ID assigned by the next hop
+  9:30  wed  '12-16 14:00..15:00'  time of acceptance
+  '"mailbox is full"'        phrase in the subject or in an SMTP reply
 
-Keys: to from subject host reply client login app is since until; a - before a
-word leaves out: from:shop.example -is:delivered since:2d
+To search one field, write KEY:VALUE. The keys are to, from, subject, host, reply, client, login, app, is, since and until. Put a minus sign before a term to exclude its matches:
 
-The newest refusals that fit are listed too; is:refused lists them alone.`
+  quorumta search from:shop.example -is:delivered since:2d
+
+The most recent matching rejections are listed too. Use is:refused to list only rejections.`
 }
 
 // Typed has "-is:delivered" reach a search as a word: it looks like a flag.
@@ -73,7 +74,7 @@ func (c *Search) text() string {
 // Run prints what was found.
 func (c *Search) Run(ctx context.Context, s console.Streams) error {
 	if c.Limit < 1 {
-		return console.UsageError{Text: "--limit is 1 at least"}
+		return console.UsageError{Text: "--limit must be at least 1"}
 	}
 	client, err := c.Dial()
 	if err != nil {
@@ -126,23 +127,23 @@ func tellFound(s console.Streams, found *api.Search, now time.Time) error {
 		}
 	}
 	for _, why := range found.Missing {
-		fmt.Fprintln(s.Err, "missing:", why)
+		fmt.Fprintln(s.Err, "results may be incomplete:", why)
 	}
-	since := "there is no history yet"
+	since := "the history is empty"
 	if found.Since != nil {
-		since = "history begins on " + found.Since.Local().Format("2006-01-02")
+		since = "the history begins on " + found.Since.Local().Format("2006-01-02")
 	}
 	switch {
 	case found.Cursor != "" && len(found.Messages) == 0:
-		fmt.Fprintf(s.Err, "none found yet; go on with --cursor %s\n", found.Cursor)
+		fmt.Fprintf(s.Err, "no matches so far; continue the search with --cursor %s\n", found.Cursor)
 	case found.Cursor != "":
-		fmt.Fprintf(s.Err, "more: --cursor %s\n", found.Cursor)
+		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", found.Cursor)
 	case len(found.Messages) == 0:
 		looked := "any message"
 		if len(found.Understood) > 0 {
 			looked = strings.Join(found.Understood, ", and ")
 		}
-		fmt.Fprintf(s.Err, "none found; looked for %s; %s\n", looked, since)
+		fmt.Fprintf(s.Err, "no messages found; searched for %s; %s\n", looked, since)
 	}
 	return nil
 }

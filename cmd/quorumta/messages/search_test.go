@@ -40,12 +40,12 @@ func TestFoundMessagesAreTold(t *testing.T) {
 	now := time.Now()
 	at := func(d time.Duration) *api.Time { return &api.Time{Time: now.Add(d)} }
 	for want, found := range map[string]api.Search{
-		"none found; looked for client 192.0.2.1; history begins on":  {Since: at(-time.Hour), Understood: []string{"client 192.0.2.1"}},
-		"none found; looked for any message; there is no history yet": {},
-		"none found yet; go on with --cursor 07":                      {Cursor: "07"},
-		"missing: shard 3 does not answer":                            {Missing: []string{"shard 3 does not answer"}},
-		"deferred, next at ":                                          {Messages: []api.Found{{ID: "1", At: *at(-time.Hour), State: "deferred", Next: at(time.Minute)}}},
-		"r@x.example and 6 more  a\\u001bb  452 full":                 {Messages: []api.Found{{ID: "1", To: []string{"r@x.example", "s@x.example"}, Recipients: 7, Subject: "a\x1bb", Reply: "452 full"}}},
+		"no messages found; searched for client 192.0.2.1; the history begins on": {Since: at(-time.Hour), Understood: []string{"client 192.0.2.1"}},
+		"no messages found; searched for any message; the history is empty":       {},
+		"no matches so far; continue the search with --cursor 07":                 {Cursor: "07"},
+		"results may be incomplete: shard 3 does not answer":                      {Missing: []string{"shard 3 does not answer"}},
+		"deferred, next at ":                          {Messages: []api.Found{{ID: "1", At: *at(-time.Hour), State: "deferred", Next: at(time.Minute)}}},
+		"r@x.example and 6 more  a\\u001bb  452 full": {Messages: []api.Found{{ID: "1", To: []string{"r@x.example", "s@x.example"}, Recipients: 7, Subject: "a\x1bb", Reply: "452 full"}}},
 	} {
 		var out strings.Builder
 		if err := tellFound(console.Streams{Out: &out, Err: &out}, &found, now); err != nil || !strings.Contains(out.String(), want) {

@@ -17,7 +17,7 @@ import (
 // source is whom a command asks that only reads: a node, or a backup.
 type source struct {
 	console.Target
-	Backup string `help:"Look into this file of cluster backup instead of asking a node." type:"existingfile" xor:"target,then" placeholder:"FILE"`
+	Backup string `help:"Read this backup file instead of querying a running node." type:"existingfile" xor:"target,then" placeholder:"FILE"`
 }
 
 // reader answers about messages.
@@ -51,7 +51,7 @@ func asOf(from reader, at *api.Time) time.Time {
 func save(ctx context.Context, from reader, id mail.MessageID, path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return fmt.Errorf("write the message (nothing is overwritten): %w", err)
+		return fmt.Errorf("cannot create the --content file: %w", err)
 	}
 	err = errors.Join(text(ctx, from, id, f), f.Close())
 	if err != nil {
@@ -70,7 +70,7 @@ func text(ctx context.Context, from reader, id mail.MessageID, to io.Writer) err
 		return err
 	}
 	if !c.Whole {
-		return fmt.Errorf("%s has more than the %d bytes that a node tells: make a backup, and say --backup", id, len(c.Text))
+		return fmt.Errorf("message %s is larger than the %d bytes that a node returns; run quorumta cluster backup and read it from the backup with --backup", id, len(c.Text))
 	}
 	_, err = to.Write(c.Text)
 	return err

@@ -14,10 +14,10 @@ import (
 // Top lists who had most mail.
 type Top struct {
 	console.Target
-	By    string `help:"sender, login, client or app; or where mail went: domain, host." enum:"sender,login,client,app,domain,host" default:"sender"`
-	Last  string `help:"hour, day or week." enum:"hour,day,week" default:"hour"`
-	Order string `help:"recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time." enum:"recipients,messages,bytes,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
-	Limit int    `help:"Names at most." default:"20"`
+	By    string `help:"Group by origin (sender, login, client or app) or by destination (domain or host)." enum:"sender,login,client,app,domain,host" default:"sender"`
+	Last  string `help:"Period to cover: hour, day or week." enum:"hour,day,week" default:"hour"`
+	Order string `help:"Sort by recipients, messages, bytes, refused, deferred, failed, bounces, complaints or time (delivery time)." enum:"recipients,messages,bytes,refused,deferred,failed,bounces,complaints,time" default:"recipients"`
+	Limit int    `help:"Maximum number of rows." default:"20"`
 }
 
 // Run prints a row for each name.
@@ -35,11 +35,11 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 		return console.PrintJSON(s.Out, top)
 	}
 	if len(top.Rows) == 0 {
-		fmt.Fprintf(s.Err, "no %s has had mail since %s\n", c.By, short(top.Since.Local(), time.Now()))
+		fmt.Fprintf(s.Err, "no mail was recorded for any %s since %s\n", c.By, short(top.Since.Local(), time.Now()))
 		return nil
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tHALF WITHIN")
+	fmt.Fprintln(w, strings.ToUpper(c.By)+"\tMESSAGES\tRECIPIENTS\tBYTES\tREFUSED\tDELIVERED\tDEFERRED\tFAILED\tBOUNCES\tCOMPLAINTS\tMEDIAN TIME")
 	for _, r := range top.Rows {
 		took := "-"
 		if r.HalfWithinMS > 0 {
@@ -49,7 +49,7 @@ func (c *Top) Run(ctx context.Context, s console.Streams) error {
 			console.OneLine(r.Name), r.Messages, r.Recipients, r.Bytes, r.Refused, r.Delivered, r.Deferred, r.Failed, r.Bounces, r.Complaints, took)
 	}
 	if top.Partial {
-		defer fmt.Fprintln(s.Err, "there were too many names to count all: small numbers may be too low")
+		defer fmt.Fprintln(s.Err, "there were too many distinct names to track them all, so small counts may be too low")
 	}
 	return w.Flush()
 }

@@ -15,14 +15,14 @@ import (
 // waitsFor are the words for what a recipient waits for.
 var waitsFor = map[string]string{
 	"release":    "waits to be released",
-	"answer":     "is being tried",
+	"answer":     "is being delivered",
 	"routing":    "is being routed",
-	"site":       "waits for its site, which rests",
+	"site":       "waits while its destination is backing off after failures",
 	"connection": "waits for a connection",
-	"order":      "waits by an order",
-	"host":       "waits for its host, which is known to be bad",
+	"order":      "is suspended by an operator",
+	"host":       "waits because its next hop has been failing",
 	"time":       "waits for its next attempt",
-	"date":       "waits for the time that its sender wants it released at",
+	"date":       "waits for the release time that the sender requested",
 	"sweep":      "is due",
 }
 
@@ -50,26 +50,26 @@ func tellWaits(out io.Writer, m *api.Message) error {
 			lines = append(lines, "next at "+at(w.Until))
 		}
 		if r.FirstFailed != nil {
-			lines = append(lines, fmt.Sprintf("failed first %s and last %s: %s", at(r.FirstFailed), at(r.LastFailed), failed(r)))
+			lines = append(lines, fmt.Sprintf("first failure %s, last failure %s: %s", at(r.FirstFailed), at(r.LastFailed), failed(r)))
 		}
 		if w.Expires != nil && r.FirstFailed == nil {
-			lines = append(lines, "it goes back at "+at(w.Expires)+", as its sender wants it")
+			lines = append(lines, "will bounce at "+at(w.Expires)+", the deadline that the sender requested")
 		}
 		if w.Expires != nil && r.FirstFailed != nil {
-			rule := "no retry rule fits, the usual steps"
+			rule := "default retry schedule"
 			if w.Rule != "" {
 				rule = "retry rule " + w.Rule
 			}
 			if w.Step != "" {
 				rule += ", step " + w.Step
 			}
-			lines = append(lines, rule+"; a failure is final from "+at(w.Expires))
+			lines = append(lines, rule+"; bounces at the first failure after "+at(w.Expires))
 		}
 		if w.Warns != nil && r.FirstFailed == nil {
-			lines = append(lines, "the sender is told of the delay at "+at(w.Warns)+", as it wants it")
+			lines = append(lines, "the sender gets a delay warning at "+at(w.Warns)+", as requested")
 		}
 		if w.Warns != nil && r.FirstFailed != nil {
-			lines = append(lines, "the sender is told of the delay at the first attempt after "+at(w.Warns))
+			lines = append(lines, "the sender gets a delay warning at the first attempt after "+at(w.Warns))
 		}
 		lines = append(lines, route...)
 		for i, line := range lines {
@@ -92,7 +92,7 @@ func routeLines(raw json.RawMessage) ([]string, error) {
 	}
 	var t explain.Trace
 	if err := json.Unmarshal(raw, &t); err != nil {
-		return nil, fmt.Errorf("the route: %w", err)
+		return nil, fmt.Errorf("cannot parse the route that the node returned: %w", err)
 	}
 	return t.Lines(), nil
 }
@@ -115,11 +115,11 @@ func whyItWaits(m *api.Message, r *api.Recipient, now time.Time) string {
 	var why string
 	switch {
 	case state == "held" && r.State == "held":
-		why = "a rule holds it until it is released"
+		why = "held by a policy rule until released"
 	case state == "held":
-		why = strings.TrimSuffix("on hold by "+m.HeldBy+": "+m.HeldWhy, ": ")
+		why = strings.TrimSuffix("put on hold by "+m.HeldBy+": "+m.HeldWhy, ": ")
 	case state == "restored":
-		why = "comes from a backup, and waits to be released"
+		why = "restored from a backup; waits for queue release --restored"
 	case r.Waits != nil:
 		why = waitsFor[r.Waits.For]
 		if why == "" {

@@ -24,17 +24,17 @@ func TestTellWaits(t *testing.T) {
 	if err := tellWaits(&out, m); err != nil {
 		t.Fatal(err)
 	}
-	want := `<a@far.example> waits for its host, which is known to be bad (mx 192.0.2.1:25 has failed)
+	want := `<a@far.example> waits because its next hop has been failing (mx 192.0.2.1:25 has failed)
     next at 2026-11-24T04:00:00Z
-    failed first 2026-11-24T01:00:00Z and last 2026-11-24T03:00:00Z: refused at mx: connection refused
-    retry rule default, step F 2h 15m; a failure is final from 2026-11-24T23:00:00Z
-    the sender is told of the delay at the first attempt after 2026-11-24T05:00:00Z
+    first failure 2026-11-24T01:00:00Z, last failure 2026-11-24T03:00:00Z: refused at mx: connection refused
+    retry rule default, step F 2h 15m; bounces at the first failure after 2026-11-24T23:00:00Z
+    the sender gets a delay warning at the first attempt after 2026-11-24T05:00:00Z
     r: accepted
     → fails: 550 no
-<b@far.example> is being tried
+<b@far.example> is being delivered
 <d@far.example> waits: elsewhere
-    failed first 2026-11-24T01:00:00Z and last 2026-11-24T01:00:00Z: recipient: 450 later
-    no retry rule fits, the usual steps; a failure is final from 2026-11-24T02:00:00Z
+    first failure 2026-11-24T01:00:00Z, last failure 2026-11-24T01:00:00Z: recipient: 450 later
+    default retry schedule; bounces at the first failure after 2026-11-24T02:00:00Z
 `
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", out.String(), want)
@@ -49,12 +49,12 @@ func TestTheListSaysWhy(t *testing.T) {
 		m api.Message
 		r api.Recipient
 	}{
-		"on hold by lena: looks odd":             {m: api.Message{Held: true, HeldBy: "lena", HeldWhy: "looks odd"}, r: api.Recipient{State: "pending"}},
-		"a rule holds it until it is released":   {r: api.Recipient{State: "held"}},
-		"waits for its next attempt at ":         {r: api.Recipient{State: "pending", Due: later}},
-		"waits by an order (moving house) until": {r: api.Recipient{State: "pending", Waits: &api.Waits{For: "order", Why: "moving house", Until: later}}},
-		"is due":                                 {r: api.Recipient{State: "pending"}},
-		"is being tried":                         {r: api.Recipient{State: "in_flight"}},
+		"put on hold by lena: looks odd":                   {m: api.Message{Held: true, HeldBy: "lena", HeldWhy: "looks odd"}, r: api.Recipient{State: "pending"}},
+		"held by a policy rule until released":             {r: api.Recipient{State: "held"}},
+		"waits for its next attempt at ":                   {r: api.Recipient{State: "pending", Due: later}},
+		"is suspended by an operator (moving house) until": {r: api.Recipient{State: "pending", Waits: &api.Waits{For: "order", Why: "moving house", Until: later}}},
+		"is due":             {r: api.Recipient{State: "pending"}},
+		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {
 		if got := whyItWaits(&x.m, &x.r, now); !strings.HasPrefix(got, want) {
 			t.Errorf("%q, want %q", got, want)

@@ -19,11 +19,11 @@ import (
 
 // compareCmd proves a new configuration by yesterday's mail.
 type compareCmd struct {
-	Config string   `required:"" help:"The new configuration." placeholder:"FILE" type:"existingfile"`
-	Node   string   `help:"Which node of a file for all; without it, the file's own, or the first."`
-	Logs   []string `arg:"" name:"log" help:"Logs of the old relay: Postfix's, Exim's or Sendmail's, the oldest first; rotated and compressed ones too." type:"existingfile"`
-	Ask    bool     `help:"Ask Postfix or Exim itself, where it is installed, about those that differ."`
-	JSON   bool     `name:"json" help:"Print the stable form."`
+	Config string   `required:"" help:"New configuration file to test." placeholder:"FILE" type:"existingfile"`
+	Node   string   `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Logs   []string `arg:"" name:"log" help:"Postfix, Exim or Sendmail log files, oldest first. Rotated and compressed files are supported." type:"existingfile"`
+	Ask    bool     `help:"For each difference, also query the locally installed Postfix or Exim for its current result."`
+	JSON   bool     `name:"json" help:"Print the output as JSON."`
 }
 
 // comparison is what came out.
@@ -83,7 +83,7 @@ func (c *compareCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	out := &x.comparison
 	if out.Headless = v.Headless; out.Recipients+out.Headless == 0 {
-		return fmt.Errorf("%s: no line of Postfix, Exim or Sendmail tells of mail", strings.Join(c.Logs, ", "))
+		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
 	out.Groups = summary(slices.Collect(maps.Values(x.groups)))
 	if c.Ask {
@@ -226,32 +226,32 @@ func summary(groups []*group) (out []*group) {
 // print writes the comparison for people.
 func (c *comparison) print(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "of %d recipients %d would get the same result\n", c.Recipients, c.Same)
+	fmt.Fprintf(&b, "of %d recipients, %d would get the same result\n", c.Recipients, c.Same)
 	if c.NoDNS > 0 {
-		fmt.Fprintf(&b, "cannot tell for %d: the name servers do not answer; compare again when they do\n", c.NoDNS)
+		fmt.Fprintf(&b, "%d could not be compared because DNS lookups failed; run the comparison again when DNS is working\n", c.NoDNS)
 	}
 	for _, g := range c.Groups {
 		fmt.Fprintf(&b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, console.OneLine(g.Was), console.OneLine(g.Now), g.By, g.File, console.OneLine(g.Line))
 		if g.Like > 0 {
-			fmt.Fprintf(&b, "  with %d more differences by it, of other hosts or addresses\n", g.Like)
+			fmt.Fprintf(&b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
 		}
 		if len(g.Hangs) > 0 {
-			fmt.Fprintf(&b, "  it may hang on %s\n", strings.Join(g.Hangs, ", "))
+			fmt.Fprintf(&b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
 		}
 		if g.Asked != "" {
-			fmt.Fprintf(&b, "  the old program says today: %s\n", console.OneLine(g.Asked))
+			fmt.Fprintf(&b, "  current result from the old mail server: %s\n", console.OneLine(g.Asked))
 		}
 	}
-	b.WriteString("\nNo log can tell what rules for the content (policy.content, filters) would have said.")
+	b.WriteString("\nContent rules (policy.content, filters) were not compared, because logs do not contain message content.")
 	for _, what := range slices.Sorted(maps.Keys(c.Untold)) {
-		fmt.Fprintf(&b, " %d answers hang on %s.", c.Untold[what], what)
+		fmt.Fprintf(&b, " %d results depend on %s.", c.Untold[what], what)
 	}
 	b.WriteString("\n")
 	if c.Unread > 0 {
-		fmt.Fprintf(&b, "%d lines have addresses that are none.\n", c.Unread)
+		fmt.Fprintf(&b, "%d log lines were skipped because they contain invalid addresses.\n", c.Unread)
 	}
 	if c.Headless > 0 {
-		fmt.Fprintf(&b, "%d recipients are left out: their messages began before these logs.\n", c.Headless)
+		fmt.Fprintf(&b, "%d recipients were skipped because their messages arrived before these logs begin.\n", c.Headless)
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

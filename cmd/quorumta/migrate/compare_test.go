@@ -70,12 +70,12 @@ func TestCompare(t *testing.T) {
 	}
 	text := run(false)
 	for _, want := range []string{
-		"of 6 recipients 2 would get the same result\n",
+		"of 6 recipients, 2 would get the same result\n",
 		"2: refused with 554 5.7.1 no by the old relay, taken now (rule ours)\n",
 		"1: sent to 10.0.0.6 by the old relay, sent to 10.0.0.5 now (router inside)\n",
 		"1: taken by the old relay, refused with 554 5.7.1 Relay access denied now (rule relay)\n",
 		"postfix/smtp[13]: 4XyZ13abc: to=<x@far.test>",
-		"No log can tell",
+		"were not compared",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in\n%s", want, text)
@@ -99,7 +99,7 @@ func TestCompareWithoutDNS(t *testing.T) {
 		var out bytes.Buffer
 		c := compareCmd{Config: filepath.Join(folder, "new.yaml"), Logs: []string{filepath.Join(folder, "mail.log")}}
 		err := c.Run(t.Context(), console.Streams{Out: &out, Err: &out})
-		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "cannot tell for 2:") || strings.Contains(text, "by the old relay") {
+		if text := out.String(); !errors.Is(err, exitDiffers) || !strings.Contains(text, "2 could not be compared") || strings.Contains(text, "by the old relay") {
 			t.Errorf("%s: %v: %s", name, err, text)
 		}
 	}

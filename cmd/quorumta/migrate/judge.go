@@ -269,7 +269,7 @@ func (j *judge) rewritten(f *policy.Facts, a mail.Address, in rewrite.Place) mai
 func (j *judge) untold() []string { return slices.Sorted(maps.Keys(j.hangs)) }
 
 // errLoop ends a route that never does.
-var errLoop = errors.New("aliases lead to themselves")
+var errLoop = errors.New("alias loop detected")
 
 // follow finds where a recipient's mail goes, by all aliases.
 func (j *judge) follow(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {

@@ -26,7 +26,7 @@ func oldReply(ctx context.Context, r *logs.Recipient) string {
 	// Strangers write these, and they become arguments and commands.
 	if strings.HasPrefix(r.Sender, "-") || strings.HasPrefix(r.Original, "-") || strings.HasPrefix(r.IP, "-") ||
 		strings.ContainsAny(r.Sender+r.Original+r.Helo+r.Name+r.Login+r.IP, "\r\n ") {
-		return "it is not asked about such an address"
+		return "not queried, because the address or client name is unsafe to pass to a command"
 	}
 	ctx, cancel := context.WithTimeout(ctx, questionTime)
 	defer cancel()
@@ -36,7 +36,7 @@ func oldReply(ctx context.Context, r *logs.Recipient) string {
 	case "Postfix":
 		return postfixReply(ctx, r)
 	}
-	return r.Program + " cannot be asked"
+	return r.Program + " cannot be queried"
 }
 
 // eximReply is Exim's reply to the client and, for mail that it takes, where that goes.
@@ -44,7 +44,7 @@ func eximReply(ctx context.Context, r *logs.Recipient) string {
 	program, err := exec.LookPath("exim4")
 	if err != nil {
 		if program, err = exec.LookPath("exim"); err != nil {
-			return "no Exim is installed here"
+			return "Exim is not installed on this machine"
 		}
 	}
 	if r.Refused == "" {
@@ -60,14 +60,14 @@ func postfixReply(ctx context.Context, r *logs.Recipient) string {
 	out, err := exec.CommandContext(ctx, "postconf", "-hx", "daemon_directory", "mail_owner").Output()
 	settings := strings.Fields(string(out))
 	if err != nil || len(settings) != 2 {
-		return "no Postfix is installed here"
+		return "Postfix is not installed on this machine"
 	}
 	owner, err := user.Lookup(settings[1])
 	switch {
 	case err != nil || os.Geteuid() != 0:
-		return "only root can ask Postfix"
+		return "querying Postfix requires root"
 	case r.IP == "" || r.Service != "":
-		return "Postfix is asked only about clients of its usual service"
+		return "Postfix can be queried only about network clients of its default smtpd service"
 	}
 	uid, _ := strconv.ParseUint(owner.Uid, 10, 32)
 	gid, _ := strconv.ParseUint(owner.Gid, 10, 32)
@@ -93,7 +93,7 @@ func dialogue(cmd *exec.Cmd, first string, r *logs.Recipient) string {
 		}
 	}
 	if len(replies) < 2 || !strings.HasPrefix(replies[len(replies)-1], "221") {
-		return "it gives no reply: does it run?"
+		return "no reply; check that the old mail server is running"
 	}
 	return replies[len(replies)-2]
 }

@@ -16,11 +16,11 @@ import (
 )
 
 type knownCmd struct {
-	Reply  string `arg:"" optional:"" help:"A reply in one line, as '421 4.7.28 Too fast'; without it, the whole table."`
-	Host   string `help:"The host that has sent the reply; without it, one of no known provider." placeholder:"NAME"`
-	Config string `help:"The configuration; without it /etc/quorumta/quorumta.yaml, if that is there." type:"existingfile"`
-	Node   string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Reply  string `arg:"" optional:"" help:"SMTP reply to classify, such as '421 4.7.28 Too fast'. Default: print all profiles and reply rules."`
+	Host   string `help:"Name of the host that sent the reply. Default: a host that belongs to no known provider." placeholder:"NAME"`
+	Config string `help:"Configuration file whose known_sites settings apply. Default: /etc/quorumta/quorumta.yaml, if it exists." type:"existingfile"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run prints the table, or the row for a reply. It asks no node.
@@ -34,21 +34,21 @@ func (c *knownCmd) Run(s console.Streams) error {
 		if c.JSON {
 			return console.PrintJSON(s.Out, all)
 		}
-		fmt.Fprintln(s.Out, "# The whole table, as a configuration that needs nothing of the built-in one.")
+		fmt.Fprintln(s.Out, "# All provider profiles and reply rules, as a configuration that replaces the built-in ones.")
 		return printYAML(s.Out, map[string]known.Settings{"known_sites": all})
 	}
 	reply, ok := known.ParseReply(c.Reply)
 	if !ok {
-		return console.UsageError{Text: "a reply begins with its code, as '421 4.7.28 Too fast'"}
+		return console.UsageError{Text: "the reply must begin with an SMTP reply code, for example '421 4.7.28 Too fast'"}
 	}
 	row := table.Match(table.ProviderOf(c.Host).Name, reply)
 	switch {
 	case row.Name == "":
-		return errors.New("no row fits this reply: its code alone decides. known_sites.replies can add a row")
+		return errors.New("no rule matches this reply, so only its reply code determines the outcome; you can add a rule under known_sites.replies")
 	case c.JSON:
 		return console.PrintJSON(s.Out, row)
 	}
-	fmt.Fprintf(s.Out, "row %s, for %s\nmeans %s: %s\ndo %s: %s\n", row.Name, cmp.Or(row.Provider, "any host"), row.Means, row.Means.Text(), row.Do, row.Do.Text())
+	fmt.Fprintf(s.Out, "rule %s, for %s\nmeaning %s: %s\naction %s: %s\n", row.Name, cmp.Or(row.Provider, "any host"), row.Means, row.Means.Text(), row.Do, row.Do.Text())
 	if row.Note != "" {
 		fmt.Fprintln(s.Out, row.Note)
 	}

@@ -15,12 +15,12 @@ import (
 
 // Commands are the commands about sites.
 type Commands struct {
-	List    listCmd    `cmd:"" help:"What waits by order, what was learnt, how far new addresses are, and the sites that a node sends to."`
-	Show    showCmd    `cmd:"" help:"One site, by its key or a host's name; all of a provider; or a new address."`
-	Known   knownCmd   `cmd:"" help:"The table of known sites, with the changes of the configuration; or what it makes of one reply. Exit status 1: no row fits."`
-	Suspend suspendCmd `cmd:"" help:"Have mail wait: of a site, a sender, a recipient's domain or a login."`
-	Resume  resumeCmd  `cmd:"" help:"Let it go, and try a site at once that fails."`
-	Reroute rerouteCmd `cmd:"" help:"Send all mail for a domain to other hosts than the routers do, also mail that is yet to come."`
+	List    listCmd    `cmd:"" help:"List active destinations (sites), suspensions, routing overrides, adaptive throttling and IP warm-up progress."`
+	Show    showCmd    `cmd:"" help:"Show the delivery state of one destination, provider or IP address that is being warmed up."`
+	Known   knownCmd   `cmd:"" help:"Print the provider profiles, or show how an SMTP reply is classified. Exits with status 1 if no rule matches the reply."`
+	Suspend suspendCmd `cmd:"" help:"Suspend delivery for a destination, recipient domain, sender or authenticated user."`
+	Resume  resumeCmd  `cmd:"" help:"End a suspension, or retry a failing destination immediately."`
+	Reroute rerouteCmd `cmd:"" help:"Send all queued and future mail for a domain to a different next hop, overriding the routers."`
 }
 
 type listCmd struct{ console.Target }
@@ -32,7 +32,7 @@ func (c *listCmd) Run(ctx context.Context, s console.Streams) error {
 
 type showCmd struct {
 	console.Target
-	Name string `arg:"" help:"Key of a site, the name of one of its hosts or of a provider, or a new address."`
+	Name string `arg:"" help:"Destination as shown by \"site list\", host name, provider name, or IP address that is being warmed up."`
 }
 
 // Run prints what is known of one site.
@@ -54,7 +54,7 @@ func show(ctx context.Context, s console.Streams, t console.Target, name string)
 		return console.PrintJSON(s.Out, all)
 	}
 	if name != "" && len(all.Orders)+len(all.Reroutes)+len(all.Lessons)+len(all.Sites)+len(all.WarmUps) == 0 {
-		return fmt.Errorf("this node sends nothing to %s, and no order or lesson is about it: quorumta site list has the names that are known", console.OneLine(name))
+		return fmt.Errorf("this node has no deliveries, suspensions or throttling for %s; run quorumta site list to see the known destinations", console.OneLine(name))
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, o := range all.Orders {
@@ -64,7 +64,7 @@ func show(ctx context.Context, s console.Streams, t console.Target, name string)
 		fmt.Fprintf(w, "domain %s\trerouted to %s by %s%s\t%s\n", console.OneLine(r.Domain), console.OneLine(strings.Join(r.Hosts, ", ")), console.OneLine(r.By), until(r.Until), console.OneLine(r.Why))
 	}
 	for _, l := range all.Lessons {
-		fmt.Fprintf(w, "learnt\t%s\t%s\n", strings.TrimSpace(until(l.Until)), console.OneLine(string(l.Lesson)))
+		fmt.Fprintf(w, "throttled\t%s\t%s\n", strings.TrimSpace(until(l.Until)), console.OneLine(string(l.Lesson)))
 	}
 	for _, x := range all.WarmUps {
 		fmt.Fprintf(w, "warm-up %s at %s\t%s\t\n", x.Address, x.Provider, progress(x))
@@ -85,9 +85,9 @@ func until(t *api.Time) string {
 // progress is how far a new address is.
 func progress(x api.WarmUp) string {
 	if x.State == "warm" {
-		return "warm on " + x.Date + ": it has no limit"
+		return "warm-up complete on " + x.Date + ": no limit applies"
 	}
-	return fmt.Sprintf("%s on %s: %d of %d recipients, %d delivered, %d refused", x.State, x.Date, x.Assigned, x.Limit, x.Delivered, x.Blamed)
+	return fmt.Sprintf("%s on %s: %d of %d recipients, %d delivered, %d rejected", x.State, x.Date, x.Assigned, x.Limit, x.Delivered, x.Blamed)
 }
 
 // status is what holds a site back.
@@ -100,13 +100,13 @@ func status(x api.Site) string {
 		text += " (" + strings.Join(x.Limits, ", ") + ")"
 	}
 	if x.Share != nil {
-		text += fmt.Sprintf(", %.0f %% of its rates", 100**x.Share)
+		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**x.Share)
 	}
 	if x.Ordered {
-		text += ", waits by order"
+		text += ", suspended by an operator"
 	}
 	if x.Suspended != nil {
-		text += ", rests" + until(x.Suspended)
+		text += ", backing off" + until(x.Suspended)
 	}
 	return text
 }
@@ -114,10 +114,10 @@ func status(x api.Site) string {
 // subject is whose mail is meant: a site's, if nothing else is said.
 type subject struct {
 	console.Target
-	Name   string `arg:"" help:"Key of a site or a host's name; with a flag: address, domain, login."`
-	Sender bool   `help:"A sender's address, or a domain of senders." xor:"subject"`
-	Domain bool   `help:"A domain of recipients." xor:"subject"`
-	Login  bool   `help:"Who logged in to submit." xor:"subject"`
+	Name   string `arg:"" help:"Destination as shown by \"site list\", or a host name. With --sender, --domain or --login: the address, domain or user name."`
+	Sender bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
+	Domain bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
+	Login  bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
 	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
@@ -149,7 +149,7 @@ func (c *subject) order(ctx context.Context, s console.Streams, q api.OrderReque
 
 type suspendCmd struct {
 	subject
-	For string `help:"For how long: 30m, 4h, 7d; without it until resumed." placeholder:"TIME"`
+	For string `help:"Duration of the suspension, such as 30m, 4h or 7d. Default: until \"site resume\"." placeholder:"DURATION"`
 }
 
 // Run gives the order.
@@ -182,17 +182,17 @@ func (c *resumeCmd) Run(ctx context.Context, s console.Streams) error {
 
 type rerouteCmd struct {
 	console.Target
-	Domain string   `arg:"" help:"A domain of recipients."`
-	Host   []string `help:"name, name:port, [address]:port or name/mx; again for those that are tried after it." placeholder:"HOST"`
-	Clear  bool     `help:"The routers have their say again."`
-	For    string   `help:"For how long: 30m, 4h, 7d; without it until --clear." placeholder:"TIME"`
+	Domain string   `arg:"" help:"Treat <name> as a recipient domain."`
+	Host   []string `help:"Next hop to use: name, name:port, [address]:port, or name/mx for an MX lookup. Repeat the flag to add fallback hosts." placeholder:"HOST"`
+	Clear  bool     `help:"Remove the override and return to normal routing."`
+	For    string   `help:"Duration of the override, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
 	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run gives the order, or ends it.
 func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	if (len(c.Host) > 0) == c.Clear {
-		return console.UsageError{Text: "say --host or --clear"}
+		return console.UsageError{Text: "specify either --host or --clear, but not both"}
 	}
 	end, err := endOf(c.For)
 	if err != nil {
@@ -211,8 +211,8 @@ func (c *rerouteCmd) Run(ctx context.Context, s console.Streams) error {
 	}
 	where := "to " + strings.Join(c.Host, ", ")
 	if c.Clear {
-		where = "where the routers say"
+		where = "by its normal route"
 	}
-	fmt.Fprintf(s.Out, "domain %s: mail goes %s; what waits, at its next attempt (quorumta queue retry --domain %[1]s)\n", c.Domain, where)
+	fmt.Fprintf(s.Out, "domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)\n", c.Domain, where)
 	return nil
 }

@@ -35,14 +35,14 @@ const (
 
 // who is whom mail is from, as expressions see it.
 type who struct {
-	Sender   string `help:"The sender; without it, the null reverse-path." placeholder:"ADDRESS"`
-	Client   string `help:"The client's address." placeholder:"IP"`
-	Login    string `help:"Whom the client has logged in as."`
-	Helo     string `help:"What the client has called itself."`
-	Listener string `help:"The listener's name."`
-	Size     int64  `help:"The message's size, in bytes."`
+	Sender   string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
+	Client   string `help:"IP address of the client." placeholder:"IP"`
+	Login    string `help:"User name that the client has authenticated as."`
+	Helo     string `help:"HELO or EHLO name of the client."`
+	Listener string `help:"Name of the listener that receives the message."`
+	Size     int64  `help:"Message size in bytes."`
 	// Header are lines of it, whole fields.
-	Header []string `help:"A field of the header, Name: value; again for more." placeholder:"FIELD" sep:"none"`
+	Header []string `help:"Message header in the form 'Name: value'. Can be repeated." placeholder:"FIELD" sep:"none"`
 }
 
 // facts are those of a recipient, the null address for none.
@@ -52,7 +52,7 @@ func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 	for _, field := range w.Header {
 		name, _, ok := strings.Cut(field, ":")
 		if !ok || !header.IsName(name) {
-			return nil, console.UsageError{Text: "--header " + field + ": Name: value is expected"}
+			return nil, console.UsageError{Text: "--header " + field + ": expected a header in the form 'Name: value'"}
 		}
 		text.WriteString(field + "\r\n")
 	}
@@ -60,7 +60,7 @@ func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 	var err error
 	if w.Client != "" {
 		if f.ClientIP, err = netip.ParseAddr(w.Client); err != nil {
-			return nil, console.UsageError{Text: "--client " + w.Client + ": an address is expected"}
+			return nil, console.UsageError{Text: "--client " + w.Client + ": not a valid IP address"}
 		}
 	}
 	if f.Sender, err = mail.ParseAddress(w.Sender); err != nil {
@@ -71,11 +71,11 @@ func (w *who) facts(to mail.Address) (*policy.Facts, error) {
 
 // addressCmd is Exim's -bt.
 type addressCmd struct {
-	Address string `arg:"" help:"The recipient."`
+	Address string `arg:"" help:"Recipient address."`
 	who
-	Config string `help:"The configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // answer is what becomes of an address, in its stable form.
@@ -101,7 +101,7 @@ type answer struct {
 func (c *addressCmd) Run(ctx context.Context, s console.Streams) error {
 	to, err := mail.ParseAddress(c.Address)
 	if err != nil || to.IsNull() {
-		return console.UsageError{Text: fmt.Sprintf("%s: an address is expected", c.Address)}
+		return console.UsageError{Text: fmt.Sprintf("%s is not a valid email address; use the form user@domain", c.Address)}
 	}
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -261,9 +261,9 @@ func printTree(w io.Writer, a *answer, indent string) error {
 			fmt.Fprintf(&b, "%s    %s\n", indent, console.OneLine(line))
 		}
 	case "duplicate":
-		fmt.Fprintf(&b, "%s  → is a recipient already\n", indent)
+		fmt.Fprintf(&b, "%s  → duplicate of another recipient\n", indent)
 	case "discard":
-		fmt.Fprintf(&b, "%s  → thrown away\n", indent)
+		fmt.Fprintf(&b, "%s  → discarded\n", indent)
 	}
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return err
@@ -279,7 +279,7 @@ func printTree(w io.Writer, a *answer, indent string) error {
 // tellSaid writes what routers have said of a recipient.
 func (a *answer) tellSaid(b *strings.Builder, indent string) {
 	if a.ErrorsTo != nil {
-		fmt.Fprintf(b, "%serrors to <%s>\n", indent, *a.ErrorsTo)
+		fmt.Fprintf(b, "%sbounces go to <%s>\n", indent, *a.ErrorsTo)
 	}
 	for _, field := range a.HeadersAdd {
 		fmt.Fprintf(b, "%sadds %s\n", indent, console.OneLine(field))

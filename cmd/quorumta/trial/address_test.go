@@ -94,10 +94,10 @@ func TestAddress(t *testing.T) {
 		"by the header":        {addressCmd{Address: "ann@far.example", who: who{Header: []string{"X-Other: 1", "X-Team: sales"}}}, 0, "  team: accepted\n  → delivered by transport nowhere\n"},
 		"what is said":         {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, nothing is said of this address\n"},
 		"data":                 {addressCmd{Address: "ann@corp.example"}, 0, "  local: accepted\n  → delivered by transport nowhere\n    removes X-*\n    data ann\n"},
-		"a list": {addressCmd{Address: "list@corp.example"}, 2, `    errors to <owner@corp.example>
+		"a list": {addressCmd{Address: "list@corp.example"}, 2, `    bounces go to <owner@corp.example>
 `},
 		"a list's fields": {addressCmd{Address: "list@corp.example"}, 2, "adds X-List: 1\n"},
-		"nobody":          {addressCmd{Address: "void@far.example"}, 0, "  → thrown away\n"},
+		"nobody":          {addressCmd{Address: "void@far.example"}, 0, "  → discarded\n"},
 		"a copy":          {addressCmd{Address: "boss@corp.example"}, 0, "    boss@corp.example\n      journal: skipped, it has handled this address before\n"},
 		"postmaster":      {addressCmd{Address: "postmaster"}, 0, "postmaster@corp.example\n"},
 	} {
@@ -150,7 +150,7 @@ batv: {if: 'sender.domain == "corp.example"', keys: {"1": batv.key}, key: "1"}
 	for _, want := range []string{
 		"site mx1.far.example:25|mx2.far.example:25 out require helo=out.corp.example\n      leaves EHLO out.corp.example\n      rule slow: 2 connections\n",
 		"return path <prvs=1", "=ann@corp.example>\n", "signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s1\n    signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s2\n",
-		"retry rule quick for refused, refused_A, refused_MX, timeout, timeout_A", "F 1h 5m\n", "no retry rule, the usual steps for *: F 2h 15m, G 16h 1h 1.5, F 4d 6h\n",
+		"retry rule quick for refused, refused_A, refused_MX, timeout, timeout_A", "F 1h 5m\n", "default retry schedule for *: F 2h 15m, G 16h 1h 1.5, F 4d 6h\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, out.String())
@@ -206,7 +206,7 @@ func TestSpellings(t *testing.T) {
 	for to, want := range map[string]int{"two": 0, "one": 1} {
 		var out bytes.Buffer
 		_ = (&addressCmd{Address: to + "@corp.example", Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
-		if got := strings.Count(out.String(), "is a recipient already"); got != want {
+		if got := strings.Count(out.String(), "duplicate of another recipient"); got != want {
 			t.Errorf("%s: %d are recipients already, want %d\n%s", to, got, want, out.String())
 		}
 	}

@@ -10,12 +10,12 @@ import (
 
 // expressionCmd is Exim's -be.
 type expressionCmd struct {
-	Expression string `arg:"" help:"A condition, or an expression whose result is a text."`
-	Rcpt       string `help:"The recipient." placeholder:"ADDRESS"`
+	Expression string `arg:"" help:"CEL condition, or CEL expression that returns a string."`
+	Rcpt       string `help:"Recipient address." placeholder:"ADDRESS"`
 	who
-	Config string `help:"The configuration, for nets and lists." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Config string `help:"Configuration file that defines the networks, lists and lookups that the expression uses." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // Run prints true, false or the text.

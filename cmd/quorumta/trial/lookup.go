@@ -18,12 +18,12 @@ const exitNothing console.Exit = 1
 
 // lookupCmd is postmap -q.
 type lookupCmd struct {
-	Name   string `arg:"" help:"The name of one of lookups."`
-	Key    string `arg:"" help:"An address, a domain, an IP address or another text."`
-	Get    bool   `help:"Ask for the key alone, as get() does, and not for all that it stands for."`
-	Config string `help:"The configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Name   string `arg:"" help:"Name of a table defined under lookups in the configuration."`
+	Key    string `arg:"" help:"Key to look up: an email address, domain, IP address or other string."`
+	Get    bool   `help:"Look up only the exact key, as get() does. Default: also try broader keys, such as the domain of an address."`
+	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // lookupAnswer is the answer, in its stable form.
@@ -49,7 +49,7 @@ func (c *lookupCmd) Run(ctx context.Context, s console.Streams) error {
 	defer opened.Drop()
 	t := opened.Tables[c.Name]
 	if t == nil {
-		return console.UsageError{Text: "there is no lookup " + c.Name + " in " + c.Config}
+		return console.UsageError{Text: "no lookup named " + c.Name + " is defined in " + c.Config}
 	}
 	a, err := c.lookUp(ctx, t)
 	if err != nil {
@@ -78,14 +78,14 @@ func (c *lookupCmd) lookUp(ctx context.Context, t *rules.Table) (a lookupAnswer,
 
 func (a *lookupAnswer) print(w io.Writer) error {
 	if !a.Found {
-		_, err := fmt.Fprintln(w, "nothing is said of it")
+		_, err := fmt.Fprintln(w, "not found")
 		return err
 	}
 	where := ""
 	if a.Line > 0 {
 		where = fmt.Sprintf(", %s:%d", a.File, a.Line)
 	}
-	_, err := fmt.Fprintf(w, "%s\n  by %s%s\n", console.OneLine(a.Text), console.OneLine(a.Key), where)
+	_, err := fmt.Fprintf(w, "%s\n  matched key %s%s\n", console.OneLine(a.Text), console.OneLine(a.Key), where)
 	return err
 }
 

@@ -23,11 +23,11 @@ func TestLookup(t *testing.T) {
 		want string
 		err  error
 	}{
-		{lookupCmd{Name: "access", Key: "Ann@Pills.Test"}, "REJECT no pills\n  by pills.test, " + table + ":2\n", nil},
-		{lookupCmd{Name: "access", Key: "ann@pills.test", Get: true}, "nothing is said of it\n", exitNothing},
+		{lookupCmd{Name: "access", Key: "Ann@Pills.Test"}, "REJECT no pills\n  matched key pills.test, " + table + ":2\n", nil},
+		{lookupCmd{Name: "access", Key: "ann@pills.test", Get: true}, "not found\n", exitNothing},
 		{lookupCmd{Name: "access", Key: "pills.test", JSON: true}, `"line": 2`, nil},
-		{lookupCmd{Name: "pairs", Key: "a"}, "b\n  by a\n", nil},
-		{lookupCmd{Name: "acess", Key: "a"}, "", console.UsageError{Text: "there is no lookup acess in " + path}},
+		{lookupCmd{Name: "pairs", Key: "a"}, "b\n  matched key a\n", nil},
+		{lookupCmd{Name: "acess", Key: "a"}, "", console.UsageError{Text: "no lookup named acess is defined in " + path}},
 	} {
 		var out bytes.Buffer
 		x.c.Config = path

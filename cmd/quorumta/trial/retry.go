@@ -16,13 +16,13 @@ import (
 
 // retryCmd is Exim's -brt.
 type retryCmd struct {
-	Address string `arg:"" help:"The recipient: an address, or a domain."`
-	Error   string `help:"What fails: rcpt_452, timeout_connect_MX, lost_connection, …; without it, any error that no rule names." default:"*"`
-	Sender  string `help:"The sender; without it, the null reverse-path." placeholder:"ADDRESS"`
-	Config  string `help:"The configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node    string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	Limit   int    `help:"Attempts to list." default:"40"`
-	JSON    bool   `help:"Print the stable form." name:"json"`
+	Address string `arg:"" help:"Recipient address or domain."`
+	Error   string `help:"Type of delivery error, such as rcpt_452, timeout_connect_MX or lost_connection. Default: any error that no retry rule names." default:"*"`
+	Sender  string `help:"Envelope sender. Default: the null sender (<>)." placeholder:"ADDRESS"`
+	Config  string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node    string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	Limit   int    `help:"Maximum number of attempts to list." default:"40"`
+	JSON    bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // retryPlan is the answer, in its stable form.
@@ -75,7 +75,7 @@ func (c *retryCmd) Run(s console.Streams) error {
 func (c *retryCmd) example() (retry.Error, error) {
 	e, ok := retry.Example(c.Error)
 	if !ok {
-		return e, console.UsageError{Text: fmt.Sprintf("--error %s: no such error; %s are", c.Error, strings.Join(retry.PatternNames(), ", "))}
+		return e, console.UsageError{Text: fmt.Sprintf("--error %s: unknown error type; use one of %s", c.Error, strings.Join(retry.PatternNames(), ", "))}
 	}
 	address := c.Address
 	if !strings.Contains(address, "@") {
@@ -134,7 +134,7 @@ func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 	}
 	rule := "rule " + p.Rule
 	if p.Rule == "" {
-		rule = "no rule fits: the usual steps"
+		rule = "default retry schedule"
 	}
 	fmt.Fprintf(s.Out, "%s for %s: %s\n", rule, p.Error, strings.Join(p.Steps, ", "))
 	if len(p.Steps) == 0 {
@@ -149,12 +149,12 @@ func (c *retryCmd) print(s console.Streams, p retryPlan) error {
 		return err
 	}
 	if p.Random {
-		fmt.Fprintln(s.Out, "steps H draw their intervals at random: these are one draw")
+		fmt.Fprintln(s.Out, "H steps use random intervals, so these times are only an example")
 	}
 	for _, at := range p.Warnings {
-		fmt.Fprintf(s.Out, "the sender is told of the delay at the first attempt after %s\n", after(at))
+		fmt.Fprintf(s.Out, "the sender gets a delay warning at the first attempt after %s\n", after(at))
 	}
-	_, err := fmt.Fprintf(s.Out, "a failure after %s is final\n", after(p.FinalAfter))
+	_, err := fmt.Fprintf(s.Out, "the message bounces at the first failure after %s\n", after(p.FinalAfter))
 	return err
 }
 

@@ -15,13 +15,13 @@ import (
 
 // rewriteCmd is Exim's -brw.
 type rewriteCmd struct {
-	Address string `arg:"" help:"The address."`
-	In      string `help:"One place alone: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp." placeholder:"PLACE"`
-	UTF8    bool   `help:"As in a message that was sent with SMTPUTF8." name:"utf8"`
+	Address string `arg:"" help:"Email address to rewrite."`
+	In      string `help:"Show the result for only this header or envelope address: from, sender, reply_to, to, cc, bcc, envelope_from, envelope_to or smtp. Default: all of them." placeholder:"PLACE"`
+	UTF8    bool   `help:"Treat the message as sent with SMTPUTF8." name:"utf8"`
 	who
-	Config string `help:"The configuration." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
-	Node   string `help:"Which node of a file for all; without it, the file's own, or the first."`
-	JSON   bool   `help:"Print the stable form." name:"json"`
+	Config string `help:"Configuration file to test." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Node   string `help:"Node to use if the file describes several. Default: the file's node setting, or else the first node."`
+	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
 // rewritten is what becomes of the address in one place, in its stable form.
@@ -45,7 +45,7 @@ type rewriteStep struct {
 func (c *rewriteCmd) Run(s console.Streams) error {
 	a, err := mail.ParseAddress(c.Address)
 	if err != nil || a.Domain == "" {
-		return console.UsageError{Text: c.Address + " is not an address with a domain"}
+		return console.UsageError{Text: c.Address + " is not a valid email address; use the form user@domain"}
 	}
 	f, err := config.LoadAny(c.Config, c.Node)
 	if err != nil {
@@ -102,7 +102,7 @@ func (c *rewriteCmd) places(all rewrite.Rules, a mail.Address) ([]rewritten, err
 		list = append(list, out)
 	}
 	if len(list) == 0 {
-		return nil, console.UsageError{Text: fmt.Sprintf("--in %s: there is no such place; %s are", c.In, strings.Join(names, ", "))}
+		return nil, console.UsageError{Text: fmt.Sprintf("--in %s: unknown header or envelope address; use one of %s", c.In, strings.Join(names, ", "))}
 	}
 	return list, nil
 }
@@ -121,7 +121,7 @@ func tellRewritten(s console.Streams, list []rewritten) error {
 		result := r.Result
 		switch {
 		case r.Error != "":
-			result = "waits: 4.3.5 " + r.Error
+			result = "deferred: 4.3.5 " + r.Error
 		case r.Phrase != nil:
 			result = fmt.Sprintf("%q <%s>", *r.Phrase, r.Result)
 		}

@@ -4,9 +4,9 @@ package trial
 
 // Commands are the commands that try rules out.
 type Commands struct {
-	Address addressCmd    `cmd:"" help:"Where mail for an address would go, router by router. Exit status 0: it would be delivered; 1: it would wait; 2: it would fail."`
-	Expr    expressionCmd `cmd:"" help:"What a condition or an expression comes to."`
-	Lookup  lookupCmd     `cmd:"" help:"What a table says of a key, by which line of which file. Exit status 1: nothing."`
-	Retry   retryCmd      `cmd:"" help:"When mail for an address would be tried again, by which rule."`
-	Rewrite rewriteCmd    `cmd:"" help:"What the rules for addresses make of one, in the envelope and in each field of the header."`
+	Address addressCmd    `cmd:"" help:"Show how mail to an address would be routed. Exits with status 0 if it would be delivered, 1 if deferred and 2 if bounced."`
+	Expr    expressionCmd `cmd:"" help:"Evaluate a CEL condition or expression."`
+	Lookup  lookupCmd     `cmd:"" help:"Look up a key in a table and show the matching file and line, like postmap -q. Exits with status 1 if the key is not found."`
+	Retry   retryCmd      `cmd:"" help:"Show the retry rule and schedule that apply to a recipient."`
+	Rewrite rewriteCmd    `cmd:"" help:"Show how the rewrite rules change an address in the envelope and in each header."`
 }

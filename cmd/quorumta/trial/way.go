@@ -156,12 +156,12 @@ func (p *prospects) lines() []string {
 		lines = append(lines, "signed: "+s)
 	}
 	if p.Unprepared != "" {
-		lines = append(lines, "cannot be prepared: "+p.Unprepared)
+		lines = append(lines, "cannot prepare the message for sending: "+p.Unprepared)
 	}
 	for _, r := range p.Retry {
 		name, steps := "retry rule "+r.Rule, strings.Join(r.Steps, ", ")
 		if r.Rule == "" {
-			name = "no retry rule, the usual steps"
+			name = "default retry schedule"
 		}
 		if steps == "" {
 			steps = "the first failure is final"

@@ -27,7 +27,7 @@ type Client struct {
 
 // ErrNoMajority is wrapped by what fails because the cluster cannot decide
 // now; the same request may work later.
-var ErrNoMajority = errors.New("the cluster cannot decide now: no majority, or no leader yet")
+var ErrNoMajority = errors.New("the cluster has no quorum or is still electing a leader")
 
 // DialSocket makes a client of the node with the Unix socket.
 func DialSocket(path string) *Client {
@@ -234,7 +234,7 @@ func (c *Client) call(ctx context.Context, method string, q any) (rawAnswer, err
 func decoded[A any](text rawAnswer) (*A, error) {
 	a := new(A)
 	if err := json.Unmarshal(text, a); err != nil {
-		return nil, fmt.Errorf("read the node's answer: %w", err)
+		return nil, fmt.Errorf("cannot read the node's response: %w", err)
 	}
 	return a, nil
 }
@@ -247,7 +247,7 @@ func explained(err error) error {
 	}
 	switch {
 	case errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ECONNRESET), errors.Is(err, net.ErrClosed):
-		return fmt.Errorf("the node has ended the connection: it is stopping, or the certificate has no rights there, which an administrator of the cluster can give (%s)", remote.Message())
+		return fmt.Errorf("the node closed the connection: it is shutting down, or your certificate does not grant access, in which case a cluster administrator can issue a new one (%s)", remote.Message())
 	case remote.Code() != connect.CodeUnavailable:
 		return errors.New(remote.Message())
 	case connect.IsWireError(err):
@@ -264,13 +264,13 @@ func unreached(err *connect.Error) error {
 	var said *net.OpError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("this user may not ask the node: those in the group of its socket may; mailq tells everybody what waits (%s)", err.Message())
+		return fmt.Errorf("permission denied on the admin socket; run the command as root or as a member of the socket's group, or use mailq to list the queue (%s)", err.Message())
 	case errors.As(err, &foreign):
-		return fmt.Errorf("the node has a certificate of another CA than ca.pem among the credentials: the cluster's was exchanged, or this is another cluster (%s)", err.Message())
+		return fmt.Errorf("the node's certificate is not signed by ca.pem in the --credentials directory; either the CA was rotated and you need new credentials, or the node belongs to another cluster (%s)", err.Message())
 	case errors.As(err, &shown):
-		return fmt.Errorf("the node's certificate does not count: %s", err.Message())
+		return fmt.Errorf("cannot verify the node's certificate: %s", err.Message())
 	case errors.As(err, &said) && said.Op == "remote error":
-		return fmt.Errorf("the node does not take this certificate: it has no rights there, or none any more; an administrator of the cluster can issue another (%s)", err.Message())
+		return fmt.Errorf("the node rejected your certificate, which may have expired or been revoked; ask a cluster administrator to issue a new one (%s)", err.Message())
 	}
-	return fmt.Errorf("no node answers there: %s", err.Message())
+	return fmt.Errorf("cannot reach the node; check that it is running and that the address is correct: %s", err.Message())
 }

@@ -26,18 +26,18 @@ func TestWhoDoesNotTrustWhom(t *testing.T) {
 	trusted := x509.NewCertPool()
 	trusted.AddCert(s.Certificate())
 	for want, roots := range map[string]*x509.CertPool{
-		"the node does not take this certificate":  trusted,
-		"the node has a certificate of another CA": x509.NewCertPool(),
+		"the node rejected your certificate":  trusted,
+		"certificate is not signed by ca.pem": x509.NewCertPool(),
 	} {
 		c := DialTLS(address, &tls.Config{RootCAs: roots})
 		_, err := c.Status(t.Context())
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "no node answers") {
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cannot reach the node") {
 			t.Errorf("%v, not: %s", err, want)
 		}
 		c.Close()
 	}
 	s.Close()
-	if _, err := DialTLS(address, &tls.Config{RootCAs: trusted}).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "no node answers") {
+	if _, err := DialTLS(address, &tls.Config{RootCAs: trusted}).Status(t.Context()); err == nil || !strings.Contains(err.Error(), "cannot reach the node") {
 		t.Errorf("a node that is away: %v", err)
 	}
 }
@@ -48,7 +48,7 @@ func TestConnectionThatEndsUnderTheRequest(t *testing.T) {
 	for _, err := range []error{syscall.EPIPE, syscall.ECONNRESET, net.ErrClosed} {
 		for _, code := range []connect.Code{connect.CodeUnknown, connect.CodeUnavailable} {
 			got := explained(connect.NewError(code, &net.OpError{Op: "write", Net: "tcp", Err: err})).Error()
-			if !strings.Contains(got, "the node has ended the connection") || !strings.Contains(got, "an administrator of the cluster") || strings.Contains(got, "quorumta cluster") {
+			if !strings.Contains(got, "the node closed the connection") || !strings.Contains(got, "a cluster administrator") || strings.Contains(got, "quorumta cluster") {
 				t.Errorf("%v, %v: %s", err, code, got)
 			}
 		}

@@ -53,7 +53,7 @@ func Bounded(h http.Handler) http.Handler { return BoundedBy(mostAsked, h) }
 func BoundedBy(most int64, h http.Handler) http.Handler { return http.MaxBytesHandler(h, most+1) }
 
 // errTooLong ends what becomes too long when it is unpacked.
-var errTooLong = errors.New("it is longer than that when it is unpacked")
+var errTooLong = errors.New("the decompressed request exceeds the size limit")
 
 // unpacker reads gzip, and no more than most octets and one of what that holds: a thousand times as much
 // may be in it.
@@ -106,7 +106,7 @@ func (c codec) Unmarshal(b []byte, v any) error {
 		d.DisallowUnknownFields()
 	}
 	if err := d.Decode(v); err != nil {
-		return fmt.Errorf("read JSON: %w", err)
+		return fmt.Errorf("invalid JSON: %w", err)
 	}
 	return nil
 }

@@ -88,7 +88,7 @@ type Decision struct {
 
 // Words say whose decision it is and, for some kinds of effects, what it comes to.
 func (d *Decision) Words(kind string) string {
-	text := "<" + d.From + "> at " + cmp.Or(d.Client, "this relay")
+	text := "<" + d.From + "> from " + cmp.Or(d.Client, "this relay")
 	if d.Recipient != "" {
 		text += " to <" + d.Recipient + ">"
 	}
@@ -105,7 +105,7 @@ func (d *Decision) Words(kind string) string {
 			to = append(to, w.Address)
 		}
 		if len(d.After.To) > few {
-			to = append(to, "and others")
+			to = append(to, "and more")
 		}
 		text += ": " + cmp.Or(strings.Join(to, ", "), "nobody")
 	}

@@ -33,15 +33,15 @@ func (s *Status) Needs(node string) string {
 		}
 		if here && left <= voters/2 {
 			if len(s.Nodes) == 1 {
-				return "it is alone"
+				return "it is the only node"
 			}
 			if shard.ID == 0 {
-				return "the others are no majority"
+				return "the remaining nodes would have no quorum"
 			}
-			return fmt.Sprintf("shard %d would have no majority", shard.ID)
+			return fmt.Sprintf("shard %d would have no quorum", shard.ID)
 		}
 		if here && s.lastOfZone(node, &shard, alive) {
-			return "new mail has to be in two zones"
+			return "new mail must be stored in two zones"
 		}
 	}
 	return ""

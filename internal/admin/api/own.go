@@ -35,7 +35,7 @@ type OAuthToken struct {
 
 // Summary is a line about the token for people.
 func (t OAuthToken) Summary(now time.Time) string {
-	text := "the OAuth token of " + t.Name
+	text := "the OAuth token for " + t.Name
 	switch end := t.Expires.UTC().Format(time.RFC3339); {
 	case t.Expires.IsZero() && t.Error == "":
 		return text + " is being requested"
@@ -44,10 +44,10 @@ func (t OAuthToken) Summary(now time.Time) string {
 	case t.Expires.After(now):
 		text += " is good until " + end
 	default:
-		text += " HAS EXPIRED at " + end
+		text += " EXPIRED at " + end
 	}
 	if t.Error != "" {
-		text += ", and is not renewed: " + t.Error
+		text += ", and renewal is failing: " + t.Error
 	}
 	return text
 }

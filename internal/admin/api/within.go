@@ -17,7 +17,7 @@ type within struct{ http.Handler }
 
 // brokenOff is the answer of a handler that has panicked: a server that listens would end the
 // connection, and here the process would end with all its mail.
-const brokenOff = `{"code":"internal","message":"this is a fault of the program; the log of the node says more"}`
+const brokenOff = `{"code":"internal","message":"internal error; see the node's log for details"}`
 
 // RoundTrip implements http.RoundTripper.
 func (w within) RoundTrip(r *http.Request) (*http.Response, error) {

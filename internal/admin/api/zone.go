@@ -17,15 +17,15 @@ func (z Zone) Without(shards int) string {
 	stopped, refusing := len(z.Stopped), len(z.Refusing)
 	switch {
 	case stopped == 0 && refusing == 0:
-		return "all mail flows"
+		return "mail keeps flowing"
 	case stopped == shards:
-		return "no shard has a majority: no mail is taken or delivered"
+		return "no shard has a quorum, so no mail is accepted or delivered"
 	case stopped == 0 && refusing == shards:
-		return "nothing new is taken, since it has to be in two zones; what is queued goes out"
+		return "queued mail is delivered, but no new mail is accepted because it must be stored in two zones"
 	case stopped == 0:
-		return fmt.Sprintf("mail flows, but %d of %d shards take nothing new, since it has to be in two zones", refusing, shards)
+		return fmt.Sprintf("mail keeps flowing, but %d of %d shards accept no new mail because it must be stored in two zones", refusing, shards)
 	case stopped+refusing == shards && refusing > 0:
-		return fmt.Sprintf("%d of %d shards have no majority, and the others take nothing new, since it has to be in two zones", stopped, shards)
+		return fmt.Sprintf("%d of %d shards have no quorum, and the others accept no new mail because it must be stored in two zones", stopped, shards)
 	}
-	return fmt.Sprintf("%d of %d shards have no majority: their mail waits, and others take what is new", stopped, shards)
+	return fmt.Sprintf("%d of %d shards have no quorum; their queued mail is delayed, and the other shards accept new mail", stopped, shards)
 }

@@ -5,12 +5,12 @@ import "testing"
 func TestWhatTheLossOfAZoneCosts(t *testing.T) {
 	some, all := []uint16{1, 2}, []uint16{1, 2, 3}
 	for want, z := range map[string]Zone{
-		"all mail flows": {},
-		"no shard has a majority: no mail is taken or delivered":                                           {Stopped: all},
-		"2 of 3 shards have no majority: their mail waits, and others take what is new":                    {Stopped: some},
-		"2 of 3 shards have no majority, and the others take nothing new, since it has to be in two zones": {Stopped: some, Refusing: []uint16{3}},
-		"nothing new is taken, since it has to be in two zones; what is queued goes out":                   {Refusing: all},
-		"mail flows, but 2 of 3 shards take nothing new, since it has to be in two zones":                  {Refusing: some},
+		"mail keeps flowing": {},
+		"no shard has a quorum, so no mail is accepted or delivered":                                             {Stopped: all},
+		"2 of 3 shards have no quorum; their queued mail is delayed, and the other shards accept new mail":       {Stopped: some},
+		"2 of 3 shards have no quorum, and the others accept no new mail because it must be stored in two zones": {Stopped: some, Refusing: []uint16{3}},
+		"queued mail is delivered, but no new mail is accepted because it must be stored in two zones":           {Refusing: all},
+		"mail keeps flowing, but 2 of 3 shards accept no new mail because it must be stored in two zones":        {Refusing: some},
 	} {
 		if got := z.Without(3); got != want {
 			t.Errorf("%+v: %s", z, got)

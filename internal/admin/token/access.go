@@ -14,7 +14,7 @@ const accessPrefix = "qa1."
 const accessSize = 32
 
 // ErrAccess: the text is no secret for the admin port.
-var ErrAccess = errors.New(`a token for the admin port looks like "qa1.…" and has 47 characters: quorumta cluster token --role ROLE --name NAME prints one`)
+var ErrAccess = errors.New(`invalid access token: expected 47 characters starting with "qa1."; create one with quorumta cluster token --role ROLE --name NAME`)
 
 // NewAccess draws a secret for the admin port.
 func NewAccess() (secret []byte, text string) {

@@ -31,7 +31,7 @@ func (t Token) String() string {
 }
 
 // ErrText: the text is no token.
-var ErrText = errors.New(`a token looks like "qt1.…" and has 68 characters: copy it whole from "quorumta cluster token"`)
+var ErrText = errors.New(`invalid join token: expected 68 characters starting with "qt1."; copy the complete output of quorumta cluster token`)
 
 // Parse reads a token's text.
 func Parse(s string) (Token, error) {

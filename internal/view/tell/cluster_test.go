@@ -45,7 +45,7 @@ func TestMayANodeBeStopped(t *testing.T) {
 func TestMayTheLastNodeOfAZoneBeStopped(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
-	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail has to be in two zones." {
+	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
 		t.Errorf("%q, %q", got.Headline, got.More)
 	}
 }

@@ -124,20 +124,20 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 		return err
 	}
 	if m == nil {
-		return fmt.Errorf("%w: %s had ended, and content is kept no longer than that", queue.ErrNotFound, id)
+		return fmt.Errorf("%w: %s was already completed when the backup was made, so its content is not available", queue.ErrNotFound, id)
 	}
 	a := &m.Accepted
 	part := func(n uint32) (text []byte, err error) {
 		err = replicas{b}.View(id.Shard(), func(r state.Reader) {
 			var ok bool
 			if text, ok = state.Content(r, id, n); !ok {
-				err = fmt.Errorf("%w: %s has no part %d", backup.ErrBad, id, n)
+				err = fmt.Errorf("%w: content of message %s is missing part %d", backup.ErrBad, id, n)
 			}
 		})
 		return text, err
 	}
 	in := b.digests.Reader(max(a.Parts, 1), a.Digest, part, func([]content.Sum) ([]byte, error) {
-		return nil, fmt.Errorf("%w: what %s says has another digest than when it came", backup.ErrBad, id)
+		return nil, fmt.Errorf("%w: the content of message %s does not match its checksum", backup.ErrBad, id)
 	})
 	_, err = io.Copy(to, header.Edited(in, a.Header))
 	return errors.Join(err, in.Close())
@@ -149,7 +149,7 @@ type alone struct{}
 func (alone) Others() []string  { return nil }
 func (alone) Alive(string) bool { return false }
 func (alone) Call(context.Context, string, string, []byte) ([]byte, error) {
-	return nil, errors.New("a backup has no nodes")
+	return nil, errors.New("this operation needs a running cluster and is not available for a backup file")
 }
 
 // leader says that all shards of the backup are led here.
@@ -174,7 +174,7 @@ type replicas struct{ *Backup }
 func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 	i := slices.IndexFunc(r.Shards, func(x *stream.Index) bool { return x.Shard == shard })
 	if i < 0 {
-		return fmt.Errorf("the backup has no shard %d", shard)
+		return fmt.Errorf("the backup does not contain shard %d", shard)
 	}
 	defer func() {
 		switch p := recover().(type) {
@@ -184,9 +184,9 @@ func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 				err = fmt.Errorf("%w: shard %d: %w", backup.ErrBad, shard, p)
 				return
 			}
-			err = fmt.Errorf("shard %d cannot be read by this program; a newer one may: %w", shard, p)
+			err = fmt.Errorf("cannot read shard %d; the backup may need a newer version of quorumta: %w", shard, p)
 		default:
-			err = fmt.Errorf("shard %d cannot be read by this program; a newer one may: %v", shard, p)
+			err = fmt.Errorf("cannot read shard %d; the backup may need a newer version of quorumta: %v", shard, p)
 		}
 	}()
 	f(r.Shards[i])

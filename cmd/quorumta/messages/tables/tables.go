@@ -161,7 +161,7 @@ func (w *parquetWriter) Write(e *api.Numbered) error {
 				w.values = append(w.values, parquet.ByteArrayValue([]byte(text)).Level(min(n, 1), 1, i))
 			}
 		default:
-			return errors.New("the column " + c.Name + " has a value of no type")
+			return errors.New("the column " + c.Name + " has a value of an unsupported type")
 		}
 	}
 	_, err := w.file.WriteRows([]parquet.Row{w.values})
