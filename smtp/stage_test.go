@@ -204,7 +204,7 @@ func TestStageThatFails(t *testing.T) {
 		}, "451 4.3.5", "no filter"},
 		"adds no field": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{"spam"}}, nil
-		}, "451 4.3.5", "is no field of a header"},
+		}, "451 4.3.5", "is not a valid header field"},
 		"adds too much": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{header.Field("X-Much: " + strings.Repeat("x", 1<<17))}}, nil
 		}, "451 4.3.5", "octets are added"},

@@ -55,7 +55,7 @@ routers:
 			"→ delivered by transport partner, TLS: require",
 			"127.0.0.1 ["+strings.Replace(dead, ":", "]:", 1)+" group 0",
 			`fails since \d.*, last at node \S+: .*refused; next try \d.*; retry rule hurry, step F 1h 20m`,
-			"TLS is encrypted; tls: require; DANE: on, an address has no TLSA records; MTA-STS: off",
+			"TLS is encrypted; tls: require; DANE: on, an IP address cannot have TLSA records; MTA-STS: off",
 			"leaves EHLO out.us.example",
 			`rule careful: 3 connections, 600 messages a minute`,
 			"retry rule hurry, step F 1h 20m; bounces at the first failure after ",

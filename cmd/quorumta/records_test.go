@@ -101,11 +101,11 @@ func TestRecords(t *testing.T) {
 	}; !slices.Equal(acts, want) {
 		t.Errorf("the acts are %q, want %q", acts, want)
 	}
-	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: what n1 has refused") {
+	if _, said, _ := command(t, "search", "is:refused", "--config", second.Config); !strings.Contains(said, "may be incomplete: rejections recorded by n1") {
 		t.Errorf("of the dead node's refusals: %s", said)
 	}
 	eventually(t, second, "events", "--since", "1h")
-	refused(t, 1, "what n1 has refused", "events", "--refused", "--config", second.Config)
+	refused(t, 1, "rejections recorded by n1", "events", "--refused", "--config", second.Config)
 }
 
 func refusalsAreFound(t *testing.T, at, other *proc.Node) {

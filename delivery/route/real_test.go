@@ -84,8 +84,8 @@ func TestBogusIsSaid(t *testing.T) {
 		t.Fatal(err)
 	}
 	for domain, want := range map[string]string{
-		"expired.example": "DNSSEC validation fails for the MX of expired.example",
-		"good.example":    "DNSSEC validation fails for the mail hosts of good.example",
+		"expired.example": "DNSSEC validation failed for the MX of expired.example",
+		"good.example":    "DNSSEC validation failed for the mail hosts of good.example",
 	} {
 		d := table.Route(t.Context(), Request{Facts: facts("x@" + domain)})
 		if d.Kind != Defer || d.Reply.Code != 451 || d.Reply.Enhanced != "4.4.3" || !strings.HasPrefix(d.Reply.Text, want) {

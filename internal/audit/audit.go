@@ -116,7 +116,7 @@ func (t *Trail) write(ctx context.Context, b *burst) {
 	defer cancel()
 	err := t.notes.Note(ctx, b.key, string(value), until)
 	if errors.Is(err, notes.ErrNoRoom) || errors.Is(err, notes.ErrTooLong) { // after other errors it is recorded later
-		t.log.Error("an operator's act is in this log alone", "act", string(value), "error", err)
+		t.log.Error("failed to write audit record; the action is recorded only in this node's log", "act", string(value), "error", err)
 	}
 }
 

@@ -53,7 +53,7 @@ func Listen(l net.Listener, o Options) *Listener {
 	b := &Listener{Listener: l, o: o, clients: map[string][]*connection{}}
 	if o.Meter != nil {
 		b.closed, _ = o.Meter.Int64Counter("quorumta_closed_connections",
-			metric.WithDescription("Connections to other ports than those for mail that were closed: a client has too many, all together are, or too many files are open; by port, reason"))
+			metric.WithDescription("Connections to non-SMTP ports that were closed because of a per-client, total or file descriptor limit; by port, reason"))
 	}
 	return b
 }
@@ -134,7 +134,7 @@ func (l *Listener) close(c *connection, why string) {
 	defer l.mu.Unlock()
 	if l.o.Log != nil && time.Since(l.told) >= logEvery {
 		l.told = time.Now()
-		l.o.Log.Warn("connections are closed: there are too many", "port", l.o.Name, "reason", why, "client", c.from, "has", len(l.clients[c.from]), "all", l.all)
+		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", why, "client", c.from, "has", len(l.clients[c.from]), "all", l.all)
 	}
 }
 

@@ -14,7 +14,7 @@ func TestRulesOfContent(t *testing.T) {
 		`{name: r, copy: archive}`:                                           `"archive" is not a mail address`,
 		`{name: r, redirect: "${rcpt.locl}@corp.example"}`:                   "unknown name rcpt.locl",
 		`{name: r, headers_remove: [Received, X-*, "/^Received:.*inside/"]}`: "",
-		`{name: r, headers_remove: ["/(inside/"]}`:                           "is no pattern",
+		`{name: r, headers_remove: ["/(inside/"]}`:                           "is not a valid regular expression",
 		`{name: r, headers_remove: ["Received: from"]}`:                      `"Received: from" is not the name of a field`,
 		`{name: r, if: client.tls}`:                                          "the rule does nothing",
 	} {

@@ -48,8 +48,8 @@ func TestKnownSitesAndWarmUpAreChecked(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"known_sites: {use: general, replies: [{name: rate, do: wait}]}": "",
-		"known_sites: {use: off}":                          "write all, general or none",
-		"known_sites: {replies: [{name: rat, off: true}]}": "the table has no row rat",
+		"known_sites: {use: off}":                          "use all, general or none",
+		"known_sites: {replies: [{name: rat, off: true}]}": "unknown reply rule rat",
 		pool("", ", warm_up: {}"):                          "",
 		pool("", ", warm_up: {growth: 1}"):                 "growth is a factor above 1",
 		pool("", ", warm_up: {until: 50}"):                 "less than until",

@@ -63,7 +63,7 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 		}
 		name = found.end
 	}
-	return answer{err: fmt.Errorf("more than %d aliases: %w", maxAliases, ErrTemporary), keep: keepTemporary}
+	return answer{err: fmt.Errorf("CNAME chain is longer than %d: %w", maxAliases, ErrTemporary), keep: keepTemporary}
 }
 
 func size(records []dns.RR) (octets int) {

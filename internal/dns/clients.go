@@ -63,7 +63,7 @@ func (c Clients) Addresses(ctx context.Context, name string, six bool) ([]netip.
 func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 	reverse, err := dns.ReverseAddr(addr.Unmap().WithZone("").String())
 	if err != nil {
-		return nil, fmt.Errorf("names of %s: %w", addr, ErrNotFound)
+		return nil, fmt.Errorf("PTR lookup for %s: %w", addr, ErrNotFound)
 	}
 	records, err := queryRecords[*dns.PTR](ctx, c.r, reverse, dns.TypePTR)
 	var names []string
@@ -77,11 +77,11 @@ func (c Clients) Names(ctx context.Context, addr netip.Addr) ([]string, error) {
 func queryRecords[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16) ([]T, error) {
 	fqdn, ok := onWire(name)
 	if !ok {
-		return nil, fmt.Errorf("%q is no domain name: %w", name, ErrNotFound)
+		return nil, fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
 	}
 	a := r.about(ctx, question{fqdn, qtype})
 	if a.err != nil {
-		return nil, fmt.Errorf("%s of %s: %w", dns.TypeToString[qtype], name, a.err)
+		return nil, fmt.Errorf("%s lookup for %s: %w", dns.TypeToString[qtype], name, a.err)
 	}
 	out := make([]T, 0, len(a.records))
 	for _, record := range a.records {

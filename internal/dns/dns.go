@@ -33,7 +33,7 @@ var (
 	// ErrNoData means that the name exists without records of the type.
 	ErrNoData = errors.New("no records of this type")
 	// ErrNullMX means that the domain takes no mail (RFC 7505).
-	ErrNullMX = errors.New("domain takes no mail (null MX)")
+	ErrNullMX = errors.New("domain does not accept mail (null MX)")
 	// ErrNoService means that the service is decidedly not offered (RFC 2782,
 	// a target of ".").
 	ErrNoService = errors.New("service is not offered (SRV target is the root)")
@@ -42,15 +42,15 @@ var (
 	ErrTemporary = errors.New("temporary DNS failure")
 	// ErrBogus is beside ErrTemporary where a trusted server has an answer that
 	// fails validation (RFC 4033, section 5): forged, or signed wrongly.
-	ErrBogus = errors.New("the answer fails DNSSEC validation")
+	ErrBogus = errors.New("response failed DNSSEC validation")
 )
 
 // Reason says for people why a look-up came to ErrTemporary.
 func Reason(err error) string {
 	if errors.Is(err, ErrBogus) {
-		return "DNSSEC validation fails"
+		return "DNSSEC validation failed"
 	}
-	return "the name servers do not answer"
+	return "the DNS servers are not responding"
 }
 
 // MX is a mail exchanger: Host in lower case A-labels without a final dot.

@@ -16,7 +16,7 @@ import (
 const udpSize = 1232
 
 // errMangled is an answer whose question has other capitals than ours.
-var errMangled = errors.New("the answer spells the question differently")
+var errMangled = errors.New("response changed the case of the query name")
 
 // askServers asks each server in turn, as often as the settings say, beginning
 // with the one that answered last; trusted says whether that one's AD bit is
@@ -146,7 +146,7 @@ func (r *Resolver) exchange(ctx context.Context, timeout time.Duration, to serve
 // ended says what closed the connection.
 func ended(ctx context.Context, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return errors.New("no answer in time")
+		return errors.New("query timed out")
 	}
 	return err
 }
@@ -156,18 +156,18 @@ func ended(ctx context.Context, err error) error {
 // server that changes them is asked over TCP.
 func checkReply(reply, m *dns.Msg, network string) error {
 	if reply.Id != m.Id || !reply.Response || reply.Opcode != m.Opcode {
-		return errors.New("the message is not an answer")
+		return errors.New("reply is not a response to the query")
 	}
 	if len(reply.Question) == 0 && reply.Rcode != dns.RcodeSuccess && reply.Rcode != dns.RcodeNameError {
 		return nil // who cannot read a question cannot repeat it
 	}
 	if len(reply.Question) != 1 {
-		return errors.New("the message has not our question")
+		return errors.New("response does not have exactly one question")
 	}
 	is, want := reply.Question[0], m.Question[0]
 	switch {
 	case is.Qtype != want.Qtype || is.Qclass != want.Qclass || !strings.EqualFold(is.Name, want.Name):
-		return errors.New("the answer is not to the question")
+		return errors.New("response does not match the query")
 	case is.Name != want.Name && network == "udp":
 		return errMangled
 	}

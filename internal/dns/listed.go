@@ -16,7 +16,7 @@ func parseListingCodes(text string) (all listingCodes, err error) {
 	for one := range strings.SplitSeq(text, ",") {
 		octets, err := parseOctets(strings.TrimSpace(one))
 		if err != nil {
-			return nil, fmt.Errorf("%q are no answers of a DNS list: 127.0.0.2 or 127.0.0.[2..7;10] is expected", text)
+			return nil, fmt.Errorf("invalid DNSBL response filter %q: use a form such as 127.0.0.2 or 127.0.0.[2..7;10]", text)
 		}
 		all = append(all, octets)
 	}

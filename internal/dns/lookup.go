@@ -26,7 +26,7 @@ func (r *Resolver) LookupMX(ctx context.Context, domain string) ([]MX, Origin, e
 	}
 	// RFC 7505, section 3: a null MX means what it says only where it is alone.
 	if len(out) == 0 && len(records) > 0 {
-		return nil, origin, fmt.Errorf("MX of %s: %w", domain, ErrNullMX)
+		return nil, origin, fmt.Errorf("MX lookup for %s: %w", domain, ErrNullMX)
 	}
 	slices.SortStableFunc(out, func(a, b MX) int { return int(a.Preference) - int(b.Preference) })
 	return out, origin, err
@@ -44,7 +44,7 @@ func (r *Resolver) LookupSRV(ctx context.Context, service string) ([]SRV, Origin
 		}
 	}
 	if len(out) == 0 && len(records) > 0 {
-		return nil, origin, fmt.Errorf("SRV of %s: %w", service, ErrNoService)
+		return nil, origin, fmt.Errorf("SRV lookup for %s: %w", service, ErrNoService)
 	}
 	slices.SortStableFunc(out, func(a, b SRV) int { return int(a.Priority) - int(b.Priority) })
 	return out, origin, err
@@ -175,7 +175,7 @@ func find[T dns.RR](ctx context.Context, r *Resolver, name string, qtype uint16)
 	}
 	a := r.lookup(ctx, question{fqdn, qtype})
 	if a.err != nil {
-		return nil, a.origin, fmt.Errorf("%s of %s: %w", dns.TypeToString[qtype], name, a.err)
+		return nil, a.origin, fmt.Errorf("%s lookup for %s: %w", dns.TypeToString[qtype], name, a.err)
 	}
 	out := make([]T, 0, len(a.records))
 	for _, record := range a.records {

@@ -27,13 +27,13 @@ func newMetrics(meter metric.Meter, size func() int) (m metrics, err error) {
 	var faults [4]error
 	m.duration, faults[0] = meter.Float64Histogram("quorumta_dns_lookup_duration",
 		metric.WithUnit("s"),
-		metric.WithDescription("Histogram: how long look-ups take; by type, result, cached"))
+		metric.WithDescription("Histogram: DNS lookup latency; by type, result, cached"))
 	m.questions, faults[1] = meter.Int64Counter("quorumta_dns_questions",
-		metric.WithDescription("Questions to name servers; by network, answered"))
+		metric.WithDescription("Queries sent to DNS servers; by network, answered"))
 	m.aheads, faults[2] = meter.Int64Counter("quorumta_dns_prefetches",
-		metric.WithDescription("Names in use that were asked for again before their answer ended"))
+		metric.WithDescription("Frequently used records that were refreshed before they expired"))
 	entries, err := meter.Int64ObservableGauge("quorumta_dns_cache_entries",
-		metric.WithDescription("Answers in memory"))
+		metric.WithDescription("Entries in the DNS cache"))
 	faults[3] = err
 	if err := errors.Join(faults[:]...); err != nil {
 		return m, err

@@ -20,13 +20,13 @@ func absolute(name string) (string, error) {
 		}
 		var err error
 		if ascii, err = idna.Lookup.ToASCII(ascii); err != nil {
-			return "", fmt.Errorf("%q is no domain name: %w", name, ErrNotFound)
+			return "", fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
 		}
 		break
 	}
 	labels, ok := dns.IsDomainName(ascii)
 	if !ok || labels == 0 || len(ascii) > 253 || strings.HasSuffix(ascii, ".") || strings.ContainsFunc(ascii, odd) {
-		return "", fmt.Errorf("%q is no domain name: %w", name, ErrNotFound)
+		return "", fmt.Errorf("%q is not a valid domain name: %w", name, ErrNotFound)
 	}
 	return ascii + ".", nil
 }

@@ -70,7 +70,7 @@ big      TXT   "` + fmt.Sprintf("%0250d\" \"%0250d\" \"%0250d\" \"%0250d\" \"%02
 			t.Errorf("MX of %s: got %s, want %s", domain, kind(o, err), want)
 		}
 	}
-	if _, _, err := r.LookupMX(t.Context(), "expired.example"); !strings.Contains(fmt.Sprint(err), "fails DNSSEC validation, ") { // in unbound's words
+	if _, _, err := r.LookupMX(t.Context(), "expired.example"); !strings.Contains(fmt.Sprint(err), "failed DNSSEC validation, ") { // in unbound's words
 		t.Errorf("got %v: nobody learns why", err)
 	}
 	for name, want := range map[string]string{

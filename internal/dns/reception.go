@@ -36,7 +36,7 @@ func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 	case mx.err == nil, errors.Is(mx.err, ErrNotFound):
 		return false, nil
 	case !final(mx.err):
-		return false, fmt.Errorf("mail exchangers of %s: %w", domain, mx.err)
+		return false, fmt.Errorf("MX lookup for %s: %w", domain, mx.err)
 	}
 	var unknown error
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
@@ -45,7 +45,7 @@ func (r *Resolver) TakesMail(ctx context.Context, domain string) (bool, error) {
 			return true, nil
 		}
 		if a.err != nil && !final(a.err) {
-			unknown = fmt.Errorf("addresses of %s: %w", domain, a.err)
+			unknown = fmt.Errorf("address lookup for %s: %w", domain, a.err)
 		}
 	}
 	return false, unknown
@@ -92,13 +92,13 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	if filtered {
 		var err error
 		if counts, err = parseListingCodes(only); err != nil {
-			return "", fmt.Errorf("DNS list %s: %w", zone, err)
+			return "", fmt.Errorf("DNSBL %s: %w", zone, err)
 		}
 	}
 	zone = strings.Trim(strings.TrimSpace(zone), ".")
 	name, err := absolute(listName(key) + "." + zone)
 	if err != nil {
-		return "", fmt.Errorf("DNS list %s: %q cannot be asked about", zone, key)
+		return "", fmt.Errorf("DNSBL %s: %q does not form a valid query name", zone, key)
 	}
 	if l.rests(zone) {
 		return "", nil
@@ -110,13 +110,13 @@ func (l *Lists) Listed(ctx context.Context, zone, key string) (string, error) {
 	code, other := codeOf(a.records, counts)
 	if code == "" {
 		if other != "" && !filtered {
-			l.warn(zone, "a DNS list lists nobody: its answer says that it does not serve you, or that its name is somebody else's. Ask it through a resolver of your own, with its key if it wants one, or take it out", "answer", other)
+			l.warn(zone, "ignoring a DNSBL that refuses your queries or whose domain has changed owner; query it through your own resolver, with an access key if required, or remove it", "answer", other)
 		}
 		return "", nil
 	}
 	nobody, _ := absolute("invalid." + zone) // which no list has (RFC 5782, section 5), unless it says the same to all
 	if everybody, _ := codeOf(l.Resolver.about(bounded, question{nobody, dns.TypeA}).records, counts); everybody != "" {
-		l.warn(zone, "a DNS list has everybody, and is not believed: take it out", "answer", everybody)
+		l.warn(zone, "ignoring a DNSBL that lists every address; remove it from the configuration", "answer", everybody)
 		return "", nil
 	}
 	for _, record := range l.Resolver.about(bounded, question{name, dns.TypeTXT}).records {
@@ -178,9 +178,9 @@ func (l *Lists) note(zone string, err error) {
 	switch {
 	case l.Log == nil || times < mostSilence:
 	case err == nil || final(err):
-		l.Log.Info("a DNS list answers again", "list", zone)
+		l.Log.Info("DNSBL is responding again", "list", zone)
 	case times == mostSilence:
-		l.Log.Warn("a DNS list does not answer, and lists nobody until it does: see that the name servers reach it, and that it serves you", "list", zone, "error", err)
+		l.Log.Warn("DNSBL is not responding and is ignored until it recovers; check that your resolvers can reach it and are allowed to query it", "list", zone, "error", err)
 	}
 }
 

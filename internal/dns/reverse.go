@@ -56,7 +56,7 @@ func unlessFinal(addr netip.Addr, err error) error {
 	if err == nil || final(err) {
 		return nil
 	}
-	return fmt.Errorf("name of %s: %w", addr, err)
+	return fmt.Errorf("reverse lookup for %s: %w", addr, err)
 }
 
 // has reports whether a name has an address.

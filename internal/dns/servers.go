@@ -64,7 +64,7 @@ func (s *servers) open(o Options) error {
 	}
 	info, err := os.Stat(s.path)
 	if err != nil {
-		return fmt.Errorf("read DNS servers (name them in dns.servers): %w", err)
+		return fmt.Errorf("cannot find the system's DNS servers (set dns.servers instead): %w", err)
 	}
 	s.changed, s.looked = info.ModTime(), time.Now()
 	s.list, s.manner, err = readServers(s.path, s.trust)

@@ -11,11 +11,11 @@ import (
 // something else, knows nothing of the name: a message must not be returned for
 // it.
 var (
-	errCut     = errors.New("the answer is cut short over TCP, too")
-	errEmpty   = errors.New("a record of the answer is without data")
-	errAside   = errors.New("the answer is to another question")
-	errRefers  = errors.New("the server refers to others: it answers no recursive questions")
-	errHearsay = errors.New("the server denies the name, but is neither a resolver nor in charge of it")
+	errCut     = errors.New("response is truncated even over TCP")
+	errEmpty   = errors.New("response contains an empty record")
+	errAside   = errors.New("response answers a different query")
+	errRefers  = errors.New("server returned a referral and does not offer recursion")
+	errHearsay = errors.New("negative response from a server that is neither recursive nor authoritative")
 )
 
 // judge returns why a reply says nothing about the question; nil for one with

@@ -46,7 +46,7 @@ func readZones(list []Zone) (zones, error) {
 			return nil, fmt.Errorf("zone %s: %w", z.Name, err)
 		}
 		if out[read.origin] != nil {
-			return nil, fmt.Errorf("zone %s is there twice", z.Name)
+			return nil, fmt.Errorf("zone %s is defined twice", z.Name)
 		}
 		out[read.origin] = read
 	}
@@ -78,7 +78,7 @@ func readZone(o Zone) (*zone, error) {
 		return nil, err
 	}
 	if count == 0 {
-		return nil, fmt.Errorf("%s has no record: every name in the zone would be unknown, and its mail would fail", o.File)
+		return nil, fmt.Errorf("%s has no records, so all mail for the zone would bounce; add records or remove the zone", o.File)
 	}
 	if err := z.single(); err != nil {
 		return nil, fmt.Errorf("%s: %w", o.File, err)
@@ -95,7 +95,7 @@ func (z *zone) single() error {
 		records = dns.Dedup(records, nil)
 		alias := func(r dns.RR) bool { return r.Header().Rrtype == dns.TypeCNAME }
 		if len(records) > 1 && slices.ContainsFunc(records, alias) { // RFC 2181, section 10.1: beside an alias there is nothing
-			return fmt.Errorf("%s is an alias and has other records, too", name)
+			return fmt.Errorf("%s has both a CNAME and other records", name)
 		}
 		z.names[name] = records
 	}
@@ -106,7 +106,7 @@ func (z *zone) add(record dns.RR) error {
 	h := record.Header()
 	h.Name = strings.ToLower(h.Name)
 	if h.Class != dns.ClassINET || !dns.IsSubDomain(z.origin, h.Name) {
-		return fmt.Errorf("record %q is not of the zone %s", record, z.origin)
+		return fmt.Errorf("record %q is outside the zone %s", record, z.origin)
 	}
 	z.names[h.Name] = append(z.names[h.Name], record)
 	for name := h.Name; name != z.origin; {

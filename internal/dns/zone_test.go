@@ -139,11 +139,11 @@ func TestApply(t *testing.T) {
 func TestZoneRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		"@ A 192.0.2.300\n":           "bad A A",
-		"else.example. A 192.0.2.1\n": "is not of the zone",
-		"a CNAME b\na A 192.0.2.1\n":  "is an alias and has other records",
-		"a A 192.0.2.1\na CNAME b\n":  "is an alias and has other records",
+		"else.example. A 192.0.2.1\n": "is outside the zone",
+		"a CNAME b\na A 192.0.2.1\n":  "has both a CNAME and other records",
+		"a A 192.0.2.1\na CNAME b\n":  "has both a CNAME and other records",
 		"$INCLUDE /etc/passwd\n":      "$INCLUDE directive not allowed",
-		"@ CH TXT chaos\n":            "is not of the zone",
+		"@ CH TXT chaos\n":            "is outside the zone",
 	} {
 		path := filepath.Join(t.TempDir(), "zone")
 		writeFile(t, path, text)
@@ -154,9 +154,9 @@ func TestZoneRefuses(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "zone")
 	writeFile(t, path, "@ A 192.0.2.1\n")
 	for want, list := range map[string][]Zone{
-		"no such file":   {{Name: "a.example", File: path + "x"}},
-		"is no domain":   {{Name: "", File: path}},
-		"is there twice": {{Name: "a.example", File: path}, {Name: "A.example.", File: path}},
+		"no such file":          {{Name: "a.example", File: path + "x"}},
+		"is not a valid domain": {{Name: "", File: path}},
+		"is defined twice":      {{Name: "a.example", File: path}, {Name: "A.example.", File: path}},
 	} {
 		if _, err := readZones(list); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

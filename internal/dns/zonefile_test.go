@@ -13,7 +13,7 @@ func TestZoneFilesAsTheyCome(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "corp.zone")
 	for text, want := range map[string]string{
 		"\uFEFFwww CNAME mail\nmail A 192.0.2.1\nwww CNAME mail\nmail A 192.0.2.1\n": "",
-		"www CNAME mail\nwww CNAME other\n":                                          "www.corp.example. is an alias and has other records, too",
+		"www CNAME mail\nwww CNAME other\n":                                          "www.corp.example. has both a CNAME and other records",
 		"; nothing\n":                                                                "corp.zone has no record",
 		"":                                                                           "corp.zone has no record",
 	} {

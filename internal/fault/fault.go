@@ -13,7 +13,7 @@ import (
 type Error struct{ Panic any }
 
 // Error says what went wrong, without the stack.
-func (e *Error) Error() string { return fmt.Sprintf("the program has a fault: %v", e.Panic) }
+func (e *Error) Error() string { return fmt.Sprintf("internal error: %v", e.Panic) }
 
 // Caught puts a panic on record, with its stack, and returns it as an error; nil where
 // there was none. A deferred function calls it with what recover says. at names the
@@ -23,7 +23,7 @@ func Caught(log *slog.Logger, at string, panicked any) error {
 		return nil
 	}
 	p := elsewhere(panicked)
-	log.Error("the program has a fault: please report it", "at", at, "panic", fmt.Sprint(p.value), "stack", string(p.stack))
+	log.Error("internal error: please report this bug as described in CONTRIBUTING.md", "at", at, "panic", fmt.Sprint(p.value), "stack", string(p.stack))
 	return &Error{p.value}
 }
 

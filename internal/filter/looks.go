@@ -254,7 +254,7 @@ func (x *look) close() {
 }
 
 // errEnough: the filter does not want the rest.
-var errEnough = errors.New("the filter has seen enough")
+var errEnough = errors.New("the filter needs no more content")
 
 // counted writes to a look until that has failed.
 type counted struct {

@@ -34,12 +34,12 @@ func NewMeters(m metric.Meter) (*Meters, error) {
 	x := &Meters{}
 	var errs [3]error
 	x.answers, errs[0] = m.Int64Counter("quorumta_filter_answers",
-		metric.WithDescription("What filters said of messages: none, reject, defer, discard, hold, too_large (not shown), error; and recipient_refused; by filter, outcome"))
+		metric.WithDescription("Filter results: none, reject, defer, discard, hold, too_large (not scanned), error or recipient_refused; by filter, outcome"))
 	x.took, errs[1] = m.Float64Histogram("quorumta_filter_duration_seconds", metric.WithUnit("s"),
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300),
-		metric.WithDescription("Histogram: how long a client waits for a filter once its message is here; by filter"))
+		metric.WithDescription("Histogram: time that a client waits for a filter after sending its message; by filter"))
 	_, errs[2] = m.Int64ObservableGauge("quorumta_filter_away",
-		metric.WithDescription("1 for a server that is out of service, and gets no mail; by filter, server"), metric.WithInt64Callback(x.observe))
+		metric.WithDescription("1 while a filter server is unavailable and is being skipped; by filter, server"), metric.WithInt64Callback(x.observe))
 	return x, errors.Join(errs[:]...)
 }
 

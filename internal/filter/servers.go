@@ -194,7 +194,7 @@ func (x *server) lost(why error, away bool) {
 	}
 	x.dead = true
 	x.relapses++
-	x.of.o.Log.Warn("filter away", "filter", x.of.o.Name, "server", x.address, "error", why)
+	x.of.o.Log.Warn("filter server is unavailable", "filter", x.of.o.Name, "server", x.address, "error", why)
 	go x.revive(x.relapses)
 }
 
@@ -216,7 +216,7 @@ func (x *server) revive(relapses int) {
 		}
 		x.mu.Unlock()
 		if err == nil {
-			x.of.o.Log.Info("filter back", "filter", x.of.o.Name, "server", x.address)
+			x.of.o.Log.Info("filter server has recovered", "filter", x.of.o.Name, "server", x.address)
 		}
 		if err == nil || unwanted {
 			return
@@ -241,9 +241,9 @@ func (x *server) ping() error {
 
 var (
 	// ErrAway is wrapped by the error of a filter none of whose servers is there.
-	ErrAway = errors.New("no server answers")
+	ErrAway = errors.New("no server is available")
 	// ErrRefused is wrapped where a server does not take a message, as none like it will.
-	ErrRefused = errors.New("it does not take the message")
+	ErrRefused = errors.New("cannot scan the message")
 	// errNonsense is wrapped where a server says what its protocol does not know.
-	errNonsense = errors.New("its answer is not understood")
+	errNonsense = errors.New("invalid response")
 )

@@ -46,7 +46,7 @@ func New(s Settings) (*Table, []Fault) {
 	}
 	var b builder
 	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
-		b.fault("use", fmt.Sprintf("%q is no choice here", s.Use), "write all, general or none")
+		b.fault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
 	}
 	for i := range base.Providers {
 		base.Providers[i].Off = s.Use == "general" || s.Use == "none"
@@ -73,7 +73,7 @@ func (b *builder) fault(path, what, hint string) {
 func (b *builder) checkName(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		b.fault(path, "name is missing", "quorumta site known prints the names of the table")
+		b.fault(path, "name is missing", "run quorumta site known to list the built-in names")
 	case seen[name]:
 		b.fault(path+".name", "the name "+name+" is used twice", "")
 	}
@@ -92,10 +92,10 @@ func (b *builder) addProviders(base, changes []Provider) {
 		path := fmt.Sprintf("providers[%d]", i)
 		b.checkName(path, p.Name, seen)
 		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
-			b.fault(path+".name", fmt.Sprintf("%q cannot be the name of a provider", p.Name), "use small letters, digits and hyphens, and not the word "+Others)
+			b.fault(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
 		}
 		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo) < 0 {
-			b.fault(path, "a limit is a number above 0", "")
+			b.fault(path, "limits must be greater than 0", "")
 		}
 		p.Hosts = b.domains(path+".hosts", p.Hosts)
 		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })
@@ -103,7 +103,7 @@ func (b *builder) addProviders(base, changes []Provider) {
 		case at >= 0:
 			base[at] = base[at].changed(p)
 		case len(p.Hosts) == 0:
-			b.fault(path, "the table has no provider "+p.Name+", and a new one needs hosts", "write hosts: [mx.big.example], or a name that quorumta site known prints")
+			b.fault(path, "unknown provider "+p.Name+"; a new provider requires hosts", "add hosts: [mx.big.example], or use a name listed by quorumta site known")
 		default:
 			b.table.providers = append(b.table.providers, p)
 		}
@@ -116,7 +116,7 @@ func (b *builder) domains(path string, names []string) (domains []string) {
 	for i, name := range names {
 		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
 		if _, err := mail.ParseAddress("a@" + domain); err != nil {
-			b.fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "write big.example: the names below it count too")
+			b.fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
 		}
 		domains = append(domains, domain)
 	}
@@ -147,7 +147,7 @@ func (b *builder) addRows(base, changes []Row) {
 		case at >= 0:
 			base[at], paths[r.Name] = base[at].changed(r), path
 		case r.Match == "" || r.Means == "":
-			b.fault(path, "the table has no row "+r.Name+", and a new one needs match and means", "quorumta site known prints the names of the table")
+			b.fault(path, "unknown reply rule "+r.Name+"; a new rule requires match and means", "run quorumta site known to list the built-in names")
 		default:
 			b.addRow(path, r)
 		}
@@ -196,7 +196,7 @@ func (b *builder) addRow(path string, r Row) {
 // choice notes a value that is given, and is none of those allowed.
 func (b *builder) choice(path, value string, allowed []string) {
 	if value != "" && !slices.Contains(allowed, value) {
-		b.fault(path, fmt.Sprintf("%q is no choice here", value), "write one of "+strings.Join(allowed, ", "))
+		b.fault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
 	}
 }
 
@@ -207,7 +207,7 @@ func (b *builder) pattern(path, expression string) *regexp.Regexp {
 	}
 	p, err := regexp.Compile("(?i)" + expression)
 	if err != nil {
-		b.fault(path, fmt.Sprintf("%q is no pattern of replies", expression), `write a regular expression, as '^421 .*too many'`)
+		b.fault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
 	}
 	return p
 }

@@ -79,37 +79,37 @@ providers:
 # wrong, or too mild. A row that pauses or slows a provider begins with a code that its
 # customers cannot choose: they can write texts of their own.
 replies:
-  - {name: gmail-customer-rule, provider: gmail, match: '\bgcdp\b', means: policy, note: A rule of the recipient's company refuses the message.}
+  - {name: gmail-customer-rule, provider: gmail, match: '\bgcdp\b', means: policy, note: The recipient's organization has a rule that rejects the message.}
   - name: gmail-domain-rate
     provider: gmail
     match: '^4.. 4\.7\.(0|28) '
     also: '(rate|amount|quota).*(dkim|spf|url|sending) domain|same message-id'
     means: too_fast
     do: wait
-    note: One domain sends too much. The mail of other senders goes on.
+    note: One sender domain exceeds its rate limit. Other senders are not affected.
   - name: gmail-address-rate
     provider: gmail
     match: '^(4.. 4\.7\.28 |4.. 4\.7\.0 .*unusual rate|5.. 5\.7\.28 )'
     means: too_fast
     do: pause
-    note: Our address sends more than Gmail expects of it.
+    note: The source IP address is sending more mail than Gmail expects.
   - name: gmail-address-reputation
     provider: gmail
     match: '^4.. 4\.7\.0 .*reputation of the sending ip'
     means: reputation
-    note: Gmail distrusts our address.
+    note: The source IP address has a poor reputation at Gmail.
   - name: gmail-domain-reputation
     provider: gmail
     match: 'reputation of the sending domain'
     means: reputation
     do: wait
-    note: Gmail distrusts one sender. The mail of others goes on.
+    note: One sender has a poor reputation at Gmail. Other senders are not affected.
   - name: gmail-requirements
     provider: gmail
     match: '^... .\.7\.(2[3-79]|3\d|40) |nature of the content|tls required|not in whitelist'
     means: policy
     do: wait
-    note: SPF, DKIM, DMARC, PTR, TLS or the content fall short. Less speed does not help.
+    note: The message fails an SPF, DKIM, DMARC, PTR, TLS or content requirement. Slowing down does not help.
   - {name: gmail-trouble, provider: gmail, match: '^4.*temporary system problem', means: trouble}
   - {name: gmail-busy, provider: gmail, match: '^421 4\.4\.5 ', means: busy}
 
@@ -119,54 +119,54 @@ replies:
     unless: 'number of connections'
     means: too_fast
     do: pause
-    note: Our address has used up what its reputation allows.
+    note: The source IP address has reached the rate limit for its reputation.
   - {name: microsoft-connections, provider: microsoft, match: '^4.. (4\.7\.6\d\d .*number of connections|rp-003)', means: too_many_connections}
   - name: microsoft-server-busy
     provider: microsoft
     match: '^4.. 4\.7\.5\d\d '
     means: too_fast
-    note: The text says busy, but Microsoft holds back an address that sends more than before.
+    note: The reply says busy, but Microsoft is throttling an IP address whose volume has increased.
   - name: microsoft-listed
     provider: microsoft
     match: '^5.. (5\.7\.(6[0-4]\d|511) |(sc|ou|dy)-00\d)|^5.. 5\.7\.1 unfortunately, messages from'
     means: listed
-    note: Our address or its network is on Microsoft's own list.
+    note: The source IP address or its network is on Microsoft's blocklist.
   - {name: microsoft-distrust, provider: microsoft, match: '^5.. 5\.7\.(50[1-3]|7[0-4]\d) ', means: reputation, do: give_up}
   - name: microsoft-no-recipient
     provider: microsoft
     match: '^5.. (5\.4\.1 .*recipient address rejected|5\.5\.0 .*mailbox unavailable)'
     means: no_such_address
-    note: The address is not in the directory, although the code says something else.
+    note: The recipient is not in the directory, although the status code suggests another cause.
 
   - name: yahoo-blocked
     provider: yahoo
     match: '^4.. \S+ \[tss?0[39]\]'
     means: reputation
     do: pause
-    note: Yahoo takes nothing from our address for a long time.
-  - {name: yahoo-refused, provider: yahoo, match: '^5.. \S+ \[(tss?\d+|bl\d+)\]', means: listed, note: Yahoo has blocked our address.}
+    note: Yahoo is deferring all mail from the source IP address for an extended period.
+  - {name: yahoo-refused, provider: yahoo, match: '^5.. \S+ \[(tss?\d+|bl\d+)\]', means: listed, note: Yahoo has blocked the source IP address.}
   - name: yahoo-volume
     provider: yahoo
     match: '^4.. \S+ \[(ip)?tss?\d+\]'
     means: too_fast
     do: pause
-    note: More mail or more complaints than Yahoo expects of our address.
+    note: The source IP address has a higher volume or more complaints than Yahoo expects.
 
   - {name: apple-volume, provider: apple, match: '^4.. 4\.7\.1 .*excessive volume', means: too_fast}
-  - {name: apple-filter, provider: apple, match: '\[(cs|hm|bs)\d+\]', means: policy, note: Apple's filter refuses the content or the sender.}
+  - {name: apple-filter, provider: apple, match: '\[(cs|hm|bs)\d+\]', means: policy, note: Apple's filter rejected the content or the sender.}
 
   - name: gmx-temporary-block
     provider: gmx
     match: '^421 .*policy (violations|restrictions)'
     means: reputation
-    note: Our address is held back, often for too many unknown recipients.
+    note: The source IP address is temporarily blocked, often for sending to too many unknown recipients.
   - {name: gmx-no-recipient, provider: gmx, match: '^550 .*mailbox unavailable', unless: 'policy|dns|spf|listed', means: no_such_address}
 
   - {name: orange-connections, provider: orange, match: '^4.*\bofr\d*_104\b', means: too_many_connections}
   - {name: orange-session, provider: orange, match: '^4.*\bofr\d*_109\b', means: too_many_messages}
-  - {name: orange-later, provider: orange, match: '^4.*\bofr\d*_(105|99\d)\b', means: too_fast, note: 'Orange holds our address back, often for hours.'}
+  - {name: orange-later, provider: orange, match: '^4.*\bofr\d*_(105|99\d)\b', means: too_fast, note: 'Orange is throttling the source IP address, often for hours.'}
   - {name: orange-listed, provider: orange, match: '\bofr\d*_10[1-3]\b', means: listed}
-  - {name: orange-policy, provider: orange, match: '\bofr\d*_(107|20\d|5\d\d)\b', means: policy, note: 'PTR, EHLO, authentication or content.'}
+  - {name: orange-policy, provider: orange, match: '\bofr\d*_(107|20\d|5\d\d)\b', means: policy, note: 'The message failed a PTR, EHLO, authentication or content check.'}
 
   - {name: mimecast-greylist, provider: mimecast, match: '^451 .*internal resources? temporarily unavailable', means: greylisted, do: wait}
   - {name: mimecast-load, provider: mimecast, match: '^421 .*unable to process connection', means: busy}
@@ -177,8 +177,8 @@ replies:
     provider: barracuda
     match: '^550 permanent failure.*blocked\)'
     means: policy
-    note: A rule of the recipient's company, or Barracuda's filter.
-  - {name: barracuda-no-recipient, provider: barracuda, match: '^550 permanent failure.*:550 5\.(1\.10?|4\.1) ', means: no_such_address, note: Passed on from the customer's server.}
+    note: The message was rejected by Barracuda's filter or by a rule of the recipient's organization.
+  - {name: barracuda-no-recipient, provider: barracuda, match: '^550 permanent failure.*:550 5\.(1\.10?|4\.1) ', means: no_such_address, note: Barracuda is relaying the reply of its customer's server.}
   - {name: barracuda-busy, provider: barracuda, match: '^4.. server too busy', means: busy}
 
   # Any host. First come replies about one recipient or one message: they must not slow a site.
@@ -191,12 +191,12 @@ replies:
   - {name: sender-address, match: '^... .\.1\.[78] |^5.*sender( address)? (rejected|blocked|denied|verify)', unless: 'blocked using|listed', means: policy}
   - {name: bad-address, match: '^5.. 5\.(1\.([1-36]|10)|2\.1) ', means: no_such_address}
   - {name: content, match: '^... (.\.6\.\d+|.\.2\.3|5\.3\.4) ', means: policy}
-  - {name: no-reverse-dns, match: '\(dns:nr\)', means: policy, note: Our address has no PTR record.}
+  - {name: no-reverse-dns, match: '\(dns:nr\)', means: policy, note: The source IP address has no PTR record.}
   - name: address-trouble
     match: '^4.. 4\.[12]\.\d+ '
     unless: '^4.. 4\.1\.0 .*rate limit'
     means: trouble
-    note: Something is wrong with one address for now.
+    note: One mail address has a temporary problem.
 
   - name: rate
     match: '^4.*(too (fast|quick|frequent)|too much mail|rate.?limit|\brates?\b.{0,30}(limit|exceed|unusual|high)|(unusual|high|sending|message|connection|submission|exceed\w*).{0,20}\brate\b|throttl|slow down|(per|an|each|this|last) (second|minute|hour|day)\b|(unexpected|unusual|high|excessive) (volume|number|amount)|\[tss?\d+\])'
@@ -218,11 +218,11 @@ replies:
     match: '\b(dbl|surbl|uribl)\b|(domain|sender address|url|uri)\b.{0,40}(bl[ao]ck.?listed|blocked using)'
     means: listed
     do: retry
-    note: A domain in the message is listed. Another address does not help.
+    note: A domain in the message is on a blocklist. Changing the source IP address does not help.
   - name: address-listed
     match: 'spamhaus|spamcop|abusix|cloudmark|sorbs|uceprotect|barracuda ?(central|reputation)|barracudanetworks\.com/reputation|mail-abuse\.com|(ipcheck|support|prs)\.proofpoint\.com|\b(dnsbl|rbl)\b|(blocked|listed|deferred) using|\b(ip|host|network|server)\b.{0,80}\b(bl[ao]ck.?list|banned)'
     means: listed
-    note: Our address is on a block list.
+    note: The source IP address is on a blocklist.
 
   - {name: closing-for-now, match: '^421 4\.7\.\d+ .*later', means: too_fast}
   - {name: policy-later, match: '^4.. 4\.7\.\d+ .*later', means: later}

@@ -43,20 +43,20 @@ var Meanings = []struct {
 	Do   Action
 	Text string
 }{
-	{TooFast, Slow, "we send too much in a time"},
-	{"too_many_connections", FewerConnections, "we have too many connections open"},
-	{"too_many_messages", NewConnection, "one connection has carried too many messages"},
-	{"too_many_recipients", Retry, "one message has too many recipients"},
+	{TooFast, Slow, "the sending rate is too high"},
+	{"too_many_connections", FewerConnections, "too many connections are open"},
+	{"too_many_messages", NewConnection, "too many messages were sent on one connection"},
+	{"too_many_recipients", Retry, "the message has too many recipients"},
 	{"busy", FewerOrNextHost, "the host is overloaded"},
-	{"greylisted", Retry, "the host wants to see a second attempt"},
-	{"later", Wait, "the host wants the message later, and gives no reason"},
-	{"trouble", Retry, "the host has a fault of its own"},
-	{Reputation, Slow, "the host distrusts our address or the sender's domain"},
-	{Listed, OtherAddress, "our address or a domain is on a block list"},
-	{Policy, Retry, "the message breaks a rule: authentication, DNS, TLS, content, size, or a rule of the recipient"},
-	{"mailbox_busy", Retry, "this recipient gets too much mail"},
-	{"mailbox_full", Retry, "this recipient has no room"},
-	{"no_such_address", Suppress, "this recipient does not exist, or is closed"},
+	{"greylisted", Retry, "the host is greylisting the message"},
+	{"later", Wait, "the host deferred the message without giving a reason"},
+	{"trouble", Retry, "the host has an internal error"},
+	{Reputation, Slow, "the source IP address or the sender's domain has a poor reputation"},
+	{Listed, OtherAddress, "the source IP address or a domain is on a blocklist"},
+	{Policy, Retry, "the message violates a policy on authentication, DNS, TLS, content or size, or a recipient's own rule"},
+	{"mailbox_busy", Retry, "the recipient is receiving too much mail"},
+	{"mailbox_full", Retry, "the recipient's mailbox is full"},
+	{"no_such_address", Suppress, "the recipient does not exist or is disabled"},
 }
 
 // Actions are all actions.
@@ -64,16 +64,16 @@ var Actions = []struct {
 	Name Action
 	Text string
 }{
-	{Retry, "the next host is tried, then the retry rules decide"},
-	{Wait, "the retry rules decide; no other host is tried"},
-	{NewConnection, "the message goes over a new connection at once"},
-	{FewerConnections, "the site gets fewer connections, and the message goes over one of the others; a provider's limits are halved"},
-	{FewerOrNextHost, "the site gets fewer connections; if it has only one, the next host is tried, then the site rests"},
-	{Slow, "the site rests at this node for 5 s, 10 s, … up to 5 min, until it takes a message; a provider's limits are halved"},
-	{Pause, "as `slow`, and all nodes send the site nothing for 10 min"},
-	{OtherAddress, "as `retry`, and for an hour the site's mail leaves from the other addresses of the pool"},
-	{GiveUp, "the recipient fails; after a 4yz reply as `retry`"},
-	{Suppress, "as `give_up`, and `api.suppress` remembers the recipient"},
+	{Retry, "try the next host, then follow the retry rules"},
+	{Wait, "follow the retry rules without trying another host"},
+	{NewConnection, "resend immediately on a new connection"},
+	{FewerConnections, "reduce the site's connections and resend on a remaining one; halve a provider's limits"},
+	{FewerOrNextHost, "reduce the site's connections; if only one is left, try the next host and then back off"},
+	{Slow, "back off on this node for 5 s, 10 s, … up to 5 min, until the site accepts a message; halve a provider's limits"},
+	{Pause, "like `slow`, and pause delivery to the site on all nodes for 10 min"},
+	{OtherAddress, "like `retry`, and use the pool's other source addresses for this site for an hour"},
+	{GiveUp, "bounce the recipient; after a 4xx reply, like `retry`"},
+	{Suppress, "like `give_up`, and suppress the recipient if `api.suppress` is set"},
 }
 
 // after is what an action comes to after a reply. The code of the reply alone decides whether

@@ -48,13 +48,13 @@ func (c *Command) Check(ctx context.Context, a Attempt) (Answer, error) {
 // prints is for nobody: the password may be in it.
 func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	if strings.ContainsAny(a.Password, "\r\n") {
-		return Answer{Why: "a password with a line end cannot be handed to a command"}, nil
+		return Answer{Why: "a password that contains a line break cannot be passed to a command"}, nil
 	}
 	select {
 	case c.places <- struct{}{}:
 		defer func() { <-c.places }()
 	case <-ctx.Done():
-		return Answer{}, fmt.Errorf("%s: too many wait for the command", c.line[0])
+		return Answer{}, fmt.Errorf("%s: too many logins are waiting for the command", c.line[0])
 	}
 	cmd := &exec.Cmd{Path: c.line[0], Args: c.line, Dir: "/", WaitDelay: grace}
 	cmd.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin"}
@@ -68,7 +68,7 @@ func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	stop := context.AfterFunc(ctx, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	err := cmd.Wait()
 	if !stop() {
-		return Answer{}, fmt.Errorf("%s: it does not end in time", c.line[0])
+		return Answer{}, fmt.Errorf("%s: command timed out", c.line[0])
 	}
 	var exit *exec.ExitError
 	switch {
@@ -77,5 +77,5 @@ func (c *Command) verify(ctx context.Context, a Attempt) (Answer, error) {
 	case errors.As(err, &exit) && exit.ExitCode() == 1:
 		return Answer{}, nil
 	}
-	return Answer{}, fmt.Errorf("%s: %w; 0 means that login and password fit, 1 that they do not", c.line[0], err)
+	return Answer{}, fmt.Errorf("%s: %w; the command must exit with 0 to accept the password or 1 to reject it", c.line[0], err)
 }

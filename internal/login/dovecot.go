@@ -71,7 +71,7 @@ func (d *Dovecot) verify(ctx context.Context, a Attempt) (Answer, error) {
 		case err == nil:
 			return parseReply(fields, a)
 		case ctx.Err() != nil:
-			return Answer{}, fmt.Errorf("%s: no answer in time", c.server)
+			return Answer{}, fmt.Errorf("%s: timed out waiting for a response", c.server)
 		case again:
 			return Answer{}, fmt.Errorf("%s: %w", c.server, err)
 		}
@@ -87,7 +87,7 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	select {
 	case l = <-d.turn:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s: no connection in time", strings.Join(d.servers, " "))
+		return nil, fmt.Errorf("%s: connection timed out", strings.Join(d.servers, " "))
 	}
 	defer func() { d.turn <- l }()
 	if l.conn != nil && !l.conn.ended() {
@@ -136,17 +136,17 @@ func parseReply(fields []string, a Attempt) (Answer, error) {
 	}
 	switch code := said["code"]; {
 	case fields[0] == "OK" && has("nologin") && !has("proxy", "proxy_maybe", "host"): // with these it has another meaning
-		return Answer{Why: "the account may not log in" + why}, nil
+		return Answer{Why: "login is disabled for the account" + why}, nil
 	case fields[0] == "OK" && said["user"] != "":
 		return Answer{Login: said["user"]}, nil // it may have added a domain
 	case fields[0] == "OK":
 		return Answer{Login: a.Login}, nil
 	case fields[0] != "FAIL":
-		return Answer{}, fmt.Errorf("it asks for more than a password: %s", fields[0])
+		return Answer{}, fmt.Errorf("Dovecot requested more than a password: %s", fields[0])
 	case has("temp") || code == "temp_fail":
-		return Answer{}, errors.New("it cannot tell now: its log says why" + why)
+		return Answer{}, errors.New("temporary failure in Dovecot (see its log)" + why)
 	case strings.HasPrefix(code, "mech_"):
-		return Answer{}, fmt.Errorf("it takes no PLAIN (%s): see auth_mechanisms and disable_plaintext_auth", code)
+		return Answer{}, fmt.Errorf("Dovecot refused the PLAIN mechanism (%s); check auth_mechanisms and disable_plaintext_auth", code)
 	case has("user_disabled") || code == "user_disabled":
 		return Answer{Why: "the account is disabled" + why}, nil
 	case has("pass_expired") || code == "pass_expired":

@@ -18,7 +18,7 @@ import (
 var (
 	errClosed = errors.New("the connection is closed")
 	// errEnded says that the other side has ended the connection.
-	errEnded = errors.New("the connection ended before the answer")
+	errEnded = errors.New("the connection closed before Dovecot responded")
 )
 
 // mostLine is the longest line that is read, in bytes.
@@ -63,7 +63,7 @@ func greet(ctx context.Context, server string) (*dovecotConn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	err = c.handshake()
 	if !stop() && err == nil || ctx.Err() != nil {
-		err = errors.New("it does not greet in time")
+		err = errors.New("timed out waiting for Dovecot's greeting")
 	}
 	if err != nil {
 		_ = conn.Close()
@@ -83,11 +83,11 @@ func (c *dovecotConn) handshake() error {
 		fields := strings.Split(c.lines.Text(), "\t")
 		switch {
 		case fields[0] == "VERSION" && (len(fields) < 2 || fields[1] != "1"):
-			return fmt.Errorf("it speaks version %s of Dovecot's protocol; 1 is known", strings.Join(fields[1:], "."))
+			return fmt.Errorf("unsupported Dovecot protocol version %s (expected 1)", strings.Join(fields[1:], "."))
 		case fields[0] == "MECH" && slices.Contains(fields[1:], "PLAIN"):
 			plain = true
 		case fields[0] == "DONE" && !plain:
-			return errors.New("Dovecot offers no PLAIN: add it to auth_mechanisms")
+			return errors.New("Dovecot does not offer PLAIN; add it to auth_mechanisms")
 		case fields[0] == "DONE":
 			return nil
 		}
@@ -95,7 +95,7 @@ func (c *dovecotConn) handshake() error {
 	if err := c.lines.Err(); err != nil {
 		return err
 	}
-	return fmt.Errorf("it is no auth socket for clients, as unix_listener auth-client makes it: %w", io.ErrUnexpectedEOF)
+	return fmt.Errorf("not a Dovecot client authentication socket (use unix_listener auth-client): %w", io.ErrUnexpectedEOF)
 }
 
 // read hands answers to those who have asked, until the connection ends.

@@ -27,7 +27,7 @@ func (l *LDAP) Close() error { return l.source.Close() }
 func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
 	entry, err := l.entry(ctx, a.Login)
 	if err != nil || entry == "" {
-		return Answer{Why: "the directory has no such login"}, err
+		return Answer{Why: "user not found in the directory"}, err
 	}
 	fits, err := l.source.Fits(ctx, entry, a.Password)
 	if err != nil || !fits {
@@ -53,7 +53,7 @@ func (l *LDAP) entry(ctx context.Context, login string) (string, error) {
 	case err != nil || len(names) == 0:
 		return "", err
 	case len(names) > 1:
-		return "", fmt.Errorf("the filter finds %d entries for one login: make it narrower", len(names))
+		return "", fmt.Errorf("the LDAP filter matches %d entries for one login; make it more specific", len(names))
 	}
 	return names[0], nil
 }

@@ -89,7 +89,7 @@ type Logins struct {
 // New makes logins without sources: nobody can tell anything until Set.
 func New(log *slog.Logger, meter metric.Meter) (*Logins, error) {
 	attempts, err := meter.Int64Counter("quorumta_login_attempts",
-		metric.WithDescription("Passwords that clients gave: accepted, refused, error (no back end could tell); by login, result"))
+		metric.WithDescription("Authentication attempts: accepted, refused or error (backend unavailable); by login, result"))
 	l := &Logins{log: log, attempts: attempts}
 	l.Set(nil)
 	return l, err
@@ -125,7 +125,7 @@ type said struct {
 // its answer nobody is refused: that is an error.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !Possible(name, password) {
-		l.logResult(ctx, said{Answer: Answer{Why: "such a name or password cannot be"}}, client, name)
+		l.logResult(ctx, said{Answer: Answer{Why: "malformed user name or password"}}, client, name)
 		return "", nil
 	}
 	a := Attempt{Login: mail.CleanLogin(name), Password: password, Client: client}
@@ -156,7 +156,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 			slow := sources[next-1]
 			slow.failed.Store(time.Now().UnixNano())
 			if slow.news() {
-				l.log.WarnContext(ctx, "a login's server is slow: the next one is asked as well. See that it runs and can be reached", "by", slow.Name, "took", patience)
+				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name, "took", patience)
 			}
 		}
 	}
@@ -168,7 +168,7 @@ type Certificate struct{}
 
 // Check implements BackEnd.
 func (Certificate) Check(context.Context, Attempt) (Answer, error) {
-	return Answer{Why: "it takes certificates alone"}, nil
+	return Answer{Why: "the backend accepts only client certificates"}, nil
 }
 
 // Close implements BackEnd.
@@ -197,7 +197,7 @@ func (l *Logins) inTurn(names []string, now time.Time) (sources []*Source, errs 
 		s := all[name]
 		switch {
 		case s == nil:
-			errs = append(errs, fmt.Errorf("the configuration has no login %s: restart the node, if it is to do without", name))
+			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration but is still in use; restore it or restart the node", name))
 		case now.UnixNano()-s.failed.Load() < int64(avoided):
 			last = append(last, s)
 		default:
@@ -246,17 +246,17 @@ func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name 
 		count("error")
 		about = append(about, "took", x.took, "error", x.err)
 		if x.news() {
-			l.log.WarnContext(ctx, "nobody can tell whether passwords are right: clients are to try later. See that the login's server runs and can be reached", about...)
+			l.log.WarnContext(ctx, "cannot verify passwords, so clients get a temporary failure; check that the authentication backend is running and reachable", about...)
 			return
 		}
-		l.log.InfoContext(ctx, "login not checked: the client is to try later", about...)
+		l.log.InfoContext(ctx, "login not checked: returning a temporary failure", about...)
 	case x.Login != "":
 		count("accepted")
 		l.log.DebugContext(ctx, "login accepted", about...)
 	default:
 		count("refused")
 		if x.Why == "" {
-			x.Why = "name and password do not fit"
+			x.Why = "wrong user name or password"
 		}
 		l.log.InfoContext(ctx, "login refused", append(about, "reason", x.Why)...)
 	}
@@ -268,13 +268,13 @@ func (l *Logins) logResult(ctx context.Context, x said, client netip.Addr, name 
 func (l *Logins) MaySend(ctx context.Context, names []string, login string, a mail.Address) (bool, error) {
 	by := l.vouched.who(login, names)
 	if len(by) == 0 {
-		return false, fmt.Errorf("nobody knows any more who has let %s in: it has to log in again", login)
+		return false, fmt.Errorf("the record of which backend authenticated %s is no longer available; the client must log in again", login)
 	}
 	var errs []error
 	for _, x := range by {
 		s := (*l.sources.Load())[x.source]
 		if s == nil {
-			errs = append(errs, fmt.Errorf("the configuration has no login %s any more", x.source))
+			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration", x.source))
 			continue
 		}
 		may, err := s.allows(ctx, login, a, x)
@@ -282,7 +282,7 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 			return true, nil
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("login %s: who may send as %s: %w", x.source, a, err))
+			errs = append(errs, fmt.Errorf("login %s: look up the owners of %s: %w", x.source, a, err))
 		}
 	}
 	return false, errors.Join(errs...)

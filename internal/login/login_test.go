@@ -158,7 +158,7 @@ func TestOutagesAreNews(t *testing.T) {
 				try(2) // within ten minutes
 				time.Sleep(warnAgain)
 				try(4)
-				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "See that") {
+				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "check that") {
 					t.Errorf("%s", said)
 				}
 			})
@@ -359,17 +359,17 @@ func TestPasswords(t *testing.T) {
 		return answer.Login + answer.Why
 	}
 	for range 2 {
-		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash is of no known kind", "nobody": "no password is stored"} {
+		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored"} {
 			if got := check(login, "open sesame"); got != want {
 				t.Errorf("%s: %q", login, got)
 			}
 		}
 	}
-	if got := check("ann", "open sesam"); got != "the password is wrong" {
+	if got := check("ann", "open sesam"); got != "wrong password" {
 		t.Error(got)
 	}
 	stored["ann"] = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA="
-	if got := check("ann", "open sesame"); got != "the password is wrong" {
+	if got := check("ann", "open sesame"); got != "wrong password" {
 		t.Errorf("the old password counts after a change: %q", got)
 	}
 	if _, err := p.Check(t.Context(), Attempt{Login: "broken", Password: "x"}); err == nil {

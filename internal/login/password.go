@@ -52,7 +52,7 @@ func (p *Passwords) Close() error { return nil }
 func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 	text, err := p.o.Find(ctx, a.Login)
 	if err != nil {
-		return Answer{}, fmt.Errorf("find the password: %w", err)
+		return Answer{}, fmt.Errorf("look up the password: %w", err)
 	}
 	stored, unfit := hash.Parse(text, p.o.Plain)
 	if unfit != nil {
@@ -71,7 +71,7 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Answer, error) {
 		return Answer{}, err
 	}
 	if !fits {
-		return Answer{Why: "the password is wrong"}, nil
+		return Answer{Why: "wrong password"}, nil
 	}
 	p.o.Recent.add(key)
 	return p.known(ctx, a.Login, text)
@@ -100,7 +100,7 @@ func (p *Passwords) known(ctx context.Context, login, text string) (Answer, erro
 		return other == text, err
 	})
 	if err != nil {
-		return Answer{}, fmt.Errorf("find whose password it is: %w", err)
+		return Answer{}, fmt.Errorf("look up the account's other names: %w", err)
 	}
 	return x, nil
 }

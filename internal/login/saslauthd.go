@@ -48,22 +48,22 @@ func (s *Saslauthd) verify(ctx context.Context, a Attempt) (Answer, error) {
 	case s.places <- struct{}{}:
 		defer func() { <-s.places }()
 	case <-ctx.Done():
-		return Answer{}, fmt.Errorf("%s: too many wait for saslauthd", s.socket)
+		return Answer{}, fmt.Errorf("%s: too many logins are waiting for saslauthd", s.socket)
 	}
 	said, err := s.question(ctx, a)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return Answer{}, fmt.Errorf("%s: no answer in time", s.socket)
+		return Answer{}, fmt.Errorf("%s: timed out waiting for a response", s.socket)
 	case err != nil:
 		return Answer{}, fmt.Errorf("%s: %w", s.socket, err)
 	case strings.HasPrefix(said, "OK"):
 		return Answer{Login: a.Login}, nil
 	case strings.HasPrefix(said, "NO") && unable.MatchString(said):
-		return Answer{}, fmt.Errorf("%s: saslauthd cannot tell: %s", s.socket, strings.TrimSpace(said[2:]))
+		return Answer{}, fmt.Errorf("%s: temporary failure in saslauthd: %s", s.socket, strings.TrimSpace(said[2:]))
 	case strings.HasPrefix(said, "NO"):
 		return Answer{Why: strings.TrimSpace(said[2:])}, nil
 	}
-	return Answer{}, fmt.Errorf("%s: it is not saslauthd that answers", s.socket)
+	return Answer{}, fmt.Errorf("%s: unexpected response; check that this is saslauthd's socket", s.socket)
 }
 
 // question is a connection: four texts, each with its length before it, and one comes back.

@@ -9,7 +9,7 @@ import (
 )
 
 // errBusy says that more logins wait than can be served.
-var errBusy = errors.New("too many passwords wait to be checked")
+var errBusy = errors.New("too many password checks are pending")
 
 // Work bounds how much is hashed at once: a hash is made to take long, and strangers
 // choose how many they want.

@@ -187,7 +187,7 @@ func (t *Table) resting() error {
 	case t.failures < mostFailures:
 		return nil
 	case now.Before(t.until):
-		return fmt.Errorf("left alone after %d failures in a row, the last: %w", t.failures, t.why)
+		return fmt.Errorf("backing off after %d consecutive failures; last error: %w", t.failures, t.why)
 	}
 	t.until = now.Add(t.o.Timeout) // that one is the question
 	return nil

@@ -147,7 +147,7 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		if err := ask(); err == nil || !strings.Contains(err.Error(), "left alone after 5 failures in a row, the last: connection refused") || time.Since(began) > 0 {
+		if err := ask(); err == nil || !strings.Contains(err.Error(), "backing off after 5 consecutive failures; last error: connection refused") || time.Since(began) > 0 {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 		for time.Since(began) < 10*time.Minute {
@@ -168,7 +168,7 @@ func TestABrokenDirectoryIsLeftAlone(t *testing.T) {
 		}
 		b.set(Refused(errors.New("syntax error")))
 		for range 3 * mostFailures {
-			if err := ask(); err == nil || strings.Contains(err.Error(), "left alone") {
+			if err := ask(); err == nil || strings.Contains(err.Error(), "backing off") {
 				t.Errorf("refused: %v", err)
 			}
 		}

@@ -89,7 +89,7 @@ func (a Address) Literal() (netip.Addr, bool) {
 // error wraps ErrBadAddress; an address literal has no host name.
 func (a Address) HostName() (string, error) {
 	if _, ok := a.Literal(); ok || a.Domain == "" {
-		return "", bad("it has no domain name")
+		return "", bad("the domain name is missing")
 	}
 	if len(a.Domain) > 4*maxDomain { // a letter beyond ASCII has four octets at most
 		return "", bad("the domain is too long")
@@ -100,7 +100,7 @@ func (a Address) HostName() (string, error) {
 	profile := idna.New(idna.MapForLookup(), idna.StrictDomainName(false), idna.BidiRule())
 	name, err := profile.ToASCII(a.Domain)
 	if err != nil {
-		return "", bad("the domain is no international domain name")
+		return "", bad("the domain is not a valid internationalized domain name")
 	}
 	return name, nil
 }

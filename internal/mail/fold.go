@@ -63,15 +63,15 @@ func Misspelt(text string) string {
 	case inside == "":
 		return "it is empty"
 	case strings.ContainsAny(inside, ",;"):
-		return "it has a separator in it: each entry stands by itself"
+		return "it contains a comma or semicolon; list each entry separately"
 	case strings.ContainsAny(inside, "\"<>") || strings.HasPrefix(inside, "'") || strings.ContainsFunc(inside, func(r rune) bool {
 		return unicode.In(r, unicode.Pi, unicode.Pf) || r == '„' || r == '‚'
 	}):
-		return "it has quotation marks or brackets in it"
+		return "it contains quotation marks or angle brackets"
 	case strings.ContainsFunc(inside, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) }):
-		return "it has white space or characters in it that cannot be seen"
+		return "it contains whitespace or invisible characters"
 	case strings.Count(inside, "@") > 1:
-		return "it has more than one @"
+		return "it contains more than one @"
 	}
 	return ""
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrBadID is returned for a string that is not a message id.
-var ErrBadID = errors.New("not a message id: 20 characters of 0-9a-z without i, l, o, u are expected")
+var ErrBadID = errors.New("not a message id: expected 20 characters from 0-9 and a-z, excluding i, l, o and u")
 
 // NewMessageID makes the id of a message of the shard, drawn at the time now.
 func NewMessageID(now time.Time, shard uint16, random [5]byte) MessageID {

@@ -24,7 +24,7 @@ func bad(why string) error { return fmt.Errorf("%w: %s", ErrBadAddress, why) }
 // as its appendix C allows.
 func parseMailbox(s string) (Address, error) {
 	if !utf8.ValidString(s) {
-		return Address{}, bad("it is not UTF-8")
+		return Address{}, bad("it is not valid UTF-8")
 	}
 	if strings.ContainsFunc(s, unicode.IsControl) {
 		return Address{}, bad("it contains control characters")
@@ -39,10 +39,10 @@ func parseMailbox(s string) (Address, error) {
 	}
 	domain, ok := strings.CutPrefix(rest, "@")
 	if !ok {
-		return Address{}, bad("a @ and a domain are missing")
+		return Address{}, bad("the @ and domain are missing")
 	}
 	if len(local) > maxLocal {
-		return Address{}, bad("the part before the @ is longer than 1000 octets")
+		return Address{}, bad("the local part is longer than 1000 bytes")
 	}
 	domain, err = parseDomain(domain)
 	if err != nil {
@@ -58,7 +58,7 @@ func withoutRoute(s string) (string, error) {
 	}
 	route, mailbox, ok := strings.Cut(s, ":")
 	if !ok {
-		return "", bad("the part before the @ is missing")
+		return "", bad("the local part is missing")
 	}
 	for hop := range strings.SplitSeq(route, ",") {
 		domain, ok := strings.CutPrefix(hop, "@")
@@ -85,7 +85,7 @@ func cutLocal(s string) (local, rest string, err error) {
 	}
 	local, rest = s[:at], s[at:]
 	if local == "" || strings.ContainsFunc(local, func(r rune) bool { return r != '.' && !isAtext(r) }) {
-		return "", "", bad("the part before the @ needs quoting, or is missing")
+		return "", "", bad("the local part is missing or must be quoted")
 	}
 	return local, rest, nil
 }
@@ -101,7 +101,7 @@ func cutQuoted(s string) (local, rest string, err error) {
 			i++
 			b.WriteByte(s[i])
 		case c == '\\':
-			return "", "", bad("a backslash is followed by nothing it can quote")
+			return "", "", bad("a backslash is not followed by a valid character")
 		default:
 			b.WriteByte(c)
 		}
@@ -157,7 +157,7 @@ func parseDomain(s string) (string, error) {
 	}
 	s = strings.ToLower(s)
 	if len(s) > maxDomain {
-		return "", bad("the domain is longer than 255 octets")
+		return "", bad("the domain is longer than 255 bytes")
 	}
 	for label := range strings.SplitSeq(s, ".") {
 		if err := checkLabel(label); err != nil {
@@ -172,11 +172,11 @@ func checkLabel(label string) error {
 	case label == "":
 		return bad("the domain is missing or has an empty label")
 	case len(label) > maxLabel:
-		return bad("a label of the domain is longer than 63 octets")
+		return bad("a label of the domain is longer than 63 bytes")
 	case label[0] == '-' || label[len(label)-1] == '-':
 		return bad("a label of the domain begins or ends with a hyphen")
 	case strings.ContainsFunc(label, func(r rune) bool { return !isLabelRune(r) }):
-		return bad("the domain contains characters that no host name has")
+		return bad("the domain contains invalid characters")
 	}
 	return nil
 }
@@ -203,7 +203,7 @@ func parseLiteral(s string) (string, error) {
 	text, six := strings.CutPrefix(inside, tag)
 	ip, err := netip.ParseAddr(text)
 	if err != nil || ip.Zone() != "" || six != ip.Is6() {
-		return "", bad("the address literal holds no IP address")
+		return "", bad("the address literal is not a valid IP address")
 	}
 	if six {
 		return "[" + tag + ip.String() + "]", nil

@@ -10,7 +10,7 @@ import (
 
 // ErrBadXText is returned for a string that is not xtext, or that hides
 // control characters.
-var ErrBadXText = errors.New("not xtext: printable ASCII with +XX for the rest is expected")
+var ErrBadXText = errors.New("invalid xtext: expected printable ASCII, with other bytes encoded as +XX")
 
 const upperHex = "0123456789ABCDEF"
 

@@ -69,7 +69,7 @@ type conn struct {
 func (c *Client) Query(ctx context.Context, servers string, attributes []Attribute) (string, error) {
 	list := c.inTurn(strings.FieldsFunc(servers, func(r rune) bool { return r == ' ' || r == ',' }))
 	if len(list) == 0 {
-		return "", errors.New("no server is named")
+		return "", errors.New("no server address given")
 	}
 	var failures []error
 	for i, server := range list {
@@ -222,10 +222,10 @@ func (x *conn) readReply() (string, error) {
 	for left := mostAnswer; ; {
 		line, err := x.r.ReadSlice('\n')
 		if left -= len(line); left < 0 || errors.Is(err, bufio.ErrBufferFull) {
-			return "", errors.New("its answer is too long")
+			return "", errors.New("response is too long")
 		}
 		if errors.Is(err, io.EOF) {
-			return "", errors.New("it has closed the connection without an answer")
+			return "", errors.New("connection closed without a response")
 		}
 		if err != nil {
 			return "", err
@@ -235,7 +235,7 @@ func (x *conn) readReply() (string, error) {
 		case text == "" && there:
 			return action, nil
 		case text == "" || !ok:
-			return "", fmt.Errorf("%q is no answer: action=… is expected", text)
+			return "", fmt.Errorf("invalid response %q: expected action=…", text)
 		case strings.TrimSpace(name) == "action":
 			action, there = strings.TrimSpace(value), true
 		}
@@ -247,14 +247,14 @@ func (x *conn) readReply() (string, error) {
 func Address(server string) (network, address string, err error) {
 	if path, ok := strings.CutPrefix(server, "unix:"); ok || strings.HasPrefix(server, "/") {
 		if !strings.HasPrefix(path, "/") {
-			return "", "", fmt.Errorf("%q: the whole path of a socket is expected", server)
+			return "", "", fmt.Errorf("%q: the socket path must be absolute", server)
 		}
 		return "unix", path, nil
 	}
 	address = strings.TrimPrefix(server, "inet:")
 	host, port, err := net.SplitHostPort(address)
 	if err != nil || host == "" || port == "" {
-		return "", "", fmt.Errorf(`%q is no server: "127.0.0.1:10023" or "/run/service.sock" is expected`, server)
+		return "", "", fmt.Errorf(`invalid server address %q: use a form such as "127.0.0.1:10023" or "/run/service.sock"`, server)
 	}
 	return "tcp", address, nil
 }

@@ -151,7 +151,7 @@ func TestFailures(t *testing.T) {
 	other := serve(t, "tcp", "127.0.0.1:0")
 	c := New()
 	defer c.Close()
-	for sender, want := range map[string]string{"closes": "without an answer", "junk": `"hello" is no answer`, "long": "too long"} {
+	for sender, want := range map[string]string{"closes": "without a response", "junk": `invalid response "hello"`, "long": "too long"} {
 		if _, err := c.Query(t.Context(), s.Addr().String(), from(sender)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), s.Addr().String()) {
 			t.Errorf("%s: %v", sender, err)
 		}

@@ -63,14 +63,14 @@ func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 	f := &Files{most: MostFiles(), log: log, began: time.Now(), count: countFiles}
 	f.read.Store(-int64(freshness))
 	_, err := m.Float64ObservableGauge("quorumta_open_files_pressure", metric.WithUnit("1"),
-		metric.WithDescription("Open files and sockets as a share of the limit; clients are turned away above 0.75"),
+		metric.WithDescription("Open file descriptors as a fraction of the limit; new clients are rejected above 0.75"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			f.refresh()
 			o.Observe(float64(f.open.Load()) / float64(f.most))
 			return nil
 		}))
 	_, errMost := m.Int64ObservableGauge("quorumta_open_files_limit",
-		metric.WithDescription("How many files and sockets may be open"),
+		metric.WithDescription("Maximum number of open file descriptors"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(f.most)
 			return nil
@@ -138,9 +138,9 @@ func (f *Files) note(open int64) {
 	most := ForClients(f.most)
 	switch {
 	case open >= most && f.short.CompareAndSwap(false, true):
-		f.log.Warn("too many files and sockets are open: clients are turned away until there are fewer; raise LimitNOFILE in the node's unit, or ulimit -n, if this lasts",
+		f.log.Warn("running out of file descriptors, rejecting new clients; if this persists, raise LimitNOFILE in the systemd unit or ulimit -n",
 			"open", open, "limit", f.most)
 	case open < most-most/16 && f.short.CompareAndSwap(true, false):
-		f.log.Info("there are files for clients again", "open", open, "limit", f.most)
+		f.log.Info("file descriptor usage is back to normal, accepting new clients", "open", open, "limit", f.most)
 	}
 }

@@ -93,13 +93,13 @@ func New(o Options) (*Gauge, error) {
 
 func (g *Gauge) observe(m metric.Meter) error {
 	_, err := m.Float64ObservableGauge("quorumta_memory_pressure", metric.WithUnit("1"),
-		metric.WithDescription("Lasting memory as a share of the limit; clients are turned away above 0.9"),
+		metric.WithDescription("Live memory as a fraction of the limit; new clients are rejected above 0.9"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			o.Observe(g.Share())
 			return nil
 		}))
 	_, errLimit := m.Int64ObservableGauge("quorumta_memory_limit", metric.WithUnit("By"),
-		metric.WithDescription("The memory that the node is kept at, GOMEMLIMIT"),
+		metric.WithDescription("The Go memory limit (GOMEMLIMIT)"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(g.limit)
 			return nil
@@ -139,11 +139,11 @@ func (g *Gauge) refresh() {
 	case !was && share >= high:
 		g.short.Store(true)
 		g.collected.Store(now)
-		g.log.Warn("memory is short: clients are turned away until there is more; raise GOMEMLIMIT if this lasts",
+		g.log.Warn("running out of memory, rejecting new clients; if this persists, raise GOMEMLIMIT",
 			"used", used, "limit", g.limit)
 	case was && share < low:
 		g.short.Store(false)
-		g.log.Info("memory is no longer short", "used", used, "limit", g.limit)
+		g.log.Info("memory usage is back to normal, accepting new clients", "used", used, "limit", g.limit)
 	}
 }
 

@@ -34,7 +34,7 @@ func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a ans
 	case node == l.o.Node:
 		a, err = l.here(ctx, q)
 	case !alive:
-		return a, fmt.Errorf("what %s has refused, since it is gone", node)
+		return a, fmt.Errorf("rejections recorded by %s, which is down", node)
 	default:
 		a, err = call.Do[request, answer](ctx, l.o.Call, node, callFind, q)
 	}
@@ -42,7 +42,7 @@ func (l *Log) at(ctx context.Context, node string, alive bool, q request) (a ans
 	case errors.Is(err, call.ErrNoMethod):
 		return answer{Off: true}, nil
 	case err != nil:
-		return a, fmt.Errorf("what %s has refused: %w", node, err)
+		return a, fmt.Errorf("rejections recorded by %s: %w", node, err)
 	}
 	return a, nil
 }

@@ -131,7 +131,7 @@ func (l *Log) Run(ctx context.Context) error {
 	for turn := 1; ctx.Err() == nil; turn++ {
 		if err != nil && time.Since(warned) > time.Hour {
 			warned = time.Now()
-			l.o.Log.Warn("refusals cannot be kept: searches will not find them", "error", err)
+			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "error", err)
 		}
 		select {
 		case <-tick.C:
@@ -152,7 +152,7 @@ func (l *Log) write() (err error) {
 	l.lost = 0
 	l.mu.Unlock()
 	if lost > 0 {
-		l.o.Log.Warn("refusals came faster than the disk took them: searches will not find these", "count", lost)
+		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "count", lost)
 	}
 	if len(lines) > 0 {
 		err = l.files.write(lines, last)

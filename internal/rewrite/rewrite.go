@@ -198,13 +198,13 @@ func (r *Rule) apply(f *policy.AddressFacts, in Place, utf8 bool) (Step, bool, e
 		step.Address, err = ascii(step.Address)
 	}
 	if err != nil {
-		err = fmt.Errorf("its result %q: %w", policy.Plain(text), err)
+		err = fmt.Errorf("invalid result %q: %w", policy.Plain(text), err)
 	}
 	return step, true, err
 }
 
 // errNoDomain: addresses are never completed.
-var errNoDomain = errors.New("it has no domain")
+var errNoDomain = errors.New("the address has no domain")
 
 // parse reads a result. The local-part of an address is given to expressions
 // without its quotes, and is a local-part here whatever it has.
@@ -231,9 +231,9 @@ func parseWhole(text string) (mail.Address, *string, error) {
 	m.Name, m.Address = policy.Plain(m.Name), a.Local+"@"+a.Domain
 	switch {
 	case strings.ContainsFunc(m.Name, unicode.IsControl):
-		return a, nil, errors.New("its name has control characters")
+		return a, nil, errors.New("the display name contains control characters")
 	case len(m.String()) > maxWhole:
-		return a, nil, errors.New("it is too long for a line")
+		return a, nil, errors.New("the address is too long for a header line")
 	}
 	a, err = mail.ParseAddress(a.String())
 	return a, &m.Name, err
@@ -249,7 +249,7 @@ func ascii(a mail.Address) (mail.Address, error) {
 		return a, err
 	}
 	if a.Domain = domain; !a.ASCII() {
-		return a, errors.New("it needs SMTPUTF8, which the message was not sent with")
+		return a, errors.New("the address requires SMTPUTF8, but the message was sent without it")
 	}
 	return a, nil
 }

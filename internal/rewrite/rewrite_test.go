@@ -111,7 +111,7 @@ func TestResultIsNoAddress(t *testing.T) {
 		want string
 	}{
 		"no domain":       {rule(t, "r", "", `address.local`), To, "@"},
-		"postmaster":      {rule(t, "r", "", `"postmaster"`), To, "it has no domain"},
+		"postmaster":      {rule(t, "r", "", `"postmaster"`), To, "the address has no domain"},
 		"two":             {rule(t, "r", "", `"a@b.example, c@d.example"`), To, "not a mail address"},
 		"two at signs":    {rule(t, "r", "", `address.address + "@new.example"`), To, "not a mail address"},
 		"line end":        {rule(t, "r", "", `"a@b.example\r\nBcc: x@y.example"`), To, "control characters"},
@@ -120,7 +120,7 @@ func TestResultIsNoAddress(t *testing.T) {
 		"whole, two":      {rule(t, "r", "", `"A <a@b.example>, c@d.example"`).with(whole), To, "expected single address"},
 		"whole, line end": {rule(t, "r", "", `"\"A\r\nBcc: x\" <a@b.example>"`).with(whole), To, "mail:"},
 		"whole, long":     {rule(t, "r", "", `"\"`+strings.Repeat("x", 1000)+`\" <a@b.example>"`).with(whole), To, "too long"},
-		"UTF-8":           {rule(t, "r", "", `"ü@b.example"`), EnvelopeTo, "needs SMTPUTF8"},
+		"UTF-8":           {rule(t, "r", "", `"ü@b.example"`), EnvelopeTo, "requires SMTPUTF8"},
 		"run time":        {rule(t, "r", `address.local.substring(5) == ""`, `"a@b.example"`), To, "substring"},
 	} {
 		steps, err := Rules{c.rule}.Rewrite(&facts, mail.Address{Local: "a", Domain: "x.example"}, c.in, false)

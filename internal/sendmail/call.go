@@ -108,11 +108,11 @@ func (c *Call) word(word string, args []string) ([]string, error) {
 			}
 			return args, nil
 		case strings.IndexByte(valued, option) < 0:
-			return nil, Fail(Usage, "there is no option -%c", option)
+			return nil, Fail(Usage, "unknown option -%c", option)
 		case word != "":
 			return c.after(option, word, args)
 		case len(args) == 0:
-			return nil, Fail(Usage, "-%c has no value behind it", option)
+			return nil, Fail(Usage, "option -%c requires a value", option)
 		default:
 			return args[1:], c.value(option, args[0])
 		}
@@ -173,7 +173,7 @@ func (c *Call) value(option byte, value string) error {
 		switch c.Return = strings.ToUpper(value); c.Return {
 		case "FULL", "HDRS":
 		default:
-			return Fail(Usage, "-R %q is neither full nor hdrs", value)
+			return Fail(Usage, "invalid -R value %q: use full or hdrs", value)
 		}
 	case 'V':
 		c.EnvelopeID = value
@@ -192,7 +192,7 @@ func (c *Call) notify(value string) error {
 			}
 			fallthrough
 		default:
-			return Fail(Usage, "-N %q is neither never nor some of success, failure and delay", value)
+			return Fail(Usage, "invalid -N value %q: use never, or a list of success, failure and delay", value)
 		}
 	}
 	return nil
@@ -216,9 +216,9 @@ func (c *Call) mode(value string) error {
 	case value == "P":
 		c.Mode, c.Detail = List, "c"
 	case value == "d" || value == "D":
-		return Fail(Usage, "-b%s starts no node: that is done by \"quorumta serve\", or systemctl start quorumta", value)
+		return Fail(Usage, "-b%s is not supported: start the node with \"quorumta serve\" or \"systemctl start quorumta\"", value)
 	default:
-		return Fail(Usage, "-b%s is not known", value)
+		return Fail(Usage, "unknown option -b%s", value)
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func (in *input) header() (header.Header, error) {
 			return end(), nil
 		}
 		if size += len(line); size > submit.MostHeader/2 {
-			return nil, Fail(Data, "the header has more than %d octets", submit.MostHeader/2)
+			return nil, Fail(Data, "the header is larger than %d bytes", submit.MostHeader/2)
 		}
 	}
 	return end(), nil

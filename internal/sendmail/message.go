@@ -27,7 +27,7 @@ type Account struct {
 // Message reads the message that a call is about.
 func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Message, error) {
 	if len(c.Arguments) == 0 && !c.InHeader {
-		return nil, Fail(Usage, "nobody is named to send to: write recipients behind the options, or -t where the header has them")
+		return nil, Fail(Usage, "no recipients: list them after the options, or use -t to read them from the header")
 	}
 	m := &submit.Message{
 		ID: strings.ToLower(rand.Text()), At: now, Name: c.Name,
@@ -49,7 +49,7 @@ func (c *Call) Message(r io.Reader, caller Account, now time.Time) (*submit.Mess
 		m.To = append(m.To, recipients(h)...)
 	}
 	if m.To = once(m.To); len(m.To) == 0 {
-		return nil, Fail(Data, "the header names no recipient")
+		return nil, Fail(Data, "no recipients found in the message header")
 	}
 	var s store
 	defer s.discard()
@@ -95,7 +95,7 @@ func (c *Call) from(m *submit.Message, first string, caller Account) error {
 		}
 		list := addresses(given)
 		if len(list) != 1 {
-			return Fail(Data, "-f %q is not an address", given)
+			return Fail(Data, "-f %q is not a valid address", given)
 		}
 		m.From = list[0]
 	case c.uucp && first != "":

@@ -192,7 +192,7 @@ func TestRecipients(t *testing.T) {
 		}
 	}
 	long := "To: c\n" + strings.Repeat("X: "+strings.Repeat("x", 1000)+"\n", 600)
-	if _, err := message(t, "sendmail -t", long); err == nil || !strings.Contains(err.Error(), "the header has more than") {
+	if _, err := message(t, "sendmail -t", long); err == nil || !strings.Contains(err.Error(), "the header is larger than") {
 		t.Errorf("a long header: %v", err)
 	}
 }

@@ -95,18 +95,18 @@ func (k *Keeper) Run(ctx context.Context) error {
 	err := k.store.load()
 	close(k.loaded)
 	if err != nil {
-		k.o.Log.Warn("the counts for charts cannot be read: other nodes' are copied", "error", err)
+		k.o.Log.Warn("failed to read chart statistics; copying them from other nodes", "error", err)
 	}
 	var all sync.WaitGroup
 	for name, f := range map[string]func(context.Context){"sampling": k.sample, "copying": k.copyAll, "saving": k.saveAll, "counting": k.countAll} {
 		all.Go(func() {
-			for fault.Try(k.o.Log, name+" for charts", func() { f(ctx) }) != nil && pause(ctx, time.Minute) {
+			for fault.Try(k.o.Log, name+" chart statistics", func() { f(ctx) }) != nil && pause(ctx, time.Minute) {
 			}
 		})
 	}
 	all.Wait()
 	if err := k.save(); err != nil {
-		k.o.Log.Warn("the last counts for charts are not saved", "error", err)
+		k.o.Log.Warn("failed to save the latest chart statistics", "error", err)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (k *Keeper) saveAll(ctx context.Context) {
 	for failing := false; pause(ctx, saveEvery); {
 		err := k.save()
 		if err != nil && !failing {
-			k.o.Log.Warn("the counts for charts cannot be saved: they stay in memory, and at other nodes", "error", err)
+			k.o.Log.Warn("failed to save chart statistics; they remain in memory and on other nodes", "error", err)
 		}
 		failing = err != nil
 	}

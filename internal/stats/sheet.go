@@ -158,7 +158,7 @@ func (s *sheet) ranked(k Kind) []string {
 // numbers. All numbers are varints. A CRC-32 of all that ends it.
 const format = 1
 
-var errDamaged = errors.New("the sheet is damaged, or of a newer program")
+var errDamaged = errors.New("the statistics record is corrupt or was written by a newer version")
 
 // encode writes the sheet with at most so many names of each kind.
 func (s *sheet) encode(most int) []byte {

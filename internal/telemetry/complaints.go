@@ -12,7 +12,7 @@ import (
 // what of the environment is not understood.
 func complain(log *slog.Logger) {
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
-		log.Warn("OpenTelemetry: not all is sent, or set as asked for", "error", err)
+		log.Warn("OpenTelemetry export or configuration error", "error", err)
 	}))
 	otel.SetLogger(logr.FromSlogHandler(complaints{log.Handler()}))
 }

@@ -52,12 +52,12 @@ func (s settings) readExports() exports {
 		return exports{}
 	case "", "false":
 	default:
-		s.warn("OTEL_SDK_DISABLED=" + v + ": true or false is expected; it counts as false")
+		s.warn("OTEL_SDK_DISABLED=" + v + ": expected true or false; using false")
 	}
 	for _, signal := range []string{"", "TRACES_", "METRICS_"} {
 		name := "OTEL_EXPORTER_OTLP_" + signal + "COMPRESSION"
 		if v := s.value(name); v != "" && v != "gzip" && v != "none" {
-			s.warn(name + "=" + v + ": gzip or none is expected; it is ignored")
+			s.warn(name + "=" + v + ": expected gzip or none; ignoring it")
 		}
 	}
 	return exports{s.signal("TRACES"), s.signal("METRICS")}
@@ -83,7 +83,7 @@ func (s settings) checkNumbers() {
 	for _, name := range slices.Sorted(maps.Keys(most)) {
 		v := strings.TrimSpace(s.getenv(name))
 		if n, err := strconv.Atoi(v); v != "" && (err != nil || n < 1 && !strings.HasSuffix(name, "_LIMIT") || n > most[name]) {
-			s.warn(fmt.Sprintf("%s=%s: a number between 1 and %d is expected; it is ignored", name, v, most[name]))
+			s.warn(fmt.Sprintf("%s=%s: expected a number between 1 and %d; ignoring it", name, v, most[name]))
 			_ = os.Unsetenv(name)
 		}
 	}
@@ -119,7 +119,7 @@ func (s settings) signal(signal string) protocol {
 			}
 			fallthrough
 		default:
-			s.warn("OTEL_" + signal + "_EXPORTER=" + word + ": otlp or none is expected; it is ignored")
+			s.warn("OTEL_" + signal + "_EXPORTER=" + word + ": expected otlp or none; ignoring it")
 		}
 	}
 	_, endpoint := specific("ENDPOINT")
@@ -134,11 +134,11 @@ func (s settings) signal(signal string) protocol {
 	case exportGRPC, exportHTTP:
 		return protocol(p)
 	case "http/json":
-		s.warn(name + "=http/json: grpc or http/protobuf is expected; it is http/protobuf")
+		s.warn(name + "=http/json: expected grpc or http/protobuf; using http/protobuf")
 		return exportHTTP
 	case "":
 	default:
-		s.warn(fmt.Sprintf("%s=%s: grpc or http/protobuf is expected; it is %s", name, p, usual))
+		s.warn(fmt.Sprintf("%s=%s: expected grpc or http/protobuf; using %s", name, p, usual))
 	}
 	return usual
 }
@@ -159,7 +159,7 @@ func (s settings) checkEndpoints() {
 		if _, _, err := net.SplitHostPort(v); err != nil || strings.Contains(v, "/") {
 			continue
 		}
-		s.warn(fmt.Sprintf("%s=%s: a URL is expected; it is http://%s", name, v, v))
+		s.warn(fmt.Sprintf("%s=%s: expected a URL; using http://%s", name, v, v))
 		_ = os.Setenv(name, "http://"+v)
 	}
 }

@@ -27,7 +27,7 @@ func newLog(o Options) (*slog.Logger, *lines, error) {
 	to.journal = o.LogRanked || o.LogTo == nil && toJournal(os.Stderr, os.Getenv)
 	if o.LogTo != nil {
 		to.complain = func(err error) {
-			fmt.Fprintln(os.Stderr, "quorumta: the log cannot be written, and lines of it are lost:", err)
+			fmt.Fprintln(os.Stderr, "quorumta: cannot write the log, so log lines are being lost:", err)
 		}
 	}
 	options := &slog.HandlerOptions{Level: o.LogLevel, ReplaceAttr: settled}
@@ -40,14 +40,14 @@ func newLog(o Options) (*slog.Logger, *lines, error) {
 	case o.LogFormat == "text":
 		h = slog.NewTextHandler(to, options)
 	default:
-		return nil, nil, fmt.Errorf("log format %q: json or text is expected", o.LogFormat)
+		return nil, nil, fmt.Errorf("unknown log format %q: use json or text", o.LogFormat)
 	}
 	log := slog.New(handler{Handler: h, hurry: to.Hurry, taken: []string{slog.TimeKey, slog.LevelKey, slog.MessageKey, traceKey, spanKey}})
 	if o.Node != "" {
 		log = log.With("node", o.Node)
 	}
 	to.tell = func(n int64) {
-		log.Warn("lines of the log were dropped: who reads it was too slow, or gone", "dropped", n)
+		log.Warn("log lines were dropped because the log destination was too slow or unavailable", "dropped", n)
 	}
 	return log, to, nil
 }

@@ -119,7 +119,7 @@ func identity(ctx context.Context, o Options, log *slog.Logger) *resource.Resour
 		resource.WithFromEnv(),
 	)
 	if err != nil { // the host's name is not known, or the like
-		log.Warn("what OTEL_RESOURCE_ATTRIBUTES says is not all understood; the rest of it counts", "error", err)
+		log.Warn("ignoring invalid entries in OTEL_RESOURCE_ATTRIBUTES", "error", err)
 	}
 	return r
 }
@@ -130,7 +130,7 @@ func (t *Telemetry) startTraces(ctx context.Context, who *resource.Resource, bat
 	options := []sdktrace.TracerProviderOption{sdktrace.WithResource(who)}
 	exporter, err := t.exports.traceExporter(ctx)
 	if err != nil {
-		return fmt.Errorf("making the trace exporter: %w", err)
+		return fmt.Errorf("create the trace exporter: %w", err)
 	}
 	if exporter == nil {
 		// Spans nobody will see are not recorded; contexts still pass through.
@@ -152,12 +152,12 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 		promexporter.WithAggregationSelector(aggregation),
 	)
 	if err != nil {
-		return fmt.Errorf("making the Prometheus page: %w", err)
+		return fmt.Errorf("create the Prometheus exporter: %w", err)
 	}
 	options := []sdkmetric.Option{sdkmetric.WithResource(who), sdkmetric.WithReader(page)}
 	exporter, err := t.exports.metricExporter(ctx)
 	if err != nil {
-		return fmt.Errorf("making the metric exporter: %w", err)
+		return fmt.Errorf("create the metric exporter: %w", err)
 	}
 	if exporter != nil {
 		options = append(options, sdkmetric.WithReader(sdkmetric.NewPeriodicReader(exporter)))
@@ -169,7 +169,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 		t.registry.Register(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})),
 	)
 	if err != nil {
-		return fmt.Errorf("starting the process's own metrics: %w", errors.Join(err, t.metrics.Shutdown(ctx)))
+		return fmt.Errorf("start the process metrics: %w", errors.Join(err, t.metrics.Shutdown(ctx)))
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (t *Telemetry) startMetrics(ctx context.Context, who *resource.Resource) er
 // countLines counts what the log has lost.
 func (t *Telemetry) countLines() error {
 	_, err := t.Meter("log").Int64ObservableCounter("quorumta_log_dropped_lines",
-		metric.WithDescription("Lines of the log that nobody read in time"),
+		metric.WithDescription("Log lines dropped because the log destination was too slow or unavailable"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			o.Observe(t.lines.Dropped())
 			return nil

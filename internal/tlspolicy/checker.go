@@ -82,9 +82,9 @@ func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Re
 		return nil, p.refusal(err.Error())
 	}
 	if p.DANE == DANERequire && r.dane.Kind != dane.Authenticate {
-		text := "DANE is required, and " + host + " has no usable TLSA records"
+		text := "DANE is required, but " + host + " has no usable TLSA records"
 		if !p.Secure {
-			text = "DANE is required, and the MX records of " + p.Domain + " are not secured by DNSSEC"
+			text = "DANE is required, but the MX records of " + p.Domain + " are not secured by DNSSEC"
 		}
 		r.countRefusal(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, tlsrpt.DANERequired, text)
 		return nil, p.refusal(text)
@@ -99,7 +99,7 @@ func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Re
 	}
 	if p.Sender == RequireTLS {
 		if !p.Secure && !(p.sts != nil && p.sts.Allows(host)) {
-			return nil, p.refusal("REQUIRETLS is demanded, and nothing vouches for the name of the host " + host)
+			return nil, p.refusal("the sender requires REQUIRETLS, but neither DNSSEC nor MTA-STS validates the host name " + host)
 		}
 		r.level = max(r.level, verified)
 	}
@@ -112,7 +112,7 @@ func (p *Policy) askDANE(ctx context.Context, r *Rule, port uint16) error {
 		return nil
 	}
 	if p.unsigned {
-		r.dane.Reason = "the address of " + r.host + " is from /etc/hosts, and not secured by DNSSEC"
+		r.dane.Reason = "the address of " + r.host + " comes from /etc/hosts and is not secured by DNSSEC"
 		return nil
 	}
 	hop := dane.Hop{Host: r.host, Port: port}

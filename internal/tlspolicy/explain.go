@@ -46,9 +46,9 @@ func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
 	out.Why = append(out.Why, quiet.whySTS(host))
 	switch p.Sender {
 	case RequireTLS:
-		out.Why = append(out.Why, "the sender demands REQUIRETLS")
+		out.Why = append(out.Why, "the sender requires REQUIRETLS")
 	case TLSOptional:
-		out.Why = append(out.Why, "TLS-Required: No, what the domain demands is ignored")
+		out.Why = append(out.Why, "TLS-Required: No overrides the domain's TLS policy")
 	}
 	return out
 }
@@ -60,7 +60,7 @@ func (p *Policy) whyDANE(found *dane.Policy) string {
 	case p.DANE == "", p.DANE == DANEOff:
 		return "DANE: off"
 	case !p.Secure:
-		return text + ", not asked: the names of the hosts are not secured by DNSSEC"
+		return text + ", skipped: the host names are not secured by DNSSEC"
 	case found != nil && found.Reason != "":
 		text += ", " + found.Reason
 	}
@@ -78,10 +78,10 @@ func (p *Policy) whySTS(host string) string {
 		if !p.sts.Allows(host) {
 			allows = "does not allow"
 		}
-		text = fmt.Sprintf("MTA-STS: %s has a policy of mode %s, fetched %s ago, for %s, which %s the host",
+		text = fmt.Sprintf("MTA-STS: %s has a policy in mode %s, fetched %s ago, for %s, which %s the host",
 			p.Domain, p.sts.Mode, p.age(), strings.Join(p.sts.MX, " "), allows)
 	} else if !p.fetched.IsZero() {
-		text = fmt.Sprintf("MTA-STS: %s has a policy of mode none, fetched %s ago", p.Domain, p.age())
+		text = fmt.Sprintf("MTA-STS: %s has a policy in mode none, fetched %s ago", p.Domain, p.age())
 	}
 	if p.fault != nil {
 		text += " (" + p.fault.Error() + ")"

@@ -88,7 +88,7 @@ func (r *Rule) Lacks(offered bool) *Refusal {
 		return nil
 	}
 	// RFC 8689, section 4.2.1.
-	return &Refusal{Text: "the sender demands REQUIRETLS, which the host does not offer", Final: true, Enhanced: "5.7.30"}
+	return &Refusal{Text: "the sender requires REQUIRETLS, which the host does not offer", Final: true, Enhanced: "5.7.30"}
 }
 
 // Untrusted reports whether a handshake failed since the server's certificate is
@@ -153,7 +153,7 @@ func (r *Rule) wouldBe(state *tls.ConnectionState, err error, roots *x509.CertPo
 // the rule demands.
 func (r *Rule) Verify(state *tls.ConnectionState, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 || r.host == "" {
-		return errors.New("no certificate, or no name to compare it with")
+		return errors.New("no certificate, or no host name to verify it against")
 	}
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: r.policy.checker.now(), DNSName: r.host}
 	for _, c := range state.PeerCertificates[1:] {

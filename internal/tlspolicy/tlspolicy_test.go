@@ -128,9 +128,9 @@ func TestExplain(t *testing.T) {
 		host, needs, refused string
 		why                  string
 	}{
-		{p, "mx1.example.com", "verified", "", "tls: try; DANE: on, not asked: the names of the hosts are not secured by DNSSEC; MTA-STS: example.com has a policy of mode enforce, fetched 1h0m0s ago, for mx1.example.com, which allows the host"},
+		{p, "mx1.example.com", "verified", "", "tls: try; DANE: on, skipped: the host names are not secured by DNSSEC; MTA-STS: example.com has a policy in mode enforce, fetched 1h0m0s ago, for mx1.example.com, which allows the host"},
 		{p, "mx2.example.com", "", "does not allow the host mx2", "which does not allow the host"},
-		{required, "mx1.example.com", "", "DANE is required", "DANE: require, not asked"},
+		{required, "mx1.example.com", "", "DANE is required", "DANE: require, skipped"},
 		{Policy{Demand: d, checker: c, fault: mtasts.ErrFetch}, "mx1.example.com", "opportunistic", "", "example.com has no policy (" + mtasts.ErrFetch.Error()},
 		{Policy{Demand: Demand{Mode: Require}}, "mx1.example.com", "encrypted", "", "tls: require; DANE: off; MTA-STS: off"},
 	} {

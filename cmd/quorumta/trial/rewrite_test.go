@@ -37,7 +37,7 @@ func TestRewrite(t *testing.T) {
 		`envelope_from  boss@new.example              canonical: boss@new.example`:                        {Address: "boss@old.example"},
 		`smtp           boss@old.example`: {Address: "boss@old.example"},
 		`envelope_from  <>  silent: <>`:   {Address: "robot@x.example", In: "envelope_from", who: who{Sender: "robot@robot.example"}},
-		`smtp           deferred: 4.3.5 rewrite rule broken, broken@x.example: its result "broken"`: {Address: "broken@x.example"},
+		`smtp           deferred: 4.3.5 rewrite rule broken, broken@x.example: invalid result "broken"`: {Address: "broken@x.example"},
 		`"result": "ceo@new.example"`: {Address: "boss@old.example", JSON: true, In: "from"},
 		`"phrase": "The Boss"`:        {Address: "boss@old.example", JSON: true},
 	} {

@@ -54,11 +54,11 @@ func TestAnswers(t *testing.T) {
 		"stream: OK":                                           {"", ""},
 		"stream: Eicar-Test-Signature FOUND":                   {"Eicar-Test-Signature", ""},
 		"stream: a\r\nb\x1b[2J FOUND":                          {`a b\u001b[2J`, ""},
-		"stream: Can't allocate memory ERROR":                  {"", "not understood: stream: Can't allocate"},
-		"INSTREAM size limit exceeded. ERROR":                  {"", "raise that, or set size"},
-		"stream: Heuristics.Limits.Exceeded.MaxScanSize FOUND": {"", "raise that, or set size"},
-		"UNKNOWN COMMAND":                                      {"", "not understood"},
-		"stream: " + strings.Repeat("a", 100_000):              {"", "not understood"},
+		"stream: Can't allocate memory ERROR":                  {"", "invalid response: stream: Can't allocate"},
+		"INSTREAM size limit exceeded. ERROR":                  {"", "raise the limit, or set size"},
+		"stream: Heuristics.Limits.Exceeded.MaxScanSize FOUND": {"", "raise the limit, or set size"},
+		"UNKNOWN COMMAND":                                      {"", "invalid response"},
+		"stream: " + strings.Repeat("a", 100_000):              {"", "invalid response"},
 	} {
 		address, streams := scripted(t, answer, 0)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(content))

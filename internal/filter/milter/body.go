@@ -24,7 +24,7 @@ type body struct {
 	ended bool // by a CR, whose LF may still come
 }
 
-var errBody = errors.New("the new body is too long")
+var errBody = errors.New("the replacement body is too large")
 
 // add appends a piece. Whatever a milter takes for the end of a line becomes CRLF: what else
 // is sent may be read as two messages.
@@ -54,14 +54,14 @@ func (b *body) add(p []byte) error {
 func (b *body) flush() (err error) {
 	if b.file == nil {
 		if b.file, err = os.CreateTemp(b.dir, "body-*"); err != nil {
-			return fmt.Errorf("keep the new body: %w", err)
+			return fmt.Errorf("store the replacement body: %w", err)
 		}
 		if err = os.Remove(b.file.Name()); err != nil {
-			return fmt.Errorf("keep the new body: %w", err)
+			return fmt.Errorf("store the replacement body: %w", err)
 		}
 	}
 	if _, err = b.file.Write(b.some); err != nil {
-		return fmt.Errorf("keep the new body: %w", err)
+		return fmt.Errorf("store the replacement body: %w", err)
 	}
 	b.some = b.some[:0]
 	return nil

@@ -211,7 +211,7 @@ func (l *look) end() (f filter.Finding, err error) {
 			continue
 		}
 		if said += len(data) + 1; said > mostChanges {
-			return f, l.Nonsense(fmt.Sprintf("more than %d octets of changes", mostChanges))
+			return f, l.Nonsense(fmt.Sprintf("more than %d bytes of modifications", mostChanges))
 		}
 		known, err := l.change(&f, answer, data)
 		switch {
@@ -229,7 +229,7 @@ func (l *look) end() (f filter.Finding, err error) {
 }
 
 // errChange: a change has less than it needs.
-var errChange = errors.New("a change without all that it needs")
+var errChange = errors.New("incomplete modification request")
 
 // change notes what a milter wants changed; false where the answer is none of that.
 func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error) {
@@ -268,7 +268,7 @@ func (l *look) change(f *filter.Finding, answer byte, data []byte) (bool, error)
 	a, err := l.address(words[0])
 	switch {
 	case err != nil || a.IsNull() && answer != saySender:
-		return false, l.Nonsense("the address " + words[0])
+		return false, l.Nonsense("invalid address " + words[0])
 	case answer == saySender:
 		f.Sender, f.Parameters.Mail = &a, ""
 		if len(words) > 1 {

@@ -386,7 +386,7 @@ func TestNonsense(t *testing.T) {
 	}
 	for _, version := range []uint32{1, 7} {
 		s := script{version: version}
-		if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "2 to 6 are known") {
+		if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
 			t.Errorf("version %d: %v", version, err)
 		}
 	}

@@ -48,11 +48,11 @@ func (t *talk) negotiate() error {
 		return err
 	}
 	if answer != cmdOffer || len(data) < 12 {
-		return t.Nonsense("no options: is it a milter?")
+		return t.Nonsense("no option negotiation; check that the server is a milter")
 	}
 	v := binary.BigEndian.Uint32(data)
 	if v < 2 || v > version {
-		return t.Nonsense(fmt.Sprintf("version %d of the protocol; 2 to %d are known", v, version))
+		return t.Nonsense(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
 	}
 	t.steps = binary.BigEndian.Uint32(data[8:])
 	if v < 4 {
@@ -72,7 +72,7 @@ func (t *talk) choose(data []byte) error {
 		at := stage(binary.BigEndian.Uint32(data))
 		names, rest, ok := strings.Cut(string(data[4:]), "\x00")
 		if !ok {
-			return t.Nonsense("a choice of macros")
+			return t.Nonsense("malformed macro list")
 		}
 		t.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
 		data = []byte(rest)

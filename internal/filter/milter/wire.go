@@ -136,7 +136,7 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 		}
 		n := binary.BigEndian.Uint32(head[:])
 		if n == 0 || n > mostPacket {
-			return 0, nil, w.Nonsense(fmt.Sprintf("a packet of %d octets", n))
+			return 0, nil, w.Nonsense(fmt.Sprintf("invalid packet length %d", n))
 		}
 		answer, data = head[4], make([]byte, n-1)
 		if _, err := io.ReadFull(w.in, data); err != nil {
@@ -152,7 +152,7 @@ func (w *wire) receive() (answer byte, data []byte, err error) {
 // cutOff is what the end of a connection means while an answer is missing.
 func cutOff(err error) error {
 	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return fmt.Errorf("the milter has closed the connection: %w", io.ErrUnexpectedEOF)
+		return fmt.Errorf("the milter closed the connection: %w", io.ErrUnexpectedEOF)
 	}
 	return err
 }

@@ -167,13 +167,13 @@ func (l *look) readReply() (filter.Finding, error) {
 	}
 	if answer.StatusCode == http.StatusRequestEntityTooLarge {
 		l.conn.Good()
-		return f, fmt.Errorf("%w: it is larger than rspamd's max_message: raise that, or set size or on_error: skip at the filter", filter.ErrRefused)
+		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set size or on_error: skip on the filter", filter.ErrRefused)
 	}
 	var v verdict
 	err = json.NewDecoder(answer.Body).Decode(&v)
 	switch {
 	case v.Error != "" || answer.StatusCode != http.StatusOK:
-		return f, l.conn.Bad(fmt.Errorf("rspamd says %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
+		return f, l.conn.Bad(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
 	case err != nil, v.Action == "" && !v.Skipped:
 		return f, l.conn.Bad(errors.Join(l.conn.Nonsense("no verdict"), err))
 	}

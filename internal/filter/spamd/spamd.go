@@ -152,10 +152,10 @@ func (l *look) readReply() (f filter.Finding, err error) {
 		return f, l.conn.Nonsense(lines[0])
 	}
 	if strings.Contains(status[2], "TOOBIG") {
-		return f, fmt.Errorf("%w: it is larger than spamd allows: set size or on_error: skip at the filter", filter.ErrRefused)
+		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set size or on_error: skip on the filter", filter.ErrRefused)
 	}
 	if status[1] != "0" {
-		return f, fmt.Errorf("spamd says %s", mail.Printable(strings.Join(status[1:], " ")))
+		return f, fmt.Errorf("spamd returned %s", mail.Printable(strings.Join(status[1:], " ")))
 	}
 	for _, line := range lines[1:] {
 		name, value, _ := strings.Cut(line, ":")

@@ -34,11 +34,11 @@ func TestAnswers(t *testing.T) {
 	}{
 		"SPAMD/1.1 0 EX_OK\r\nContent-length: 9\r\nSpam: True ; 15.5 / 5.0\r\n\r\nONE,TWO\r\n": {15.5, "ONE TWO", ""},
 		"SPAMD/1.1 0 EX_OK\r\nSpam: False ; -1.2 / 5.0\r\n\r\n\r\n":                            {-1.2, "", ""},
-		"SPAMD/1.1 0 EX_OK\r\nSpam: False ; nan / 5.0\r\n\r\n\r\n":                             {0, "", "not understood"},
-		"SPAMD/1.1 0 EX_OK\r\n\r\n":                                                            {0, "", "not understood"},
-		"SPAMD/1.0 75 Timeout: (300 second timeout)\r\n":                                       {0, "", "spamd says 75 Timeout"},
-		"":        {0, "", "not understood"},
-		"SPAMD/1": {0, "", "not understood"},
+		"SPAMD/1.1 0 EX_OK\r\nSpam: False ; nan / 5.0\r\n\r\n\r\n":                             {0, "", "invalid response"},
+		"SPAMD/1.1 0 EX_OK\r\n\r\n":                                                            {0, "", "invalid response"},
+		"SPAMD/1.0 75 Timeout: (300 second timeout)\r\n":                                       {0, "", "spamd returned 75 Timeout"},
+		"":        {0, "", "invalid response"},
+		"SPAMD/1": {0, "", "invalid response"},
 	} {
 		address, _ := scripted(t, answer)
 		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))

@@ -11,7 +11,7 @@ import (
 // Why somebody does not log in whose password is right.
 var (
 	ErrExpired = errors.New("the account or its password has expired")
-	ErrNoLogin = errors.New("the account may not log in")
+	ErrNoLogin = errors.New("login is disabled for the account")
 )
 
 // Barred tells what the fields behind a hash say of the account: nil where it may log in. Those of

@@ -10,9 +10,9 @@ import (
 var (
 	ErrNone    = errors.New("no password is stored")
 	ErrLocked  = errors.New("the account is locked")
-	ErrUnknown = errors.New("the stored hash is of no known kind")
-	ErrPlain   = errors.New("a password in clear text is stored, and plain: true is not said")
-	ErrCostly  = errors.New("the stored hash takes more time or memory than a login may")
+	ErrUnknown = errors.New("the stored hash has an unknown format")
+	ErrPlain   = errors.New("the stored password is plaintext; hash it or set plain: true")
+	ErrCostly  = errors.New("the stored hash exceeds the time or memory limit for a login; rehash it with a lower cost")
 )
 
 // Stored is what is stored of a password. The zero value fits none.

@@ -18,10 +18,10 @@ const EntryName = "dn"
 // filter; false where the key lacks such a part. The key is escaped (RFC 4514).
 func Name(template, key string) (dn string, ok bool, err error) {
 	if dn, ok, err = expand(template, key, ldap.EscapeDN); err != nil || !ok {
-		return "", false, wrap("name "+template, err)
+		return "", false, wrap("dn "+template, err)
 	}
 	if _, err = ldap.ParseDN(dn); err != nil {
-		return "", false, wrap("name "+template, err)
+		return "", false, wrap("dn "+template, err)
 	}
 	return dn, true, nil
 }
@@ -87,7 +87,7 @@ func refusal(ctx context.Context, server string, err error) error {
 		}
 	}
 	if err = judge(ctx, err); lookup.IsRefused(err) {
-		return lookup.Refused(fmt.Errorf("%s lets nobody in this way: %w", server, err))
+		return lookup.Refused(fmt.Errorf("%s does not permit this type of bind: %w", server, err))
 	}
 	return fmt.Errorf("%s: %w", server, err)
 }

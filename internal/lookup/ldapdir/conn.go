@@ -142,7 +142,7 @@ func left(ctx context.Context) time.Duration {
 // ended says what has closed a connection.
 func ended(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
-		return fmt.Errorf("no answer in time: %w", ctx.Err())
+		return fmt.Errorf("timed out waiting for a response: %w", ctx.Err())
 	}
 	return err
 }
@@ -188,11 +188,11 @@ func judge(ctx context.Context, err error) error {
 	}
 	switch said.ResultCode {
 	case ldap.LDAPResultNoSuchObject:
-		return fmt.Errorf("the server has no such branch (yet): %w", err)
+		return fmt.Errorf("the search base does not exist on the server: %w", err)
 	case ldap.LDAPResultUnavailable, ldap.LDAPResultBusy, ldap.LDAPResultReferral:
 		return err
 	case ldap.LDAPResultSizeLimitExceeded:
-		return lookup.Refused(fmt.Errorf("the server gives no more entries to who asks: raise its limit (OpenLDAP: limits … size.prtotal=unlimited): %w", err))
+		return lookup.Refused(fmt.Errorf("the server truncated the result; raise its size limit (OpenLDAP: limits … size.prtotal=unlimited): %w", err))
 	}
 	return lookup.Refused(err)
 }
@@ -218,7 +218,7 @@ func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.
 		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
 		if !ok || len(next.Cookie) == 0 {
 			if len(all) == 0 && elsewhere != "" && o.Whole {
-				return nil, lookup.Refused(fmt.Errorf("nothing was found here, and a part of the branch is at %s: ask a server that has all (Active Directory: the global catalog, port 3268), or set ignore_referrals", elsewhere))
+				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; query a server that holds the whole tree (Active Directory: the global catalog, port 3268), or set ignore_referrals", elsewhere))
 			}
 			return all, nil
 		}
@@ -271,7 +271,7 @@ func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]st
 			return nil, err
 		}
 		if len(found.Entries) != 1 {
-			return nil, fmt.Errorf("%s is gone while its values are read", entry.DN)
+			return nil, fmt.Errorf("%s was deleted while its values were being read", entry.DN)
 		}
 		entry = found.Entries[0]
 	}

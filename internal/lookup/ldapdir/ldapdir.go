@@ -120,7 +120,7 @@ func expand(text, key string, escape func(string) string) (out string, ok bool, 
 			}
 			b.WriteString(escape(part))
 		default:
-			return "", false, errors.New("behind % stands s, u, d or another %")
+			return "", false, errors.New("% must be followed by s, u, d or another %")
 		}
 		text = after[1:]
 	}
@@ -177,7 +177,7 @@ func (s *Source) inTurn(ctx context.Context, q question) ([]string, error) {
 			turns[next-1].late()
 		case <-ctx.Done():
 			late.Stop()
-			return nil, errors.Join(append(errs, fmt.Errorf("no answer in time: %w", ctx.Err()))...)
+			return nil, errors.Join(append(errs, fmt.Errorf("timed out waiting for a response: %w", ctx.Err()))...)
 		}
 	}
 }

@@ -229,7 +229,7 @@ func TestSlapd(t *testing.T) {
 	}
 	nowhere := d.options()
 	nowhere.Base = "ou=none," + suffix
-	if got, err := lookUp(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "no such branch") {
+	if got, err := lookUp(t, source(t, nowhere), "ann@corp.example"); got != nil || err == nil || !strings.Contains(err.Error(), "search base does not exist") {
 		t.Errorf("a base that is not there: %q, %v", got, err)
 	}
 }

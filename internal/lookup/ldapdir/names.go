@@ -9,7 +9,7 @@ import (
 // CheckNames tells why a server would not take the name under which is searched.
 func CheckNames(base string) error {
 	if _, err := ldap.ParseDN(base); err != nil {
-		return fmt.Errorf("base %q is no distinguished name, as ou=people,dc=corp,dc=example: %w", base, err)
+		return fmt.Errorf("base %q is not a distinguished name such as ou=people,dc=corp,dc=example: %w", base, err)
 	}
 	return nil
 }

@@ -100,7 +100,7 @@ func (f *file) Connect(ctx context.Context) (driver.Conn, error) {
 	asked, ok := c.(asked)
 	pooled, too := c.(pooled)
 	if !ok || !too {
-		return nil, fmt.Errorf("the library's connection is a %T", c)
+		return nil, fmt.Errorf("unexpected driver connection type %T", c)
 	}
 	if !strings.Contains(f.dsn, "busy_timeout") {
 		if _, err := asked.ExecContext(ctx, "PRAGMA busy_timeout = "+lockTime, nil); err != nil {

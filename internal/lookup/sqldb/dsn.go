@@ -20,11 +20,11 @@ func CheckDSN(driver, dsn string) error {
 	switch driver {
 	case "postgres":
 		if _, err := pgconn.ParseConfig(dsn); err != nil {
-			return fmt.Errorf("the dsn cannot be read, write postgres://user:password@host/database: %w", withoutDSN(dsn, err))
+			return fmt.Errorf("invalid dsn (expected postgres://user:password@host/database): %w", withoutDSN(dsn, err))
 		}
 	case "mysql":
 		if _, err := mysql.ParseDSN(dsn); err != nil {
-			return fmt.Errorf("the dsn cannot be read, write user:password@tcp(host:3306)/database: %w", withoutDSN(dsn, err))
+			return fmt.Errorf("invalid dsn (expected user:password@tcp(host:3306)/database): %w", withoutDSN(dsn, err))
 		}
 	case "sqlite":
 		path, options, _ := strings.Cut(strings.TrimPrefix(dsn, "file:"), "?")
@@ -32,7 +32,7 @@ func CheckDSN(driver, dsn string) error {
 			return nil
 		}
 		if _, err := os.Stat(path); err != nil {
-			return fmt.Errorf("there is no database: %w", err)
+			return fmt.Errorf("cannot find the database file: %w", err)
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func withoutDSN(dsn string, err error) error {
 	}
 	given := strings.FieldsFunc(keys.ReplaceAllString(dsn, " "), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	if slices.ContainsFunc(given, func(word string) bool { return len(word) > 2 && strings.Contains(why, word) }) {
-		return errors.New("it is not in the form that the driver takes")
+		return errors.New("the driver cannot parse it")
 	}
 	return errors.New(why)
 }

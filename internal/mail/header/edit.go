@@ -36,7 +36,7 @@ func Written(from, to Header, utf8 bool) (Header, error) {
 		}
 		made, ok := Parse(string(f), utf8)
 		if !ok {
-			return nil, fmt.Errorf("%q is no field of a header", f)
+			return nil, fmt.Errorf("%q is not a valid header field", f)
 		}
 		to[i] = made
 	}

@@ -27,7 +27,7 @@ func Pattern(text string) (p *regexp.Regexp, ok bool, err error) {
 		return nil, false, nil
 	}
 	if p, err = regexp.Compile("(?i)" + text[1:len(text)-1]); err != nil {
-		return nil, true, fmt.Errorf("%s is no pattern: %w", text, err)
+		return nil, true, fmt.Errorf("%s is not a valid regular expression: %w", text, err)
 	}
 	return p, true, nil
 }

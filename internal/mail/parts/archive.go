@@ -12,7 +12,7 @@ import (
 const mostDirectory = 1 << 20
 
 // errFar: the archive's directory is longer than what is kept of it.
-var errFar = errors.New("the directory is too long")
+var errFar = errors.New("the archive's directory is too large")
 
 // archive finds the names of the files in a zip archive, of which it keeps the end alone.
 type archive struct {

@@ -207,10 +207,10 @@ func (m *message) enter(line int64) error {
 	}
 	k := kindOf(h, len(m.open) > 0 && m.open[len(m.open)-1].digest)
 	if m.depth+len(m.open) >= mostDepth {
-		return malformed("parts nest more than %d deep", mostDepth)
+		return malformed("MIME parts are nested more than %d levels deep", mostDepth)
 	}
 	if len(k.boundary) > mostBoundary {
-		return malformed("what stands between its parts has more than %d octets", mostBoundary)
+		return malformed("a MIME boundary is longer than %d bytes", mostBoundary)
 	}
 	if k.boundary != "" {
 		m.open = append(m.open, level{boundary: "--" + k.boundary, digest: k.media == "multipart/digest"})

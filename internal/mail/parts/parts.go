@@ -75,7 +75,7 @@ func Read(r io.Reader) (*Summary, error) {
 func Sound(h header.Header) error {
 	for i, f := range h {
 		if f.Name() == "" && (i > 0 || !strings.HasPrefix(strings.TrimPrefix(string(f), ">"), "From ")) {
-			return malformed("a line of the header is no field")
+			return malformed("a header line is malformed")
 		}
 	}
 	return nil

@@ -249,12 +249,12 @@ func TestFields(t *testing.T) {
 		t.Errorf("%+v, %v; want %q", s, err, want)
 	}
 	for what, message := range map[string]string{
-		"is no field": "Subject: x\r\nhello\r\n\r\n",
-		"no field":    "hello\r\nthere\r\n",
-		"too long":    "X: " + strings.Repeat("x", 1<<20) + "\r\n\r\n",
-		"nest":        strings.Repeat("Content-Type: message/rfc822\r\n\r\n", 200),
-		"between its": "Content-Type: multipart/mixed; boundary=" + strings.Repeat("x", 2000) + "\r\n\r\n",
-		"20000 parts": "Content-Type: multipart/mixed; boundary=e\r\n\r\n" + strings.Repeat("--e\r\n\r\n", 30_000),
+		"is malformed":  "Subject: x\r\nhello\r\n\r\n",
+		"malformed":     "hello\r\nthere\r\n",
+		"too long":      "X: " + strings.Repeat("x", 1<<20) + "\r\n\r\n",
+		"nest":          strings.Repeat("Content-Type: message/rfc822\r\n\r\n", 200),
+		"MIME boundary": "Content-Type: multipart/mixed; boundary=" + strings.Repeat("x", 2000) + "\r\n\r\n",
+		"20000 parts":   "Content-Type: multipart/mixed; boundary=e\r\n\r\n" + strings.Repeat("--e\r\n\r\n", 30_000),
 	} {
 		_, err := Read(strings.NewReader(message))
 		if !errors.Is(err, ErrMalformed) && !errors.Is(err, header.ErrTooLong) || !strings.Contains(err.Error(), what) {

@@ -66,7 +66,7 @@ func Read(h header.Header) Chain {
 	for i := 1; i <= c.highest; i++ {
 		s := found[i]
 		if s == nil || s.results == "" || s.message == "" || s.seal == "" {
-			c.broken = fmt.Errorf("set %d is not complete", i)
+			c.broken = fmt.Errorf("set %d is incomplete", i)
 			return c
 		}
 		want := Pass
@@ -77,7 +77,7 @@ func Read(h header.Header) Chain {
 		if cv == Fail && i == c.highest {
 			c.broken = errFailed
 		} else if cv != want {
-			c.broken = fmt.Errorf("seal %d says cv=%s", i, cv)
+			c.broken = fmt.Errorf("seal %d has cv=%s", i, cv)
 		}
 		c.sets = append(c.sets, *s)
 	}
@@ -85,7 +85,7 @@ func Read(h header.Header) Chain {
 }
 
 // errFailed: an earlier relay has sealed that the chain is broken.
-var errFailed = errors.New("the last seal says cv=fail")
+var errFailed = errors.New("the last seal has cv=fail")
 
 // take notes a field, if it is one of a set.
 func (c *Chain) take(f header.Field, found map[int]*set) error {
@@ -103,7 +103,7 @@ func (c *Chain) take(f header.Field, found map[int]*set) error {
 	}
 	i, err := strconv.Atoi(tags["i"])
 	if err != nil || i < 1 || i > maxSets {
-		return fmt.Errorf("%s has the instance %q", name, tags["i"])
+		return fmt.Errorf("%s has an invalid instance number %q", name, tags["i"])
 	}
 	c.highest = max(c.highest, i)
 	s := found[i]
@@ -119,7 +119,7 @@ func (c *Chain) take(f header.Field, found map[int]*set) error {
 		field, into = &s.results, &s.resultsTags
 	}
 	if *field != "" {
-		return fmt.Errorf("%s %d stands there twice", name, i)
+		return fmt.Errorf("%s %d appears twice", name, i)
 	}
 	*field, *into = f, tags
 	return nil
@@ -140,7 +140,7 @@ func (c *Chain) Body() (canon.Form, bool) {
 type Lookup func(ctx context.Context, name string) ([]string, error)
 
 // ErrNoRecord is what a Lookup says of a name without records.
-var ErrNoRecord = errors.New("there is no such record")
+var ErrNoRecord = errors.New("record not found")
 
 // temporary is a failure that passes.
 type temporary struct{ error }
@@ -194,7 +194,7 @@ func (c *Chain) verify(ctx context.Context, h header.Header, bodyHash []byte, lo
 	for n := len(c.sets); n > 0; n-- {
 		s := &c.sets[n-1]
 		if s.sealTags["h"] != "" {
-			return fmt.Errorf("%s %d has a tag h", sealName, n) // section 4.1.3
+			return fmt.Errorf("%s %d must not have an h= tag", sealName, n) // section 4.1.3
 		}
 		hash := dkim.HashFields(c.upTo(n-1, s), dkim.Unsigned(s.seal))
 		if err := check(ctx, s.sealTags, hash, lookup); err != nil {
@@ -223,14 +223,14 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 	fields, named := tags["h"]
 	names := strings.Split(fields, ":")
 	if !ok || given && c == "" || !named || slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, sealName) }) {
-		return errors.New("it has a form, or fields, that cannot be") // section 4.1.2
+		return errors.New("invalid c= or h= tag") // section 4.1.2
 	}
 	if _, part := tags["l"]; part {
-		return errors.New("it covers a part of the body")
+		return errors.New("signature covers only part of the body")
 	}
 	if x, ok := tags["x"]; ok {
 		if end, err := strconv.ParseInt(x, 10, 64); err != nil || now.Unix() > end {
-			return errors.New("it has expired")
+			return errors.New("signature has expired")
 		}
 	}
 	if tags["bh"] != base64.StdEncoding.EncodeToString(bodyHash) {
@@ -247,11 +247,11 @@ func checkMessage(ctx context.Context, s *set, h header.Header, bodyHash []byte,
 // check verifies the signature of a field with the key that it names.
 func check(ctx context.Context, tags map[string]string, hash []byte, lookup Lookup) error {
 	if !dkim.IsDomain(strings.ToLower(tags["d"])) || !dkim.IsDomain(strings.ToLower(tags["s"])) {
-		return errors.New("it names no key")
+		return errors.New("invalid d= or s= tag")
 	}
 	if t, ok := tags["t"]; ok {
 		if _, err := strconv.ParseUint(t, 10, 64); err != nil {
-			return errors.New("its time is none")
+			return errors.New("invalid t= tag")
 		}
 	}
 	records, err := lookup(ctx, dkim.RecordName(tags["s"], tags["d"]))

@@ -40,9 +40,9 @@ type Tagger struct {
 // What is wrong with a tag.
 var (
 	// ErrForged: nobody of us has made it.
-	ErrForged = errors.New("the tag of the address is forged")
+	ErrForged = errors.New("the BATV tag is forged")
 	// ErrExpired: it is too old.
-	ErrExpired = errors.New("the tag of the address has expired")
+	ErrExpired = errors.New("the BATV tag has expired")
 	// ErrTooLong: a tagged address would be longer than RFC 5321, section
 	// 4.5.3.1.1, allows.
 	ErrTooLong = errors.New("the tagged address would be too long")

@@ -26,7 +26,7 @@ func ParseKey(text []byte) (*Key, error) {
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
-			return nil, errors.New("there is no private key in PEM form")
+			return nil, errors.New("no PEM private key found")
 		}
 		switch block.Type {
 		case "RSA PRIVATE KEY":
@@ -50,14 +50,14 @@ func newKey(private any) (*Key, error) {
 	switch key := private.(type) {
 	case *rsa.PrivateKey:
 		if bits := key.N.BitLen(); bits < minRSA {
-			return nil, fmt.Errorf("the RSA key has %d bits; %d are the least (RFC 8301, section 3.2)", bits, minRSA)
+			return nil, fmt.Errorf("the RSA key has %d bits; at least %d are required (RFC 8301, section 3.2)", bits, minRSA)
 		}
 		key.Precompute()
 		return &Key{key, "rsa-sha256"}, nil
 	case ed25519.PrivateKey:
 		return &Key{key, "ed25519-sha256"}, nil
 	}
-	return nil, fmt.Errorf("a key for DKIM is RSA or Ed25519, not %T", private)
+	return nil, fmt.Errorf("a DKIM key must be RSA or Ed25519, not %T", private)
 }
 
 // Algorithm is the value of a tag a=: "rsa-sha256" or "ed25519-sha256".

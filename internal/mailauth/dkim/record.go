@@ -39,31 +39,31 @@ func RecordName(selector, domain string) string { return selector + "._domainkey
 func ParseRecord(text string) (*PublicKey, error) {
 	tags, err := ParseTags(text)
 	if err != nil {
-		return nil, fmt.Errorf("read a key record: %w", err)
+		return nil, fmt.Errorf("invalid key record: %w", err)
 	}
 	if v, ok := tags["v"]; ok && v != "DKIM1" {
-		return nil, fmt.Errorf("read a key record: its version is %q", v)
+		return nil, fmt.Errorf("invalid key record: unsupported version %q", v)
 	}
 	if h, ok := tags["h"]; ok && !slices.Contains(strings.Split(h, ":"), "sha256") {
-		return nil, errors.New("read a key record: it is not for SHA-256")
+		return nil, errors.New("invalid key record: h= does not allow SHA-256")
 	}
 	if s, ok := tags["s"]; ok && !slices.ContainsFunc(strings.Split(s, ":"), func(of string) bool { return of == "*" || of == "email" }) {
-		return nil, errors.New("read a key record: it is not for mail")
+		return nil, errors.New("invalid key record: s= does not allow email")
 	}
 	p, ok := tags["p"]
 	if !ok {
-		return nil, errors.New("read a key record: it has no key")
+		return nil, errors.New("invalid key record: p= is missing")
 	}
 	if p == "" {
 		return nil, ErrRevoked
 	}
 	data, err := base64.StdEncoding.DecodeString(p)
 	if err != nil {
-		return nil, fmt.Errorf("read a key record: %w", err)
+		return nil, fmt.Errorf("invalid key record: %w", err)
 	}
 	key, err := parsePublic(tags["k"], data)
 	if err != nil {
-		return nil, fmt.Errorf("read a key record: %w", err)
+		return nil, fmt.Errorf("invalid key record: %w", err)
 	}
 	key.strict = slices.Contains(strings.Split(tags["t"], ":"), "s")
 	return key, nil
@@ -76,11 +76,11 @@ func parsePublic(kind string, data []byte) (*PublicKey, error) {
 		return parseRSA(data)
 	case "ed25519":
 		if len(data) != ed25519.PublicKeySize {
-			return nil, errors.New("its Ed25519 key has a wrong length")
+			return nil, errors.New("the Ed25519 key has the wrong length")
 		}
 		return &PublicKey{key: ed25519.PublicKey(data), algorithm: "ed25519-sha256"}, nil
 	}
-	return nil, fmt.Errorf("its kind is %q", kind)
+	return nil, fmt.Errorf("unsupported key type %q", kind)
 }
 
 // parseRSA reads a SubjectPublicKeyInfo, or the RSAPublicKey of RFC 6376's own
@@ -94,16 +94,16 @@ func parseRSA(data []byte) (*PublicKey, error) {
 	}
 	public, ok := key.(*rsa.PublicKey)
 	if !ok || public.N.BitLen() < leastRSA {
-		return nil, errors.New("its key is not RSA, or too short to be believed")
+		return nil, errors.New("the key is not RSA or is too short")
 	}
 	if public.N.BitLen() > mostRSA {
-		return nil, errors.New("its key is too long")
+		return nil, errors.New("the key is too long")
 	}
 	return &PublicKey{key: public, algorithm: "rsa-sha256"}, nil
 }
 
 // ErrBadSignature means that a signature is not the key's over the hash.
-var ErrBadSignature = errors.New("the signature is wrong")
+var ErrBadSignature = errors.New("the signature does not verify")
 
 // Verify checks a signature, in base64 as b= has it, over a SHA-256 hash.
 // algorithm is the value of a=.

@@ -50,7 +50,7 @@ func DefaultOversign() []string {
 
 // ErrNoAuthor means that a message has no From: it cannot be signed (RFC 6376,
 // section 5.4).
-var ErrNoAuthor = errors.New("the message has no From")
+var ErrNoAuthor = errors.New("the message has no From header")
 
 // Field makes the DKIM-Signature of a message. bodyHash is the hash of its body
 // in the form Canon.Body.
@@ -108,10 +108,10 @@ func (s *Signature) add(t *Tags, names []string, bodyHash []byte, now time.Time)
 // hold.
 func (s *Signature) check() error {
 	if !IsDomain(s.Domain) {
-		return fmt.Errorf("sign: %q is no domain", s.Domain)
+		return fmt.Errorf("sign: %q is not a valid domain", s.Domain)
 	}
 	if !IsDomain(s.Selector) {
-		return fmt.Errorf("sign: %q is no selector", s.Selector)
+		return fmt.Errorf("sign: %q is not a valid selector", s.Selector)
 	}
 	if s.Identity == "" {
 		return nil

@@ -120,7 +120,7 @@ func HashFields(fields []header.Field, seal header.Field) []byte {
 var tagName = regexp.MustCompile(`^[A-Za-z][0-9A-Za-z_]*$`)
 
 // errTags means that a field is no list of tags.
-var errTags = errors.New("it is no list of tags")
+var errTags = errors.New("malformed tag list")
 
 // ParseTags reads a list of tags (RFC 6376, section 3.2). The white space in
 // values that folding left is taken out.
@@ -133,7 +133,7 @@ func ParseTags(value string) (map[string]string, error) {
 			return nil, errTags
 		}
 		if _, twice := tags[name]; twice {
-			return nil, fmt.Errorf("%w: %s stands in it twice", errTags, name)
+			return nil, fmt.Errorf("%w: %s appears twice", errTags, name)
 		}
 		tags[name] = strings.Join(strings.Fields(v), "")
 	}

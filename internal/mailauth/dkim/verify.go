@@ -36,11 +36,11 @@ var (
 	ErrBodyChanged = errors.New("the body has changed")
 	// ErrPart means that the signature covers a part of the body, to which anything can be
 	// added (RFC 6376, section 8.2), so that it says nothing; or that the body has changed.
-	ErrPart = errors.New("it covers a part of the body only")
+	ErrPart = errors.New("signature covers only part of the body")
 	// ErrExpired means that it was to be believed until x=.
-	ErrExpired = errors.New("it has expired")
+	ErrExpired = errors.New("signature has expired")
 	// ErrNoKey means that the domain has no key of the selector.
-	ErrNoKey = errors.New("there is no such key")
+	ErrNoKey = errors.New("public key not found")
 )
 
 // algorithms that signatures can have; RFC 8301, section 3.1, forbids to believe others.
@@ -59,32 +59,32 @@ func Parse(f header.Field) (*Received, error) {
 	_, s.part = tags["l"]
 	for _, name := range []string{"v", "a", "b", "bh", "d", "h", "s"} {
 		if tags[name] == "" {
-			return s, fmt.Errorf("it has no tag %s", name)
+			return s, fmt.Errorf("missing %s= tag", name)
 		}
 	}
 	var ok bool
 	if s.canon, ok = canon.ParsePair(tags["c"]); !ok {
-		return s, errors.New("its form (c=) is unknown")
+		return s, errors.New("unknown canonicalization (c=)")
 	}
 	switch {
 	case tags["v"] != "1":
-		return s, errors.New("its version is unknown")
+		return s, errors.New("unknown signature version")
 	case !slices.Contains(algorithms, s.Algorithm):
-		return s, errors.New("its algorithm is unknown, or too weak")
+		return s, errors.New("unknown or weak algorithm")
 	case !IsDomain(s.Domain) || !IsDomain(s.Selector) || !strings.Contains(s.Domain, "."):
-		return s, errors.New("it names no key")
+		return s, errors.New("invalid d= or s= tag")
 	case tags["q"] != "" && !slices.Contains(strings.Split(tags["q"], ":"), "dns/txt"):
-		return s, errors.New("its key is not in the DNS")
+		return s, errors.New("unsupported query method (q=)")
 	}
 	s.names = strings.Split(tags["h"], ":")
 	if !slices.ContainsFunc(s.names, func(n string) bool { return strings.EqualFold(n, "From") }) {
-		return s, errors.New("it does not cover From")
+		return s, errors.New("From header is not signed")
 	}
 	if s.identity = s.Domain; tags["i"] != "" {
 		_, domain, at := cutLast(tags["i"], "@")
 		s.identity = strings.ToLower(domain)
 		if !at || s.identity != s.Domain && !strings.HasSuffix(s.identity, "."+s.Domain) {
-			return s, errors.New("its identity is not within its domain")
+			return s, errors.New("identity (i=) is outside the signing domain")
 		}
 	}
 	return s, s.times(tags["t"], tags["x"])
@@ -97,11 +97,11 @@ func (s *Received) times(made, expires string) error {
 	}
 	x, err := strconv.ParseInt(expires, 10, 64)
 	if err != nil {
-		return errors.New("its end (x=) is no time")
+		return errors.New("invalid expiration time (x=)")
 	}
 	s.expires = x
 	if t, err := strconv.ParseInt(made, 10, 64); made != "" && (err != nil || t >= x) {
-		return errors.New("it ends before it begins")
+		return errors.New("signature expires before its timestamp")
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (s *Received) verify(hash []byte, record string) error {
 		return err
 	}
 	if key.strict && s.identity != s.Domain {
-		return errors.New("its key is not for domains below")
+		return errors.New("key does not allow subdomains")
 	}
 	return key.Verify(s.Algorithm, hash, s.Value)
 }

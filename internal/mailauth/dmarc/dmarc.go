@@ -53,9 +53,9 @@ func Check(ctx context.Context, ask dns.Clients, author string, identities []Ide
 	case r == nil:
 		return Finding{Result: None, Reason: author + " publishes no policy"}
 	case r.broken:
-		return Finding{Result: None, Reason: "the policy of " + author + " makes no sense"}
+		return Finding{Result: None, Reason: "the policy of " + author + " is invalid"}
 	}
-	f := Finding{Result: Fail, Policy: policy, Reason: "neither SPF nor DKIM vouches for " + author}
+	f := Finding{Result: Fail, Policy: policy, Reason: "no aligned SPF or DKIM pass for " + author}
 	for _, id := range identities {
 		aligned, err := t.aligned(author, id, r)
 		if err == nil && !aligned {
@@ -64,7 +64,7 @@ func Check(ctx context.Context, ask dns.Clients, author string, identities []Ide
 		if err == nil && !id.Unknown {
 			return Finding{Result: Pass, Policy: policy}
 		}
-		f.Result, f.Reason = Unknown, "whether "+id.Domain+" vouches for it cannot be found out now"
+		f.Result, f.Reason = Unknown, "temporary failure while checking "+id.Domain
 	}
 	return f
 }

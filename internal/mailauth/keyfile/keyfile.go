@@ -38,7 +38,7 @@ type stamp struct {
 }
 
 // ErrShared means that others may read a file.
-var ErrShared = errors.New("it may be read by others: chmod 600 it")
+var ErrShared = errors.New("the file is accessible to other users; run chmod 600 on it")
 
 const (
 	// checkEvery is how often a file is looked at in use.
@@ -115,7 +115,7 @@ func (s *Store[T]) read(path string, have stamp) (value T, mark stamp, err error
 	case err != nil:
 		return value, mark, fmt.Errorf("read the key: %w", err)
 	case !info.Mode().IsRegular():
-		return value, mark, fmt.Errorf("read the key: %s is no file", path)
+		return value, mark, fmt.Errorf("read the key: %s is not a regular file", path)
 	case textfile.Shared(info):
 		return value, mark, fmt.Errorf("read the key %s (mode %o): %w", path, info.Mode().Perm(), ErrShared)
 	}

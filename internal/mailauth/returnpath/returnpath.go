@@ -82,7 +82,7 @@ var (
 	// ErrForged: the recipient has the form of an address of ours, and is none.
 	ErrForged = errors.New("no mail was sent from this address")
 	// ErrBackscatter: a report to an address that no mail leaves with.
-	ErrBackscatter = errors.New("mail from this address is tagged: this is no answer to it")
+	ErrBackscatter = errors.New("the bounce is addressed to a sender without a valid BATV tag")
 )
 
 // In is where mail to f.Rcpt goes. accepted says that it comes back to a sender

@@ -25,9 +25,9 @@ type piece struct {
 }
 
 var (
-	errMacro  = errors.New("a macro is wrong")
-	errSign   = errors.New("a character cannot stand there")
-	errDomain = errors.New("a name is wrong")
+	errMacro  = errors.New("invalid macro")
+	errSign   = errors.New("invalid character")
+	errDomain = errors.New("invalid domain name")
 )
 
 // macro is what stands in %{…}.

@@ -72,7 +72,7 @@ func (r *record) modify(name, value string) error {
 		return err
 	}
 	if *into != nil {
-		return fmt.Errorf("%s stands there twice", name)
+		return fmt.Errorf("%s appears twice", name)
 	}
 	var err error
 	*into, err = parseDomain(value)
@@ -111,7 +111,7 @@ func parseDirective(term string) (directive, error) {
 	case "ip4", "ip6":
 		d.net, err = parseNet(d.mechanism, strings.TrimPrefix(rest, ":"))
 	default:
-		err = fmt.Errorf("there is no mechanism %q", d.mechanism)
+		err = fmt.Errorf("unknown mechanism %q", d.mechanism)
 	}
 	return d, err
 }
@@ -153,7 +153,7 @@ func (d *directive) lengths(rest string) (string, error) {
 func bits(s string, most int) (int, error) {
 	n, err := strconv.Atoi(s)
 	if err != nil || n > most || s != strconv.Itoa(n) {
-		return 0, fmt.Errorf("a prefix cannot have the length %s", s)
+		return 0, fmt.Errorf("invalid prefix length %s", s)
 	}
 	return n, nil
 }
@@ -163,7 +163,7 @@ func parseNet(mechanism, s string) (netip.Prefix, error) {
 	address, length, cut := strings.Cut(s, "/")
 	addr, err := netip.ParseAddr(address)
 	if err != nil || addr.Is4() != (mechanism == "ip4") || addr.Zone() != "" {
-		return netip.Prefix{}, fmt.Errorf("%q is no address of %s", address, mechanism)
+		return netip.Prefix{}, fmt.Errorf("%q is not a valid %s address", address, mechanism)
 	}
 	n := addr.BitLen()
 	if cut {

@@ -63,7 +63,7 @@ func Check(ctx context.Context, ask dns.Clients, q Query) Verdict {
 		q.Local = "postmaster"
 	}
 	e := &evaluation{ctx: ctx, ask: ask, q: q}
-	found := finding{result: None, reason: "the host has no address"}
+	found := finding{result: None, reason: "the client has no IP address"}
 	if q.IP.IsValid() {
 		found = e.domain(q.Domain)
 	}
@@ -107,14 +107,14 @@ func wrong(reason string) error { return &problem{PermError, reason} }
 // domain is check_host() (section 4).
 func (e *evaluation) domain(name string) finding {
 	if !wellFormed(name) {
-		return finding{result: None, reason: fmt.Sprintf("%q is no domain", name)}
+		return finding{result: None, reason: fmt.Sprintf("%q is not a valid domain", name)}
 	}
 	r, err := e.record(name)
 	if err != nil {
 		return failed(err)
 	}
 	if r == nil {
-		return finding{result: None, reason: name + " has no record"}
+		return finding{result: None, reason: name + " has no SPF record"}
 	}
 	for _, d := range r.directives {
 		ok, err := e.matches(&d, name)
@@ -126,7 +126,7 @@ func (e *evaluation) domain(name string) finding {
 		}
 	}
 	if r.redirect == nil {
-		return finding{result: Neutral, reason: "nothing in the record matches"}
+		return finding{result: Neutral, reason: "no mechanism matches"}
 	}
 	if err := e.count(); err != nil {
 		return failed(err)
@@ -173,7 +173,7 @@ func (e *evaluation) record(name string) (*record, error) {
 			continue
 		}
 		if found != "" {
-			return nil, wrong(name + " has several records")
+			return nil, wrong(name + " has multiple SPF records")
 		}
 		found = s
 	}
@@ -182,7 +182,7 @@ func (e *evaluation) record(name string) (*record, error) {
 	}
 	r, err := parse(found)
 	if err != nil {
-		return nil, wrong("the record of " + name + " is wrong: " + err.Error())
+		return nil, wrong("the SPF record of " + name + " is invalid: " + err.Error())
 	}
 	return r, nil
 }
@@ -192,7 +192,7 @@ func absent(err error) bool { return errors.Is(err, dns.ErrNotFound) || errors.I
 // count counts a term that asks.
 func (e *evaluation) count() error {
 	if e.terms++; e.terms > mostTerms {
-		return wrong(fmt.Sprintf("more than %d terms ask the DNS", mostTerms))
+		return wrong(fmt.Sprintf("more than %d terms require DNS lookups", mostTerms))
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func (e *evaluation) checkLookup(found int, err error) error {
 	}
 	if found == 0 {
 		if e.voids++; e.voids > mostVoid {
-			return wrong(fmt.Sprintf("more than %d terms ask for what does not exist", mostVoid))
+			return wrong(fmt.Sprintf("more than %d void DNS lookups", mostVoid))
 		}
 	}
 	return nil
@@ -253,7 +253,7 @@ func (e *evaluation) include(name string) (bool, error) {
 	case TempError, PermError:
 		return false, &problem{found.result, found.reason}
 	case None:
-		return false, wrong("it includes " + name + ", which has no record")
+		return false, wrong("included domain " + name + " has no SPF record")
 	}
 	return found.result == Pass, nil
 }
@@ -279,7 +279,7 @@ func (e *evaluation) exchanger(name string, d *directive) (bool, error) {
 		return false, err
 	}
 	if len(hosts) > mostHosts {
-		return false, wrong(fmt.Sprintf("%s has more than %d mail exchangers", name, mostHosts))
+		return false, wrong(fmt.Sprintf("%s has more than %d MX hosts", name, mostHosts))
 	}
 	for _, host := range hosts {
 		addrs, err := e.ask.Addresses(e.ctx, host, e.q.IP.Is6())

@@ -49,14 +49,14 @@ type Rewriter struct {
 // What is wrong with an address that comes back.
 var (
 	// ErrNone: it is no rewritten address of ours.
-	ErrNone = errors.New("it is no rewritten address")
+	ErrNone = errors.New("not an SRS address")
 	// ErrForged: its hash, or its form, is not one that we have made.
-	ErrForged = errors.New("the rewritten address is forged")
+	ErrForged = errors.New("the SRS address is forged")
 	// ErrExpired: it is too old.
-	ErrExpired = errors.New("the rewritten address has expired")
+	ErrExpired = errors.New("the SRS address has expired")
 	// ErrTooLong: a rewritten address would be longer than RFC 5321, section
 	// 4.5.3.1.1, allows.
-	ErrTooLong = errors.New("the rewritten address would be too long")
+	ErrTooLong = errors.New("the SRS address would be too long")
 )
 
 const (

@@ -22,9 +22,9 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 	fields := h.All("From")
 	switch {
 	case len(fields) == 0:
-		return nil, "there is no From", false
+		return nil, "no From header", false
 	case len(fields) > 1:
-		wrong = "there are several From"
+		wrong = "multiple From headers"
 	}
 	for _, f := range fields {
 		some := false
@@ -32,7 +32,7 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 			some = true
 			switch {
 			case domain == "":
-				wrong, hidden = "the domain of an address in From cannot be read", true
+				wrong, hidden = "invalid domain in the From header", true
 			case slices.Contains(domains, domain):
 			case len(domains) == mostAuthors:
 				return domains, fmt.Sprintf("From has more than %d domains", mostAuthors), true
@@ -41,7 +41,7 @@ func authors(h header.Header) (domains []string, wrong string, hidden bool) {
 			}
 		}
 		if !some {
-			wrong = "a From has no address"
+			wrong = "the From header has no address"
 		}
 	}
 	// A name with an @ and a comma in it looks like an address: Ann @ Home, Inc. <ann@home.example>

@@ -87,7 +87,7 @@ type turn struct {
 // that forwards from it.
 func (f *Forwarder) Run(ctx context.Context) {
 	if err := f.Folder.sweep(time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		f.Log.Warn("what was left half written cannot be removed", "folder", f.Folder, "error", err)
+		f.Log.Warn("failed to remove incomplete files from the drop directory", "folder", f.Folder, "error", err)
 	}
 	defer func() {
 		if f.lock != nil {
@@ -143,7 +143,7 @@ func (f *Forwarder) look() (map[uint32][]string, error) {
 	if f.lock == nil {
 		var err error
 		if f.lock, err = f.Folder.lock(); err != nil {
-			f.Log.Error("cannot see what mail waits on this host", "folder", f.Folder, "error", err)
+			f.Log.Error("failed to list the drop directory", "folder", f.Folder, "error", err)
 			return nil, err
 		}
 	}
@@ -180,7 +180,7 @@ func (f *Forwarder) waiting() (map[uint32][]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		f.Log.Error("cannot see what mail waits on this host", "folder", f.Folder, "error", err)
+		f.Log.Error("failed to list the drop directory", "folder", f.Folder, "error", err)
 		return nil, err
 	}
 	owners, waiting := make(map[string]uint32, len(all)), map[uint32][]string{}
@@ -237,10 +237,10 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 	case errors.Is(err, fs.ErrNotExist): // its owner has taken it back
 		return false, nil
 	case errors.Is(err, ErrNoMessage):
-		f.Log.Warn("a file among the mail of this host is no message", "folder", f.Folder, "file", name)
+		f.Log.Warn("a file in the drop directory is not a message", "folder", f.Folder, "file", name)
 		return false, f.Folder.setAside(name)
 	case err != nil:
-		f.Log.Error("mail of this host cannot be read", "folder", f.Folder, "file", name, "error", err)
+		f.Log.Error("failed to read a message in the drop directory", "folder", f.Folder, "file", name, "error", err)
 		return true, nil
 	}
 	defer w.Close()
@@ -249,16 +249,16 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
 		log := f.Log.With("file", name, "account", w.Owner, "from", w.From)
 		if err != nil && !submit.AtFault(err) {
-			log.Error("mail of this host cannot be read", "error", err)
+			log.Error("failed to read a message in the drop directory", "error", err)
 			return true, nil
 		}
-		log.Info("mail that waited on this host", "taken", len(r.Taken), "refused", len(r.Refused), "left", len(r.Left), "error", r.Why)
+		log.Info("submitted a message from the drop directory", "taken", len(r.Taken), "refused", len(r.Refused), "left", len(r.Left), "error", r.Why)
 		if r.Silent && len(r.Left) > 0 {
 			return true, r.Why
 		}
 		f.note(name, r.Taken)
 		if err != nil || len(r.Refused) > 0 && w.From == "" && len(r.Left) == 0 {
-			log.Warn("mail of this host is refused, and nobody can be told: it is kept", "refused", fmt.Sprint(r.Refused), "error", err)
+			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Refused), "error", err)
 			return false, f.Folder.setAside(name)
 		}
 		if len(r.Refused) > 0 && w.From != "" {
@@ -277,7 +277,7 @@ func (f *Forwarder) forward(ctx context.Context, name string) (stays bool, err e
 func (f *Forwarder) report(name string, w *Waiting, refused []submit.Refused) {
 	report := w.Report(refused, strings.ToLower(rand.Text()), f.Sender(w.Owner).Host, time.Now())
 	if err := f.Folder.put(first{Message: *report, Owner: &w.Owner}); err != nil {
-		f.Log.Error("a report about refused mail cannot be written", "file", name, "error", err)
+		f.Log.Error("failed to write a bounce for a rejected message", "file", name, "error", err)
 		return
 	}
 	var done []string
@@ -319,7 +319,7 @@ func (f *Forwarder) tidy(name string, w *Waiting, left []string) error {
 		err = f.Folder.remove(name)
 	}
 	if err != nil {
-		f.Log.Error("mail was sent, and its file cannot be removed: a restart sends it again", "folder", f.Folder, "file", name, "error", err)
+		f.Log.Error("failed to remove a submitted message from the drop directory; delete the file, or it will be sent again after a restart", "folder", f.Folder, "file", name, "error", err)
 		return err
 	}
 	f.mu.Lock()

@@ -26,7 +26,7 @@ func (m *Message) Report(refused []Refused, id, host string, now time.Time) *Mes
 	line("MIME-Version: 1.0")
 	line("Content-Type: multipart/report; report-type=delivery-status; boundary=%q", id)
 	line("\r\n--%s\r\nContent-Type: text/plain; charset=utf-8\r\n", id)
-	line("Your message was not taken for:\r\n")
+	line("Your message could not be delivered to these recipients:\r\n")
 	for _, r := range refused {
 		line("  <%s>: %s", mail.Printable(r.To), mail.Printable(r.Reply.String()))
 	}

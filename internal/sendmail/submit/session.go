@@ -83,7 +83,7 @@ func (s *session) greeted(n *Node, host string) error {
 	}
 	if _, ok := s.offers["STARTTLS"]; !ok {
 		if n.RequireTLS {
-			return errors.New("it does not offer STARTTLS, and tls wants it")
+			return errors.New("the node does not offer STARTTLS, which the tls setting requires")
 		}
 		return nil
 	}
@@ -94,7 +94,7 @@ func (s *session) greeted(n *Node, host string) error {
 		return err
 	}
 	if s.text.R.Buffered() > 0 {
-		return errors.New("it has said something between STARTTLS and the handshake")
+		return errors.New("the node sent unexpected data between STARTTLS and the handshake")
 	}
 	secured := tls.Client(patient{s.conn}, n.TLS)
 	if err := secured.Handshake(); err != nil {
@@ -144,7 +144,7 @@ func (s *session) reply() (mail.Reply, error) {
 	code, text, err := s.text.ReadResponse(0)
 	if err != nil {
 		if errors.Is(err, io.EOF) {
-			err = errors.New("it has hung up")
+			err = errors.New("the node closed the connection")
 		}
 		return mail.Reply{}, err
 	}

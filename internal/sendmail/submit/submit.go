@@ -62,9 +62,9 @@ func AtFault(err error) bool {
 func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	from, err := address(m.From)
 	if err != nil {
-		return Result{}, fmt.Errorf("the sender %s: %w", mail.Printable(m.From), err)
+		return Result{}, fmt.Errorf("invalid sender %s: %w", mail.Printable(m.From), err)
 	}
-	total := Result{Why: errors.New("no node is named"), Silent: true}
+	total := Result{Why: errors.New("no nodes are configured"), Silent: true}
 	t := transfer{m: m, from: from}
 	for _, to := range m.To {
 		a, err := address(to)
@@ -96,7 +96,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 
 // notAddress is what a node would say of a recipient that it need not be asked about.
 func notAddress() mail.Reply {
-	return mail.Reply{Code: 501, Enhanced: "5.1.3", Text: "This is not a mail address"}
+	return mail.Reply{Code: 501, Enhanced: "5.1.3", Text: "Invalid mail address"}
 }
 
 // recipient is one as a program has named it, and as it is.
@@ -204,7 +204,7 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	if err != nil {
 		return nil, err
 	}
-	why := errors.New("no node is named")
+	why := errors.New("no nodes are configured")
 	for _, n := range s.Nodes {
 		replies, err := s.verify(ctx, &n, sender, to)
 		if err == nil {

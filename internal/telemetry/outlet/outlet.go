@@ -48,7 +48,7 @@ func Check(to string) string {
 	case found && (scheme == "udp" || scheme == "tcp") && strings.Contains(rest, ":") && !strings.Contains(rest, "/"):
 		return ""
 	}
-	return "it is stderr, journal, syslog, udp://host:514, tcp://host:514, unix:///path/of/a/socket, or the path of a file"
+	return "use stderr, journal, syslog, udp://host:514, tcp://host:514, unix:///path/to/socket or a file path"
 }
 
 // Ranked reports whether lines for an outlet begin with their priority.
@@ -59,7 +59,7 @@ func Ranked(to string) bool {
 // Open opens an outlet by its name; nil for standard error.
 func Open(to string, o Options) (Outlet, error) {
 	if wrong := Check(to); wrong != "" {
-		return nil, fmt.Errorf("log to %q: %s", to, wrong)
+		return nil, fmt.Errorf("invalid log destination %q: %s", to, wrong)
 	}
 	network, address, found := strings.Cut(to, "://")
 	switch {

@@ -185,7 +185,7 @@ func TestUnusable(t *testing.T) {
 		with(func(r *dns.TLSA) { r.Data = nil }),
 	}
 	for _, r := range bad {
-		if p := New("mx.example", 25, []dns.TLSA{r}); p.Kind != Encrypt || !strings.Contains(p.Reason, "unusable: its ") {
+		if p := New("mx.example", 25, []dns.TLSA{r}); p.Kind != Encrypt || !strings.Contains(p.Reason, "(unusable: ") {
 			t.Errorf("%s: kind %d, %s", label(r), p.Kind, p.Reason)
 		}
 	}

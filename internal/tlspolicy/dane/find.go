@@ -36,11 +36,11 @@ type Hop struct {
 // is insecure has no secure TLSA records below it.
 func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 	if _, err := netip.ParseAddr(hop.Host); err == nil {
-		return none("an address has no TLSA records"), nil
+		return none("an IP address cannot have TLSA records"), nil
 	}
 	_, origin, err := r.LookupHost(ctx, hop.Host)
 	if err != nil {
-		return Policy{}, failed("the addresses of "+hop.Host+" cannot be looked up", err)
+		return Policy{}, failed("address lookup for "+hop.Host+" failed", err)
 	}
 	bases, err := candidates(ctx, r, hop.Host, origin)
 	if err != nil {
@@ -55,7 +55,7 @@ func Find(ctx context.Context, r Resolver, hop Hop) (Policy, error) {
 		case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 			continue
 		case err != nil:
-			return Policy{}, failed(fmt.Sprintf("the TLSA records of %s, port %d, cannot be looked up", base, hop.Port), err)
+			return Policy{}, failed(fmt.Sprintf("TLSA lookup for %s, port %d, failed", base, hop.Port), err)
 		case origin.Secure:
 			return New(base, hop.Port, records, hop.Names...), nil
 		}
@@ -79,7 +79,7 @@ func candidates(ctx context.Context, r Resolver, host string, origin dns.Origin)
 	alias, err := r.LookupCNAME(ctx, host)
 	switch {
 	case err != nil && !errors.Is(err, dns.ErrNotFound) && !errors.Is(err, dns.ErrNoData):
-		return nil, failed("the alias "+host+" cannot be looked up", err)
+		return nil, failed("CNAME lookup for "+host+" failed", err)
 	case err == nil && alias.Secure:
 		return []string{own}, nil
 	}

@@ -95,7 +95,7 @@ func TestFind(t *testing.T) {
 		"half.example":      "authenticate half.example",
 		"open.example":      "none: the addresses of open.example are not secured by DNSSEC",
 		"unknown.example":   "dnssec-invalid temporary",
-		"192.0.2.1":         "none: an address has no TLSA records",
+		"192.0.2.1":         "none: an IP address cannot have TLSA records",
 	} {
 		if got := found(t, w, Hop{Host: host, Port: 25}); got != want {
 			t.Errorf("%s: got %s, want %s", host, got, want)

@@ -40,22 +40,22 @@ func label(r dns.TLSA) string {
 // (RFC 7672, section 3.1.3).
 func unusable(r dns.TLSA) string {
 	if r.Usage != usageTA && r.Usage != usageEE {
-		return "its usage is not for SMTP"
+		return "certificate usage is not valid for SMTP"
 	}
 	if r.Selector != selectCertificate && r.Selector != selectKey {
-		return "its selector is unknown"
+		return "unknown selector"
 	}
 	switch r.Matching {
 	case matchSHA256, matchSHA512:
 		if len(r.Data) != digestSize(r.Matching) {
-			return "its digest is cut off or too long"
+			return "wrong digest length"
 		}
 	case matchFull:
 		if err := parse(r); err != nil {
-			return "its data is no certificate or key"
+			return "invalid certificate or key data"
 		}
 	default:
-		return "its matching type is unknown"
+		return "unknown matching type"
 	}
 	return ""
 }

@@ -22,7 +22,7 @@ type Match struct {
 // String says it for logs.
 func (m Match) String() string {
 	if m.Depth < 0 {
-		return "TLSA " + label(m.Record) + " is above the chain"
+		return "TLSA " + label(m.Record) + " is the trust anchor of the chain"
 	}
 	return fmt.Sprintf("TLSA %s matches at depth %d", label(m.Record), m.Depth)
 }
@@ -31,7 +31,7 @@ func (m Match) String() string {
 // server's certificate are tried first: they ask for nothing else.
 func (p Policy) Verify(chain []*x509.Certificate, now time.Time) (Match, error) {
 	if len(chain) == 0 {
-		return Match{}, &Error{Result: ResultTLSA, Text: "the server has shown no certificate"}
+		return Match{}, &Error{Result: ResultTLSA, Text: "the server presented no certificate"}
 	}
 	// RFC 7672, section 3.1.1: neither names nor dates of the certificate
 	// count beside the record, which says both.
@@ -83,7 +83,7 @@ func (p Policy) underAnchor(r dns.TLSA, chain []*x509.Certificate, now time.Time
 	}
 	return Match{}, &Error{
 		Result: ResultName,
-		Text:   "the certificate under the TLSA record's anchor is not for " + strings.Join(p.Names, " or "),
+		Text:   "the certificate chains to the TLSA trust anchor but is not valid for " + strings.Join(p.Names, " or "),
 	}
 }
 
@@ -129,9 +129,9 @@ func lead(chain, anchors []*x509.Certificate, now time.Time) *Error {
 	case err == nil:
 		return nil
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return &Error{Result: ResultExpired, Text: "a certificate under the TLSA record's anchor is out of date", Err: err}
+		return &Error{Result: ResultExpired, Text: "a certificate below the TLSA trust anchor is expired or not yet valid", Err: err}
 	}
-	return &Error{Result: ResultTrust, Text: "the certificates do not lead to the TLSA record's anchor", Err: err}
+	return &Error{Result: ResultTrust, Text: "the certificate chain does not lead to the TLSA trust anchor", Err: err}
 }
 
 // leadToKey checks that the chain leads to a certificate that the key has
@@ -149,7 +149,7 @@ func leadToKey(chain []*x509.Certificate, key any, now time.Time) *Error {
 		}
 	}
 	if len(signed) == 0 {
-		return &Error{Result: ResultTLSA, Text: "the key of the TLSA record has signed none of the server's certificates"}
+		return &Error{Result: ResultTLSA, Text: "none of the server's certificates is signed by the key in the TLSA record"}
 	}
 	return lead(chain, signed, now)
 }

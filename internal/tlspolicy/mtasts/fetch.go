@@ -64,10 +64,10 @@ func (f fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return Policy{}, fmt.Errorf("%w: %s answers %d", ErrFetch, url, resp.StatusCode)
+		return Policy{}, fmt.Errorf("%w: %s returned HTTP %d", ErrFetch, url, resp.StatusCode)
 	}
 	if kind, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err != nil || kind != "text/plain" {
-		return Policy{}, fmt.Errorf("%w: %s is of type %.60q, not text/plain", ErrFetch, url, resp.Header.Get("Content-Type"))
+		return Policy{}, fmt.Errorf("%w: %s has content type %.60q, not text/plain", ErrFetch, url, resp.Header.Get("Content-Type"))
 	}
 	file, err := io.ReadAll(io.LimitReader(resp.Body, maxFile+1))
 	if err != nil {

@@ -76,7 +76,7 @@ func ParsePolicy(file []byte) (Policy, error) {
 		key, value, ok := strings.Cut(line, ":")
 		value = strings.TrimLeft(value, " \t")
 		if !ok || !fieldName.MatchString(key) || value == "" || strings.ContainsFunc(value, control) {
-			return p, fmt.Errorf("%w: line %d is no pair of key and value: %.60q", ErrBadPolicy, i+1, line)
+			return p, fmt.Errorf("%w: line %d is not a key-value pair: %.60q", ErrBadPolicy, i+1, line)
 		}
 		p.Lines = append(p.Lines, line)
 		if seen[key] && key != "mx" {
@@ -103,17 +103,17 @@ func (p *Policy) set(key, value string) error {
 	switch key {
 	case "version":
 		if value != "STSv1" {
-			return fmt.Errorf("version %.40q is not known", value)
+			return fmt.Errorf("unknown version %.40q", value)
 		}
 	case "mode":
 		p.Mode = Mode(value)
 		if !slices.Contains([]Mode{Enforce, Testing, None}, p.Mode) {
-			return fmt.Errorf("mode %.40q is not known", value)
+			return fmt.Errorf("unknown mode %.40q", value)
 		}
 	case "max_age":
 		seconds, err := strconv.ParseInt(value, 10, 64)
 		if !digits.MatchString(value) || err != nil {
-			return fmt.Errorf("max_age %.40q is no number of seconds", value)
+			return fmt.Errorf("max_age %.40q is not a number of seconds", value)
 		}
 		// More than a year is read as a year: to refuse it would leave the
 		// domain without protection.
@@ -122,9 +122,9 @@ func (p *Policy) set(key, value string) error {
 		name := strings.ToLower(strings.TrimSuffix(value, "."))
 		switch {
 		case !pattern.MatchString(name) || len(name) > 255:
-			return fmt.Errorf("mx %.60q is no name of a host", value)
+			return fmt.Errorf("mx %.60q is not a host name", value)
 		case len(p.MX) == maxHosts:
-			return fmt.Errorf("more than %d mx", maxHosts)
+			return fmt.Errorf("more than %d mx entries", maxHosts)
 		}
 		p.MX = append(p.MX, name)
 	}

@@ -14,7 +14,7 @@ var (
 	ErrNoRecord = errors.New("no MTA-STS record")
 	// ErrBadRecord: the one record there is cannot be read, which counts as
 	// none, too; its owner may want to know.
-	ErrBadRecord = errors.New("MTA-STS record cannot be read")
+	ErrBadRecord = errors.New("MTA-STS record is invalid")
 )
 
 var (

@@ -245,7 +245,7 @@ func (s *Source) refresh(ctx context.Context, domain string) {
 	}
 	// RFC 8461, section 3.3: whoever runs the relay should hear of it.
 	if err != nil && have.Policy.Mode != None && ctx.Err() == nil {
-		s.o.Log.Warn("the MTA-STS policy of a domain could not be refreshed: the one in hand holds on",
+		s.o.Log.Warn("failed to refresh an MTA-STS policy; using the cached policy until it expires",
 			"domain", domain, "until", have.Until, "error", err)
 	}
 }

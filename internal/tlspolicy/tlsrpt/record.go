@@ -61,7 +61,7 @@ func ParseRecord(texts []string) (Record, error) {
 		}
 	}
 	if len(r.Mail)+len(r.HTTPS) == 0 {
-		return Record{}, fmt.Errorf("%w: it names no place that reports can go to", ErrNoRecord)
+		return Record{}, fmt.Errorf("%w: no usable rua destination", ErrNoRecord)
 	}
 	return r, nil
 }
@@ -72,7 +72,7 @@ func (r *Record) places(value string) error {
 	for text := range strings.SplitSeq(value, ",") {
 		u, err := url.Parse(strings.Trim(text, " \t"))
 		if err != nil || u.Scheme == "" {
-			return fmt.Errorf("%w: place %.60q", ErrNoRecord, text)
+			return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
 		}
 		if len(r.Mail)+len(r.HTTPS) == mostURIs {
 			continue
@@ -81,16 +81,16 @@ func (r *Record) places(value string) error {
 		case "mailto":
 			address, err := url.PathUnescape(u.Opaque)
 			if err != nil {
-				return fmt.Errorf("%w: place %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
 			}
 			parsed, err := mail.ParseAddress("<" + address + ">")
 			if err != nil || strings.ContainsAny(address, "<>\r\n") {
-				return fmt.Errorf("%w: place %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
 			}
 			r.Mail = append(r.Mail, parsed.Address)
 		case "https":
 			if u.Host == "" {
-				return fmt.Errorf("%w: place %.60q", ErrNoRecord, text)
+				return fmt.Errorf("%w: invalid rua destination %.60q", ErrNoRecord, text)
 			}
 			r.HTTPS = append(r.HTTPS, u.String())
 		}

@@ -219,7 +219,7 @@ func (r *Reporter) deliver(ctx context.Context, o Options) {
 		case err == nil:
 			o.Log.Info("TLS report sent", "domain", p.Domain, "report", p.ID)
 		case o.Now().After(p.until):
-			o.Log.Warn("a TLS report could not be handed over, and is given up", "domain", p.Domain, "error", err)
+			o.Log.Warn("failed to send a TLS report; giving up", "domain", p.Domain, "error", err)
 		default:
 			p.next = o.Now().Add(p.wait)
 			p.wait *= 2
@@ -285,7 +285,7 @@ func (o Options) post(ctx context.Context, url string, r *Report) error {
 	defer func() { _ = resp.Body.Close() }()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 4096))
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("post a TLS report: %s answers %d", url, resp.StatusCode)
+		return fmt.Errorf("post a TLS report: %s returned HTTP %d", url, resp.StatusCode)
 	}
 	return nil
 }
