@@ -122,7 +122,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 		return false
 	}
 	joint, n, err := d.rules.Load().DSN.Join(accepted, at, first.Envelope.Recipients[0].Address, texts)
-	if err != nil || n < 2 {
+	if err != nil || joint == nil || n < 2 {
 		d.o.Log.WarnContext(ctx, "reports on a message cannot be put together: each goes by itself", "id", first.Cause, "error", err)
 		return false
 	}

@@ -69,9 +69,13 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 		upload.Abort()
 		return "", err
 	}
+	derived := a.Derive(event.AsResend, event.Accepted{Envelope: a.Envelope, Resent: event.Resent{By: by, Why: why}})
 	s := Submission{
-		Envelope: a.Envelope, Client: a.Client, HeaderID: a.HeaderID, Subject: a.Subject, Rules: a.Rules, Header: a.Header,
-		Resent: event.Resent{Of: id, By: by, Why: why},
+		Envelope: derived.Envelope, Client: a.Client, HeaderID: a.HeaderID, Subject: a.Subject, Rules: a.Rules, Header: a.Header,
+		Resent: derived.Resent,
+	}
+	if derived.Due.After(q.clock.Now()) {
+		s.Release = derived.Due
 	}
 	s.Envelope.DeliverBy = mail.DeliverBy{} // that time is over
 	s.Envelope.Recipients, s.Treatments = readdressed(history, to)

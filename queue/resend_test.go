@@ -86,3 +86,19 @@ func TestResend(t *testing.T) {
 		}
 	}
 }
+
+// A scheduled message that was bounced early keeps its release time and REQUIRETLS when it is resent.
+func TestResendKeepsTheReleaseTime(t *testing.T) {
+	h := open(t, 1, Options{KeepContent: time.Hour})
+	h.office()
+	s := submission("a@b.example")
+	s.Release, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
+	id, err := h.Resend(t.Context(), h.returned(s), nil, "op", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, _, err := h.Show(t.Context(), id)
+	if err != nil || !m.Accepted.NotBefore().Equal(s.Release) || !m.Accepted.Envelope.RequireTLS {
+		t.Errorf("%+v, %v", m, err)
+	}
+}

@@ -87,7 +87,7 @@ type Builder struct {
 	// those that come with the program.
 	Rules     Rules
 	Templates *Templates
-	// Copy gets a copy of the reports of failures; null: nobody does.
+	// Copy, unless it is null, receives a copy of every bounce except double bounces.
 	Copy mail.Address
 	// DoubleBounces has the postmaster told of what fails and has no sender.
 	DoubleBounces bool
@@ -121,6 +121,7 @@ type report struct {
 	// what they say.
 	set             *Templates
 	tongue, subject string
+	messageID       string
 }
 
 // double: it goes to the postmaster, for want of a sender.
@@ -146,7 +147,7 @@ var errTooLarge = errors.New("write a report: too many recipients for one report
 // be put into queue.Outcome.Report; content is the message's, read only as far as
 // it is returned, and left out where it is empty. The report is nil, without an
 // error, where nobody wants one: there is no addressee, NOTIFY of none of the
-// recipients asks for it, or a rule is against it.
+// recipients asks for it, a rule is against it, or the message is a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
 		if fault := fault.Caught(b.log(), "a report on "+string(m.Accepted.ID), recover()); fault != nil {
@@ -178,7 +179,8 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	return r.compose()
 }
 
-// compose writes the report on the recipients that it has.
+// compose writes the report on the recipients that it has. It returns nil for a report on a
+// double bounce.
 func (r *report) compose() (*event.Accepted, error) {
 	if r.set == nil {
 		var err error
@@ -186,30 +188,28 @@ func (r *report) compose() (*event.Accepted, error) {
 			return nil, err
 		}
 	}
-	r.tongue, r.utf8 = r.language(), r.needsUTF8()
+	derived := r.m.Accepted.Derive(event.AsDSN, event.Accepted{
+		Envelope: mail.Envelope{Recipients: r.recipients()}, HeaderID: r.newMessageID(),
+	})
+	if derived == nil {
+		r.log().Warn("double bounce is undeliverable and was discarded; check the postmaster address and its aliases",
+			"id", r.m.Accepted.ID, "to", r.m.Recipients[r.rcpts[0].N].Address.String())
+		return nil, nil
+	}
+	r.messageID, r.tongue, r.utf8 = derived.HeaderID, r.language(), r.needsUTF8()
 	text, err := r.fit()
 	if err != nil {
 		return nil, err
 	}
-	about := &r.m.Accepted
-	return &event.Accepted{
-		Envelope: mail.Envelope{
-			Recipients: r.recipients(), EightBit: !isASCII(text), UTF8: r.utf8,
-			RequireTLS: about.Envelope.RequireTLS, // RFC 8689, section 5
-		},
-		HeaderID: r.messageID(),
-		Subject:  r.subject,
-		Size:     int64(len(text)),
-		Content:  text,
-		Trace:    about.Trace,
-		Cause:    about.ID,
-	}, nil
+	derived.Envelope.EightBit, derived.Envelope.UTF8 = !isASCII(text), r.utf8
+	derived.Subject, derived.Size, derived.Content = r.subject, int64(len(text)), text
+	return derived, nil
 }
 
 // recipients are those of the report.
 func (r *report) recipients() []mail.Recipient {
 	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever}}
-	if r.kind == Failure && !r.Copy.IsNull() && r.Copy != r.to {
+	if r.kind == Failure && !r.double() && !r.Copy.IsNull() && r.Copy != r.to {
 		list = append(list, mail.Recipient{Address: r.Copy, Notify: mail.NotifyNever})
 	}
 	return list
@@ -280,7 +280,7 @@ func (r *report) write(d detail) []byte {
 	w.field("From", "Mail Delivery System <MAILER-DAEMON@"+r.Hostname+">")
 	w.field("To", "<"+r.named(r.to).String()+">")
 	w.field("Subject", r.subjectField())
-	w.field("Message-ID", r.messageID())
+	w.field("Message-ID", r.messageID)
 	if original := clean(r.m.Accepted.HeaderID, true, 250); validMessageID(original) {
 		w.field("In-Reply-To", original)
 		w.field("References", original)
@@ -331,8 +331,8 @@ func (r *report) subjectField() string {
 	return mime.QEncoding.Encode("utf-8", r.subject)
 }
 
-// messageID is unique: a message has at most one report of a kind at a time.
-func (r *report) messageID() string {
+// newMessageID returns a unique Message-ID: a message has at most one report of a kind at a time.
+func (r *report) newMessageID() string {
 	return fmt.Sprintf("<%s.%d.%d@%s>", r.m.Accepted.ID, r.kind, r.now.UnixMicro(), clean(r.Hostname, true, 255))
 }
 

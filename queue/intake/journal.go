@@ -88,7 +88,6 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrJournal, err)
 	}
-	report := r.accepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject, Trace: a.Trace, Cause: a.ID})
-	report.Journal = true
-	return report, nil
+	report := r.accepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject})
+	return a.Derive(event.AsJournal, *report), nil
 }

@@ -1,0 +1,68 @@
+package event
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Derivation is the reason why the relay generates one message from another.
+type Derivation uint8
+
+// The derivations.
+const (
+	// AsDSN is a bounce, a delay warning or a success notification. It has the null sender.
+	AsDSN Derivation = iota + 1
+	// AsJournal is a journal report. Only a message from a client gets one.
+	AsJournal
+	// AsResend is a copy of a completed message, requested by an operator.
+	AsResend
+)
+
+// doubleBounceID starts the Message-ID of a double bounce. The mark is part of the content, so it
+// survives a content filter or another relay that hands the message back.
+const doubleBounceID = "<double-bounce."
+
+// Derive completes draft as a message generated from a. It is the only constructor of derived
+// messages (PROTOCOL 58): it records the origin and passes on REQUIRETLS (RFC 8689, section 5).
+//
+// It returns nil for a DSN about a double bounce, which ends every chain of DSNs: a DSN has the
+// null sender, and a DSN about a message with the null sender is a double bounce. The caller must
+// write the returned HeaderID into the Message-ID header of a DSN.
+func (a *Accepted) Derive(how Derivation, draft Accepted) *Accepted {
+	draft.Envelope.RequireTLS = a.Envelope.RequireTLS
+	switch how {
+	case AsDSN:
+		if a.IsDoubleBounce() {
+			return nil
+		}
+		if a.Envelope.From.IsNull() {
+			draft.HeaderID = doubleBounceID + strings.TrimPrefix(draft.HeaderID, "<")
+		}
+		draft.Cause, draft.Trace = a.ID, a.Trace
+	case AsJournal:
+		draft.Cause, draft.Trace, draft.Journal = a.ID, a.Trace, true
+	case AsResend:
+		draft.Resent.Of, draft.Due = a.ID, a.NotBefore()
+	}
+	return &draft
+}
+
+// IsDoubleBounce reports whether the message is a DSN about a message with the null sender. A client
+// that forges the mark only keeps the postmaster from learning that its own message failed.
+func (a *Accepted) IsDoubleBounce() bool {
+	return a.Envelope.From.IsNull() && strings.HasPrefix(a.HeaderID, doubleBounceID)
+}
+
+// QueueOnly in Accepted.Rules marks a message that merely waits for the next queue run, as with
+// "sendmail -odq". Its Due is no promise to the sender, so a retry may send it earlier.
+const QueueOnly = "(queue only)"
+
+// NotBefore returns the release time that the sender requested (RFC 4865), or the zero time if
+// there is none. Nothing may be done with the message before then (PROTOCOL 59).
+func (a *Accepted) NotBefore() time.Time {
+	if a.Due.IsZero() || a.Cause != "" || slices.Contains(a.Rules, QueueOnly) {
+		return time.Time{}
+	}
+	return a.Due
+}

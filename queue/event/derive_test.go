@@ -1,0 +1,31 @@
+package event
+
+import (
+	"testing"
+	"time"
+
+	"quorumta/internal/mail"
+)
+
+func TestDerive(t *testing.T) {
+	origin := &Accepted{ID: "origin", Due: time.Unix(1e9, 0)}
+	origin.Envelope = mail.Envelope{From: mail.Address{Local: "ann", Domain: "a.example"}, RequireTLS: true}
+	for _, how := range []Derivation{AsDSN, AsJournal, AsResend} {
+		d := origin.Derive(how, Accepted{})
+		if !d.Envelope.RequireTLS || d.Cause+d.Resent.Of != origin.ID || d.Journal != (how == AsJournal) {
+			t.Errorf("derivation %d: %+v", how, d)
+		}
+		if scheduled := d.NotBefore().Equal(origin.Due); scheduled != (how == AsResend) {
+			t.Errorf("derivation %d has the release time %v", how, d.NotBefore())
+		}
+	}
+	origin.HeaderID = doubleBounceID + "forged@a.example>" // has no effect with a sender
+	bounce := origin.Derive(AsDSN, Accepted{HeaderID: "<1@us.example>"})
+	double := bounce.Derive(AsDSN, Accepted{HeaderID: "<2@us.example>"})
+	if bounce.IsDoubleBounce() || !double.IsDoubleBounce() || double.Derive(AsDSN, Accepted{}) != nil {
+		t.Errorf("the chain does not end at the double bounce: %q, %q", bounce.HeaderID, double.HeaderID)
+	}
+	if double.Derive(AsJournal, Accepted{}) == nil {
+		t.Error("a client can evade journaling with a Message-ID")
+	}
+}
