@@ -241,6 +241,7 @@ func New(o Options) (*Deliverer, error) {
 		Changes: func() {
 			d.sites.SetLessons(d.suspensions.Learnt)
 			d.window.Unpark()
+			d.workers.RetryResumed()
 		},
 		Spawn: func(f func(context.Context)) { d.recorders.Go(func() { f(d.records) }) },
 		Now:   o.Now, Log: o.Log, Lessons: d.meters.Lessons,

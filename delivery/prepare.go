@@ -60,6 +60,10 @@ func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Messag
 // steps are all that is done, one after the other. They report whether the message is to be
 // looked at again at once: others have come in the place of recipients.
 func (p *preparation) steps(ctx context.Context) (again bool) {
+	if release := p.m.Accepted.NotBefore(); release.After(p.office.Now()) {
+		p.restoreRelease(ctx, release)
+		return false
+	}
 	p.due = p.treatOverdue(p.office, p.m, p.due)
 	if len(p.due) == 0 || !p.gatherReports(ctx, p.key, p.office, p.m) {
 		return false
@@ -84,6 +88,17 @@ func (p *preparation) steps(ctx context.Context) (again bool) {
 		p.window.Park(p.key, p.by, p.deadline)
 	}
 	return again
+}
+
+// restoreRelease makes recipients of a scheduled message wait for its release time again, whatever
+// has made them due early. All routing and delivery passes through steps, so this is the one place
+// that enforces the release time (PROTOCOL 59).
+func (p *preparation) restoreRelease(ctx context.Context, release time.Time) {
+	attempt := event.Attempt{Node: p.o.Process.Node, Reply: mail.Reply{Text: "the sender scheduled the message for later delivery"}}
+	deferred := &event.Deferred{Recipients: p.due, Attempt: attempt, Due: release}
+	if err := p.o.Queue.Resolve(ctx, queue.Outcome{ID: p.key.ID, Events: []event.Event{deferred}}); err != nil {
+		p.o.Log.DebugContext(ctx, "failed to restore the release time; the next queue scan will try again", "id", p.key.ID, "error", err)
+	}
 }
 
 // routeAll asks the routers about recipients.

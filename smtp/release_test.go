@@ -42,6 +42,13 @@ func TestFutureRelease(t *testing.T) {
 	if due := h.accepted(id).Due; !due.Equal(now.Add(time.Minute)) {
 		t.Errorf("due %v", due)
 	}
+	c.command("MAIL FROM:<a@example.net> HOLDFOR=60 XQUEUEONLY", "250")
+	c.command("RCPT TO:<b@example.org>", "250")
+	c.command("DATA", "354")
+	id = idOf(t, c.command("\r\nx\r\n.", "250 2.0.0 Ok: queued as "))
+	if a := h.accepted(id); !a.Due.Equal(now.Add(time.Minute)) || !a.NotBefore().IsZero() {
+		t.Errorf("queue-only message is due %v, not before %v", a.Due, a.NotBefore())
+	}
 	// What one transaction asked for is not said of the next.
 	c.command("MAIL FROM:<a@example.net>", "250")
 	c.command("RCPT TO:<b@example.org>", "250")

@@ -136,6 +136,9 @@ func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 		began:     s.server.o.Now(),
 		ruled:     ruled{treated: rules.Treated{List: s.visit.treatments()}},
 	}
+	if s.conn.Wishes().QueueOnly {
+		s.tx.rules = []string{event.QueueOnly}
+	}
 	s.tx.vouched = newVouched(s.tx.policy.Looks.Vouch, s.visit.addr, s.client.Helo, sender)
 	s.tx.inquiry = s.inquire(s.tx.policy)
 	if err = s.stillIn(); err == nil {

@@ -47,6 +47,8 @@ type Attempt struct {
 	MX bool
 	// Took is how long it took.
 	Took time.Duration
+	// Pause is how long Returned recipients wait before they are due again.
+	Pause time.Duration
 	// Since is the first failure that any mail has met of what an error of the
 	// class speaks of; the zero time where nothing is known. Nil: nothing is.
 	Since func(retry.Class, uint32) time.Time
@@ -97,9 +99,9 @@ func (r Rules) Schedule(a *Attempt, verdicts []Verdict, now time.Time) (first ti
 func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
 	switch v.What {
 	case Returned:
-		v.Due = now
+		v.Due = now.Add(a.Pause)
 		if v.Kind == event.ErrorInternal {
-			v.Due = now.Add(RestAfterFault)
+			v.Due = now.Add(max(a.Pause, RestAfterFault))
 		}
 	case Deferred, Doubted:
 		e := a.Error(v, now)

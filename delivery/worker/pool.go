@@ -82,6 +82,8 @@ type Pool struct {
 	rules    atomic.Pointer[Rules]
 	mailings mailings
 	lines    lines
+	waiters  waiters
+	stalls   stalls
 	// work ends when what is in flight must be given up.
 	work    context.Context
 	giveUp  context.CancelFunc

@@ -37,6 +37,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	a.Took = a.pool.o.Now().Sub(a.began)
 	a.rememberFailures(verdicts, rules.Retry)
 	a.Since = a.firstFailure(rules.Retry)
+	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
 	again = rules.Schedule(&a.Attempt, verdicts, now)
 	a.rememberNextTry(verdicts)
 	all, err := rules.Settle(&a.Attempt, a.claim.Number, verdicts, now)

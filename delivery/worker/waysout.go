@@ -29,11 +29,13 @@ func (p *Pool) whenElsewhere(j *window.Job) time.Time {
 	return time.Time{}
 }
 
-// handover is recipients of a job who go on by another way out.
+// handover is recipients of a job who go on by another way out. If to is nil they were deferred
+// instead, and suspended lists the upstreams that may take them later.
 type handover struct {
 	recipients []uint32
 	ways       *window.WaysOut
 	to         *site.Site
+	suspended  []*site.Site
 }
 
 // planHandover finds the recipients whom another way out may take, and changes their verdicts to
@@ -58,15 +60,20 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	ways := *j.WaysOut
 	others := slices.DeleteFunc(slices.Clone(ways.Sites), func(s *site.Site) bool { return s.Key() == j.Lane.Site.Key() })
 	next := p.FirstUsable(others)
-	if final && len(others) > 0 {
-		next = max(next, 0) // it is better to wait for a site that is down than to bounce
+	if final && next < 0 {
+		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
+		// cannot hold the job: it would be routed again and offered to this one at once.
+		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
+		ways.MayTakeLater = ways.MayTakeLater || next < 0 && len(others) > 0
 	}
 	if next < 0 || !refused && ways.Moves == 0 {
 		for _, v := range open {
 			if ways.MayTakeLater {
 				v.What = outcome.Deferred
 			}
+			h.recipients = append(h.recipients, v.Recipient)
 		}
+		h.suspended = slices.DeleteFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.Waits(s) })
 		return h
 	}
 	if refused {
@@ -97,7 +104,11 @@ func aboutRecipient(v *outcome.Verdict) bool {
 
 // handOver gives recipients to the next way out. Their verdicts are on record by now.
 func (p *Pool) handOver(j *window.Job, h handover) {
-	if len(h.recipients) == 0 {
+	for _, s := range h.suspended {
+		p.waiters.add(s, j.ID, h.recipients)
+		p.RetryResumed() // the suspension may have ended in the meantime
+	}
+	if h.to == nil {
 		return
 	}
 	if l := p.o.Window.PassOn(j, h.recipients, h.ways, h.to); l != nil {

@@ -58,6 +58,10 @@ func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
 		settled <- batch.Verdict{Err: err}
 		return settled
 	}
+	if o.retriesScheduled(g) {
+		settled <- batch.Verdict{Result: state.Stale}
+		return settled
+	}
 	w := batch.Waiting{
 		Group: event.AtLevel(level, g), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}

@@ -78,7 +78,7 @@ func (n *Node) serve(c *textproto.Conn) {
 		}
 		switch verb, rest, _ := strings.Cut(line, " "); verb {
 		case "EHLO":
-			reply = "250-node.example\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-DSN\r\n250-FUTURERELEASE 600 2026-12-21T05:00:00Z\r\n250 SIZE 1000000"
+			reply = "250-node.example\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-DSN\r\n250-FUTURERELEASE 600 2026-12-21T05:00:00Z\r\n250-XQUEUEONLY\r\n250 SIZE 1000000"
 		case "MAIL":
 			m, reply = Mail{From: strings.TrimPrefix(rest, "FROM:")}, "250 2.1.0 Ok"
 		case "RCPT":

@@ -211,6 +211,7 @@ func (s *session) mail(m *Message, from mail.Address, c *content) string {
 	if most, _, _ := strings.Cut(s.offers["FUTURERELEASE"], " "); m.Queued && most != "" {
 		if n, err := strconv.Atoi(most); err == nil {
 			line += " HOLDFOR=" + strconv.Itoa(min(n, queued))
+			add("XQUEUEONLY", "XQUEUEONLY", true) // so that "sendmail -q" can deliver it earlier
 		}
 	}
 	add("DSN", "RET="+m.Return, words.MatchString(m.Return))

@@ -58,7 +58,7 @@ func TestSend(t *testing.T) {
 		!slices.Equal(mails[1].To, []string{"<dora@x.example> NOTIFY=FAILURE,DELAY"}) {
 		t.Fatalf("%+v", mails)
 	}
-	if first := mails[0]; first.Text != want || first.From != fmt.Sprintf("<ann> SIZE=%d HOLDFOR=600 RET=HDRS ENVID=1+202", len(want)+strings.Count(want, "\n")) {
+	if first := mails[0]; first.Text != want || first.From != fmt.Sprintf("<ann> SIZE=%d HOLDFOR=600 XQUEUEONLY RET=HDRS ENVID=1+202", len(want)+strings.Count(want, "\n")) {
 		t.Errorf("%+v", first)
 	}
 }

@@ -46,7 +46,7 @@ func TestRelease(t *testing.T) {
 			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 A parameter")
 		}
 	}
-	if got := offers.Extensions(now); len(got) != 1 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" {
+	if got := offers.Extensions(now); len(got) != 2 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" || got[1] != "XQUEUEONLY" {
 		t.Error(got)
 	}
 	if got := (Offers{}).Extensions(now); got != nil {
@@ -66,7 +66,7 @@ func TestPriority(t *testing.T) {
 		wantReply(t, said, offers, "501 5.5.4 MT-PRIORITY")
 		wantReply(t, said, Offers{}, "555 5.5.4")
 	}
-	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 2 || got[1] != "MT-PRIORITY" {
+	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 3 || got[2] != "MT-PRIORITY" {
 		t.Error(got)
 	}
 }
@@ -131,7 +131,7 @@ func TestBy(t *testing.T) {
 	} {
 		wantReply(t, said, offers, refusal)
 	}
-	if got := offers.Extensions(now); len(got) != 2 || got[1] != "DELIVERBY 60" {
+	if got := offers.Extensions(now); len(got) != 3 || got[2] != "DELIVERBY 60" {
 		t.Error(got)
 	}
 	if got := (Offers{DeliverBy: true}).Extensions(now); len(got) != 1 || got[0] != "DELIVERBY" {

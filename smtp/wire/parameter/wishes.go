@@ -37,6 +37,9 @@ type Offers struct {
 type Wishes struct {
 	// Release is when the message is to be released (RFC 4865); zero: at once.
 	Release time.Time
+	// QueueOnly is the private parameter XQUEUEONLY, which "sendmail -odq" sends: a queue run
+	// may deliver the message before Release.
+	QueueOnly bool
 	// Priority is that of the message (RFC 6710, which has the parameter at MAIL;
 	// go-smtp has it at RCPT).
 	Priority mail.Priority
@@ -67,7 +70,7 @@ func (o Offers) Extensions(now time.Time) []string {
 	var list []string
 	if o.Hold > 0 {
 		hold := min(o.Hold, longestHold).Truncate(time.Second)
-		list = append(list, "FUTURERELEASE "+strconv.FormatInt(int64(hold/time.Second), 10)+" "+now.Add(hold).UTC().Format(time.RFC3339))
+		list = append(list, "FUTURERELEASE "+strconv.FormatInt(int64(hold/time.Second), 10)+" "+now.Add(hold).UTC().Format(time.RFC3339), "XQUEUEONLY")
 	}
 	if o.Priority {
 		list = append(list, "MT-PRIORITY")
@@ -107,6 +110,9 @@ func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 			return badHoldUntil.reply()
 		}
 		return o.hold(w, until.UTC(), now)
+	case p.keyword == "XQUEUEONLY" && o.Hold > 0 && p.value == "":
+		w.QueueOnly = true
+		return nil
 	case p.keyword == "MT-PRIORITY" && o.Priority:
 		n, err := strconv.Atoi(p.value)
 		if err != nil || n < int(mail.LowestPriority) || n > int(mail.HighestPriority) || strings.HasPrefix(p.value, "+") {

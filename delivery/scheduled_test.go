@@ -1,0 +1,145 @@
+package delivery
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/delivery/suspension"
+	"quorumta/internal/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+)
+
+// PROTOCOL 59: no operation sends, expands or bounces a message before its release time.
+func TestOperationsKeepTheReleaseTime(t *testing.T) {
+	act := func(h *house, id mail.MessageID, acts ...queue.Act) (err error) {
+		for _, a := range acts {
+			err = errors.Join(err, h.Operate(h.t.Context(), a, id, "op", ""))
+		}
+		return err
+	}
+	edit := func(h *house, id mail.MessageID, w queue.Wish) error { return h.Edit(h.t.Context(), id, w, "op", "") }
+	add := func(to string) queue.Wish { return queue.Wish{Add: []mail.Address{address(to)}} }
+	for name, operate := range map[string]func(*house, mail.MessageID) error{
+		"retry": func(h *house, id mail.MessageID) error { return act(h, id, queue.ActRetry) },
+		"retry all": func(h *house, _ mail.MessageID) error {
+			n, err := h.OperateAll(h.t.Context(), queue.ActRetry, queue.Selection{}, "op", "")
+			if n != 0 {
+				return fmt.Errorf("%d messages were counted as retried", n)
+			}
+			return err
+		},
+		"hold, retry, release": func(h *house, id mail.MessageID) error {
+			return act(h, id, queue.ActHold, queue.ActRetry, queue.ActRelease)
+		},
+		"add":            func(h *house, id mail.MessageID) error { return edit(h, id, add("2@there.example")) },
+		"add unroutable": func(h *house, id mail.MessageID) error { return edit(h, id, add("2@nowhere.example")) },
+		"replace": func(h *house, id mail.MessageID) error {
+			return edit(h, id, queue.Wish{Replace: []queue.Replacement{{Old: address("1@there.example"), New: address("2@there.example")}}})
+		},
+		"hold, add, release": func(h *house, id mail.MessageID) error {
+			return errors.Join(act(h, id, queue.ActHold), edit(h, id, add("2@there.example")), act(h, id, queue.ActRelease))
+		},
+		"reroute, retry": func(h *house, id mail.MessageID) error {
+			return errors.Join(h.Reroute(h.t.Context(), id, []string{"there.example"}, "op", ""), act(h, id, queue.ActRetry))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := open(t, nil)
+				there, senders := h.remote("there.example"), h.remote("sender.example")
+				release := time.Now().Add(2 * time.Minute).UTC().Truncate(time.Millisecond)
+				id := h.submit(func(s *queue.Submission) { s.Release = release }, "1@there.example")
+				if err := operate(h, id); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(time.Until(release) - time.Second)
+				m, history, err := h.Show(t.Context(), id)
+				if err != nil || m == nil || len(there.got())+len(senders.got()) > 0 || len(history) > 6 {
+					t.Fatalf("before the release time: %s (%v)", h.story(id), err)
+				}
+				for _, r := range m.Recipients {
+					if r.Phase.Open() && !r.Due.Equal(release) {
+						t.Errorf("%s is due at %v, want %v", r.Address, r.Due, release)
+					}
+				}
+				time.Sleep(2 * time.Second)
+				if len(there.got()) != 1 {
+					t.Errorf("after the release time: %s", h.story(id))
+				}
+			})
+		})
+	}
+}
+
+// "sendmail -odq" followed by "sendmail -q" delivers.
+func TestRetrySendsQueueOnlyMail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := open(t, nil)
+		there := h.remote("there.example")
+		h.submit(func(s *queue.Submission) { s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnly} }, "1@there.example")
+		time.Sleep(time.Minute)
+		eachOnce(t, 0, there)
+		if n, err := h.OperateAll(t.Context(), queue.ActRetry, queue.Selection{}, "op", ""); n != 1 || err != nil {
+			t.Fatal(n, err)
+		}
+		time.Sleep(time.Second)
+		eachOnce(t, 1, there)
+	})
+}
+
+// PROTOCOL 59: whatever state two upstreams are in, neither is offered a message in a loop, and a
+// message that the suspended one could take is delivered when the suspension ends.
+func TestUpstreamsAreNotTriedInALoop(t *testing.T) {
+	states := []string{"suspended", "down", "421 4.3.2 busy", "451 4.3.0 later", "550 5.7.1 no"}
+	for _, a := range states {
+		for _, b := range states {
+			t.Run(a+", "+b, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { checkUpstreams(t, a, b) })
+			})
+		}
+	}
+}
+
+func checkUpstreams(t *testing.T, states ...string) {
+	h, first, second := twoProviders(t)
+	const suspended = time.Minute
+	var offers atomic.Int64
+	deliverable := 0
+	h.submitMany(0, 1) // waits for a leader
+	h.waitEmpty()
+	for i, name := range []string{"first.example", "second.example"} {
+		switch state := states[i]; state {
+		case "suspended":
+			deliverable = 1
+			if err := h.Note(t.Context(), suspension.Key(suspension.OfSite, name), "", time.Now().Add(suspended)); err != nil {
+				t.Fatal(err)
+			}
+		case "down":
+			h.remote(name).change(func(r *remote) { r.refuse = true })
+		default:
+			h.remote(name).change(func(r *remote) {
+				r.toMail = func(string) string { offers.Add(1); return state }
+			})
+		}
+	}
+	time.Sleep(10 * time.Second) // idle connections close
+	id := h.submit(func(s *queue.Submission) { s.Envelope.From = mail.Address{} }, "1@there.example")
+	time.Sleep(suspended - 15*time.Second)
+	limit := int64(2) // one offer each
+	if all := strings.Join(states, ""); strings.Contains(all, "421") || strings.Contains(all, "down") {
+		limit *= 4 // a probe that any upstream answers causes a retry, once in flushPause
+	}
+	if story := h.story(id); offers.Load() > limit || deliverable > 0 && strings.Contains(story, "failed") {
+		t.Errorf("%d offers: %s", offers.Load(), story)
+	}
+	time.Sleep(15 * time.Second)
+	if story := h.story(id); strings.Count(story, "delivered") != deliverable {
+		t.Errorf("after the suspension: %s; received by %v", story, recipientsAt(first, second))
+	}
+}
