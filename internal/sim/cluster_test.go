@@ -40,6 +40,7 @@ type Cluster struct {
 	net      *sim.Network
 	log      *diary
 	operator *operator
+	graph    *mailGraph
 
 	mu       sync.Mutex // guards the rest; the owner alone writes, and reads without it
 	names    []string   // the members, those that are about to be, and those that still are
@@ -115,6 +116,7 @@ type room struct {
 func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster {
 	c := &Cluster{t: t, random: random, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
+	c.graph = l.graph
 	incarnations, seeds := map[string]string{}, map[string]string{}
 	for i := range l.nodes {
 		name := fmt.Sprintf("n%d", i+1)
@@ -413,14 +415,14 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log,
 		Level: func() int { return max(1, p.node.Map().Level) },
 	})
-	if p.delivery, err = newDelivery(p, host, log); err != nil {
+	if p.delivery, err = newDelivery(p, host, log, c.graph); err != nil {
 		return nil, err
 	}
 	p.smtp, err = newReception(p.queue, m.name, host, log)
 	return p, err
 }
 
-func newDelivery(p *process, host *sim.Host, log *slog.Logger) (*delivery.Deliverer, error) {
+func newDelivery(p *process, host *sim.Host, log *slog.Logger, graph *mailGraph) (*delivery.Deliverer, error) {
 	table, err := route.New(route.Options{Hostname: "us.example", Resolver: zone{}, Routers: []route.Router{{Name: "internet", MX: true}}})
 	if err != nil {
 		return nil, err
@@ -436,10 +438,10 @@ func newDelivery(p *process, host *sim.Host, log *slog.Logger) (*delivery.Delive
 			held, ok := p.node.Term(shard)
 			return ok && held == term && p.node.Healthy()
 		},
-		Rules: delivery.Rules{
+		Rules: graph.configure(delivery.Rules{
 			Router: table, Retry: rules,
-			DSN: &dsn.Builder{Hostname: "us.example", Postmaster: mail.Address{Local: "postmaster", Domain: "us.example"}},
-		},
+			DSN: &dsn.Builder{Hostname: "us.example", Postmaster: mail.Address{Local: "postmaster", Domain: "us.example"}, Log: log},
+		}),
 		Sites: site.Options{
 			SMTP: smtpc.Options{Hostname: "us.example", Timeouts: smtpc.Timeouts{
 				Greeting: minute, Hello: minute, Mail: minute, Rcpt: minute, Data: minute, Block: minute, Dot: minute,

@@ -83,7 +83,9 @@ func (c *Cluster) read(name string) (*record, error) {
 			}
 		case *event.Doubted:
 			for _, n := range e.Recipients {
-				rec.doubts[doubted{r.ID, envelopes[r.ID].Recipients[n].Address.String()}]++
+				if to := envelopes[r.ID].Recipients; int(n) < len(to) { // the others come from the mail graph
+					rec.doubts[doubted{r.ID, to[n].Address.String()}]++
+				}
 			}
 		}
 		return true

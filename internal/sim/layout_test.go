@@ -10,6 +10,8 @@ import (
 // layout is who founds the cluster of a run, and what else differs from run to run beside
 // the faults.
 type layout struct {
+	// graph adds aliases, copies and scheduled mail; it may be nil.
+	graph *mailGraph
 	nodes int
 	zones []string // of the founders, in order; nil: mail counts when a majority has it
 	level int      // of the format, that the founders' program knows; 0: the newest

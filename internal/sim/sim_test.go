@@ -61,6 +61,7 @@ func play(t *testing.T, seed uint64, log *diary) {
 	defer log.report(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	l := layoutOf(seed)
+	l.graph = newMailGraph(seed)
 	s := draw(random, l.nodes, *lasting).with(l.changes(random))
 	if seed%4 != 3 { // else the members stay what they are
 		s = s.with(drawChanges(random, *lasting))
@@ -114,11 +115,14 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 		defer close(loaded)
 		in.run(ctx)
 	}()
+	c.graph.start(ctx, c)
 	f(c, k, in)
 	cancel()
 	c.heal(k)
 	<-loaded
 	c.finish()
+	c.graph.checkEarly(c)
+	defer c.graph.check(c)
 	return conclude(t, c, k, in.letters)
 }
 

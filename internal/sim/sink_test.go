@@ -168,6 +168,8 @@ func (s *sink) rcpt(to string) string {
 	switch {
 	case strings.HasPrefix(to, "nobody"):
 		return "550 5.1.1 no such user"
+	case strings.HasPrefix(to, "blocked"):
+		return "550 5.7.1 relaying denied"
 	case luck < mood.deferRcpt:
 		return "451 4.2.1 not now"
 	}
@@ -203,7 +205,7 @@ func (s *sink) data(c *textproto.Conn, from string, to []string, say func(string
 func (s *sink) take(from string, to []string, content string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if from == "" {
+	if from == "" || strings.HasSuffix(from, graphDomain) {
 		for _, r := range to {
 			s.reports[r]++
 		}
