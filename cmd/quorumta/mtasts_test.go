@@ -89,7 +89,7 @@ func TestMTASTS(t *testing.T) {
 		t.Errorf("with the wrong certificate Postfix has %v", there)
 	}
 	told := must(t, "test", "address", "u@elsewhere.sts.example", "--config", c.Nodes[0].Config)
-	if !strings.Contains(told, "policy of mode enforce") {
+	if !strings.Contains(told, "policy in mode enforce") {
 		t.Errorf("what decides is not told:\n%s", told)
 	}
 	p.set(t, "smtpd_tls_cert_file = "+right, "smtpd_tls_key_file = "+key)

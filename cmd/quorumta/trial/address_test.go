@@ -82,7 +82,7 @@ func TestAddress(t *testing.T) {
           internet: accepted
           → delivered by transport smtp, TLS: require
               mx1.far.example [2001:db8::1]:25 group 0
-                  TLS is encrypted; tls: require; DANE: on, not asked: the names of the hosts are not secured by DNSSEC; MTA-STS: far.example has no policy
+                  TLS is encrypted; tls: require; DANE: on, skipped: the host names are not secured by DNSSEC; MTA-STS: far.example has no policy
               mx1.far.example [192.0.2.1]:25 group 0
               mx2.far.example [192.0.2.2]:25 group 1
 `},
