@@ -197,7 +197,8 @@ func (w *world) authority() tls.Certificate {
 var hostsOutside = map[string]string{
 	"mail.corp.example": "192.0.2.10", "smtp.isp.example": "192.0.2.20", "smtp.shop.example": "192.0.2.21",
 	"mx.else.example": "198.51.100.1", "mx.slow.example": "203.0.113.9", "acme-v02.api.letsencrypt.org": "10.0.0.254",
-	"smtp.office365.com": "192.0.2.30", "smtp.gmail.com": "192.0.2.31", "login.microsoftonline.com": "192.0.2.32", "oauth2.googleapis.com": "192.0.2.32",
+	"collector.corp.example": "192.0.2.40",
+	"smtp.office365.com":     "192.0.2.30", "smtp.gmail.com": "192.0.2.31", "login.microsoftonline.com": "192.0.2.32", "oauth2.googleapis.com": "192.0.2.32",
 }
 
 // serve is all that the machines meet: a name server, and hosts that take mail at port 25, and

@@ -26,7 +26,7 @@ func there(name string) bool {
 	return err == nil
 }
 
-// TestDocsLinks: every link leads to a page that is there, and to a heading of it.
+// TestDocsLinks checks that every link and image refers to an existing file and heading.
 func TestDocsLinks(t *testing.T) { report(t, deadLinks(pages(t))) }
 
 func deadLinks(all []page) (finds []string) {
@@ -120,11 +120,12 @@ func TestDocsFinds(t *testing.T) {
 	for text, want := range map[string]int{
 		"[a](other.md) [b](other.md#two-words-1) [c](other.md#ab-its-12) [d](https://x.example/#y) [e](../go.mod)": 0,
 		"[a](gone.md) [b](other.md#two) [c](#here)":                                                                3,
-		"```\n[a](gone.md)\n```":                                          0,
-		"It takes no longer than a second, where it was put.":             0,
-		"| a | " + strings.Repeat("b", mostCell) + " |":                   0,
-		"| a | " + strings.Repeat("b", mostCell) + `\| |`:                 1,
-		"It is no longer so. It used to be slow. An earlier version was.": 3,
+		"![a](images/ports.svg) ![b](images/gone.png)":                                                             1,
+		"```\n[a](gone.md)\n```":                                                                                   0,
+		"It takes no longer than a second, where it was put.":                                                      0,
+		"| a | " + strings.Repeat("b", mostCell) + " |":                                                            0,
+		"| a | " + strings.Repeat("b", mostCell) + `\| |`:                                                          1,
+		"It is no longer so. It used to be slow. An earlier version was.":                                          3,
 	} {
 		all := []page{newPage("docs/page.md", text), other}
 		if finds := slices.Concat(deadLinks(all), diaries(all), longCells(all)); len(finds) != want {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -23,16 +22,19 @@ type page struct {
 	anchors map[string]bool
 }
 
-// pages are README.md, docs/*.md for administrators and docs/internals/*.md for developers.
+// pages returns the Markdown files in the root directory, docs and docs/internals.
 func pages(t *testing.T) []page {
 	t.Helper()
-	paths, err := filepath.Glob("../../docs/*.md")
-	inner, _ := filepath.Glob("../../docs/internals/*.md") // the pattern is right
-	if err != nil || len(paths) == 0 || len(inner) == 0 {
-		t.Fatalf("no pages in docs, or none in docs/internals: %v", err)
+	var paths []string
+	for _, pattern := range []string{"../../*.md", "../../docs/*.md", "../../docs/internals/*.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no pages match %s: %v", pattern, err)
+		}
+		paths = append(paths, found...)
 	}
-	all := make([]page, 0, len(paths)+len(inner)+1)
-	for _, path := range slices.Concat(paths, inner, []string{"../../README.md"}) {
+	all := make([]page, 0, len(paths))
+	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
