@@ -37,7 +37,7 @@ var deeds = map[string]deed{
 		},
 	},
 	"hold": {
-		verb: "Hold", done: "Held", means: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", why: true, hint: "Recorded in the audit log.",
+		verb: "Hold", done: "Held", means: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.", why: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActHold, id, f)
 		},
@@ -49,7 +49,7 @@ var deeds = map[string]deed{
 		},
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", means: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", why: true, hint: "Recorded in the audit log.",
+		verb: "Reroute", done: "Rerouted", means: "All remaining recipients are delivered through the hosts that you enter, regardless of the configured routers.", why: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			if _, err := c.Reroute(ctx, api.RerouteRequest{ID: id, Hosts: strings.Fields(strings.ReplaceAll(f.Get("hosts"), ",", " ")), Why: f.Get("why")}); err != nil {
 				return err
@@ -58,7 +58,7 @@ var deeds = map[string]deed{
 		},
 	},
 	"edit": {
-		verb: "Edit recipients of", done: "Edited", means: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", why: true, hint: "Recorded in the audit log.",
+		verb: "Edit recipients of", done: "Edited", means: "A replacement recipient is attempted immediately. Either all changes are applied or none is.", why: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			q, err := wishes(id, f)
 			if err != nil {
@@ -75,7 +75,7 @@ var deeds = map[string]deed{
 		},
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", means: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", grave: true, why: true, hint: "Recorded in the audit log.",
+		verb: "Remove", done: "Removed", means: "The mail is deleted from the queue without notifying its sender. This cannot be undone.", grave: true, why: true, hint: "Other operators can read this later.",
 		do: func(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) error {
 			return operate(ctx, c, api.ActRemove, id, f)
 		},
@@ -140,7 +140,7 @@ func actsOn(m tell.Message) (buttons []tell.Button) {
 // choose asks what is to be done with what a search has found.
 func (s *Server) choose(v *visit) (page, error) {
 	query := v.FormValue("q")
-	main := notice{Headline: tell.Of("Choose an action for ", tell.Those(query), "?"), Notes: []tell.Line{tell.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
+	main := notice{Headline: tell.Of("Choose an action for ", tell.Those(query)), Notes: []tell.Line{tell.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
 	for _, name := range order {
 		if name != "edit" {
 			main.Acts = append(main.Acts, tell.Button{Name: deeds[name].verb + "…", Grave: deeds[name].grave, To: "/act/" + name + "?q=" + url.QueryEscape(query)})

@@ -75,7 +75,7 @@ func (s *Server) previewOrder(v *visit) (page, error) {
 	f := form{
 		Question: tell.Of("Suspend ", o.describe(), "?"), Means: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
 		Hidden: []field{seenNow()}, To: v.URL.EscapedPath(), Back: o.page(), Leave: "Cancel", Button: "Suspend " + o.describe().String(),
-		Fields: []field{{Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true}},
+		Fields: []field{{Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
 		Record: auditNotice(v),
 	}
 	if choices := []field(nil); o.subject == "site" && !ends {

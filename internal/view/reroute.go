@@ -32,7 +32,7 @@ func (s *Server) previewReroute(v *visit) (page, error) {
 	f := form{
 		Question: tell.Of("Reroute mail to ", tell.Named(name), "?"), To: v.URL.EscapedPath(), Back: tell.SiteURL(name), Leave: "Cancel", Button: "Reroute mail",
 		Means:  "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
-		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true}},
+		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
 		Hidden: []field{seen}, Record: auditNotice(v),
 	}
 	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil

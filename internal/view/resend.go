@@ -31,7 +31,7 @@ func (s *Server) previewResend(v *visit) (page, error) {
 		Facts: []tell.Fact{{Word: "Subject", Text: tell.Of(tell.Named(cmp.Or(born.Subject, "none")))}, {Word: "From", Text: tell.Of(tell.Named(born.From))}},
 		Fields: []field{
 			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
-			{Name: "why", Label: "Reason", Hint: "Recorded in the audit log.", Needed: true},
+			{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true},
 		},
 		Record: auditNotice(v),
 	}

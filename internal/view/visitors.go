@@ -50,7 +50,7 @@ func (s *Server) entrance(w http.ResponseWriter, status int, e entry) {
 	if !e.Passwords && e.Provider == "" {
 		e.Text = "Password login is not configured."
 	}
-	e.Ways = append(e.Ways, "You can also import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
+	e.Ways = append(e.Ways, "To log in without a password, import an administrator certificate into your browser, or run “quorumta web” on a node to get a login link.")
 	s.send(w, "login", status, look.Frame{Title: "Log in", Main: e})
 }
 

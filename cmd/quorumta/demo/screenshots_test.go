@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"quorumta/cmd/quorumta/demo/scene"
@@ -33,7 +34,10 @@ func TestScreenshots(t *testing.T) {
 		dir = "../../../docs/images"
 	}
 	b, s := browse(t), stage(t)
-	b.do(chromedp.EmulateViewport(screenshotWidth, 600), theme(screenshotWidth))
+	b.do(chromedp.EmulateViewport(screenshotWidth, 600), emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: "light"},
+		{Name: "prefers-reduced-motion", Value: "reduce"}, // otherwise live updates are highlighted
+	}))
 	b.enter(s)
 	const sender = "accounts@" + scene.Well // the background traffic does not use this address
 	b.send(s, scene.Letter{From: sender, To: []string{"maria@" + scene.Full, "lena@" + scene.Well, "tom@" + scene.Well}, Subject: "Invoice 2218"})

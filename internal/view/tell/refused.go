@@ -90,7 +90,7 @@ func refusalRow(c Clock, r *api.Refusal) FoundRow {
 	row.Who = Of("From ", client(&api.Born{Caller: api.Caller{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}}), " on node ", r.Node)
 	row.Last = Of(Quoted(r.Reply))
 	if row.Why = Of(cmp.Or(stages[r.Stage], "The command"), " was rejected"); r.Rule != "" {
-		row.Why = Of(row.Why, " by rule ", Named(r.Rule))
+		row.Why = Of(row.Why, " by the rule “", Named(r.Rule), "”")
 	}
 	if r.Count > 1 && r.Since != nil {
 		row.Why = Of(row.Why, ", the latest of ", Count(uint64(r.Count)), " similar rejections since ", c.Exactly(r.Since.Time))

@@ -406,12 +406,12 @@ func orders(c Clock, s *api.Sites) (all []Line) {
 			Scale              float64
 		}
 		_ = json.Unmarshal(x.Lesson, &about)
-		l := Of("Throttled by rule ", Named(about.Rule), " ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
+		l := Of("Throttled by the rule “", Named(about.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
 		switch {
 		case about.Avoid != "":
 			l = Of("Not sending from source ", Named(about.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(about.Reply))
 		case about.Scale > 0 && about.Reply == "":
-			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*about.Scale)), "% of those in rule ", Named(about.Rule), " ", c.Since(x.At.Time))
+			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*about.Scale)), "% of those in the rule “", Named(about.Rule), "” ", c.Since(x.At.Time))
 		}
 		all = append(all, l)
 	}

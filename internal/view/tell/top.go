@@ -136,7 +136,7 @@ func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = Of("From ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
+	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
 	if earlier {
 		out.Todo, out.Legend = unusual(q, top), "The smaller figures are for the previous "+q.Last+"."
 	}
