@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"quorumta/cluster/disk"
 	"quorumta/cluster/group"
 	"quorumta/cluster/peers"
+	"quorumta/cluster/store"
 )
 
 func (n *Node) newDiskWatch() (*disk.Watch, error) {
@@ -31,6 +33,29 @@ func (n *Node) newDiskWatch() (*disk.Watch, error) {
 		Log:     n.o.Log,
 		Meter:   n.o.Meter,
 	})
+}
+
+// reclaim frees the disk space of deleted data until ctx ends (PROTOCOL 9 and 10).
+func (n *Node) reclaim(ctx context.Context) {
+	localOf(n).store.Reclaim(ctx, store.ReclaimOptions{
+		CompactLogs: func() {
+			for _, r := range localOf(n).replicas.All() {
+				r.CompactLog()
+			}
+		},
+		StepBytes: n.o.reclaimStep(),
+		Low:       n.low,
+		Slow:      n.disk.Slow,
+	})
+}
+
+// reclaimStep returns the growth of all logs after which bulk files are collected. A larger
+// step gives mail more time to leave before its content is moved; a witness holds no mail.
+func (o *Options) reclaimStep() int64 {
+	if o.Witness {
+		return o.SnapshotBytes
+	}
+	return max(o.TrailingBytes, o.SnapshotBytes)
 }
 
 // mostAreSlow reports whether a majority of the members has slow disks.

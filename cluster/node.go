@@ -203,6 +203,7 @@ func (n *Node) Run(ctx context.Context) error {
 	for _, loop := range []func(context.Context){n.keep, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
 	}
+	running.Go(func() { n.reclaim(ctx) })
 	// The watch of the disk ends last: replicas would wait for ever for one that hangs.
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))

@@ -49,7 +49,7 @@ type Options struct {
 	// Machine is nil for a witness, which votes and keeps the end of the log, and folds
 	// nothing (PROTOCOL 48).
 	Machine Machine
-	// Applied is what another replica has said that it applied, for a witness alone; known
+	// Applied is what another replica has said that it applied; known
 	// is false where it has said nothing yet.
 	Applied func(peer raft.ServerID) (index uint64, known bool)
 	// Low reports that the disk has little room, so that a witness keeps what it must alone.
@@ -126,6 +126,7 @@ type Group struct {
 	fetcher *fetch.Fetcher  // what is fetched from them
 	told    told            // of a witness, by its replica's loop
 	times
+	lags lags // owned by the caller of CompactLog
 
 	mu      sync.Mutex    // guards the rest
 	current *replica      // nil while closed

@@ -95,12 +95,11 @@ func (g *Group) open() (*replica, error) {
 	if blank && g.o.Joined != nil {
 		begin = untilDone(g.o.Joined)
 	}
-	rests := func() bool { return g.o.Rests != nil && g.o.Rests() }
 	stream := g.o.Connect(r.connectionLost)
 	snapshots, chunked := g.snapshots()
 	r.agent = fetch.NewAgent(fetch.Options{
 		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, Begin: begin,
-		Leads: r.leads, Member: r.member, Outdated: func(index, term uint64) bool { return rests() || g.outdated(index, term) }, Log: g.o.Log,
+		Leads: r.leads, Member: r.member, Outdated: func(index, term uint64) bool { return g.lacksSpaceFor(fetch.MaxUnchunked) || g.outdated(index, term) }, Log: g.o.Log,
 		Unread: func() { r.askReopen("a snapshot was received and cannot be opened") },
 	}, stream)
 	r.asks = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
@@ -131,7 +130,7 @@ func (g *Group) open() (*replica, error) {
 			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
 	})
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: rests, Needed: g.keeps(&started),
+	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.rests, Needed: g.keeps(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
 		Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.o.Entries, r.agent.Store(), r.trans); err != nil {

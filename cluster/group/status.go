@@ -38,7 +38,11 @@ func (g *Group) Status() Status {
 	r, err := g.replica()
 	if err != nil {
 		applied, _ := g.o.State.Applied()
-		s := Status{Applied: applied}
+		// A restored state can be ahead of the log. Witnesses compact their logs up to this
+		// index, so it must not exceed the index from which replication will resume.
+		last, _ := g.o.Entries.Tail()
+		label, _ := g.o.Snapshots.Label()
+		s := Status{Applied: min(applied, max(last, label))}
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if g.stopped != nil {

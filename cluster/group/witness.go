@@ -35,7 +35,7 @@ func (g *Group) snapshots() (fetch.Snapshots, fetch.Chunks) {
 	if g.witness() {
 		return markSnapshots{Snapshots: g.o.Snapshots}, noChunks{}
 	}
-	return g.o.Snapshots, g.chunks
+	return g.o.Snapshots, guardedChunks{g.chunks, g.lacksSpaceFor}
 }
 
 // ahead reports whether a log that ends there lacks something that only this witness may

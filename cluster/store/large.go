@@ -1,9 +1,12 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"math"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -17,45 +20,168 @@ func (s *Store) openLarge() error {
 	if err != nil {
 		return err
 	}
-	if s.large.Rows, err = rows.Open(s.state, files); err != nil {
+	if s.large, err = rows.Open(s.state, files); err != nil {
 		return fmt.Errorf("read state: %w", s.named("state", err))
 	}
 	return nil
 }
 
-// tidy removes files of large values that nobody refers to any more. It is called when
-// the states have been flushed; idle is what Collector.Newest was before.
-func (s *Store) tidy(idle uint64) {
-	full := s.large.Files.Full()
-	err := s.large.Remove(idle, func() error {
-		return s.commits("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) })
-	})
-	needed, states, open := uint64(math.MaxUint64), map[uint16]rows.State{}, true
-	look := func(shard uint16) error {
-		log, state := s.opened.get(shard)
-		switch {
-		case s.Damaged(shard) != nil:
-			return nil // what it refers to is refused with it
+const (
+	// moveBatch is the number of bytes moved before their old files are removed. It limits
+	// the extra space that collecting needs.
+	moveBatch = 32 << 20
+	// smallLogs is the total size of logs whose entries are always cheap to move.
+	smallLogs = 64 << 20
+	// readerWait is how long a pass waits for open views before it gives up.
+	readerWait = 2 * time.Second
+)
+
+// movePolicy selects the bulk files that are worth emptying. A file without live values
+// is removed under any policy.
+type movePolicy struct {
+	// Live values are moved out of files sealed before this time, and out of younger files
+	// until allowance bytes have been moved.
+	sealedBefore time.Time
+	allowance    int64
+	// largeLogs also moves entries of large logs, which are retained for a lagging replica.
+	// Otherwise these stay for as long as they fill half of the bulk files.
+	largeLogs bool
+}
+
+// shardData is the log and the state of a shard.
+type shardData struct {
+	id    uint16
+	log   *Log
+	state *State
+}
+
+// shards returns the undamaged shards that have data. complete is false if one of them is
+// not open, and may therefore refer to any file.
+func (s *Store) shards() (all []shardData, complete bool, err error) {
+	s.mu.Lock()
+	ids := slices.Collect(maps.Keys(s.logs))
+	s.mu.Unlock()
+	add := func(shard uint16) error {
+		ids = append(ids, shard)
+		return nil
+	}
+	if err := errors.Join(rows.Shards(s.log, add), rows.Shards(s.state, add)); err != nil {
+		return nil, false, fmt.Errorf("list shards: %w", err)
+	}
+	slices.Sort(ids)
+	complete = true
+	for _, id := range slices.Compact(ids) {
+		switch log, state := s.opened.get(id); {
+		case s.Damaged(id) != nil: // its values are never read again
 		case log == nil || state == nil:
-			open = false
-			return nil
+			complete = false
+		default:
+			all = append(all, shardData{id, log, state})
 		}
-		ref, refers, err := log.OldestRef()
-		if refers {
-			needed = min(needed, rows.FileOf(ref))
-		}
-		states[shard] = owner{state}
+	}
+	return all, complete, nil
+}
+
+// collect removes sealed bulk files, oldest first, after moving their live values into the
+// Pebbles. It stops at the first file that the policy retains. Every step is idempotent, so
+// an interrupted call leaves no state behind.
+func (s *Store) collect(ctx context.Context, p movePolicy) error {
+	sealed := s.large.Files.Sealed() // first: a shard that is opened later refers to none of them
+	if len(sealed) == 0 {
+		return nil
+	}
+	shards, complete, err := s.shards()
+	if err != nil || !complete {
 		return err
 	}
-	if err == nil {
-		err = errors.Join(rows.Shards(s.log, look), rows.Shards(s.state, look))
+	var empty []uint64
+	var total, batch int64
+	for _, file := range sealed {
+		move := file.At.Before(p.sealedBefore) || total < p.allowance
+		moved, err := s.evacuate(ctx, shards, file.Number, move, move && (p.largeLogs || s.logsAreSparse(shards)))
+		if errors.Is(err, rows.ErrInUse) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		empty, total, batch = append(empty, file.Number), total+moved, batch+moved
+		if batch >= moveBatch {
+			if err := s.removeEmpty(ctx, empty); err != nil {
+				return err
+			}
+			empty, batch = nil, 0
+		}
 	}
-	if err == nil && open { // what is not open may refer to anything
-		err = s.large.Find(full, needed, states)
+	return s.removeEmpty(ctx, empty)
+}
+
+// logsAreSparse reports whether the logs are small, or fill less than half of the bulk files.
+func (s *Store) logsAreSparse(shards []shardData) bool {
+	var held int64
+	for _, shard := range shards {
+		held += shard.log.BytesFrom(0)
 	}
-	if err != nil && s.Err() == nil {
-		s.o.Log.Warn("files of large values stay for now", "err", err)
+	return held <= smallLogs || 2*held < s.large.Files.Size()
+}
+
+// evacuate removes all references to the bulk files up to the given one and returns the
+// bytes moved. It fails with rows.ErrInUse if it finds a value that it may not move.
+func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, moveRows, moveEntries bool) (total int64, err error) {
+	inFile := func(r Ref) bool { return rows.FileOf(r) <= file }
+	for _, shard := range shards {
+		ref, found, err := shard.log.OldestRef()
+		switch {
+		case err != nil:
+			return total, err
+		case !found || !inFile(ref):
+			continue
+		case !moveEntries:
+			return total, rows.ErrInUse
+		}
+		moved, err := shard.log.Inline(inFile)
+		if total += moved; err != nil {
+			return total, err
+		}
 	}
+	// An update in progress may have copied a reference from the log. Once it has ended and
+	// its changes are written, the state's Pebble lists every remaining reference.
+	if !s.large.Readers.Wait(ctx, readerWait) {
+		return total, rows.ErrInUse
+	}
+	for _, shard := range shards {
+		if err := shard.state.writeChanges(); err != nil {
+			return total, err
+		}
+		moved, err := s.large.Inline(shard.id, owner{shard.state}, file, moveRows)
+		if total += moved; err != nil {
+			return total, err
+		}
+	}
+	return total, nil
+}
+
+// removeEmpty removes evacuated bulk files. Both Pebbles are made durable first, so that a
+// crash cannot bring a reference back. The files stay if a view may still read them.
+func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
+	if len(files) == 0 {
+		return nil
+	}
+	if err := s.FlushState(); err != nil {
+		return err
+	}
+	if err := s.commits("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
+		return err
+	}
+	if !s.large.Readers.Wait(ctx, readerWait) {
+		return nil
+	}
+	for _, file := range files {
+		if err := s.large.Files.Remove(file); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // owner is a state as the owner of its rows.

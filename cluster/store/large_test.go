@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -54,7 +55,7 @@ func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
 		}
 		u.Commit(i, 1, chainOf(i))
 		if i%20 == 0 {
-			if err := errors.Join(s.FlushState(), l.DeleteRange(1, i-5)); err != nil {
+			if err := errors.Join(s.FlushState(), l.DeleteRange(1, i-5), s.collect(t.Context(), movePolicy{allowance: 1 << 40})); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -92,7 +93,9 @@ func TestLargeValuesAreTidiedUp(t *testing.T) {
 }
 
 // Who has begun to read sees what was there to the end.
-func TestAViewKeepsLargeValues(t *testing.T) {
+func TestAViewKeepsLargeValues(t *testing.T) { synctest.Test(t, viewKeepsLargeValues) }
+
+func viewKeepsLargeValues(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	l, st := logOf(t, s), stateOf(t, s)
@@ -250,10 +253,8 @@ func TestACutThatReturnsHasItsLargeValues(t *testing.T) {
 	if err := l.DeleteRange(1, 70); err != nil {
 		t.Fatal(err)
 	}
-	for range 4 { // nothing else is written to the log meanwhile
-		if err := s.FlushState(); err != nil {
-			t.Fatal(err)
-		}
+	if err := s.collect(t.Context(), movePolicy{}); err != nil { // nothing else is written to the log
+		t.Fatal(err)
 	}
 	if files := largeFiles(t, s); files[0] == "000001.bulk" {
 		t.Fatalf("nothing was removed: %v", files)

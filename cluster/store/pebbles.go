@@ -33,6 +33,8 @@ func (s *Store) openPebbles() (err error) {
 	}
 	var created atomic.Uint64 // the newest WAL of the log
 	options := s.logOptions()
+	s.erasure.wals = filesystem.NewWALs(options.FS, s.path("log"))
+	options.FS = s.erasure.wals
 	options.EventListener.WALCreated = func(i pebble.WALCreateInfo) { created.Store(uint64(i.FileNum)) }
 	since, err := s.files.Shard(logWAL, false)
 	if err != nil {
@@ -144,7 +146,7 @@ func (s *Store) closePebbles() (err error) {
 	if s.log != nil {
 		err = errors.Join(err, s.closePebble("log", s.log))
 	}
-	if s.large.Rows != nil {
+	if s.large != nil {
 		err = errors.Join(err, s.large.Files.Close())
 	}
 	if s.files != nil {

@@ -103,6 +103,13 @@ func (st *State) Durable() uint64 {
 	return st.durable
 }
 
+// DiskBytes estimates the size of the state's flushed rows, without values in bulk files.
+func (st *State) DiskBytes() (int64, error) {
+	from, to := rows.Span(st.shard)
+	n, err := st.store.state.EstimateDiskUsage(from, to)
+	return int64(n), err
+}
+
 // RaiseApplied sets applied to an index that has no effects, which Raft kept
 // from the fold: a barrier, a no-op, a configuration (PROTOCOL 1). Lower
 // indexes change nothing. The caller makes sure that every entry up to index

@@ -75,18 +75,24 @@ type Store struct {
 	marks *mark.File // of the logs
 	files *mark.File // of the Pebbles' own files
 
-	cause  atomic.Pointer[error] // why the store is dead; nil while it lives
-	dead   chan struct{}         // closed when cause is set
-	wedged atomic.Bool           // a commit panicked; Pebble keeps its lock
+	failure
 	stalls atomic.Int64
 	reads  raftlog.Stopwatch
 	// syncing are the commits that nobody waits for.
 	syncing sync.WaitGroup
 
 	ballast *filesystem.Ballast
-	large   rows.Collector // the files of large values
+	large   *rows.Rows // the files of large values
+	erasure erasure
 
 	opened
+}
+
+// failure records that the store has failed.
+type failure struct {
+	cause  atomic.Pointer[error] // why the store is dead; nil while it lives
+	dead   chan struct{}         // closed when cause is set
+	wedged atomic.Bool           // a commit panicked; Pebble keeps its lock
 }
 
 // opened is what has been asked for.
@@ -120,9 +126,9 @@ func Open(o Options) (*Store, error) {
 		o.Level = func() int { return math.MaxInt }
 	}
 	s := &Store{
-		o:      o,
-		dead:   make(chan struct{}),
-		opened: opened{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
+		o:       o,
+		failure: failure{dead: make(chan struct{})},
+		opened:  opened{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := o.FS.MkdirAll(s.path(dir), 0o700); err != nil {
@@ -183,7 +189,6 @@ func (s *Store) FlushState() error {
 	if err := s.Err(); err != nil {
 		return err
 	}
-	idle := s.large.Newest()
 	s.mu.Lock()
 	before := make(map[*State]*rows.Head, len(s.states))
 	for _, st := range s.states {
@@ -215,7 +220,6 @@ func (s *Store) FlushState() error {
 		}
 	}
 	s.mu.Unlock()
-	s.tidy(idle)
 	return nil
 }
 
@@ -244,10 +248,17 @@ func (s *Store) commit(what string, b *pebble.Batch, o *pebble.WriteOptions) (er
 	return s.commits(what, func() error { return b.Commit(o) })
 }
 
+// commitLog is commit for a batch of the log.
+func (s *Store) commitLog(what string, b *pebble.Batch, o *pebble.WriteOptions) error {
+	s.erasure.awaitWAL()
+	return s.commit(what, b, o)
+}
+
 // commitSoon commits a batch of the log, whose changes can be read when it returns
 // without an error. Then it calls synced when they are, or with commit's error, and
 // closes the batch.
 func (s *Store) commitSoon(what string, b *pebble.Batch, synced func(error)) error {
+	s.erasure.awaitWAL()
 	if err := s.commits(what, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
 		return err // Pebble may have it still
 	}
@@ -265,6 +276,7 @@ func (s *Store) commits(what string, step func() error) (err error) {
 	if err := s.Err(); err != nil {
 		return err
 	}
+	defer s.erasure.writes.Add(1)
 	// A commit that comes between a failed sync and its Fatalf panics.
 	defer func() {
 		if r := recover(); r != nil {
@@ -294,7 +306,7 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 	}
 	l, err := raftlog.Open(shard, raftlog.Options{
 		DB:     s.log,
-		Commit: s.commit,
+		Commit: s.commitLog,
 		Soon:   s.commitSoon,
 		Fail:   func(err error) error { return s.failRead("log", shard, err) },
 		Recent: func() int64 { return s.recent() / max(s.logCount.Load(), 1) },

@@ -53,10 +53,12 @@ const (
 	// values, and to make a file takes a millisecond of ext4 where many were deleted
 	// just now: at Pebble's 2 MB a fifth of all files that large messages made.
 	logTable = maxMemtable
+	// maxManifest is the size at which a MANIFEST is rotated. Every erase pass adds to it.
+	maxManifest = 4 << 20
 )
 
 // common are the options that both Pebbles have; what is "log" or "state".
-func (s *Store) common(what string) *pebble.Options {
+func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 	failed := func(err error) { s.failBackground(what, err) }
 	o := &pebble.Options{
 		FS:                          filesystem.ReportBlobs(s.o.FS, failed),
@@ -67,6 +69,7 @@ func (s *Store) common(what string) *pebble.Options {
 		L0CompactionThreshold:       overlaps,
 		L0StopWritesThreshold:       64,
 		FlushDelayDeleteRange:       10 * time.Second,
+		MaxManifestFileSize:         maxManifest,
 		MaxOpenFiles:                filesystem.KeptOpen(),
 		CompactionConcurrencyRange:  func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)) },
 		Logger:                      pebbleLog{store: s, what: what},
@@ -78,6 +81,7 @@ func (s *Store) common(what string) *pebble.Options {
 				}
 				failed(err)
 			},
+			BlobFileRewriteEnd: blobs.count,
 			// Whoever came upon it gets an error too, and decides.
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
 				s.o.Log.Error("a file is damaged", "store", what, "path", i.Path)
@@ -96,8 +100,7 @@ func (s *Store) common(what string) *pebble.Options {
 			Enabled:               true,
 			MinimumSize:           separateFrom,
 			MaxBlobReferenceDepth: 500,
-			TargetGarbageRatio:    0.5,
-			RewriteMinimumAge:     time.Minute,
+			TargetGarbageRatio:    blobs.garbageRatio(),
 		}
 	}
 	return o
@@ -110,7 +113,7 @@ func uneven(most int64) uint64 { return uint64(most - rand.Int64N(most*2/5)) }
 
 // logOptions are those of the Pebble of logs, votes and terms.
 func (s *Store) logOptions() *pebble.Options {
-	o := s.common("log")
+	o := s.common("log", &s.erasure.logBlobs)
 	// What it writes is read again by chance only.
 	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.ForgetBlobs(o.FS), s.o.Synced))
 	// An entry is written to a table whatever the size, since the log is cut long after.
@@ -124,8 +127,9 @@ func (s *Store) logOptions() *pebble.Options {
 // stateOptions are those of the Pebble of states: no WAL, and filters, since most reads
 // of a fold ask for a key that may not be there.
 func (s *Store) stateOptions() *pebble.Options {
-	o := s.common("state")
+	o := s.common("state", &s.erasure.stateBlobs)
 	o.DisableWAL = true
+	o.Experimental.SpanPolicyFunc = splitAtContent
 	o.TargetFileSizes[0] = stateTable
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)

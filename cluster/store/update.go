@@ -65,7 +65,7 @@ func (u *Update) set(key, value []byte, fresh bool) {
 		u.changes.Set(key, value, fresh, u.data)
 		return
 	}
-	value = u.refs.Row(u.state.store.large.Rows, key, value, u.data)
+	value = u.refs.Row(u.state.store.large, key, value, u.data)
 	u.must(u.batch.Set(rows.Name(u.state.shard, rows.Shared, key), value, nil))
 }
 
@@ -92,7 +92,7 @@ func (u *Update) indexed() *pebble.Batch {
 	if u.batch == nil {
 		_ = u.state.writeChanges() // what a dead store shows comes to nothing
 		u.batch = u.state.store.state.NewIndexedBatch()
-		u.must(u.changes.Write(u.state.store.large.Rows, u.batch, u.state.shard, &u.refs))
+		u.must(u.changes.Write(u.state.store.large, u.batch, u.state.shard, &u.refs))
 	}
 	return u.batch
 }
@@ -138,7 +138,7 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 		st.changes.Append(&u.changes)
 	}
 	st.changes.Release(st.store.large.Files)
-	st.changes.Shed(st.store.large.Rows, st.store.o.MemoryBytes/heldShare/max(st.store.logCount.Load(), 1))
+	st.changes.Shed(st.store.large, st.store.o.MemoryBytes/heldShare/max(st.store.logCount.Load(), 1))
 	if st.changes.Full() {
 		_ = st.writeChangesLocked()
 	}
@@ -190,7 +190,7 @@ func (st *State) writeChangesLocked() error {
 	h := *st.head.Load()
 	batch := st.store.state.NewBatchWithSize(st.changes.Size())
 	var refs rows.References
-	err := st.changes.Write(st.store.large.Rows, batch, st.shard, &refs)
+	err := st.changes.Write(st.store.large, batch, st.shard, &refs)
 	if err == nil {
 		err = refs.Write(batch, st.shard, h.Applied)
 	}

@@ -113,7 +113,7 @@ type Fetcher struct {
 }
 
 // New makes what fetches into c.
-func New(c Chunks) *Fetcher { return &Fetcher{chunks: c} }
+func New(c Chunks) *Fetcher { return &Fetcher{chunks: c, asked: time.Now()} }
 
 // serve answers what other replicas ask; call asks back who asks; start runs
 // what is to go on after the answer.
@@ -243,6 +243,18 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 		f.taken++
 	}
 	return err
+}
+
+// Discard calls remove to delete an abandoned download if no leader has asked about it for
+// the given time. Nothing is fetched during the call.
+func (f *Fetcher) Discard(after time.Duration, remove func() error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.running || f.taking || time.Since(f.asked) < after {
+		return nil
+	}
+	f.at = progress{}
+	return remove()
 }
 
 // Taken is how many of the snapshots that were fetched have been installed.

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// small is up to what length a snapshot goes over Raft's wire as it is.
-const small = 1 << 20
+// MaxUnchunked is the size of the largest snapshot that Raft sends itself, in bytes.
+const MaxUnchunked = 1 << 20
 
 // failedPause is the pause after a snapshot could not be opened.
 const failedPause = 50 * time.Millisecond
@@ -64,7 +64,7 @@ func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if size <= small {
+	if size <= MaxUnchunked {
 		return s.whole(id)
 	}
 	meta.Size = int64(len(manifest))

@@ -47,6 +47,8 @@ type Log struct {
 	gone     atomic.Bool // the shard was dropped
 	ballots  ballots
 	unsynced unsynced
+	// rewriting is a lock that orders deletions and Inline. It is held during writes.
+	rewriting chan struct{}
 
 	mu        sync.RWMutex // guards the rest; never held during a write
 	first     uint64       // 0: the log is empty
@@ -79,7 +81,7 @@ const pointDeletes = 64
 
 // Open opens the log of a shard.
 func Open(shard uint16, o Options) (*Log, error) {
-	l := &Log{o: o, shard: shard}
+	l := &Log{o: o, shard: shard, rewriting: make(chan struct{}, 1)}
 	if err := errors.Join(l.trim(), l.load(), l.loadBallots()); err != nil {
 		return nil, fmt.Errorf("open log of shard %d: %w", shard, err)
 	}
@@ -235,7 +237,9 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 			err = decoded
 		}
 		if err == nil && large {
-			log.Data, err = l.o.Bulk.Read(data)
+			if log.Data, err = l.o.Bulk.Read(data); err != nil && !l.refers(index, data) {
+				return l.read(index, log) // Inline has moved the data in the meantime
+			}
 		}
 	}
 	if err != nil && !l.holds(index) { // deleted meanwhile, and its data with it
@@ -355,6 +359,7 @@ func (l *Log) Drop() error {
 	l.clearLocked()
 	l.mu.Unlock()
 	defer l.writes.Start()()
+	defer l.lockRewriting()()
 	batch := l.o.DB.NewBatch()
 	for _, kind := range []byte{kindEntry, kindSize} {
 		from, to := bounds(l.shard, kind)
@@ -425,6 +430,7 @@ func (l *Log) cutTail(lo, hi uint64) error {
 // delete deletes [lo, hi] on disk.
 func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 	defer l.writes.Start()()
+	defer l.lockRewriting()()
 	batch := l.o.DB.NewBatch()
 	if err := l.deletes(batch, lo, hi); err != nil {
 		return errors.Join(err, batch.Close())
@@ -470,7 +476,10 @@ func (l *Log) EntriesWithin(bytes int64) uint64 {
 }
 
 // Retire has the log refuse every write from now on: its shard is dropped.
-func (l *Log) Retire() { l.gone.Store(true) }
+func (l *Log) Retire() {
+	defer l.lockRewriting()()
+	l.gone.Store(true)
+}
 
 // Size is about the bytes of log appended since the store was opened: growth
 // since the last snapshot is what triggers the next.

@@ -19,77 +19,8 @@ type State interface {
 	Fail(error) error
 }
 
-// Collector finds files that nobody refers to any more, and removes them. One goroutine at
-// a time works with it; Find returns at once where another one does.
-type Collector struct {
-	*Rows
-
-	mu   sync.Mutex // guards idle
-	idle []idle     // ascending
-}
-
-// idle is a file that nobody refers to since an epoch.
-type idle struct{ file, since uint64 }
-
-// Newest is the newest file of which is known that nobody refers to it; 0 if there is
-// none.
-func (c *Collector) Newest() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.idle) == 0 {
-		return 0
-	}
-	return c.idle[len(c.idle)-1].file
-}
-
-// Remove removes the files up to the one that Newest has told before the states were
-// flushed: what a crash leaves does not refer to them either. For the logs syncLog sees to
-// that, before the first goes: it makes durable what was cut from them. Remove spares the
-// files that somebody may still read.
-func (c *Collector) Remove(flushed uint64, syncLog func() error) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_ = c.Readers.Epoch()
-	epoch := c.Readers.Epoch()
-	free := func() bool { return len(c.idle) > 0 && c.idle[0].file <= flushed && epoch >= c.idle[0].since+2 }
-	if free() {
-		if err := syncLog(); err != nil {
-			return err
-		}
-	}
-	for free() {
-		if err := c.Files.Remove(c.idle[0].file); err != nil {
-			return err
-		}
-		c.idle = c.idle[1:]
-	}
-	return nil
-}
-
-// Find looks for files that no log refers to, and moves into their rows what the states
-// have there. needed is the oldest file that a log refers to, found after full, which are
-// those that get nothing more.
-func (c *Collector) Find(full []uint64, needed uint64, states map[uint16]State) error {
-	if !c.mu.TryLock() {
-		return nil
-	}
-	defer c.mu.Unlock()
-	for _, file := range full {
-		if file >= needed {
-			return nil
-		}
-		if k := len(c.idle); k > 0 && file <= c.idle[k-1].file {
-			continue
-		}
-		for shard, state := range states {
-			if err := c.inline(shard, state, file); err != nil {
-				return state.Fail(fmt.Errorf("move large values: %w", err))
-			}
-		}
-		c.idle = append(c.idle, idle{file, c.Readers.Epoch()})
-	}
-	return nil
-}
+// ErrInUse is returned for a bulk file that has live values which may not be moved.
+var ErrInUse = errors.New("the bulk file is still in use")
 
 // Shards calls f for each shard that has something in the Pebble.
 func Shards(db *pebble.DB, f func(shard uint16) error) error {
@@ -106,41 +37,56 @@ func Shards(db *pebble.DB, f func(shard uint16) error) error {
 	return errors.Join(err, it.Close())
 }
 
-// inline moves values that the state has in a file, and in those before, into its rows.
-func (r *Rows) inline(shard uint16, state State, file uint64) error {
+// Inline moves the state's values from the bulk files up to the given one into their rows,
+// and returns the bytes moved. If move is false, it fails with ErrInUse at the first live value.
+func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64, error) {
+	moved, err := r.inline(shard, state, file, move)
+	if err != nil && !errors.Is(err, ErrInUse) {
+		err = state.Fail(fmt.Errorf("move large values: %w", err))
+	}
+	return moved, err
+}
+
+func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved int64, err error) {
 	lo, hi := listKey(shard, 0, 0), listKey(shard, file, math.MaxUint64)
 	it, err := r.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
-		return err
+		return 0, err
+	}
+	visit := func(name []byte) error {
+		key := Name(shard, Shared, name)
+		row, ref, err := r.read(key)
+		switch {
+		case err != nil || FileOf(ref) == 0 || FileOf(ref) > file:
+			return err
+		case !move:
+			return ErrInUse
+		}
+		moved += int64(lengthOf(ref))
+		return r.inlineRow(key, row, ref, state)
 	}
 	some := false
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		some = true
 		var list []byte
 		if list, err = it.ValueAndErr(); err == nil {
-			err = each(list, func(key []byte) error {
-				return r.inlineRow(Name(shard, Shared, key), state, file)
-			})
+			err = each(list, visit)
 		}
 	}
 	if err = errors.Join(err, it.Close()); err != nil || !some {
-		return err
+		return moved, err
 	}
 	batch := r.DB.NewBatch()
 	if err := batch.DeleteRange(lo, hi, nil); err != nil {
-		return errors.Join(err, batch.Close())
+		return moved, errors.Join(err, batch.Close())
 	}
 	state.Lock()
 	defer state.Unlock()
-	return state.Write(batch)
+	return moved, state.Write(batch)
 }
 
-// inlineRow moves the value of one row into it, if it is in the file or in one before.
-func (r *Rows) inlineRow(key []byte, state State, file uint64) error {
-	was, ref, err := r.read(key)
-	if err != nil || FileOf(ref) == 0 || FileOf(ref) > file {
-		return err
-	}
+// inlineRow replaces the row, which holds the reference ref, with its value.
+func (r *Rows) inlineRow(key, was []byte, ref Ref, state State) error {
 	value, err := r.Files.Read(ref)
 	if err != nil {
 		return err
@@ -148,7 +94,7 @@ func (r *Rows) inlineRow(key []byte, state State, file uint64) error {
 	state.Lock()
 	defer state.Unlock()
 	if now, _, err := r.read(key); err != nil || !bytes.Equal(now, was) {
-		return err // it was folded over meanwhile
+		return err // the row has changed in the meantime
 	}
 	batch := r.DB.NewBatchWithSize(len(value) + 128)
 	if err := batch.Set(key, value, nil); err != nil {

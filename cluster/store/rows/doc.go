@@ -7,10 +7,9 @@
 // moment. A Ref says where a value is, and has its checksum: what power loss has left of
 // a value that was not synced is told from a value, and so is damage.
 //
-// Nothing is overwritten. A file goes as a whole when no log refers to it any more. What
-// states still refer to then is what waits for long: it moves into their rows (Collector).
-// For that a state keeps the keys of its rows that refer to a file, under names of its
-// own:
+// Values are never overwritten, and a file is removed as a whole. Values that are still live
+// at that point move into their rows first (Rows.Inline). To find them, each state lists the
+// keys of the rows that refer to a file:
 //
 //	+-------+------+---------+
 //	| large | file | applied |    value: each key, with its length before it as uvarint

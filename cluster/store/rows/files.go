@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -50,7 +50,9 @@ type Files struct {
 	last   uint64
 	recent recent
 	spares []spare
-	cached bool // new files are written through the page cache: past it a write has failed
+	// recycleFrom is the first file that may become a spare. Older ones predate the last Seal.
+	recycleFrom uint64
+	cached      bool // new files are written through the page cache: past it a write has failed
 }
 
 // spare is a file to be written again: its name and size.
@@ -62,8 +64,9 @@ type spare struct {
 // file is one file. It is opened when it is first needed.
 type file struct {
 	number uint64
-	size   int64 // appended so far; guarded by Files.mu
-	owed   int   // appends that are not synced yet; guarded by Files.mu
+	size   int64     // appended so far; guarded by Files.mu
+	owed   int       // appends that are not synced yet; guarded by Files.mu
+	sealed time.Time // when it stopped being the newest; guarded by Files.mu
 	syncs  sharedSync
 
 	use sync.RWMutex // held for reading while the file is used
@@ -102,7 +105,7 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 		if err != nil || !strings.HasSuffix(n, suffix) {
 			continue
 		}
-		f.files[number] = &file{number: number, size: info.Size()}
+		f.files[number] = &file{number: number, size: info.Size(), sealed: time.Now()}
 		f.last = max(f.last, number)
 	}
 	return f, nil
@@ -110,7 +113,7 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 
 // Append appends values, whose XXH64 are sums. They can be read when it returns; they, and
 // all that was appended before, are synced when synced returns without an error. It is
-// called once, when somebody refers to the values: until then their file is not Full. After
+// called once, when somebody refers to the values: until then their file is not Sealed. After
 // an error of either nothing is to be believed any more. The values must not be changed
 // afterwards. again says that they will be read again soon: the newest of those stay in
 // memory.
@@ -232,6 +235,7 @@ func (f *Files) begin() error {
 	if !f.cached {
 		n.direct = openDirect(n.File, f.path(n.number))
 	}
+	f.sealNewestLocked()
 	f.last, f.files[n.number], f.newest = n.number, n, n
 	return nil
 }
@@ -341,21 +345,6 @@ func (f *Files) makeRoomLocked() error {
 	return nil
 }
 
-// Full are the numbers of the files that nothing is appended to any more, ascending.
-// All values in them are synced.
-func (f *Files) Full() []uint64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	var full []uint64
-	for number, each := range f.files {
-		if each != f.newest && each.owed == 0 {
-			full = append(full, number)
-		}
-	}
-	slices.Sort(full)
-	return full
-}
-
 // Size is what all files take, in bytes.
 func (f *Files) Size() (total int64) {
 	f.mu.Lock()
@@ -395,7 +384,7 @@ func (f *Files) Remove(number uint64) error {
 func (f *Files) free(gone *file) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cached || len(f.spares) >= mostSpares {
+	if f.cached || gone.number < f.recycleFrom || len(f.spares) >= mostSpares {
 		return f.fs.Remove(f.path(gone.number))
 	}
 	s := spare{fmt.Sprintf("%06d%s", gone.number, spareSuffix), gone.size}

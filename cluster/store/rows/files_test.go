@@ -87,7 +87,7 @@ func TestValuesAreReadAsTheyWere(t *testing.T) {
 	if next := put(t, f, []byte("c"))[0]; FileOf(next) <= FileOf(refs[0]) {
 		t.Errorf("a file of before is written again: %v", next)
 	}
-	if full := f.Full(); !slices.Equal(full, []uint64{1}) {
+	if full := sealedNumbers(f); !slices.Equal(full, []uint64{1}) {
 		t.Errorf("full are %v", full)
 	}
 	if err := errors.Join(f.Remove(1), f.Close()); err != nil {
@@ -164,13 +164,13 @@ func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, f, []byte("in the next file"))
-	if full := f.Full(); len(full) != 0 {
+	if full := sealedNumbers(f); len(full) != 0 {
 		t.Errorf("full are %v while somebody waits", full)
 	}
 	if err := synced(); err != nil {
 		t.Fatal(err)
 	}
-	if full := f.Full(); !slices.Equal(full, []uint64{1}) {
+	if full := sealedNumbers(f); !slices.Equal(full, []uint64{1}) {
 		t.Errorf("full are %v", full)
 	}
 }
@@ -383,7 +383,7 @@ func TestFewFilesAreSpare(t *testing.T) {
 	for range mostSpares + 3 {
 		put(t, f, value(leastFile, 'a'))
 	}
-	for _, number := range f.Full() {
+	for _, number := range sealedNumbers(f) {
 		if err := f.Remove(number); err != nil {
 			t.Fatal(err)
 		}
@@ -439,4 +439,11 @@ func TestFewFilesStayOpen(t *testing.T) {
 	if whole, err := f.Whole(owed[0]); !whole || err != nil {
 		t.Errorf("whole %v, %v", whole, err)
 	}
+}
+
+func sealedNumbers(f *Files) (numbers []uint64) {
+	for _, file := range f.Sealed() {
+		numbers = append(numbers, file.Number)
+	}
+	return numbers
 }

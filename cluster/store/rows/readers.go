@@ -1,6 +1,10 @@
 package rows
 
-import "sync/atomic"
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
 
 // Readers tell when nobody reads any more what could be read at a moment. Time is cut into
 // epochs: one cannot end before those who began to read in the one before have ended.
@@ -34,4 +38,19 @@ func (r *Readers) Epoch() uint64 {
 		r.epoch.Store(epoch)
 	}
 	return epoch
+}
+
+// Wait reports whether all reads that were in progress at the call have ended within the
+// timeout. Like Epoch, it is called by one goroutine at a time.
+func (r *Readers) Wait(ctx context.Context, timeout time.Duration) bool {
+	target, deadline := r.epoch.Load()+2, time.Now().Add(timeout)
+	for pause := 100 * time.Microsecond; ; pause = min(2*pause, 50*time.Millisecond) {
+		if r.Epoch(); r.Epoch() >= target {
+			return true
+		}
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return false
+		}
+		time.Sleep(pause)
+	}
 }

@@ -44,6 +44,7 @@ type Pins struct {
 	mu      sync.Mutex // guards the rest
 	pins    map[uint16]*pin
 	closed  bool
+	served  time.Time      // when a chunk was last requested
 	reading sync.WaitGroup // what uses a view
 }
 
@@ -160,6 +161,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 		return nil, fmt.Errorf("%w: there is no chunk %d", ErrBad, i)
 	}
 	n.users++
+	p.served = time.Now()
 	p.reading.Add(1)
 	p.mu.Unlock()
 
@@ -181,6 +183,26 @@ func (p *Pins) Release(shard uint16, id ID) {
 	if n := p.pins[shard]; n != nil && n.manifest != nil && n.manifest.ID == id {
 		p.releaseLocked(n)
 	}
+}
+
+// ReleaseUpTo releases the shard's pin if its view has applied no more than index.
+func (p *Pins) ReleaseUpTo(shard uint16, index uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := p.pins[shard]; n != nil && n.manifest != nil && n.manifest.Header.Applied <= index {
+		p.releaseLocked(n)
+	}
+}
+
+// LastTransfer returns when a chunk was last requested, or the current time while the
+// shard's view is being measured.
+func (p *Pins) LastTransfer(shard uint16) time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := p.pins[shard]; n != nil && n.manifest == nil {
+		return time.Now()
+	}
+	return p.served
 }
 
 // Drop ends the pin of a shard, whatever its id.

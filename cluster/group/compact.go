@@ -1,0 +1,121 @@
+package group
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/store"
+	"quorumta/cluster/store/transfer"
+)
+
+const (
+	// The log is retained for a replica that makes no progress for shortRetention, or for
+	// longRetention if a snapshot would be expensive: larger than both cheapSnapshot and the
+	// entries that the replica is missing.
+	shortRetention = 8 * time.Second
+	longRetention  = time.Hour
+	cheapSnapshot  = 64 << 20
+	// transferGap is the longest pause between two chunks of a running snapshot transfer.
+	transferGap = 30 * time.Second
+)
+
+// lags are the replicas that are behind this one.
+type lags map[raft.ServerID]lag
+
+// lag is the applied index of a replica, and when it was last seen to make progress.
+type lag struct {
+	applied uint64
+	since   time.Time
+}
+
+// CompactLog takes a snapshot and deletes the log entries that no replica needs (PROTOCOL 9),
+// along with the leftovers of snapshot transfers. It must not be called concurrently.
+func (g *Group) CompactLog() {
+	r, err := g.replica()
+	var needed uint64
+	switch {
+	case err == nil:
+		needed = g.firstNeeded(r.latest())
+		applied, _ := g.o.State.Applied()
+		if label, _ := g.o.Snapshots.Label(); applied > label && !r.pending() {
+			r.snapshot()
+		}
+	case errors.Is(err, ErrStopped) && !g.witness():
+		needed = math.MaxUint64 // a stopped replica serves no other
+	default:
+		return
+	}
+	g.chunks.pins.ReleaseUpTo(g.o.Shard, needed)
+	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(transfer.Idle, g.removeIncoming))
+	if err != nil && g.o.Failed() == nil && !errors.Is(err, store.ErrDropped) {
+		g.o.Log.Warn("failed to compact the log; the next pass will retry", "shard", g.o.Shard, "err", err)
+	}
+}
+
+// firstNeeded returns the first entry that another replica may still need. That is the last
+// one it has applied, against which the leader checks its log.
+func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
+	own, _ := g.o.State.Applied()
+	now, transferred := time.Now(), g.chunks.pins.LastTransfer(g.o.Shard)
+	needed, behind := own, lags{}
+	for _, s := range replicas {
+		if s.ID == g.o.Self {
+			continue
+		}
+		applied, _ := g.o.Applied(s.ID) // 0 if unknown
+		if applied >= own {
+			continue
+		}
+		l, seen := g.lags[s.ID]
+		if !seen || l.applied != applied {
+			l = lag{applied, now}
+		}
+		if transferred.After(l.since) {
+			l.since = transferred
+		}
+		behind[s.ID] = l
+		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
+		if g.witness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
+			needed = min(needed, applied)
+		}
+	}
+	g.lags = behind
+	return needed
+}
+
+// retains reports whether the log is still retained for a lagging replica.
+func (g *Group) retains(l lag, now time.Time) bool {
+	switch stalled := now.Sub(l.since); {
+	case stalled < shortRetention:
+		return true
+	case stalled >= longRetention || g.o.Low != nil && g.o.Low():
+		return false
+	}
+	snapshot, err := g.o.State.DiskBytes()
+	return err != nil || snapshot > max(cheapSnapshot, g.o.Entries.BytesFrom(l.applied))
+}
+
+// deleteBefore deletes the entries before the index, as far as the snapshot covers them. The
+// entry at the snapshot's label stays, because prepare uses it to recognize the log.
+func (g *Group) deleteBefore(index uint64) error {
+	label, _ := g.o.Snapshots.Label()
+	last, _ := g.o.Entries.Tail()
+	keep := min(index, label, last)
+	if keep <= 1 || g.o.State.Durable() < label {
+		return nil
+	}
+	return g.o.Entries.DeleteRange(0, keep-1)
+}
+
+// removeIncoming deletes the partial download of a snapshot, if there is one.
+func (g *Group) removeIncoming() error {
+	disk, path := g.o.Snapshots.Incoming()
+	if err := disk.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

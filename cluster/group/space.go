@@ -1,0 +1,42 @@
+package group
+
+import (
+	"fmt"
+
+	"quorumta/cluster/group/fetch"
+	"quorumta/cluster/store/transfer"
+)
+
+// rests reports whether the replica accepts no entries because its disk is nearly full.
+func (g *Group) rests() bool { return g.o.Rests != nil && g.o.Rests() }
+
+// lacksSpaceFor reports whether a snapshot of the size must be rejected (PROTOCOL 31). A
+// resting replica never learns that its mail was delivered, so it accepts a snapshot that
+// frees space: one that is less than half of its state, and fits on the disk both as a
+// download and as tables.
+func (g *Group) lacksSpaceFor(size int64) bool {
+	if !g.rests() {
+		return false
+	}
+	state, err := g.o.State.DiskBytes()
+	if err != nil || 2*size > state {
+		return true
+	}
+	disk, path := g.o.Snapshots.Incoming()
+	usage, err := disk.GetDiskUsage(disk.PathDir(path))
+	return err != nil || usage.AvailBytes < 3*uint64(size)
+}
+
+// guardedChunks downloads only the snapshots that the disk has space for.
+type guardedChunks struct {
+	fetch.Chunks
+	lacksSpaceFor func(size int64) bool
+}
+
+// Resume implements fetch.Chunks.
+func (c guardedChunks) Resume(manifest []byte) (id [16]byte, d fetch.Download, err error) {
+	if m, err := transfer.Decode(manifest); err == nil && c.lacksSpaceFor(m.Size()) {
+		return id, nil, fmt.Errorf("the disk is too full for a snapshot of %d bytes; free some space on this replica's node", m.Size())
+	}
+	return c.Chunks.Resume(manifest)
+}

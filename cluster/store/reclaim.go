@@ -1,0 +1,157 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+)
+
+const (
+	// reclaimTick is how often the reclaimer checks whether a pass is due.
+	reclaimTick = 250 * time.Millisecond
+
+	// An erase pass runs every quietInterval, every busyInterval on a busy node, and every
+	// lowInterval while the disk is low. The first one follows the start after lowInterval.
+	quietInterval = 10 * time.Second
+	busyInterval  = 45 * time.Second
+	lowInterval   = 2 * time.Second
+	// erasePause is the ratio of the pause after an erase pass to its duration. It stretches
+	// quietInterval up to busyInterval if passes are expensive.
+	erasePause = 20
+
+	// A node is busy if its logs have grown by busyBytes within busyWindow.
+	busyBytes  = 2 << 20
+	busyWindow = 2 * time.Second
+
+	// moveAge is the age at which live values are moved out of a bulk file. Younger values
+	// belong to mail that is likely to leave soon, so a quiet node moves only quietAllowance
+	// bytes of them per pass, and a busy node none.
+	moveAge        = 40 * time.Second
+	quietAllowance = 64 << 20
+)
+
+// ReclaimOptions configures Reclaim. Every field is required.
+type ReclaimOptions struct {
+	// CompactLogs deletes the log entries that no replica needs.
+	CompactLogs func()
+	// StepBytes is the growth of all logs together after which bulk files are collected,
+	// however busy the node is.
+	StepBytes int64
+	// Low reports whether free space is below the configured minimum.
+	Low func() bool
+	// Slow reports whether writes are stalled. Reclaiming pauses then, unless the disk is low.
+	Slow func() bool
+}
+
+// Reclaim frees the disk space of deleted data until ctx ends (PROTOCOL 9 and 10). It must
+// not run twice at once. There are two kinds of passes, and both compact the logs first:
+//
+//   - A collect pass is triggered by growth and bounds disk usage at any message rate. It
+//     removes bulk files, but leaves files that are about to be overwritten anyway.
+//   - An erase pass is triggered by time and removes deleted content from every file. It
+//     does nothing if nothing was written since the last complete pass.
+func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // Pebble retries a failed flush forever, so nothing may wait for one
+		select {
+		case <-s.dead:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	now := time.Now()
+	r := reclaimer{
+		store: s, o: o, pause: lowInterval,
+		erased: now, collected: growth{at: now}, burst: growth{at: now},
+	}
+	tick := time.NewTicker(reclaimTick)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		err := r.runDuePass(ctx)
+		if err != nil && ctx.Err() == nil && s.Err() == nil && !errors.Is(err, ErrDropped) {
+			s.o.Log.Warn("failed to reclaim disk space; the next pass will retry", "err", err)
+		}
+	}
+}
+
+// reclaimer schedules the passes. It is owned by the goroutine that runs Reclaim.
+type reclaimer struct {
+	store *Store
+	o     ReclaimOptions
+
+	erased    time.Time     // end of the last erase pass
+	pause     time.Duration // between that and the next one on a quiet node
+	collected growth        // start of the last collect pass
+	burst     growth        // start of the current busyWindow
+	busyAt    time.Time     // when the node was last found busy
+}
+
+// growth is the number of bytes that had been appended to the logs at a given time.
+type growth struct {
+	at    time.Time
+	bytes int64
+}
+
+// runDuePass runs the pass that is due, if any.
+func (r *reclaimer) runDuePass(ctx context.Context) error {
+	now := growth{time.Now(), r.store.appendedBytes()}
+	r.collected.bytes = min(r.collected.bytes, now.bytes) // a dropped log leaves the sum
+	quiet, low, waited := r.quiet(now), r.o.Low(), now.at.Sub(r.erased)
+	switch {
+	case low && waited >= lowInterval:
+		return r.erase(ctx, movePolicy{allowance: math.MaxInt64, largeLogs: true})
+	case r.o.Slow():
+		return nil
+	case quiet && waited >= r.pause:
+		return r.erase(ctx, movePolicy{sealedBefore: now.at.Add(-moveAge), allowance: quietAllowance, largeLogs: true})
+	case waited >= busyInterval:
+		return r.erase(ctx, movePolicy{sealedBefore: now.at.Add(-moveAge)})
+	case now.bytes-r.collected.bytes >= r.o.StepBytes:
+		previous := r.collected.at
+		r.collected = now
+		r.o.CompactLogs()
+		return r.store.collect(ctx, movePolicy{sealedBefore: previous})
+	}
+	return nil
+}
+
+// quiet records the growth of the logs and reports whether the node is not busy.
+func (r *reclaimer) quiet(now growth) bool {
+	grown := now.bytes-r.burst.bytes >= busyBytes
+	if grown {
+		r.busyAt = now.at
+	}
+	if grown || now.at.Sub(r.burst.at) >= busyWindow {
+		r.burst = now
+	}
+	return now.at.Sub(r.busyAt) > busyWindow
+}
+
+// erase runs an erase pass and schedules the next one.
+func (r *reclaimer) erase(ctx context.Context, p movePolicy) error {
+	began := time.Now()
+	// Spare files go first: on a full disk, every other step needs space for its writes.
+	err := r.store.large.Files.Seal()
+	r.o.CompactLogs()
+	err = errors.Join(err, r.store.erase(ctx, p))
+	r.erased = time.Now()
+	r.pause = min(max(quietInterval, erasePause*r.erased.Sub(began)), busyInterval)
+	return err
+}
+
+// appendedBytes returns the bytes appended to all logs since the store was opened.
+func (s *Store) appendedBytes() (total int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.logs {
+		total += l.Size()
+	}
+	return total
+}
