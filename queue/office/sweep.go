@@ -15,12 +15,14 @@ const (
 	// mostSwept bounds the uploads that one event sweeps.
 	mostSwept = 500
 	day       = 24 * time.Hour
+	// sweepInterval is part of the documented time in which expired content is erased.
+	sweepInterval = 5 * time.Second
 )
 
 // sweep deletes what is too old, until ctx ends: unfinished uploads, content that was kept, and the
 // history of whole days. A node whose clock cannot be trusted deletes nothing.
 func (o *Office) sweep(ctx context.Context) {
-	every := min(o.opt.UploadTimeout/4, time.Minute)
+	every := min(o.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// The time is read first. If the clock had jumped by then, Trusted notices it.
 		if now := o.opt.Clock.Now(); o.opt.Clock.Trusted() && o.inOffice() {
