@@ -3,6 +3,7 @@ package cluster
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"quorumta/cluster/control"
 )
@@ -14,6 +15,8 @@ type chart struct {
 	IDs []control.ShardID
 	// Lead is which member should lead each shard.
 	Lead map[control.ShardID]string
+	// received is when this node got the map.
+	received time.Time
 }
 
 // atlas has the newest map. Its methods are safe for concurrent use.
@@ -46,11 +49,11 @@ func (a *atlas) Changed() <-chan struct{} {
 	return a.turned
 }
 
-// Begin takes a first map, of version 0.
+// Begin takes a first map, of version 0, unless the atlas has a map already.
 func (a *atlas) Begin(m control.Map) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.Now().Version == 0 {
+	if now := a.Now(); now.Version == 0 && len(now.Members) == 0 {
 		a.set(m)
 	}
 }
@@ -65,7 +68,7 @@ func (a *atlas) Offer(m control.Map) {
 }
 
 func (a *atlas) set(m control.Map) {
-	c := &chart{Map: m, Lead: m.Leads()}
+	c := &chart{Map: m, Lead: m.Leads(), received: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
 	}

@@ -7,6 +7,7 @@ import (
 	"quorumta/cluster/controller"
 	"quorumta/cluster/digest"
 	"quorumta/cluster/identity"
+	"quorumta/cluster/internal/bootstrap"
 	"quorumta/cluster/jsoncall"
 	"quorumta/cluster/lead"
 	"quorumta/cluster/peers"
@@ -23,7 +24,9 @@ func (n *Node) callJSON(ctx context.Context, node, method string, request, answe
 
 // handleOwn installs the handlers of this package.
 func (n *Node) handleOwn() {
-	n.Handle(methodPing, jsoncall.Handler(func(context.Context, struct{}) (peers.Report, error) { return n.report(), nil }))
+	n.Handle(methodPing, jsoncall.Handler(n.servePing))
+	n.Handle(bootstrap.Method, jsoncall.Handler(n.first.agreement.Status))
+	n.port.HandleIntroductions(n.receiveMap)
 	n.Handle(methodMap, jsoncall.Handler(func(context.Context, struct{}) (control.Map, error) { return n.Map(), nil }))
 	n.Handle(methodOrder, jsoncall.Handler(func(ctx context.Context, o controller.Order) (struct{}, error) {
 		return struct{}{}, n.controller.Here(ctx, o)
@@ -36,12 +39,6 @@ func (n *Node) handleOwn() {
 	n.Handle(digest.MethodCompare, jsoncall.Handler(n.digests.Compare))
 	n.Handle(digest.MethodAt, jsoncall.Handler(n.digests.At))
 	n.Handle(digest.MethodVerdict, jsoncall.Handler(n.digests.Hear))
-}
-
-// ping asks another member how it is.
-func (n *Node) ping(ctx context.Context, name string) (r peers.Report, err error) {
-	err = n.callJSON(ctx, name, methodPing, struct{}{}, &r)
-	return r, err
 }
 
 // report is this node's answer to a ping.

@@ -95,8 +95,8 @@ func (n *Node) Accepting(shard ShardID) error {
 		return fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
 	case s.Retiring:
 		return fmt.Errorf("%w: %d", ErrRetires, shard)
-	case n.err() != nil:
-		return fmt.Errorf("%w: %w", ErrNotLeader, n.err())
+	case n.err() != nil || n.Waiting() != nil:
+		return fmt.Errorf("%w: %w", ErrNotLeader, cmp.Or(n.err(), n.Waiting(), ErrStarting))
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // the others need not wait for this disk
 		return fmt.Errorf("%w: this node's disk is slow", ErrNotLeader)
 	}

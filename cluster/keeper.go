@@ -19,7 +19,8 @@ const keepInterval = time.Second
 // It belongs to one goroutine.
 type keeper struct {
 	*Node
-	current   *chart // the map that was written to disk and acted on last
+	current   *chart      // the map that was written to disk and acted on last
+	stored    control.Map // the map on disk
 	addresses addressBook
 	replicas  *replicas.Keeper
 	announcer *controller.Announcer
@@ -32,6 +33,7 @@ func (n *Node) keep(ctx context.Context) {
 	k := &keeper{
 		Node:      n,
 		current:   &chart{},
+		stored:    n.Map(),
 		addresses: addressBook{Self: n.identity.RaftID(), Seeds: n.o.Members, Alive: n.isResponsive},
 		replicas:  n.newReplicaKeeper(),
 		announcer: n.controller.NewAnnouncer(n.member),
@@ -65,10 +67,11 @@ func (k *keeper) follow(c *chart) bool {
 	old := k.current
 	k.current = c
 	var err error
-	if c.Version > 0 {
-		err = k.identity.KeepMap(c.Encode())
-	}
 	current := c.Current(k.identity.RaftID())
+	if current || c.Version > 0 && k.identity.Admitted() {
+		err = errors.Join(k.identity.NoteDepartures(k.stored.Departed(c.Map)), k.identity.KeepMap(c.Encode()))
+		k.stored = c.Map
+	}
 	if current {
 		err = errors.Join(err, k.identity.Admit())
 	}

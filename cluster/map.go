@@ -1,20 +1,11 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/cluster/peers"
-)
-
-const (
-	methodMap = "cluster.map"
-	// mapTimeout bounds fetching a map.
-	mapTimeout = time.Second
 )
 
 // Map is the newest map of the cluster that this node has seen. The caller
@@ -27,6 +18,14 @@ func (n *Node) Shards() []ShardID { return slices.Clone(n.atlas.Now().IDs) }
 // firstMap is the map before any was seen: what was kept, or what the options
 // tell of a cluster that is being founded. A node that joins waits for one.
 func (n *Node) firstMap() (control.Map, error) {
+	if n.isUnconfirmedRestore() {
+		return control.Map{}, nil
+	}
+	return n.storedMap()
+}
+
+// storedMap is firstMap for a data directory that may be used.
+func (n *Node) storedMap() (control.Map, error) {
 	text, err := n.identity.Map()
 	if err == nil && text != nil {
 		return control.DecodeMap(text)
@@ -34,7 +33,7 @@ func (n *Node) firstMap() (control.Map, error) {
 	if err != nil {
 		n.o.Log.Warn("the map that was kept cannot be read; the others are asked for it", "err", err)
 	}
-	if n.o.Joining {
+	if n.o.Joining || n.o.FirstStart != nil {
 		return control.Map{}, nil
 	}
 	var members []control.Member
@@ -65,19 +64,4 @@ func (n *Node) tooOld(m control.Map) error {
 		return nil
 	}
 	return fmt.Errorf("the cluster has finished its upgrade to level %d, and this program knows level %d: install the newer program", m.Level, n.o.Level)
-}
-
-// heard acts on what another member said of itself.
-func (n *Node) heard(ctx context.Context, name string, r peers.Report) {
-	if r.Map <= n.atlas.Now().Version {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
-	defer cancel()
-	var m control.Map
-	if err := n.callJSON(ctx, name, methodMap, struct{}{}, &m); err != nil {
-		n.o.Log.Info("cannot fetch a newer map", "from", name, "err", err)
-		return
-	}
-	n.atlas.Offer(m)
 }

@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
+	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster/controller"
@@ -41,6 +42,8 @@ type Node struct {
 	mover      *lead.Mover
 	disk       *disk.Watch
 	health     health
+	first      firstStart
+	clones     metric.Int64Counter
 	serving
 	hosted
 }
@@ -103,8 +106,10 @@ func Open(o Options) (*Node, error) {
 	n := newNode(o)
 	var err error
 	n.identity, err = identity.Open(identity.Owner{
-		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Alone: o.alone(),
-		Witness: o.Witness,
+		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Witness: o.Witness,
+		NewIncarnation: o.FirstStart != nil,
+		// A certificate that names an incarnation came from init or a join, so the node has run before.
+		Alone: o.alone() && n.certificate().Incarnation == "",
 	})
 	if err != nil {
 		return nil, err
@@ -118,6 +123,10 @@ func Open(o Options) (*Node, error) {
 		return nil, err
 	}
 	n.atlas = newAtlas(m)
+	n.prepareFirstStart()
+	if n.clones, err = newCloneCounter(o.Meter); err != nil {
+		return nil, err
+	}
 	if n.digests, err = n.newComparer(); err != nil {
 		return nil, err
 	}
@@ -200,7 +209,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.keep, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
+	for _, loop := range []func(context.Context){n.keep, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })
@@ -221,6 +230,9 @@ func (n *Node) Close() error { return localOf(n).store.Close() }
 
 // Name is the node's name.
 func (n *Node) Name() string { return n.o.Name }
+
+// Incarnation identifies the node's data directory.
+func (n *Node) Incarnation() string { return n.identity.Incarnation() }
 
 // Boot is drawn when the node is opened: it tells one run from the next.
 func (n *Node) Boot() uint64 { return n.boot }

@@ -41,8 +41,11 @@ type Options struct {
 	// until the node has the cluster's map, and where this node is itself.
 	// Nil means a node of its own, which needs neither identity nor port.
 	Members map[string]string
-	// Incarnations are the members' incarnations as init wrote them. They are
-	// needed at first start; without them an empty Dir is refused.
+	// FirstStart permits a start on an empty Dir, together with ClusterID. It is ignored
+	// once the node has been a member.
+	FirstStart *FirstStart
+	// Incarnations is an alternative to FirstStart: an empty Dir adopts its incarnation from
+	// here and votes at once. The caller must guarantee that no other directory has ever had it.
 	Incarnations map[string]string
 	// ClusterID is the cluster's random id as init wrote it. "" takes the id
 	// that Dir has.
@@ -168,7 +171,7 @@ func (o *Options) complete() error {
 	if !slices.Contains([]int{0, 1, 3, 5}, o.Replication) {
 		return fmt.Errorf("%d replicas of a shard: 1, 3 or 5 (an even number survives no more losses than one fewer does)", o.Replication)
 	}
-	if o.Witness && !o.Joining && len(o.Incarnations) > 0 {
+	if o.Witness && (!o.Joining && len(o.Incarnations) > 0 || o.FirstStart != nil && len(o.FirstStart.Initial) > 0) {
 		return errFounder
 	}
 	if o.TrailingBytes < 0 {

@@ -194,6 +194,9 @@ func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
 // openAll opens the stores of what the node has had before, and of what the
 // first map gives it. What was being deleted is deleted.
 func (n *local) openAll() error {
+	if n.isUnconfirmedRestore() {
+		return nil // the keeper opens the replicas later
+	}
 	c := n.atlas.Now()
 	ids := n.identity.Replicas()
 	if n.identity.Fresh() {

@@ -150,7 +150,7 @@ func (w *world) start(name string) {
 		m.mu.Lock()
 		m.ending = err
 		m.mu.Unlock()
-		if err != nil && !errors.Is(err, syscall.ENETDOWN) && !errors.Is(err, cluster.ErrRemoved) {
+		if err != nil && !errors.Is(err, syscall.ENETDOWN) && !errors.Is(err, cluster.ErrRemoved) && !errors.Is(err, cluster.ErrClone) {
 			w.t.Errorf("run %s: %v", name, err)
 		}
 		if err := node.Close(); err != nil {

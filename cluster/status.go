@@ -30,7 +30,12 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
 		if x.Name == n.o.Name {
+			if errors.Is(n.health.whyEnded(), ErrRemoved) {
+				continue // it may have learned this from a rejection, without the new map
+			}
 			o.Report, alive = n.report(), true
+		} else if x.Incarnation != "" && o.Report.Incarnation != x.Incarnation {
+			alive = false // the process that responds has not been admitted
 		}
 		nodes = append(nodes, survey.OfNode(x, o.Report, alive))
 	}

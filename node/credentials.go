@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -63,7 +64,8 @@ func (n *node) openCredentials() (c opened, err error) {
 func (n *node) newRegistrar(c opened) *enroll.Registrar {
 	return &enroll.Registrar{
 		Roster: roster{n}, Signer: c.ring.Signer,
-		Admits: func(who control.Certificate) bool { return n.cluster.Admits(who) },
+		Signers: func(ctx context.Context) []string { return n.authority.Signers(ctx) },
+		Admits:  func(who control.Certificate) bool { return n.cluster.Admits(who) },
 		Roots: func() *x509.CertPool {
 			if pool := n.cluster.AuthorityPool(); pool != nil {
 				return pool

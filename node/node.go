@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,10 @@ const (
 	sessionsBound = 30 * time.Second // open transactions finish
 	goodbyeBound  = 5 * time.Second  // traces and metrics are sent
 )
+
+// removalLinger is how long a removed node keeps its admin API open, so that a "cluster remove"
+// command that is connected to this node can see that the removal has finished.
+const removalLinger = 2 * time.Second
 
 // greetingBound is how long a node that starts has its first clients wait for a leader.
 const greetingBound = 3 * time.Second
@@ -116,6 +121,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	write := start(ctx, broken, "log", n.book.Run)
 	cluster := start(ctx, broken, "cluster", n.cluster.Run)
 	queue := start(ctx, broken, "queue", n.queue.Run)
+	n.awaitMembership(ctx)
 	stats := start(ctx, broken, "stats", n.records.Stats.Run)
 	refusals := start(ctx, broken, "refusals", n.records.Refusals.Run)
 	count := start(ctx, broken, "counters", n.counters.Run)
@@ -201,6 +207,7 @@ func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.S
 		case err := <-broken:
 			if errors.Is(err, cluster.ErrRemoved) && n.quieted.Load() {
 				n.log.Info("this node has left the cluster, and ends", "reason", err)
+				time.Sleep(removalLinger)
 				return nil
 			}
 			n.log.Error("the node cannot go on", "error", err)
@@ -288,7 +295,7 @@ func (n *node) ready() error {
 	case !n.cluster.Healthy():
 		return errors.New("the disk is slow or has failed")
 	}
-	return n.queue.Ready()
+	return cmp.Or(n.cluster.Waiting(), n.queue.Ready())
 }
 
 // fatal ends the process: the disk has failed, and nothing that is on it or in

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,7 +29,7 @@ func (n *node) wireCluster() error {
 	if err := salvage.Check(f.Data); err != nil {
 		return err
 	}
-	first, err := firstStart(f)
+	first, err := setup.LoadFirstStart(f)
 	if err != nil {
 		return err
 	}
@@ -44,9 +46,8 @@ func (n *node) wireCluster() error {
 		Witness:       f.Cluster.Witness,
 		Listen:        f.Cluster.Listen,
 		Members:       seeds(f.Cluster.Members, first.Members, f.Node),
-		Incarnations:  first.Incarnations,
+		FirstStart:    firstStartOptions(first),
 		ClusterID:     setup.Founding(first, f),
-		Joining:       first.Joining,
 		Shards:        f.Cluster.Shards,
 		Replication:   f.Cluster.Replicas,
 		Level:         event.Newest,
@@ -71,9 +72,39 @@ func (n *node) wireCluster() error {
 		return err
 	}
 	if first.Cluster != "" {
-		return keepFirstStart(f)
+		return setup.KeepFirstStart(filepath.Dir(f.Path()), f.Data)
 	}
 	return nil
+}
+
+// firstStartOptions converts the first-start file. It returns nil if the node has none.
+func firstStartOptions(first setup.FirstStart) *cluster.FirstStart {
+	switch {
+	case first.Node == "":
+		return nil
+	case first.Joining:
+		return &cluster.FirstStart{}
+	}
+	return &cluster.FirstStart{Initial: slices.Sorted(maps.Keys(first.Incarnations)), Absent: first.Absent}
+}
+
+// memberBound is how long a starting node delays its listeners while it becomes a member.
+const memberBound = 3 * time.Second
+
+// awaitMembership waits briefly until a node with a new data directory is a member, so that its first
+// clients find a working queue. It does not wait for initial members that have yet to be started.
+func (n *node) awaitMembership(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, memberBound)
+	defer cancel()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for errors.Is(n.cluster.Waiting(), cluster.ErrStarting) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // seeds are where others are found: as the configuration says, and as the

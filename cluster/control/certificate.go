@@ -73,6 +73,34 @@ func (m Map) Admits(c Certificate) bool {
 	return c.Issued >= x.Issued
 }
 
+// MayHaveJoinedLater reports whether a certificate that this map does not admit is recent enough to
+// belong to a node that joined after all of the map's members. Backdating allows for clock skew.
+func (m Map) MayHaveJoinedLater(c Certificate) bool {
+	return !slices.ContainsFunc(m.Members, func(x Member) bool { return c.Issued < x.Issued-int64(Backdating/time.Second) })
+}
+
+// Departed returns the name/incarnation pairs whose certificates this map admits and next does not.
+func (m Map) Departed(next Map) (ids []string) {
+	for _, x := range m.Members {
+		now, _ := next.Member(x.Name)
+		for _, incarnation := range slices.Compact([]string{x.Incarnation, x.Certified}) {
+			if incarnation != "" && incarnation != now.Incarnation && incarnation != now.Certified {
+				ids = append(ids, x.Name+"/"+incarnation)
+			}
+		}
+	}
+	return ids
+}
+
+// Renewal returns the subject of a member's next certificate. An initial member keeps the subject
+// that init gave it, so that a read-only copy of its first certificate still lets it rejoin.
+func (m Map) Renewal(x Member) Certificate {
+	if x.Certified != "" && slices.Contains(m.Control.Founders, x.RaftID()) {
+		return Certificate{Name: x.Name, Incarnation: x.Certified}
+	}
+	return Certificate{Name: x.Name, Incarnation: x.Incarnation}
+}
+
 // Inherit is the first map of a cluster that takes the place of another one: who may do
 // what stays, and whose certificates do not count any more.
 func (m Map) Inherit(before Map) Map {

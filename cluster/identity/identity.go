@@ -2,6 +2,7 @@ package identity
 
 import (
 	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,6 +22,10 @@ type Owner struct {
 	// Cluster and Incarnation are needed to write a new identity; "" takes what is
 	// there.
 	Cluster, Incarnation string
+	// NewIncarnation makes a new identity generate its own incarnation.
+	NewIncarnation bool
+	// Restored makes a new identity generate a restore ID.
+	Restored bool
 	// Alone: the node is a cluster of its own and draws both itself.
 	Alone bool
 	// Witness: the node's replicas have no state, and never will.
@@ -39,6 +44,16 @@ type record struct {
 	Admitted bool `json:"admitted,omitempty"`
 
 	Witness bool `json:"witness,omitempty"`
+
+	// RestoreID is a random ID of a directory that was filled from a backup. All restores of one
+	// backup for one node have the same incarnation, so only this ID tells them apart.
+	RestoreID string `json:"restore_id,omitempty"`
+	// Restores lists the restored directories that started the cluster together. It is empty
+	// until they have agreed.
+	Restores string `json:"restores,omitempty"`
+
+	// Departed lists the Raft IDs that this node has seen leave the map, oldest first.
+	Departed []string `json:"departed,omitempty"`
 
 	// Shards and Founded are what files had instead of Replicas: all shards
 	// from 1 to Shards, on every node.
@@ -84,12 +99,19 @@ func Open(o Owner) (*Identity, error) {
 	if o.Alone {
 		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
 	}
+	if o.NewIncarnation {
+		o.Incarnation = NewIncarnation()
+	}
 	if o.Cluster == "" || o.Incarnation == "" {
-		return nil, fmt.Errorf("%s is empty and this is not the first start that init prepared: a node that lost its data must not vote. "+
-			"To add it to a running cluster: quorumta cluster join --config FILE", o.Dir)
+		return nil, fmt.Errorf("the data directory %s is empty, but this node has run before. Check that its disk is mounted. "+
+			"If the data is lost, rejoin the cluster with quorumta cluster join --config FILE. "+
+			"If this was the only node, restore a backup, or start with an empty queue after quorumta cluster bootstrap --config FILE", o.Dir)
 	}
 	i.fresh = true
 	i.id = record{Cluster: o.Cluster, Node: o.Name, Incarnation: o.Incarnation, Replicas: map[uint16]Stage{}, Witness: o.Witness}
+	if o.Restored {
+		i.id.RestoreID = NewIncarnation()
+	}
 	if err := i.write(i.id); err != nil {
 		return nil, err
 	}
@@ -97,6 +119,14 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("sync the directory above %s: %w", o.Dir, err)
 	}
 	return i, nil
+}
+
+// NewIncarnation returns a random ID that distinguishes a data directory from all others with the
+// same node name.
+func NewIncarnation() string {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return hex.EncodeToString(b[:])
 }
 
 // convert reads what older files said of shards.
@@ -154,6 +184,41 @@ func (i *Identity) Admit() error {
 	})
 }
 
+// Restore returns the directory's restore ID, which is empty unless it was filled from a backup, and
+// the list that ConfirmRestores recorded.
+func (i *Identity) Restore() (id, list string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return i.id.RestoreID, i.id.Restores
+}
+
+// ConfirmRestores durably records the restored directories that start the cluster together.
+func (i *Identity) ConfirmRestores(list string) error {
+	return i.change(func(id *record) bool {
+		id.Restores = list
+		return true
+	})
+}
+
+// maxDeparted limits the list of departed members.
+const maxDeparted = 256
+
+// NoteDepartures durably records that these Raft IDs have left the map.
+func (i *Identity) NoteDepartures(ids []string) error {
+	return i.change(func(id *record) bool {
+		all := slices.Concat(id.Departed, ids)
+		id.Departed = all[max(0, len(all)-maxDeparted):]
+		return len(ids) > 0
+	})
+}
+
+// HasLeft reports whether this node has seen the Raft ID leave the map.
+func (i *Identity) HasLeft(raftID string) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	return slices.Contains(i.id.Departed, raftID)
+}
+
 // Old reports whether the identity is of a version that had no map.
 func (i *Identity) Old() bool { return i.old }
 
@@ -182,7 +247,7 @@ func (i *Identity) change(f func(*record) bool) error {
 		return err
 	}
 	i.mu.Lock()
-	i.id.Replicas, i.id.Admitted = id.Replicas, id.Admitted // the rest never changes
+	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores // the rest never changes
 	i.mu.Unlock()
 	return nil
 }

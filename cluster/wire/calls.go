@@ -14,6 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"quorumta/cluster/control"
 )
 
 const (
@@ -209,7 +211,11 @@ func (c *calls) begin() bool {
 type callerKey struct{}
 
 // caller is who calls.
-type caller struct{ name, id string }
+type caller struct {
+	name, id    string
+	certificate control.Certificate
+	outsider    bool // not a member on this node's map
+}
 
 func callerOf(ctx context.Context) string {
 	c, _ := ctx.Value(callerKey{}).(caller)
@@ -241,7 +247,15 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 		if !member || nameOf(id) != from {
 			why = foreignNode
 		} else if r.Header.Get(clusterHeader) == c.port.o.Cluster {
-			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller{from, id})))
+			who := caller{name: from, id: id, certificate: control.Certificate{Name: from}}
+			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
+			return
+		}
+		if who, permitted := c.outsider(r); permitted {
+			if r.TLS != nil {
+				w.Header().Set("Connection", "close")
+			}
+			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 			return
 		}
 		level := slog.LevelWarn
@@ -303,7 +317,7 @@ func (c *calls) local(ctx context.Context, method string, request []byte) ([]byt
 	if h == nil {
 		return nil, fmt.Errorf("%w: %w: %q", ErrUnreachable, ErrNoMethod, method)
 	}
-	self := caller{nameOf(c.port.o.Self), c.port.o.Self}
+	self := caller{name: nameOf(c.port.o.Self), id: c.port.o.Self}
 	answer, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)
 	if err != nil {
 		return nil, &CallError{Text: err.Error(), kind: c.port.o.Errors[c.kindOf(err)]}

@@ -41,6 +41,7 @@ type Cluster struct {
 	log      *diary
 	operator *operator
 	graph    *mailGraph
+	lineage  lineage
 
 	mu       sync.Mutex // guards the rest; the owner alone writes, and reads without it
 	names    []string   // the members, those that are about to be, and those that still are
@@ -53,17 +54,16 @@ type Cluster struct {
 // machine is one machine: what survives its process, and that.
 type machine struct {
 	name string
-	// incarnations are those that init wrote for it: all founders', or its own
-	// where it has joined. seeds are name and address of whom it asks first.
-	incarnations map[string]string
-	seeds        map[string]string
-	joined       bool // else it is a founder
-	witness      bool
-	zone         string // "": nobody asks for zones
-	level        int    // of the format, that its program knows
-	idle         bool   // it is not to be started: not yet, or never again
-	disk         *sim.Disk
-	run          atomic.Pointer[process] // nil while none runs
+	// first is what init or a join wrote for it. seeds are name and address of whom it asks first.
+	first   cluster.FirstStart
+	seeds   map[string]string
+	diskID  int // changes when the disk is replaced by an empty one
+	witness bool
+	zone    string // "": nobody asks for zones
+	level   int    // of the format, that its program knows
+	idle    bool   // it is not to be started: not yet, or never again
+	disk    *sim.Disk
+	run     atomic.Pointer[process] // nil while none runs
 }
 
 // process is one run of a node.
@@ -117,16 +117,17 @@ func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster 
 	c := &Cluster{t: t, random: random, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph
-	incarnations, seeds := map[string]string{}, map[string]string{}
+	seeds := map[string]string{}
 	for i := range l.nodes {
 		name := fmt.Sprintf("n%d", i+1)
-		incarnations[name], seeds[name] = "i"+name, name+":7900"
+		seeds[name] = name + ":7900"
 		c.names = append(c.names, name)
-		c.machines[name] = &machine{name: name, incarnations: incarnations, seeds: seeds, disk: sim.NewDisk(), level: cmp.Or(l.level, event.Newest)}
+		c.machines[name] = &machine{name: name, seeds: seeds, disk: sim.NewDisk(), level: cmp.Or(l.level, event.Newest)}
 		if l.zones != nil {
 			c.machines[name].zone = l.zones[i]
 		}
 	}
+	c.prepareBootstrap(l)
 	for _, name := range c.names {
 		c.Start(name)
 	}
@@ -394,7 +395,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 	log := slog.New(c.log.on(m.name))
 	host := c.net.Host(m.name)
 	o := cluster.Options{
-		Name: m.name, Listen: m.seeds[m.name], Members: m.seeds, Incarnations: m.incarnations, Joining: m.joined,
+		Name: m.name, Listen: m.seeds[m.name], Members: m.seeds, FirstStart: &m.first,
 		ClusterID: "c1", Dir: "data", FS: m.disk, Network: host, MemoryBytes: 8 << 20,
 		SnapshotBytes: 128 << 10, TrailingBytes: 64 << 10, // so that snapshots are taken and sent
 		Version: "sim", Level: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, FreeDisk: floor,

@@ -19,6 +19,9 @@ type layout struct {
 	// witness has a witness join, and upgrade the founders get the new program, while
 	// other things go wrong.
 	witness, upgrade bool
+	// late starts the last initial member some seconds after the others, and absent lets them
+	// bootstrap without it.
+	late, absent bool
 }
 
 // layoutOf is the layout that belongs to a seed. The periods have no common divisor, so that
@@ -28,6 +31,7 @@ func layoutOf(seed uint64) layout {
 	if seed%3 == 1 && l.nodes > 1 {
 		l.zones = [][]string{{"a", "b", "b", "a", "c"}, {"a", "b", "c", "a", "b"}}[seed/3%2][:l.nodes]
 	}
+	l.late, l.absent = seed%7 < 3 && l.nodes > 1, seed%7 == 2 && l.nodes > 2
 	switch {
 	case seed%5 == 2:
 		l.level, l.upgrade = event.Newest-1-int(seed/5%4), true
@@ -55,6 +59,9 @@ func founders(seed uint64) int {
 // changes are those that the layout wants, early in the run.
 func (l layout) changes(r *rand.Rand) (s schedule) {
 	at := between(r, 2*time.Second, 12*time.Second)
+	if l.late {
+		s = append(s, lateStart(l.nodes, between(r, time.Second, 8*time.Second)))
+	}
 	if l.witness {
 		s = append(s, fault{at: at, name: "change: witness", begin: func(c *Cluster, _ *sink) func() { c.operator.watch(); return nil }})
 	}

@@ -145,11 +145,11 @@ func (o *operator) join(name string, witness bool) []step {
 				return false // nobody runs who could say who the others are
 			}
 			o.joined++
-			m = o.cluster.enroll(name, fmt.Sprintf("j%d", o.joined), now.Addresses(), witness)
+			m = o.cluster.enroll(name, now.Addresses(), witness)
 			return true
 		},
 		o.order(name, func(ctx context.Context, node *cluster.Node) error {
-			return node.Join(ctx, control.Member{Name: name, Incarnation: m.incarnations[name], Address: m.seeds[name], Version: "sim", Level: m.level, Zone: m.zone, Witness: witness})
+			return node.Join(ctx, control.Member{Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim", Level: m.level, Zone: m.zone, Witness: witness})
 		}),
 		do(func() { m.idle = false; o.cluster.Start(name) }),
 	}
@@ -250,7 +250,7 @@ func drawChanges(r *rand.Rand, lasts time.Duration) schedule {
 // many, it is another one.
 func drawChange(r *rand.Rand, at time.Duration) fault {
 	node, shards := r.IntN(mostMembers), r.IntN(3)
-	what := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards"}[r.IntN(10)]
+	what := []string{"join", "join", "join", "leave", "leave", "wipe", "wipe", "replace", "shards", "shards", "rebuild", "rebuild", "swap", "swap"}[r.IntN(14)]
 	return fault{at: at, name: fmt.Sprintf("change: %s, %s", what, nth(node)), begin: func(c *Cluster, _ *sink) func() {
 		o, name, members := c.operator, c.someone(node), len(c.names)
 		alone := !c.machines[name].witness && len(c.holders()) == 1
@@ -264,6 +264,10 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 		case alone && members > 1: // nobody else has the mail
 		case what == "wipe" && members >= 3:
 			o.wipe(name)
+		case what == "rebuild" && members >= 3:
+			o.rebuild(name)
+		case what == "swap" && members == 3 && len(c.holders()) == 3:
+			o.swapWhileDown(name, c.someone(node+1), c.someone(node+2))
 		case what == "replace" && members >= 3:
 			o.replace(name)
 		case members < mostMembers:
@@ -275,11 +279,11 @@ func drawChange(r *rand.Rand, at time.Duration) fault {
 
 // enroll makes a machine that is to join the others under the name; it is not
 // started before it may.
-func (c *Cluster) enroll(name, incarnation string, others map[string]string, witness bool) *machine {
-	m := &machine{name: name, joined: true, idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: sim.NewDisk(), incarnations: map[string]string{name: incarnation}}
+func (c *Cluster) enroll(name string, others map[string]string, witness bool) *machine {
+	m := &machine{name: name, diskID: c.lineage.newDisk(), idle: true, witness: witness, zone: c.zoneFor(name), level: event.Newest, disk: sim.NewDisk()}
 	m.seeds = maps.Clone(others)
 	m.seeds[name] = name + ":7900"
-	c.log.note("%s is to join as %s", name, incarnation)
+	c.log.note("%s is to join", name)
 	c.net.Resume(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -340,6 +344,9 @@ func (c *Cluster) placed() error {
 	if len(m.Members) == 0 {
 		return errors.New("no node runs")
 	}
+	if c.lineage.late {
+		return errors.New("an initial member has not been started")
+	}
 	want := cmp.Or(m.WantShards, len(slices.DeleteFunc(slices.Clone(m.Members), isWitness)))
 	if got := len(slices.DeleteFunc(slices.Clone(m.Shards), func(s control.Shard) bool { return s.Retiring })); got != want {
 		return fmt.Errorf("%d shards take mail instead of %d", got, want)
@@ -349,6 +356,9 @@ func (c *Cluster) placed() error {
 		p := c.process(name)
 		if p == nil {
 			continue
+		}
+		if err := p.node.Waiting(); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
 		if has := p.node.Map().Version; has != m.Version {
 			return fmt.Errorf("%s has map %d, and the newest is %d", name, has, m.Version)
@@ -404,6 +414,7 @@ func (c *Cluster) finish() {
 			return
 		}
 		c.operator.look()
+		c.checkIdentities()
 		err := c.placed()
 		if c.operator.busy() {
 			err = fmt.Errorf("it goes on to %s: %w", c.operator.change, cmp.Or(err, errors.New("all is placed")))

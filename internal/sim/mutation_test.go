@@ -69,6 +69,24 @@ var mutations = []mutation{
 		run:   "^TestHeartbeatsGoThroughTheMainLoop$",
 	},
 	{
+		name: "an empty disk takes its old incarnation",
+		plant: []edit{{
+			"cluster/identity/identity.go",
+			"		o.Incarnation = NewIncarnation()\n",
+			"		o.Incarnation = o.Name\n",
+		}},
+		run: "^TestRebuiltMachineJoinsAsNewIncarnation$",
+	},
+	{
+		name: "a pushed map is ignored",
+		plant: []edit{{
+			"cluster/mapsync.go",
+			`	case member || n.Leader(0) == "":`,
+			`	case member:`,
+		}},
+		run: "^TestReturningNodeFormsQuorumWithNewMember$",
+	},
+	{
 		name: "patience that is promised and not kept",
 		plant: []edit{{
 			"cluster/group/pace.go",

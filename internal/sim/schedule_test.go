@@ -257,6 +257,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 			add(deed{time.Since(began) + restartTime, "start " + name, func() { c.Start(name) }})
 		}
 		c.operator.look()
+		c.checkIdentities()
 		if d := agenda[0]; d.at <= time.Since(began) {
 			agenda = agenda[1:]
 			// A view of a state may wait for a disk that hangs, and nobody else ends that.

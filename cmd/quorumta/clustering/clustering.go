@@ -17,18 +17,19 @@ import (
 
 // Commands are the commands about the cluster.
 type Commands struct {
-	Status   statusCmd   `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
-	Digest   digestCmd   `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical."`
-	Drain    drainCmd    `cmd:"" help:"Shut down a node gracefully: transfer its shard leadership and finish deliveries in progress."`
-	Transfer transferCmd `cmd:"" help:"Transfer the leadership of a shard to another node."`
-	Token    tokenCmd    `cmd:"" help:"Create a single-use token for joining a new node, or with --role an access token for the admin port."`
-	Join     joinCmd     `cmd:"" help:"Rejoin a node that has lost its data directory but still has its certificate."`
-	Remove   removeCmd   `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes."`
-	Shards   shardsCmd   `cmd:"" help:"Set the number of shards that accept new mail."`
-	Upgrade  upgradeCmd  `cmd:"" help:"Check or finalize a rolling upgrade."`
-	Skip     skipCmd     `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold."`
-	Access   accessCmd   `cmd:"" help:"List or revoke access to the admin port."`
-	Profile  profileCmd  `cmd:"" help:"Record a CPU profile of a node for go tool pprof."`
+	Status    statusCmd    `cmd:"" help:"Show the state of nodes and shards, and any active alerts."`
+	Digest    digestCmd    `cmd:"" help:"Compare checksums to verify that the replicas of each shard are identical."`
+	Drain     drainCmd     `cmd:"" help:"Shut down a node gracefully: transfer its shard leadership and finish deliveries in progress."`
+	Transfer  transferCmd  `cmd:"" help:"Transfer the leadership of a shard to another node."`
+	Token     tokenCmd     `cmd:"" help:"Create a single-use token for joining a new node, or with --role an access token for the admin port."`
+	Join      joinCmd      `cmd:"" help:"Rejoin a node that has lost its data directory but still has its certificate."`
+	Bootstrap bootstrapCmd `cmd:"" help:"Let a new cluster start without a missing initial member, or a single node start again after losing its data."`
+	Remove    removeCmd    `cmd:"" help:"Remove a node from the cluster after moving its replicas to other nodes."`
+	Shards    shardsCmd    `cmd:"" help:"Set the number of shards that accept new mail."`
+	Upgrade   upgradeCmd   `cmd:"" help:"Check or finalize a rolling upgrade."`
+	Skip      skipCmd      `cmd:"" help:"Skip a Raft log entry that cannot be applied, and put the affected messages on hold."`
+	Access    accessCmd    `cmd:"" help:"List or revoke access to the admin port."`
+	Profile   profileCmd   `cmd:"" help:"Record a CPU profile of a node for go tool pprof."`
 
 	Given   `embed:""`
 	Backups `embed:""`

@@ -74,6 +74,9 @@ type removeCmd struct {
 	Wait  time.Duration `help:"How long to wait for the node to have left; 0 returns at once." default:"10m"`
 }
 
+// maxSilence is how long "cluster remove" keeps polling a node that does not respond.
+const maxSilence = 10 * time.Second
+
 // Run has the node leave and waits until the cluster has forgotten it.
 func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	client, err := c.Dial()
@@ -94,10 +97,15 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	for {
+	for answered := time.Now(); ; {
 		status, err := client.Status(waiting)
-		if err == nil && !member(status, c.Node) {
+		switch {
+		case err == nil && !member(status, c.Node):
 			return c.print(s, true)
+		case err == nil:
+			answered = time.Now()
+		case time.Since(answered) > maxSilence:
+			cancel()
 		}
 		select {
 		case <-tick.C:

@@ -77,12 +77,16 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		out.Shards = append(out.Shards, s.Shard)
 	}
 	slices.Sort(out.Shards)
+	if len(first.Incarnations) == 1 { // no other member needs to know it, so no two restores share it
+		first.Incarnations[f.Node] = setup.NewIncarnation()
+	}
 	m := chart(founders(f, first, version), f.Cluster.Replicas, out.Shards)
 	r, err := renew(f, out.Cluster, first.Incarnations[f.Node])
 	if err != nil {
 		return nil, err
 	}
 	defer r.abandon()
+	r.owner.Restored = len(m.Members) > 1
 	if err := r.restore(in, m, sections, head.Made, told); err != nil {
 		return nil, err
 	}

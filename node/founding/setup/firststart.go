@@ -15,8 +15,8 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// FirstStartFile is the one-time file beside a node's configuration: without
-// it an empty data directory never becomes a member.
+// FirstStartFile is the file beside a node's configuration that permits a start on an empty data
+// directory. The first start moves it into that directory.
 const FirstStartFile = "first-start.json"
 
 // FirstStart is what FirstStartFile holds.
@@ -25,17 +25,19 @@ type FirstStart struct {
 	Cluster string `json:"cluster"`
 	// Node is whose file it is.
 	Node string `json:"node"`
-	// Incarnations are those of all members, by name: a node's Raft id is its
-	// name and its incarnation. A node that joins knows its own alone.
+	// Incarnations maps the initial members, or only the joining node, to the incarnations
+	// that their certificates name. A node generates its real incarnation at its first start.
 	Incarnations map[string]string `json:"incarnations"`
 	// Joining: the cluster runs already, and this node founds nothing.
 	Joining bool `json:"joining,omitempty"`
 	// Members are name and address of the members that were there when the
 	// node joined.
 	Members map[string]string `json:"members,omitempty"`
+	// Absent names the initial members that the cluster bootstraps without.
+	Absent []string `json:"absent,omitempty"`
 }
 
-// NewIncarnation draws what tells this life of a node from its earlier ones.
+// NewIncarnation returns a random ID that distinguishes a node from earlier nodes with the same name.
 func NewIncarnation() string { return random(8) }
 
 // Write writes the file into the folder of a configuration. It overwrites
@@ -69,6 +71,21 @@ func ReadFirstStart(dir, node string) (FirstStart, error) {
 	if first.Node != node {
 		return first, fmt.Errorf("%s is for node %s, this is %s: take the file that init wrote for %[3]s", path, first.Node, node)
 	}
+	return first, nil
+}
+
+// LoadFirstStart returns the file beside the configuration, or else the copy in the data directory,
+// which a node needs if it is restarted before it has become a member. The copy's cluster ID is
+// omitted: the data directory has its own, which differs after a restore.
+func LoadFirstStart(f *config.File) (FirstStart, error) {
+	first, err := ReadFirstStart(filepath.Dir(f.Path()), f.Node)
+	if err != nil || first.Cluster != "" {
+		return first, err
+	}
+	if first, err = ReadFirstStart(f.Data, f.Node); err != nil {
+		return FirstStart{}, nil // opening the identity reports another node's directory
+	}
+	first.Cluster = ""
 	return first, nil
 }
 

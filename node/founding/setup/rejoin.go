@@ -58,7 +58,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 		Cluster: answer.Cluster, Node: f.Node, Joining: true, Members: answer.Members,
 		Incarnations: map[string]string{f.Node: a.Member.Incarnation},
 	}
-	if err := first.Write(dir); err != nil {
+	if err := errors.Join(first.Write(dir), giveToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
 		return nil, fmt.Errorf("the cluster has taken %s back, but its first start could not be prepared; try again: %w", f.Node, err)
 	}
 	return &Admission{
@@ -87,7 +87,7 @@ func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.
 	if err != nil || answer.Certificate == "" {
 		return answer, err
 	}
-	if err := os.WriteFile(fresh, []byte(answer.Certificate), 0o644); err != nil {
+	if err := errors.Join(os.WriteFile(fresh, []byte(answer.Certificate), 0o644), giveToNode(f, fresh)); err != nil {
 		return nil, fmt.Errorf("write the node's new certificate; try again: %w", err)
 	}
 	if err := os.Rename(fresh, path); err != nil {
@@ -99,8 +99,8 @@ func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.
 // empty checks that the node has no data, and no other first start before it.
 func empty(f *config.File, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil {
-		return fmt.Errorf("%s is there: the node is prepared for its first start, run quorumta serve. "+
-			"To join anew instead, remove the file", filepath.Join(dir, FirstStartFile))
+		return fmt.Errorf("%s exists: run quorumta serve, and the node joins its cluster by itself. "+
+			"If the cluster was restored or recovered since init wrote the file, remove it and run this command again", filepath.Join(dir, FirstStartFile))
 	}
 	if dataOf(f) != "" {
 		return fmt.Errorf("%s holds a node's data: a node that has its data needs no joining, run quorumta serve. "+
@@ -133,7 +133,7 @@ func applyToAny(ctx context.Context, a enroll.Applicant, members map[string]stri
 		errs = append(errs, fmt.Errorf("%s: %w", name, err))
 	}
 	if len(errs) == 0 {
-		return nil, errors.New("cluster.members names no other node that could be asked: add one, with its address")
+		return nil, errors.New("cluster.members lists only this node: add the name and address of another member, and run this command again")
 	}
 	return nil, errors.Join(errs...)
 }

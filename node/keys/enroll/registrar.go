@@ -43,6 +43,8 @@ type Registrar struct {
 	Roster Roster
 	// Signer is the cluster's CA; keyring.ErrNoKey where this member does not sign.
 	Signer func() (*authority.Authority, error)
+	// Signers returns the responsive members that hold the CA key. It may be nil.
+	Signers func(context.Context) []string
 	// Roots are the CAs whose certificates count.
 	Roots func() *x509.CertPool
 	// Admits reports whether a certificate with a member's name is that member's.
@@ -184,11 +186,11 @@ func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
 func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, answer *Answer) error {
 	ca, err := d.Signer()
 	if errors.Is(err, keyring.ErrNoKey) {
-		return refuse("%s: join at another, the token is still good", NoKey)
+		return d.redirect(ctx)
 	}
 	if err != nil {
 		d.Log.Error("cannot sign for a node that joins", "error", err)
-		return refuse("%s, for it cannot read it: join at another, the token is still good", NoKey)
+		return refuse("%s, because it cannot read the file: join at another member; the token is still valid", NoKey)
 	}
 	host, _, _ := net.SplitHostPort(r.Member.Address)
 	says, now := control.Certificate{Name: r.Member.Name, Incarnation: r.Member.Incarnation}, d.Now()
@@ -210,6 +212,19 @@ func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, 
 		return explained(d.Roster.Join(ctx, r.Member))
 	}
 	return explained(d.Roster.Redeem(ctx, r.Secret, r.Member))
+}
+
+// redirect returns the refusal of a member without the CA key, which says where to join instead.
+func (d *Registrar) redirect(ctx context.Context) error {
+	if d.Signers == nil {
+		return refuse("%s: join at another member; the token is still valid", NoKey)
+	}
+	if names := d.Signers(ctx); len(names) > 0 {
+		return refuse("%s: use --join %s (%s); the token is still valid", NoKey, d.Roster.Members()[names[0]], names[0])
+	}
+	return refuse("%s, and neither has any other running member. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
+		"If the key is lost, remove the dead nodes (quorumta cluster remove NODE), create a new CA (quorumta cluster certificate rotate), "+
+		"and join with a new token at the member where you ran that command", NoKey)
 }
 
 // explained passes on what the cluster says to who has proven itself, or only

@@ -31,9 +31,10 @@ import (
 // Calls between the nodes. A name and its JSON may change only with the version of the
 // cluster.
 const (
-	methodBegin = "authority.begin"
-	methodAdopt = "authority.adopt"
-	methodSign  = "authority.sign"
+	methodBegin  = "authority.begin"
+	methodAdopt  = "authority.adopt"
+	methodSign   = "authority.sign"
+	methodHasKey = "authority.has_key"
 )
 
 // mapBound is how long a change of the map may take to come to every member.
@@ -92,6 +93,10 @@ func (e *Exchange) Handle() {
 	}))
 	e.Node.Handle(methodRenew, jsoncall.Handler(func(ctx context.Context, _ struct{}) (Lasting, error) { return e.renewHere(ctx) }))
 	e.Node.Handle(methodCertify, e.certify)
+	e.Node.Handle(methodHasKey, jsoncall.Handler(func(context.Context, struct{}) (bool, error) {
+		_, err := e.signer()
+		return err == nil, nil
+	}))
 	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s sign) (signed, error) { return e.signHere(s) }))
 }
 
@@ -212,7 +217,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 		if err != nil {
 			return nil, fmt.Errorf("the key of %s: %w", x.Name, err)
 		}
-		cert, err := ca.Sign(public, control.Certificate{Name: x.Name, Incarnation: x.Incarnation}, asked[i].Hosts, time.Now())
+		cert, err := ca.Sign(public, e.Node.Map().Renewal(x), asked[i].Hosts, time.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -285,6 +290,21 @@ func (e *Exchange) Sign(ctx context.Context, name string, key []byte, expires ti
 		err = errNoSigner
 	}
 	return out.Certificate, out.CA, err
+}
+
+// Signers returns the responsive members that hold the CA key. Members of an older version cannot
+// be asked, and are included.
+func (e *Exchange) Signers(ctx context.Context) (names []string) {
+	for _, x := range e.Node.Nodes() {
+		if !x.Alive {
+			continue
+		}
+		var hasKey bool
+		if err := e.call(ctx, x.Name, methodHasKey, struct{}{}, &hasKey); hasKey || errors.Is(err, cluster.ErrNoMethod) {
+			names = append(names, x.Name)
+		}
+	}
+	return names
 }
 
 var errNoSigner = errors.New("no member that answers has the key of the cluster's CA (cluster.tls.ca_key): give it back to one of them")

@@ -190,7 +190,7 @@ func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte,
 		return nil, err
 	}
 	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return speaksForOther(m, from, host) })
-	cert, err := ca.Sign(public, control.Certificate{Name: who.Name, Incarnation: who.Incarnation}, own, time.Now())
+	cert, err := ca.Sign(public, m.Renewal(who), own, time.Now())
 	if err != nil {
 		return nil, err
 	}

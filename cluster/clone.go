@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.opentelemetry.io/otel/metric"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/peers"
+	"quorumta/cluster/wire"
+)
+
+// ErrClone is returned by Run when this node duplicates a running member, or a running cluster.
+var ErrClone = errors.New("duplicate node")
+
+// cloneCheckTimeout limits the RPC that confirms that the original process is still running.
+const cloneCheckTimeout = time.Second
+
+// pingRequest identifies the calling process. Older versions send an empty request.
+type pingRequest struct {
+	Boot uint64 `json:"boot,omitempty"`
+	// New is set while the caller is not a member yet.
+	New bool `json:"new,omitempty"`
+}
+
+// pingResponse is a member's report, and its verdict on the caller.
+type pingResponse struct {
+	peers.Report
+	// Clone is set if another process responds under the caller's name.
+	Clone bool `json:"clone,omitempty"`
+}
+
+// ping requests another member's report. It stops this node if that member considers it a clone.
+func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
+	var r pingResponse
+	err := n.callJSON(ctx, name, methodPing, pingRequest{Boot: n.boot, New: n.Waiting() != nil}, &r)
+	switch {
+	case errors.Is(err, wire.ErrForeign):
+		n.pushMap(ctx, name)
+	case err == nil && r.Clone:
+		err = fmt.Errorf("%w: %s reports that another process is already running as %s. "+
+			"Never start a copy of a node's files. To add a node, use a join token (quorumta cluster token); to move one, stop the original first",
+			ErrClone, name, n.o.Name)
+		n.end(err)
+	}
+	return r.Report, err
+}
+
+// servePing responds to another member's ping.
+func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, error) {
+	caller := wire.CallerID(ctx)
+	clone := n.isClone(ctx, caller, r)
+	if clone {
+		n.clones.Add(ctx, 1)
+		n.o.Log.Error("rejected a second process that uses the name of a running member", "member", control.NameOf(caller))
+	}
+	return pingResponse{Report: n.report(), Clone: clone}, nil
+}
+
+// isClone reports whether a process other than the caller responds at the caller's member address
+// (PROTOCOL 61). It sends a new ping, because the last report may predate a restart.
+func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
+	name := control.NameOf(caller)
+	if known, alive := n.peers.Get(name); r.Boot == 0 || !alive || known.Report.Boot == r.Boot {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, cloneCheckTimeout)
+	defer cancel()
+	var original peers.Report
+	if err := n.callJSON(ctx, name, methodPing, pingRequest{}, &original); err != nil || original.Boot == r.Boot {
+		return false
+	}
+	id := name + "/" + original.Incarnation
+	return id == caller || r.New && n.Map().Current(id)
+}
+
+// newCloneCounter creates the counter at zero, so that an alert sees its first increase.
+func newCloneCounter(meter metric.Meter) (metric.Int64Counter, error) {
+	counter, err := meter.Int64Counter("quorumta_raft_rejected_clones",
+		metric.WithDescription("Times that this node rejected a second process using the name of a running member"))
+	if err == nil {
+		counter.Add(context.Background(), 0)
+	}
+	return counter, err
+}

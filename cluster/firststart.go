@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/internal/bootstrap"
+	"quorumta/cluster/wire"
+)
+
+// FirstStart describes how a node with an empty data directory becomes a member.
+//
+// Such a node generates a new incarnation and has no replica until a cluster map lists that
+// incarnation. A Raft ID therefore belongs to exactly one data directory, however often the same
+// files are used to start a node (PROTOCOL 60).
+type FirstStart struct {
+	// Initial names the initial members of a new cluster, including this node. It is empty for
+	// a node that joins a running cluster.
+	Initial []string
+	// Absent names the initial members that the others do not wait for.
+	Absent []string
+}
+
+const (
+	// joinInterval is the pause between two attempts to join a running cluster.
+	joinInterval = 200 * time.Millisecond
+	// waitLogInterval is how often an unchanged reason for waiting is logged again.
+	waitLogInterval = 30 * time.Second
+	// soleMemberDelay is how long a sole initial member waits before it bootstraps. If it has
+	// lost its data and its cluster has grown, the other members call it twice within this time.
+	soleMemberDelay = 1100 * time.Millisecond
+)
+
+// ErrStarting is returned by Waiting until the node has found an obstacle.
+var ErrStarting = errors.New("waiting to become a cluster member")
+
+// firstStart is the state of a node that is not a member yet.
+type firstStart struct {
+	agreement *bootstrap.Agreement
+	waiting   atomic.Pointer[error] // nil once the node is a member
+}
+
+// isNew reports whether the data directory has never belonged to a member.
+func (n *Node) isNew() bool {
+	return n.isUnconfirmedRestore() || n.o.FirstStart != nil && !n.identity.Admitted() && len(n.identity.Replicas()) == 0
+}
+
+// isUnconfirmedRestore reports whether the data directory was filled from a backup, and the other
+// initial members have not agreed to start with it yet. Until then the node ignores all maps.
+func (n *Node) isUnconfirmedRestore() bool {
+	id, agreed := n.identity.Restore()
+	return n.o.FirstStart != nil && id != "" && agreed == ""
+}
+
+// confirmRestore makes one attempt to start a restored directory together with the others.
+func (n *Node) confirmRestore(ctx context.Context) error {
+	agreed, err := n.first.agreement.Round(ctx)
+	if err != nil {
+		return err
+	}
+	if id, _ := n.identity.Restore(); !agreed.Includes(id) {
+		err = fmt.Errorf("the cluster has already started without the backup in %s, which is out of date. "+
+			"Move that directory away, then run quorumta cluster join: the node gets its data from the other members", n.o.Dir)
+		n.end(err)
+		return err
+	}
+	m, err := n.storedMap()
+	if err = cmp.Or(err, n.identity.ConfirmRestores(agreed.List)); err != nil {
+		return err
+	}
+	n.adopt(m)
+	return nil
+}
+
+// prepareFirstStart is called by Open, after the atlas has been created.
+func (n *Node) prepareFirstStart() {
+	o := bootstrap.Options{
+		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
+		Restore: n.identity.Restore, Map: n.Map, Call: n.Call,
+	}
+	if n.isNew() {
+		o.Initial, o.Absent = n.o.FirstStart.Initial, n.o.FirstStart.Absent
+		n.first.waiting.Store(&ErrStarting)
+	}
+	n.first.agreement = bootstrap.New(o)
+}
+
+// initialMembers returns the members that this node may bootstrap a cluster with. There are none if the
+// options list any other member, because that shows that the cluster exists and has grown.
+func (n *Node) initialMembers() []string {
+	for name := range n.o.Members {
+		if !slices.Contains(n.o.FirstStart.Initial, name) {
+			return nil
+		}
+	}
+	return n.o.FirstStart.Initial
+}
+
+// Waiting returns what a node with a new data directory is waiting for, or nil once it is a member.
+// The node accepts no mail until then.
+func (n *Node) Waiting() error {
+	if reason := n.first.waiting.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
+// becomeMember bootstraps a new cluster or joins the existing one. It returns when the node is a
+// member or ctx is done.
+func (n *Node) becomeMember(ctx context.Context) {
+	if n.Waiting() == nil {
+		return
+	}
+	began, log := time.Now(), waitLog{log: n.o.Log}
+	for {
+		changed := n.atlas.Changed()
+		m := n.Map()
+		if m.Current(n.identity.RaftID()) {
+			n.first.waiting.Store(nil)
+			return
+		}
+		if err := n.advance(ctx, m, time.Since(began)); err != nil && ctx.Err() == nil {
+			n.first.waiting.Store(&err)
+			log.note(err, time.Since(began))
+		}
+		select {
+		case <-changed:
+		case <-time.After(joinInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// advance makes one attempt to get this node onto the cluster map, and returns what prevents that.
+func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration) error {
+	initial := n.initialMembers()
+	switch {
+	case n.isUnconfirmedRestore():
+		return n.confirmRestore(ctx)
+	case len(m.Members) > 0:
+		return n.replaceIncarnation(ctx, m)
+	case len(initial) == 0:
+		return n.askForMap(ctx)
+	case len(initial) == 1 && waited < soleMemberDelay:
+		return nil
+	}
+	agreed, err := n.first.agreement.Round(ctx)
+	if err == nil {
+		n.adopt(agreed.Map)
+	}
+	return err
+}
+
+// askForMap returns why a joining node has not received the cluster map, or nil if it has now.
+func (n *Node) askForMap(ctx context.Context) error {
+	var reasons []error
+	for _, name := range n.peers.Names() {
+		err := n.fetchMap(ctx, name)
+		if len(n.Map().Members) > 0 {
+			return nil
+		}
+		if errors.Is(err, wire.ErrForeign) {
+			reasons = append(reasons, bootstrap.Rejected(name))
+		}
+	}
+	if len(reasons) > 0 {
+		return errors.Join(reasons...)
+	}
+	return errors.New("waiting for a response from a member of the existing cluster: check cluster.members and the network. " +
+		"(A node bootstraps a new cluster only if cluster.members lists no more than the nodes that init created.)")
+}
+
+// replaceIncarnation asks the control group to replace the member of this node's name with this
+// incarnation. The replaced one is a placeholder from a join, or has lost its data.
+func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
+	if old, listed := m.Member(n.o.Name); !listed || old.Leaving {
+		return fmt.Errorf("%s has been removed from the cluster: add it again with a join token (quorumta cluster token)", n.o.Name)
+	}
+	if n.Leader(0) == "" {
+		return errors.New("the cluster already exists; waiting for a quorum of its other members to admit this node, whose data directory is empty")
+	}
+	if err := n.Join(ctx, n.member()); err != nil {
+		return fmt.Errorf("waiting to join the existing cluster with an empty data directory: %w", err)
+	}
+	n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members", "incarnation", n.identity.Incarnation())
+	return n.fetchMap(ctx, n.Leader(0))
+}
+
+// waitLog logs the reason for waiting when it changes, and repeats it periodically.
+type waitLog struct {
+	log    *slog.Logger
+	reason string
+	at     time.Duration
+}
+
+func (w *waitLog) note(reason error, waited time.Duration) {
+	if reason.Error() == w.reason && waited-w.at < waitLogInterval {
+		return
+	}
+	w.reason, w.at = reason.Error(), waited
+	level := slog.LevelInfo
+	if waited >= waitLogInterval {
+		level = slog.LevelWarn
+	}
+	w.log.Log(context.Background(), level, "not accepting mail yet", "reason", w.reason)
+}

@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"quorumta/cluster/control"
+	"quorumta/cluster/peers"
+	"quorumta/cluster/wire"
+)
+
+// Nodes normally fetch a newer map from a member that reports one. A node that was down while the
+// membership changed may not know any member that is still running, so members also push their map
+// to nodes that reject them or stay behind (PROTOCOL 62).
+
+const (
+	methodMap = "cluster.map"
+	// mapTimeout limits fetching or pushing a map.
+	mapTimeout = time.Second
+	// pushDelay is how long other members get to fetch a new map before it is pushed to them.
+	pushDelay = 2 * time.Second
+)
+
+// heard synchronizes maps with a member that has responded to a ping.
+func (n *Node) heard(ctx context.Context, name string, r peers.Report) {
+	switch c := n.atlas.Now(); {
+	case r.Map > c.Version:
+		if err := n.fetchMap(ctx, name); err != nil {
+			n.o.Log.Info("cannot fetch a newer cluster map", "from", name, "err", err)
+		}
+	case r.Map < c.Version && (r.Map == 0 || time.Since(c.received) > pushDelay):
+		n.pushMap(ctx, name)
+	}
+}
+
+// fetchMap requests a member's map and adopts it if it is newer.
+func (n *Node) fetchMap(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
+	defer cancel()
+	var m control.Map
+	if err := n.callJSON(ctx, name, methodMap, struct{}{}, &m); err != nil {
+		return err
+	}
+	if m.Version > 0 {
+		n.adopt(m)
+	}
+	return nil
+}
+
+// pushMap sends this node's map to another member, which decides whether to trust it.
+func (n *Node) pushMap(ctx context.Context, name string) {
+	m := n.Map()
+	if m.Version == 0 || !m.Current(n.identity.RaftID()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
+	defer cancel()
+	if _, err := n.Call(ctx, name, wire.IntroduceMethod, m.Encode()); err != nil {
+		n.o.Log.Debug("cannot push the cluster map", "to", name, "err", err)
+	}
+}
+
+// receiveMap handles a pushed map. The sender has a node certificate of the cluster's CA, but need not
+// be a member on this node's map.
+func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) error {
+	m, err := control.DecodeMap(text)
+	if err != nil {
+		return err
+	}
+	own := n.Map()
+	if !member && (!m.Admits(from) || !own.MayHaveJoinedLater(from) || n.identity.HasLeft(from.Name+"/"+from.Incarnation)) {
+		return errors.New("the certificate belongs to a former member")
+	}
+	switch {
+	case len(own.Members) == 1 && own.Current(n.identity.RaftID()) && !sameCluster(own, m):
+		n.end(fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reports that the original cluster is still running. "+
+			"If this node has accepted mail, deliver it first (quorumta recover --deliver, then start the node). "+
+			"Then add %[2]s to the original cluster with a join token (quorumta cluster token)", ErrClone, n.o.Name, n.o.Dir, from.Name))
+	case member || n.Leader(0) == "": // a node that knows the leader gets its maps from members
+		n.adopt(m)
+	}
+	return nil
+}
+
+// adopt makes another node's map this node's, unless it is older or belongs to a cluster that was
+// bootstrapped separately from the same files.
+func (n *Node) adopt(m control.Map) {
+	switch own := n.Map(); {
+	case n.isUnconfirmedRestore():
+	case own.Current(n.identity.RaftID()) && !sameCluster(own, m):
+		n.o.Log.Error("ignoring the map of a second cluster that was bootstrapped from the same files; stop one of the two clusters",
+			"initial_members", m.Control.Founders)
+	case m.Version == 0:
+		n.atlas.Begin(m)
+	default:
+		n.atlas.Offer(m)
+	}
+}
+
+// sameCluster reports whether two maps descend from the same first map.
+func sameCluster(a, b control.Map) bool { return slices.Equal(a.Control.Founders, b.Control.Founders) }

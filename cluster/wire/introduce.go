@@ -1,0 +1,39 @@
+package wire
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"quorumta/cluster/control"
+)
+
+// IntroduceMethod is the only RPC that a node may call without being a known member. It still needs
+// the cluster's ID and a node certificate of the cluster's CA.
+const IntroduceMethod = "cluster.introduce"
+
+// Introduction handles IntroduceMethod. member reports whether the caller is a known member.
+type Introduction func(from control.Certificate, member bool, request []byte) error
+
+// HandleIntroductions sets the handler of IntroduceMethod. It is called before Run.
+func (p *Port) HandleIntroductions(h Introduction) {
+	p.Handle(IntroduceMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+		c, _ := ctx.Value(callerKey{}).(caller)
+		return nil, h(c.certificate, !c.outsider, request)
+	})
+}
+
+// outsider returns the caller of a request that does not come from a known member, and whether the
+// request is a permitted introduction.
+func (c *calls) outsider(r *http.Request) (caller, bool) {
+	id := r.Header.Get(fromHeader)
+	name, incarnation, _ := strings.Cut(id, "/")
+	cert := control.Certificate{Name: name, Incarnation: incarnation}
+	if r.TLS != nil {
+		cert = control.ReadCertificate(r.TLS.PeerCertificates[0])
+	}
+	// Administrators' certificates name no incarnation.
+	permitted := r.URL.Path == prefix+IntroduceMethod && r.Header.Get(clusterHeader) == c.port.o.Cluster &&
+		cert.Name == name && cert.Incarnation != "" && !cert.Person
+	return caller{name: name, id: id, certificate: cert, outsider: true}, permitted
+}

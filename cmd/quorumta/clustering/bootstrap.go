@@ -1,0 +1,33 @@
+package clustering
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/config"
+	"quorumta/node/founding/setup"
+)
+
+type bootstrapCmd struct {
+	Config  string   `help:"Configuration file of this node." type:"existingfile" default:"/etc/quorumta/quorumta.yaml"`
+	Without []string `help:"Initial members not to wait for; they join when they start. Use this only if the cluster has never run." placeholder:"NODE"`
+}
+
+// Run prepares the node to bootstrap a new cluster at its next start.
+func (c *bootstrapCmd) Run(_ context.Context, s console.Streams) error {
+	f, err := config.Load(c.Config, "")
+	if err != nil {
+		return err
+	}
+	if err := setup.Bootstrap(f, c.Without); err != nil {
+		return err
+	}
+	how := "with an empty queue"
+	if len(c.Without) > 0 {
+		how = "without " + strings.Join(c.Without, ", ")
+	}
+	_, err = fmt.Fprintf(s.Out, "Start or restart %s to bootstrap a new cluster %s.\n", f.Node, how)
+	return err
+}

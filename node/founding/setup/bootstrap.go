@@ -1,0 +1,104 @@
+package setup
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"quorumta/cluster/identity"
+	"quorumta/delivery/transport/owner"
+	"quorumta/internal/config"
+	"quorumta/node/keys/durable"
+)
+
+// Bootstrap permits a node to bootstrap a new cluster at its next start, in the two situations in which
+// it would otherwise wait or refuse: without the absent initial members, or, if absent is empty, as
+// a single node that has lost its data.
+func Bootstrap(f *config.File, absent []string) error {
+	dir := filepath.Dir(f.Path())
+	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err != nil && dataOf(f) != "" {
+		dir = f.Data // the node has started, or was restored
+	}
+	first, err := bootstrapFile(f, dir, absent)
+	if err != nil {
+		return err
+	}
+	text, err := json.MarshalIndent(first, "", "  ")
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(dir, FirstStartFile)
+	if err := durable.Replace(path, append(text, '\n')); err != nil {
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return giveToNode(f, path)
+}
+
+// bootstrapFile checks that the node may bootstrap, and returns its new first-start file.
+func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, error) {
+	if dataOf(f) != "" {
+		id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node, Witness: f.Cluster.Witness})
+		if err != nil {
+			return FirstStart{}, err
+		}
+		if id.Admitted() {
+			return FirstStart{}, fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.Data)
+		}
+	}
+	first, err := ReadFirstStart(dir, f.Node)
+	switch {
+	case err != nil:
+		return first, err
+	case first.Joining || first.Cluster == "" && len(f.Cluster.Members) > 1:
+		return first, fmt.Errorf("%s is a member of an existing cluster and cannot bootstrap a new one: "+
+			"if it has lost its data, run quorumta cluster join", f.Node)
+	case first.Cluster == "" && dataOf(f) != "":
+		return first, fmt.Errorf("%s is not empty: start the node with quorumta serve, or move the data away", f.Data)
+	case first.Cluster == "":
+		first = FirstStart{Cluster: random(16), Node: f.Node, Incarnations: map[string]string{f.Node: NewIncarnation()}}
+	}
+	first.Absent = slices.Compact(slices.Sorted(slices.Values(absent)))
+	return first, first.checkAbsent()
+}
+
+// checkAbsent verifies that the absent nodes are a minority of the other initial members.
+func (s FirstStart) checkAbsent() error {
+	initial := strings.Join(slices.Sorted(maps.Keys(s.Incarnations)), ", ")
+	if len(s.Absent) == 0 && len(s.Incarnations) > 1 {
+		return fmt.Errorf("the cluster bootstraps by itself once %s are running: name a missing member with --without", initial)
+	}
+	for _, name := range s.Absent {
+		if _, listed := s.Incarnations[name]; !listed || name == s.Node {
+			return fmt.Errorf("--without %s: name an initial member other than this node (the initial members are %s)", name, initial)
+		}
+	}
+	if 2*len(s.Absent) >= len(s.Incarnations) {
+		return fmt.Errorf("--without %s: a majority of the initial members (%s) is required", strings.Join(s.Absent, ","), initial)
+	}
+	return nil
+}
+
+// giveToNode transfers a file that root has written to the account of the node: the configured user,
+// or else the owner of the configuration directory.
+func giveToNode(f *config.File, path string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	account, err := owner.Of(filepath.Dir(f.Path()))
+	if f.User != "" {
+		account, err = owner.Lookup(f.User)
+	}
+	if err == nil {
+		err = account.TakeIn(filepath.Dir(path), filepath.Base(path))
+	}
+	if err != nil {
+		return fmt.Errorf("give %s to the node's user: %w", path, err)
+	}
+	return nil
+}
