@@ -102,6 +102,13 @@ groups:
           summary: "The replica of shard {{ $labels.shard }} is lagging"
           description: "Check the node's disk and load. Do not stop another node until this one has caught up."
           see: "docs/troubleshooting.md#a-disk-is-slow-or-failing"
+      - alert: QuorumtaNodeCloned
+        expr: increase(quorumta_raft_rejected_clones_total[10m]) > 0 or (quorumta_raft_rejected_clones_total > 0 unless quorumta_raft_rejected_clones_total offset 10m)
+        labels: {severity: page}
+        annotations:
+          summary: "A second process tried to use the name of a running node"
+          description: "Find the copy and make sure that it does not start again. The log names the node."
+          see: "docs/troubleshooting.md#a-node-was-cloned"
       - alert: QuorumtaReplicasDiffer
         expr: quorumta_raft_digest_differs > 0
         labels: {severity: page}

@@ -84,6 +84,13 @@ var Rules = []Rule{
 		See:  "a-disk-is-slow-or-failing",
 	},
 	{
+		Name: "QuorumtaNodeCloned", Urgent: true,
+		When: Condition{Metric: "quorumta_raft_rejected_clones_total", Is: Grew},
+		What: "A second process tried to use the name of a running node",
+		Do:   "Find the copy and make sure that it does not start again. The log names the node.",
+		See:  "a-node-was-cloned",
+	},
+	{
 		Name: "QuorumtaReplicasDiffer", Urgent: true,
 		When: Condition{Metric: "quorumta_raft_digest_differs", Is: Above},
 		What: "The replicas of shard {shard} differ",

@@ -8,8 +8,8 @@ imagePullSecrets: []
 
 # Number of nodes. It must be odd and match the number that init generated.
 nodes: 3
-# Set to true once the cluster has started, so that a node with an empty volume rejoins it
-# instead of bootstrapping again. Any "helm upgrade" has the same effect.
+# If true, the nodes never bootstrap a new cluster, even when all their volumes are empty.
+# Any "helm upgrade" has the same effect.
 founded: false
 
 # Allow several nodes on one machine. Losing a machine that runs a majority of the nodes
