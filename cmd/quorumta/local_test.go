@@ -49,5 +49,5 @@ func TestLocalMailIsSuspendedByItsAccount(t *testing.T) {
 		id = regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(must(t, "queue", "list", "--config", c.Nodes[0].Config, "--json"))
 		return id != nil
 	})
-	saysAll(t, c.Nodes[0].Config, id[1], `is suspended by an operator \(login `+me.Username+` is suspended by .*: it was hacked`)
+	saysAll(t, c.Nodes[0].Config, id[1], `waits for a suspension to end \(login `+me.Username+` is suspended by .*: it was hacked`)
 }

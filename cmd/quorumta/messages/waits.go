@@ -19,7 +19,7 @@ var waitsFor = map[string]string{
 	"routing":    "is being routed",
 	"site":       "waits while its destination is backing off after failures",
 	"connection": "waits for a connection",
-	"order":      "is suspended by an operator",
+	"order":      "waits for a suspension to end",
 	"host":       "waits because its next hop has been failing",
 	"time":       "waits for its next attempt",
 	"date":       "waits for the release time that the sender requested",

@@ -49,10 +49,10 @@ func TestTheListSaysWhy(t *testing.T) {
 		m api.Message
 		r api.Recipient
 	}{
-		"put on hold by lena: looks odd":                   {m: api.Message{Held: true, HeldBy: "lena", HeldWhy: "looks odd"}, r: api.Recipient{State: "pending"}},
-		"held by a policy rule until released":             {r: api.Recipient{State: "held"}},
-		"waits for its next attempt at ":                   {r: api.Recipient{State: "pending", Due: later}},
-		"is suspended by an operator (moving house) until": {r: api.Recipient{State: "pending", Waits: &api.Waits{For: "order", Why: "moving house", Until: later}}},
+		"put on hold by lena: looks odd":                     {m: api.Message{Held: true, HeldBy: "lena", HeldWhy: "looks odd"}, r: api.Recipient{State: "pending"}},
+		"held by a policy rule until released":               {r: api.Recipient{State: "held"}},
+		"waits for its next attempt at ":                     {r: api.Recipient{State: "pending", Due: later}},
+		"waits for a suspension to end (moving house) until": {r: api.Recipient{State: "pending", Waits: &api.Waits{For: "order", Why: "moving house", Until: later}}},
 		"is due":             {r: api.Recipient{State: "pending"}},
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {
