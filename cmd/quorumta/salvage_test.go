@@ -244,7 +244,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	survivor, second := tr.Cluster.Nodes[1], tr.Cluster.Nodes[0]
 	pushWarning(t, survivor.Config)
 	alike(t, "--config", survivor.Config) // all have all
-	refused(t, 1, "no node may run", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
+	refused(t, 1, "stop the node first", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
 	tr.Cluster.Kill()
 	looksOver(t, survivor.Config, count)
 	data := filepath.Join(filepath.Dir(survivor.Config), "data")
@@ -253,7 +253,7 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := digests(t, data)
-	crashes(t, "taking over shard 2", func(told func(string)) error {
+	crashes(t, "recovering shard 2", func(told func(string)) error {
 		_, err := salvage.Recover(loaded(t, survivor.Config), "", false, told)
 		return err
 	})

@@ -38,20 +38,20 @@ func liken(data string) (_ *likeness, err error) {
 	}()
 	for _, name := range []string{"log", "state"} {
 		if _, err := os.Lstat(filepath.Join(data, name)); err != nil {
-			return nil, fmt.Errorf("there are no data to recover: %w", err)
+			return nil, fmt.Errorf("no data to recover; check the data setting in the configuration: %w", err)
 		}
 		lock, err := pebble.LockDirectory(filepath.Join(data, name), vfs.Default)
 		if err != nil {
-			return nil, fmt.Errorf("lock %s (no node may run on it): %w", data, err)
+			return nil, fmt.Errorf("cannot lock %s; stop the node first if it is running: %w", data, err)
 		}
 		l.locks = append(l.locks, lock)
 	}
 	if err := os.RemoveAll(l.dir); err != nil {
-		return nil, fmt.Errorf("remove what was copied before: %w", err)
+		return nil, fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
 	}
 	for _, name := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := copyTree(filepath.Join(data, name), filepath.Join(l.dir, name)); err != nil {
-			return nil, fmt.Errorf("copy what is there: %w", err)
+			return nil, fmt.Errorf("cannot copy the node's data: %w", err)
 		}
 	}
 	l.Store, err = openStore(l.dir)

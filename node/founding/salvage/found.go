@@ -53,7 +53,7 @@ func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
 		{At: at, Events: []event.Event{&event.Suspended{By: b.by, Backup: at}}},
 	}})
 	if !results[1].OK() {
-		return fmt.Errorf("have what shard %d holds wait: %s", b.shard.ID, results[1])
+		return fmt.Errorf("cannot suspend delivery for the mail in shard %d: %s", b.shard.ID, results[1])
 	}
 	u.Commit(index, term, st.Chain())
 	return r.store.FlushState()

@@ -25,7 +25,7 @@ import (
 )
 
 // errWitness: there is nothing to make a queue of.
-var errWitness = errors.New("this node is a witness and has no mail: take one that has")
+var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node")
 
 // Recovered says what a survivor has, and what may be missing.
 type Recovered struct {
@@ -75,7 +75,7 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 	}
 	out := &Recovered{Node: f.Node, Cluster: newCluster(), Old: filepath.Join(f.Data, aside), Absent: []uint16{}, Lost: []string{}}
 	if _, err := os.Lstat(out.Old); err == nil {
-		return nil, fmt.Errorf("%s is there, from an earlier recovery: move it away", out.Old)
+		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.Old)
 	}
 	old, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
 	if err != nil {
@@ -91,7 +91,7 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 	}
 	shards := held(old)
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s holds no shard: recover on another survivor", f.Data)
+		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node", f.Data)
 	}
 	m := chart([]control.Member{self}, before.Replication, shards)
 	m.Next = max(m.Next, before.Next)
@@ -107,7 +107,7 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 	}
 	defer r.abandon()
 	for _, id := range shards {
-		told(fmt.Sprintf("taking over shard %d", id))
+		told(fmt.Sprintf("recovering shard %d", id))
 		shard, err := r.takeOver(from.Store, old.Cluster(), m, id, &before, !deliver)
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", id, err)
@@ -116,7 +116,7 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 	}
 	kept, err := keptBy(from.Store, old, &before)
 	if err != nil {
-		told(fmt.Sprintf("configurations and certificates that the cluster kept are not here: push the configuration again (%v)", err))
+		told(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
 	}
 	if err := errors.Join(from.forget(), r.takeUnsettled()); err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func goOn(f *config.File, r report, err error, told func(string)) (*Recovered, e
 	if r.Recovered == nil {
 		return nil, Check(f.Data)
 	}
-	told("an earlier recovery was cut off at its very end: going on with it")
+	told("resuming an earlier recovery that was interrupted in its final step")
 	return r.Recovered, settle(f)
 }
 
@@ -246,7 +246,7 @@ func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id 
 		_ = w.CloseWithError(err) // never fails
 	}()
 	err = r.found(b, r.owner.Cluster, in)
-	_ = in.CloseWithError(errors.New("nobody reads any more")) // never fails
+	_ = in.CloseWithError(errors.New("the snapshot reader has stopped")) // never fails
 	return out, err
 }
 

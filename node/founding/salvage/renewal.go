@@ -43,10 +43,10 @@ func renew(f *config.File, cluster, incarnation string) (*renewal, error) {
 	}
 	r := &renewal{data: f.Data, dir: filepath.Join(f.Data, unfinished)}
 	if err := os.RemoveAll(r.dir); err != nil {
-		return nil, fmt.Errorf("remove what was left unfinished: %w", err)
+		return nil, fmt.Errorf("cannot remove the files left by an earlier attempt: %w", err)
 	}
 	if err := os.MkdirAll(r.dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the data directory: %w", err)
+		return nil, fmt.Errorf("cannot create the data directory: %w", err)
 	}
 	r.owner = identity.Owner{FS: vfs.Default, Dir: r.dir, Name: f.Node, Cluster: cluster, Incarnation: incarnation}
 	var err error
@@ -61,7 +61,7 @@ func openStore(dir string) (*store.Store, error) {
 		Dir: dir, FS: vfs.Default, MemoryBytes: storeMemory, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open %s (no node may run on it): %w", dir, err)
+		return nil, fmt.Errorf("cannot open %s; stop the node first if it is running: %w", dir, err)
 	}
 	return s, nil
 }
@@ -98,7 +98,7 @@ func (r *renewal) takeUnsettled() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read which messages were told 451: %w", err)
+		return fmt.Errorf("cannot read the list of messages whose clients received a 451 reply: %w", err)
 	}
 	return durable.Create(filepath.Join(r.dir, unsettled.File), text)
 }
@@ -114,7 +114,7 @@ func settle(f *config.File) error {
 		return err
 	}
 	if err := user.TakeIn(data, ".", unfinished); err != nil {
-		return fmt.Errorf("give the data to the node's user: %w", err)
+		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, emptied)); errors.Is(err, fs.ErrNotExist) {
 		names, err := inside(data, unfinished, copied, aside, setup.OwnerFile, keyring.File)
@@ -123,10 +123,10 @@ func settle(f *config.File) error {
 		}
 		slices.Reverse(names)
 		if err := move(data, old, names); err != nil {
-			return fmt.Errorf("put the old data aside: %w", err)
+			return fmt.Errorf("cannot move the old data aside: %w", err)
 		}
 		if err := user.TakeIn(data, aside); err != nil {
-			return fmt.Errorf("give the old data to the node's user: %w", err)
+			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
 		if err := durable.Create(filepath.Join(built, emptied), nil); err != nil {
 			return err
@@ -137,7 +137,7 @@ func settle(f *config.File) error {
 		return err
 	}
 	if err := move(built, data, names); err != nil {
-		return fmt.Errorf("put the new data in its place: %w", err)
+		return fmt.Errorf("cannot move the new data into place: %w", err)
 	}
 	return os.RemoveAll(built)
 }

@@ -52,7 +52,7 @@ func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
 	}
 	index, term := o.last()
 	if markTerm, markIndex := mark.Value(); markTerm > term || (markTerm == term && markIndex > index) {
-		o.cut = fmt.Sprintf("entry %d of term %d was synced once, and the log ends at entry %d of term %d", markIndex, markTerm, index, term)
+		o.cut = fmt.Sprintf("entry %d of term %d had been synced to disk, but the log ends at entry %d of term %d", markIndex, markTerm, index, term)
 	}
 	return o, nil
 }
@@ -61,7 +61,7 @@ func (o *remains) restoreReceived() error {
 	id, _, _, ok := o.snaps.Received()
 	if !ok {
 		if o.state.Restoring() {
-			return errors.New("a restore was cut off and its snapshot is gone: the state is lost, recover on another survivor")
+			return errors.New("this replica cannot be recovered: a snapshot installation was interrupted and the snapshot is missing; run the recovery on another surviving node")
 		}
 		return nil
 	}
@@ -93,18 +93,18 @@ const replayBatch = 4 << 20
 func (o *remains) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
 	if label, _ := o.snaps.Label(); applied < label {
-		return 0, fmt.Errorf("the state ends at entry %d, before the snapshot's %d: it is lost, recover on another survivor", applied, label)
+		return 0, fmt.Errorf("this replica cannot be recovered: its state ends at entry %d, before the snapshot at entry %d; run the recovery on another surviving node", applied, label)
 	}
 	end, _ := o.log.Tail()
 	if first, err := o.log.FirstIndex(); err != nil || (end > applied && first > applied+1) {
-		return 0, errors.Join(err, fmt.Errorf("the log begins at entry %d, and the state ends at %d", first, applied))
+		return 0, errors.Join(err, fmt.Errorf("log entries are missing: the log begins at entry %d, but the state ends at entry %d", first, applied))
 	}
 	u := o.state.Update()
 	defer func() { u.Discard() }()
 	var l raft.Log
 	for index := applied + 1; index <= end; index++ {
 		if err := o.log.GetLog(index, &l); err != nil {
-			return count, fmt.Errorf("read entry %d: %w", index, err)
+			return count, fmt.Errorf("cannot read log entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogCommand && len(l.Data) > 0 {
 			if err := fold(u, o.id, &l, m); err != nil {
@@ -124,7 +124,7 @@ func (o *remains) replay(m *control.Map) (count uint64, err error) {
 func fold(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("entry %d cannot be folded: %v", l.Index, r)
+			err = fmt.Errorf("cannot apply log entry %d: %v", l.Index, r)
 		}
 	}()
 	if shard == 0 {
@@ -137,7 +137,7 @@ func fold(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error
 	}
 	e, err := event.Decode(l.Data)
 	if err != nil {
-		return fmt.Errorf("entry %d cannot be decoded, a newer program may have written it: %w", l.Index, err)
+		return fmt.Errorf("cannot decode log entry %d, which a newer version may have written: %w", l.Index, err)
 	}
 	state.Fold(u, u, l.Index, l.Term, e)
 	return nil

@@ -36,7 +36,7 @@ func (r report) write(dir string) error {
 		return err
 	}
 	if err := durable.Replace(filepath.Join(dir, reportFile), append(text, '\n')); err != nil {
-		return fmt.Errorf("write what was done: %w", err)
+		return fmt.Errorf("cannot write the recovery report: %w", err)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func pending(data string) (r report, ok bool, err error) {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return r, true, fmt.Errorf("read what was cut off: %w", err)
+		return r, true, fmt.Errorf("cannot read the report of the interrupted recovery or restore: %w", err)
 	}
 	return r, true, nil
 }
@@ -68,7 +68,7 @@ func Check(data string) error {
 	if err != nil || !ok {
 		return err
 	}
-	return fmt.Errorf("%s was cut off at its very end, and %s is half the old data and half the new: run %s again, it goes on where it was",
+	return fmt.Errorf("%s was interrupted in its final step, so %s contains a mix of old and new data; run %s again to finish",
 		r.command(), data, r.command())
 }
 

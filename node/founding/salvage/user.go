@@ -24,7 +24,7 @@ func userOf(f *config.File) (user owner.Owner, err error) {
 	if missing {
 		at = filepath.Dir(f.Data)
 		if err := errors.Join(os.MkdirAll(at, 0o755), os.Mkdir(f.Data, 0o700)); err != nil {
-			return user, fmt.Errorf("make the data directory: %w", err)
+			return user, fmt.Errorf("cannot create the data directory: %w", err)
 		}
 	}
 	if f.User == "" {

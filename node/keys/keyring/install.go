@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNothing: the cluster gave the node nothing that its configuration has not.
-var ErrNothing = errors.New("the cluster has given this node no other certificate than its configuration has")
+var ErrNothing = errors.New("nothing to install: the files named in the configuration already contain the current certificate")
 
 // Install writes what the cluster gave the node into the files of its configuration, so that
 // it is there when the data directory is lost. Called again after an interruption it does the rest;
@@ -40,13 +40,13 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	for _, f := range files {
 		path, err := prepare(f.path, f.text, f.mode)
 		if err != nil {
-			return nil, fmt.Errorf("install what the cluster gave this node; call again: %w", err)
+			return nil, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)
 		}
 		ready = append(ready, path)
 	}
 	for i, path := range ready {
 		if err := os.Rename(path+".new", path); err != nil {
-			return written, fmt.Errorf("install what the cluster gave this node; call again: %w", err)
+			return written, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)
 		}
 		written = append(written, files[i].path)
 	}
