@@ -45,12 +45,12 @@ func (n *Node) refused(what string) {
 // replaced it, "" where it has left the cluster.
 func (n *Node) resign(incarnation string) {
 	if incarnation != "" {
-		n.end(fmt.Errorf("%w: incarnation %s of %s has replaced incarnation %s, whose data is in %s and of no use any more: "+
-			"start the node that replaced it, or empty the directory and join as new: quorumta cluster join --config FILE",
+		n.end(fmt.Errorf("%w: incarnation %s of %s has replaced incarnation %s, so the data in %s is obsolete: "+
+			"start the newer node instead, or empty the directory and run quorumta cluster join --config FILE",
 			ErrRemoved, incarnation, n.o.Name, n.identity.Incarnation(), n.o.Dir))
 		return
 	}
-	n.end(fmt.Errorf("%w: %s has left the cluster, and %s is not needed any more", ErrRemoved, n.o.Name, n.o.Dir))
+	n.end(fmt.Errorf("%w: %s has left the cluster, and %s can be deleted", ErrRemoved, n.o.Name, n.o.Dir))
 }
 
 // Authorities are the certificates, DER, of the CAs that the members trust, the newest

@@ -94,7 +94,7 @@ func (c comparedReplicas) Stop(shard uint16, why error) {
 		return
 	}
 	if err := c.node.identity.Set(identity.Wrong, shard); err != nil {
-		c.node.fatal(fmt.Errorf("note that shard %d's replica is wrong: %w", shard, err))
+		c.node.fatal(fmt.Errorf("record that the replica of shard %d is inconsistent: %w", shard, err))
 		return
 	}
 	r.Stop(why)

@@ -161,7 +161,7 @@ func (n *Node) reaches(shard ShardID) error {
 	leader := n.Leader(shard)
 	if leader != n.o.Name {
 		if !n.isResponsive(leader) {
-			return fmt.Errorf("%w: no leader in reach", ErrNotLeader)
+			return fmt.Errorf("%w: no leader is reachable", ErrNotLeader)
 		}
 		return nil
 	}
@@ -170,7 +170,7 @@ func (n *Node) reaches(shard ShardID) error {
 		return err
 	}
 	if _, ok := r.Term(); !ok {
-		return fmt.Errorf("%w: the office is not held yet, or the lease has run out", ErrNotLeader)
+		return fmt.Errorf("%w: the leader is not active yet, or its lease has expired", ErrNotLeader)
 	}
 	return nil
 }

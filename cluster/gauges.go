@@ -5,12 +5,12 @@ package cluster
 func (n *Node) publish() (stop func()) {
 	unregister, err := localOf(n).store.PublishMetrics(n.o.Meter)
 	if err != nil {
-		n.o.Log.Warn("some metrics of the store are missing", "err", err)
+		n.o.Log.Warn("failed to register storage metrics", "err", err)
 		return func() {}
 	}
 	unregisterToo, err := n.publishDifferences()
 	if err != nil {
-		n.o.Log.Warn("the metric of settings that differ is missing", "err", err)
+		n.o.Log.Warn("failed to register the metric for differing settings", "err", err)
 		unregisterToo = func() error { return nil }
 	}
 	return func() { _, _ = unregister(), unregisterToo() } // they fail only for a meter that is gone

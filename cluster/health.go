@@ -45,7 +45,7 @@ func (n *Node) end(err error) {
 	if !n.health.failed.CompareAndSwap(nil, &err) {
 		return
 	}
-	n.o.Log.Error("the node ends", "err", err)
+	n.o.Log.Error("the node is shutting down", "err", err)
 	n.health.ended.Store(&err)
 	n.health.close()
 }

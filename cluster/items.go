@@ -21,7 +21,7 @@ type Item = control.Item
 var ErrOvertaken = control.ErrOvertaken
 
 // ErrNoContent: no member that answers has what the item holds. Try again.
-var ErrNoContent = errors.New("no member that answers has the content")
+var ErrNoContent = errors.New("no reachable member has the content")
 
 // Keep has an item kept in the place of the one before, the newest of its name; 0 for the
 // first. Of each name the newest ones are kept, so many in all. The map names them, and every
@@ -56,7 +56,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 func (n *Node) contentHere(number string) ([]byte, error) {
 	id, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("the number of an item: %w", err)
+		return nil, fmt.Errorf("parse the object number: %w", err)
 	}
 	view, done, err := n.View(0)
 	if err != nil {

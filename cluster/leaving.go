@@ -29,10 +29,10 @@ func (l *leaving) check(ctx context.Context, k *keeper) {
 		return
 	}
 	l.begun = true
-	k.o.Log.Info("this node is to leave the cluster: it takes no mail any more")
+	k.o.Log.Info("this node is being removed from the cluster and has stopped accepting mail")
 	l.running.Go(func() {
 		if err := k.stopServing(ctx); err != nil {
-			k.o.Log.Warn("this node leaves, and not all sessions have ended", "err", err)
+			k.o.Log.Warn("this node is leaving the cluster with SMTP sessions still open", "err", err)
 		}
 		k.serves.Store(false)
 	})

@@ -65,7 +65,7 @@ var (
 	// ErrStopped: the shard's replica on this node has stopped for good.
 	ErrStopped = group.ErrStopped
 	// ErrNoSuchShard: the node has no replica of it, or it does not exist.
-	ErrNoSuchShard = errors.New("no such shard here")
+	ErrNoSuchShard = errors.New("this node has no replica of the shard")
 	// ErrUnreachable: the node could not be called; the call may have run.
 	ErrUnreachable = wire.ErrUnreachable
 	// ErrNoMethod: the node runs a program that does not know the method. It comes with
@@ -74,11 +74,11 @@ var (
 	// ErrToken: the join token is unknown, used or expired.
 	ErrToken = control.ErrToken
 	// ErrRemoved: Run ended because the node is no member any more.
-	ErrRemoved = errors.New("no member any more")
+	ErrRemoved = errors.New("this node is no longer a cluster member")
 	// ErrDiskFull: too few replicas of the shard are above their floor of free disk.
 	ErrDiskFull = errors.New("too many replicas have a full disk")
 	// ErrRetires: the shard takes no new mail and will be gone. It is an ErrNotLeader.
-	ErrRetires = fmt.Errorf("%w: the shard retires", ErrNotLeader)
+	ErrRetires = fmt.Errorf("%w: the shard is retiring", ErrNotLeader)
 )
 
 // remoteErrors are the errors that stay what they are when a handler on another

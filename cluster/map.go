@@ -31,7 +31,7 @@ func (n *Node) storedMap() (control.Map, error) {
 		return control.DecodeMap(text)
 	}
 	if err != nil {
-		n.o.Log.Warn("the map that was kept cannot be read; the others are asked for it", "err", err)
+		n.o.Log.Warn("cannot read the stored cluster map; requesting it from the other members", "err", err)
 	}
 	if n.o.Joining || n.o.FirstStart != nil {
 		return control.Map{}, nil
@@ -63,5 +63,5 @@ func (n *Node) tooOld(m control.Map) error {
 	if m.Level <= n.o.Level {
 		return nil
 	}
-	return fmt.Errorf("the cluster has finished its upgrade to level %d, and this program knows level %d: install the newer program", m.Level, n.o.Level)
+	return fmt.Errorf("the cluster uses format version %d, but this binary supports only %d: upgrade quorumta on this node", m.Level, n.o.Level)
 }

@@ -252,7 +252,7 @@ func (n *local) group(shard ShardID) (*replica, error) {
 // holder is the shard's replica here, if that has a state: a witness's has none.
 func (n *local) holder(shard ShardID) (*replica, error) {
 	if n.bears(shard) {
-		return nil, fmt.Errorf("%w: %d, of which this witness has no mail", ErrNoSuchShard, shard)
+		return nil, fmt.Errorf("%w: %d (a witness holds no queue)", ErrNoSuchShard, shard)
 	}
 	return n.group(shard)
 }

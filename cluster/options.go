@@ -166,16 +166,16 @@ func (o *Options) complete() error {
 		}
 	}
 	if o.Shards < 0 || o.Shards > int(control.LastShard) {
-		return fmt.Errorf("%d shards: from 0, which means one per member, to %d", o.Shards, control.LastShard)
+		return fmt.Errorf("invalid number of shards %d: use 1 to %d, or 0 for one per member", o.Shards, control.LastShard)
 	}
 	if !slices.Contains([]int{0, 1, 3, 5}, o.Replication) {
-		return fmt.Errorf("%d replicas of a shard: 1, 3 or 5 (an even number survives no more losses than one fewer does)", o.Replication)
+		return fmt.Errorf("invalid number of replicas %d: use 1, 3 or 5 (an even number tolerates no more failures than the odd number below it)", o.Replication)
 	}
 	if o.Witness && (!o.Joining && len(o.Incarnations) > 0 || o.FirstStart != nil && len(o.FirstStart.Initial) > 0) {
 		return errFounder
 	}
 	if o.TrailingBytes < 0 {
-		return fmt.Errorf("%d bytes of log behind a snapshot: 0, which means 1 GiB, or more", o.TrailingBytes)
+		return fmt.Errorf("invalid log retention of %d bytes: use a positive size, or 0 for 1 GiB", o.TrailingBytes)
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 	}
 	spec, err = n.openStores(s.ID)
 	if errors.Is(err, store.ErrDamaged) && stage == identity.Held {
-		n.o.Log.Error("a replica is damaged; it is made anew from the others", "shard", s.ID, "err", err)
+		n.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", s.ID, "err", err)
 		return spec, errors.Join(err, n.identity.Set(identity.Damaged, s.ID))
 	}
 	if err != nil {
@@ -186,7 +186,7 @@ func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
 	case stage == identity.None || stage == identity.Gone:
 		stage = identity.Blank
 	case stage == identity.Dropping:
-		return stage, fmt.Errorf("what the node had of shard %d before is still to be deleted", s.ID)
+		return stage, fmt.Errorf("the previous replica of shard %d has not been deleted yet", s.ID)
 	}
 	return stage, n.identity.Set(stage, s.ID)
 }

@@ -74,7 +74,7 @@ func TestFinishingAnUpgrade(t *testing.T) {
 		}
 		w.stop("n3")
 		level["n3"] = 1
-		if _, err := cluster.Open(w.options(w.nodes["n3"])); err == nil || !strings.Contains(err.Error(), "install the newer program") {
+		if _, err := cluster.Open(w.options(w.nodes["n3"])); err == nil || !strings.Contains(err.Error(), "upgrade quorumta on this node") {
 			w.t.Errorf("an old program: %v", err)
 		}
 		level["n3"] = 2

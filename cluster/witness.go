@@ -17,7 +17,7 @@ const (
 
 // errFounder: a witness cannot be one of those who found a cluster, as the others would not
 // know what it is.
-var errFounder = errors.New("a witness joins a cluster that runs: found it without this node, and then write quorumta init --join HOST:PORT --token TOKEN --witness")
+var errFounder = errors.New("a witness cannot be an initial member: bootstrap the cluster without it, then run quorumta init --join HOST:PORT --token TOKEN --witness")
 
 // bears reports whether this node is a witness of the shard. The control group is folded
 // everywhere: it is small.

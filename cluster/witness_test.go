@@ -112,7 +112,7 @@ func TestAWitnessIsReplaced(t *testing.T) {
 		w.stop("v")
 		o := w.options(w.nodes["v"])
 		o.Witness = false
-		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "is a witness's and has no mail") {
+		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "belongs to a witness") {
 			w.t.Errorf("its data are opened as a mail node's: %v", err)
 		}
 		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "x", Address: "x:1", Level: newest, Witness: true})

@@ -14,7 +14,7 @@ import (
 
 // ErrOneZone: new mail has to be in two zones, and none of the shard's replicas in another one
 // keeps up with its leader. It is an ErrNotLeader.
-var ErrOneZone = fmt.Errorf("%w: no replica in another zone keeps up", ErrNotLeader)
+var ErrOneZone = fmt.Errorf("%w: no replica in another zone is up to date", ErrNotLeader)
 
 // AcrossZones reports whether new mail counts only when replicas in two zones have it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
@@ -97,7 +97,7 @@ func (n *Node) watchZones(ctx context.Context) {
 	gauge, err := n.o.Meter.Int64Gauge("quorumta_raft_one_zone",
 		metric.WithDescription("Shards led here that take no new mail, because no replica in another zone keeps up (cluster.acknowledge: zones)"))
 	if err != nil {
-		n.o.Log.Warn("a metric is missing", "err", err)
+		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
 	alone := map[ShardID]bool{}
 	tick := time.NewTicker(keepInterval)
@@ -111,9 +111,9 @@ func (n *Node) watchZones(ctx context.Context) {
 			}
 			switch {
 			case is && !alone[r.shard]:
-				n.o.Log.Warn("the shard takes no new mail: no replica in another zone keeps up", "shard", r.shard, "zone", n.o.Zone)
+				n.o.Log.Warn("the shard is not accepting mail: no replica in another zone is up to date", "shard", r.shard, "zone", n.o.Zone)
 			case !is && alone[r.shard] && r.Status().Leads:
-				n.o.Log.Info("the shard takes new mail again: it reaches another zone", "shard", r.shard)
+				n.o.Log.Info("the shard is accepting mail again: a second zone is available", "shard", r.shard)
 			}
 			alone[r.shard] = is
 		}

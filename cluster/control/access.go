@@ -48,10 +48,10 @@ type Access struct {
 	By string `json:"by,omitempty"`
 }
 
-var errOldLevel = fmt.Errorf("the cluster's upgrade is not finished: every member must know level %d, see quorumta cluster upgrade status, then quorumta cluster upgrade finish", CertifiedLevel)
+var errOldLevel = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
 
 // ErrFounding is for decisions that wait for a new cluster's first level, a second or so.
-var ErrFounding = errors.New("not all founders have said yet what they know: try again in a moment")
+var ErrFounding = errors.New("the cluster is still bootstrapping: try again in a moment")
 
 // old is the error for a map whose members do not know of rights and certificates yet.
 func (m Map) old() error {
@@ -74,17 +74,17 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	}
 	switch {
 	case !slices.Contains(roles, a.Role):
-		return nil, fmt.Errorf("%q is no role: look, operate and administer are", a.Role)
+		return nil, fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
 	case a.Name == "" || len(a.Hash) == 0:
 		return nil, errors.New("an administrator needs a name, and a certificate or token")
 	case member:
-		return nil, fmt.Errorf("%s is a member's name: choose another for the administrator", a.Name)
+		return nil, fmt.Errorf("%s is the name of a node: choose another name for the administrator", a.Name)
 	case a.Expires <= a.Given:
-		return nil, errors.New("the right would have expired already")
+		return nil, errors.New("the expiry time is in the past")
 	case slices.ContainsFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) }):
 		return nil, nil // it was given, and the answer got lost
 	case len(m.Access)-len(events) >= mostAccess:
-		return nil, fmt.Errorf("there are %d administrators: revoke some first", mostAccess)
+		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", mostAccess)
 	}
 	return append(events, Event{Kind: Granted, Access: &a}), nil
 }
@@ -117,7 +117,7 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 		events = append(events, Event{Kind: Revoked, Access: &Access{Name: name, Given: now.Unix() + 1, By: by}})
 	}
 	if len(events) == 0 {
-		return nil, fmt.Errorf("%q has no rights: quorumta cluster access list names who has", name)
+		return nil, fmt.Errorf("%q has no access to revoke: see quorumta cluster access list", name)
 	}
 	return events, nil
 }
@@ -176,11 +176,11 @@ func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	case m.old() != nil:
 		return nil, m.old()
 	case len(authorities) == 0 || len(authorities) > mostAuthorities:
-		return nil, fmt.Errorf("%d CAs: from 1 to %d can be trusted", len(authorities), mostAuthorities)
+		return nil, fmt.Errorf("cannot trust %d CAs: the number must be from 1 to %d", len(authorities), mostAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
 	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):
-		return nil, errors.New("the CAs have changed meanwhile: somebody else exchanges them")
+		return nil, errors.New("the trusted CAs have changed: another CA rotation is in progress")
 	}
 	return []Event{{Kind: Trusted, Authorities: authorities}}, nil
 }

@@ -15,28 +15,28 @@ import (
 const mostTokens = 64
 
 // ErrToken: the token is unknown, used or expired. Make a new one.
-var ErrToken = errors.New("the join token is unknown, used or expired: make a new one on a member with quorumta cluster token")
+var ErrToken = errors.New("the join token is unknown, used or expired: create a new one by running quorumta cluster token on a member")
 
 // Join decides that a node becomes a member, or the new incarnation of one
 // whose old one is not alive. Repeating it changes nothing.
 func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
-		return nil, fmt.Errorf("join %q: a member needs a name without slash and space, an incarnation and an address", x.Name)
+		return nil, fmt.Errorf("join %q: a member needs an incarnation, an address, and a name without slashes or spaces", x.Name)
 	}
 	if x.Level < m.Level {
-		return nil, fmt.Errorf("join %s: its program is too old: it knows events up to level %d, and the cluster writes level %d", x.Name, x.Level, m.Level)
+		return nil, fmt.Errorf("join %s: its version of quorumta is too old: it supports format version %d, but the cluster uses %d", x.Name, x.Level, m.Level)
 	}
 	if x.Witness && m.Level == 0 {
-		return nil, fmt.Errorf("join %s: a witness joins a cluster whose founders all run: %w", x.Name, ErrFounding)
+		return nil, fmt.Errorf("join %s: a witness can join only after all initial members have started: %w", x.Name, ErrFounding)
 	}
 	if x.Witness && m.Level < CertifiedLevel {
-		return nil, fmt.Errorf("join %s: a witness can join when all members know what that is: see quorumta cluster upgrade status, and finish the upgrade to level %d", x.Name, CertifiedLevel)
+		return nil, fmt.Errorf("join %s: a witness requires format version %d: check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
 	}
 	x.Leaving = false
 	x = m.certified(x)
 	for _, other := range m.Members {
 		if other.Name != x.Name && other.Address == x.Address {
-			return nil, fmt.Errorf("join %s: %s has the address %s already", x.Name, other.Name, x.Address)
+			return nil, fmt.Errorf("join %s: %s already has the address %s", x.Name, other.Name, x.Address)
 		}
 	}
 	old, has := m.Member(x.Name)
@@ -44,13 +44,13 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	case has && old == x:
 		return nil, nil
 	case has && old.Incarnation == x.Incarnation && old.Leaving:
-		return nil, fmt.Errorf("join %s: it is leaving the cluster; when it has left, let it join with an empty data directory", x.Name)
+		return nil, fmt.Errorf("join %s: the node is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
 	case has && old.Witness != x.Witness:
-		return nil, fmt.Errorf("join %s: a member of this name is %s: remove it first, with quorumta cluster remove, or choose another name", x.Name, old.kind())
+		return nil, fmt.Errorf("join %s: the existing member with this name is %s: remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
 	case has && old.Incarnation == x.Incarnation:
 		return []Event{{Kind: Announced, Member: &x}}, nil
 	case has && alive(x.Name):
-		return nil, fmt.Errorf("join %s: a member of this name is alive: stop it first, or choose another name", x.Name)
+		return nil, fmt.Errorf("join %s: a member with this name is alive: stop it first, or choose another name", x.Name)
 	}
 	return []Event{{Kind: Joined, Member: &x}}, nil
 }
@@ -61,7 +61,7 @@ func (m Map) Announce(x Member) ([]Event, error) {
 	old, has := m.Member(x.Name)
 	switch {
 	case !has || old.Incarnation != x.Incarnation:
-		return nil, fmt.Errorf("%s is no member of this cluster", x.RaftID())
+		return nil, fmt.Errorf("%s is not a member of this cluster", x.RaftID())
 	case !x.differs(old):
 		return nil, nil
 	}
@@ -111,9 +111,9 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	case remain == 0:
 		return nil, fmt.Errorf("remove %s: it is the last member", name)
 	case mail == 0:
-		return nil, fmt.Errorf("remove %s: it is the last member that has mail, and a witness has none", name)
+		return nil, fmt.Errorf("remove %s: it is the last member with a queue; a witness cannot replace it", name)
 	case !force && 2*live <= remain:
-		return nil, fmt.Errorf("remove %s: of the %d members that remain only %d are alive, which is no majority: bring them back first, or use --force", name, remain, live)
+		return nil, fmt.Errorf("remove %s: of the %d remaining members only %d are alive, which is no majority: start the others first, or use --force", name, remain, live)
 	}
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
@@ -121,7 +121,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 // Count decides how many shards take new mail; 0 means one per member.
 func (m Map) Count(shards int) ([]Event, error) {
 	if shards < 0 || shards > int(LastShard) {
-		return nil, fmt.Errorf("%d shards: from 0, which means one per member, to %d", shards, LastShard)
+		return nil, fmt.Errorf("invalid number of shards %d: use 1 to %d, or 0 for one per member", shards, LastShard)
 	}
 	if shards == m.WantShards {
 		return nil, nil
@@ -158,9 +158,9 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	}
 	switch {
 	case !seen && len(at) == 0:
-		return nil, fmt.Errorf("skip: no replica of shard %d that answers has stopped at an entry; to skip entry %d all the same, use --force", shard, index)
+		return nil, fmt.Errorf("skip: no reachable replica of shard %d has stopped at an entry; to skip entry %d anyway, use --force", shard, index)
 	case !seen:
-		return nil, fmt.Errorf("skip: no replica of shard %d has stopped at entry %d, but %s; to skip entry %d all the same, use --force",
+		return nil, fmt.Errorf("skip: no replica of shard %d has stopped at entry %d (stopped: %s); to skip entry %d anyway, use --force",
 			shard, index, strings.Join(at, ", "), index)
 	}
 	return []Event{{Kind: Skipped, Shard: shard, Index: index}}, nil
@@ -174,7 +174,7 @@ func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	}
 	events := m.expired(now)
 	if len(m.Tokens)-len(events) >= mostTokens {
-		return nil, fmt.Errorf("%d tokens wait to be used: let some expire first", mostTokens)
+		return nil, fmt.Errorf("too many unused join tokens (%d): wait for some to expire", mostTokens)
 	}
 	return append(events, Event{Kind: TokenMade, Token: &Token{hash, expires}}), nil
 }

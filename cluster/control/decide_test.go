@@ -62,7 +62,7 @@ func TestWhoMayJoinAndLeave(t *testing.T) {
 		{"a member leaves", "", remove(m, "n3", false, dead("n3"))},
 		{"nobody leaves", "no such member", remove(m, "n9", false, dead(""))},
 		{"without a majority of the rest", "--force", remove(m, "n3", false, dead("n1 n3"))},
-		{"all the same", "", remove(m, "n3", true, dead("n1 n3"))},
+		{"anyway", "", remove(m, "n3", true, dead("n1 n3"))},
 		{"again", "", remove(gone, "n3", false, dead(""))},
 	} {
 		if (c.err == nil) != (c.says == "") || (c.err != nil && !strings.Contains(c.err.Error(), c.says)) {

@@ -69,11 +69,11 @@ type Change struct {
 
 var (
 	// ErrStale: the map has changed since the decision; decide again.
-	ErrStale = errors.New("the map has changed meanwhile")
+	ErrStale = errors.New("the cluster map was changed concurrently")
 	// ErrUnknown: a newer program wrote the change; the replica must stop.
-	ErrUnknown = errors.New("the change is of a kind that this program does not know: install the newer one")
+	ErrUnknown = errors.New("this version does not support a change to the cluster map: upgrade quorumta on this node")
 	// errUnfit: an event does not fit the map it is said to be decided on.
-	errUnfit = errors.New("the event does not fit the map")
+	errUnfit = errors.New("the event is inconsistent with the cluster map")
 )
 
 // Encode is the change as an entry.

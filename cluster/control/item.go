@@ -28,7 +28,7 @@ type Item struct {
 }
 
 // ErrOvertaken: somebody else has kept an item of that name meanwhile.
-var ErrOvertaken = errors.New("another one was kept meanwhile")
+var ErrOvertaken = errors.New("another version was stored concurrently")
 
 // Newest is the newest item of a name; of number 0 where there is none.
 func (m Map) Newest(name string) (newest Item) {
@@ -52,9 +52,9 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 	case m.old() != nil:
 		return nil, m.old()
 	case x.Name == "" || most < 1:
-		return nil, errors.New("an item needs a name, and a place")
+		return nil, errors.New("a cluster object needs a name and a positive history length")
 	case len(content) > MostItem:
-		return nil, fmt.Errorf("%s has %d bytes, and the cluster keeps %d at most", x.Name, len(content), MostItem)
+		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
 	case newest.Number != before && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
 		return nil, nil // it was kept, and the answer got lost
 	case newest.Number != before:

@@ -42,7 +42,7 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
 		if err := a.controller.Order(ctx, Order{Act: Announce, Member: own}); err != nil && ctx.Err() == nil {
-			a.controller.o.Log.Warn("the cluster does not take what this node says of itself", "err", err)
+			a.controller.o.Log.Warn("failed to update this node's entry in the cluster map", "err", err)
 		}
 	})
 }

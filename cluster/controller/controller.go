@@ -70,7 +70,7 @@ func (c *Controller) Run(ctx context.Context) {
 		if _, ok := c.o.Group.Term(); ok {
 			err := c.decide(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
 			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
-				c.o.Log.Warn("the map cannot be changed", "err", err)
+				c.o.Log.Warn("failed to update the cluster map", "err", err)
 			}
 		}
 		select {
@@ -95,7 +95,7 @@ func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]c
 			return err
 		}
 		if m.Version == 0 && first.Version > 0 {
-			return fmt.Errorf("the control group's state is empty, and the cluster has map %d", first.Version)
+			return fmt.Errorf("the control group's state is empty, but the cluster map has version %d", first.Version)
 		}
 		events, err := []control.Event{{Kind: control.Founded, Map: &first}}, error(nil)
 		if m.Version > 0 {
@@ -116,7 +116,7 @@ func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]c
 		if !folded {
 			continue // decided on a map that is old by now
 		}
-		c.o.Log.Info("the map has changed", "change", decided.Redacted())
+		c.o.Log.Info("the cluster map has changed", "change", decided.Redacted())
 		if m.Version > 0 {
 			return nil
 		}

@@ -100,7 +100,7 @@ func (c *Controller) carryOut(ctx context.Context, o Order) error {
 			}
 			return m.Keep(*o.Item, o.Content, o.Index, o.Count, time.Now())
 		}
-		return nil, fmt.Errorf("the control group's leader does not know the order %q: upgrade it first", o.Act)
+		return nil, fmt.Errorf("the leader of the control group does not support the command %q: upgrade that node first", o.Act)
 	})
 }
 
@@ -119,7 +119,7 @@ func (c *Controller) Order(ctx context.Context, o Order) error {
 		select {
 		case <-time.After(orderPause):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: the control group cannot decide; a majority of its members is needed (%w)", c.o.NotLeader, last)
+			return fmt.Errorf("%w: the control group has no quorum; a majority of its members must be running (%w)", c.o.NotLeader, last)
 		}
 	}
 }

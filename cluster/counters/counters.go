@@ -212,7 +212,7 @@ func (c *Counters) callHome(ctx context.Context, o op) (answer, error) {
 	return c.here(ctx, []op{o})[0], ctx.Err()
 }
 
-var errShort = errors.New("the answer is too short")
+var errShort = errors.New("the response is too short")
 
 // questions is the line to a home.
 func (c *Counters) questions(node string) *line[op, answer] {

@@ -125,8 +125,8 @@ func (c *Counters) passOver(node string, err error) {
 	switch {
 	case !tell:
 	case old:
-		c.o.Log.Info("a member runs an older program, and limits for what comes in are counted without it", "member", node)
+		c.o.Log.Info("a member runs an older version; inbound rate limits are counted without it", "member", node)
 	default:
-		c.o.Log.Warn("a member does not answer: limits for what comes in are counted without it", "member", node, "error", err)
+		c.o.Log.Warn("a member is not responding; inbound rate limits are counted without it", "member", node, "error", err)
 	}
 }

@@ -163,7 +163,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 			continue
 		}
 		if v.Gone {
-			d.Replicas[i] = Replica{Node: v.Node, Error: "another incarnation of the node has taken its place"}
+			d.Replicas[i] = Replica{Node: v.Node, Error: "the node has been replaced by a new incarnation"}
 			continue
 		}
 		asking.Go(func() {
@@ -206,9 +206,9 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 		case err == nil:
 			return found, nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
-			return found, fmt.Errorf("the replica did not come to the mark: %w", err)
+			return found, fmt.Errorf("the replica did not reach the checkpoint: %w", err)
 		case c.passed(r):
-			return Replica{Passed: true, Error: "a snapshot has carried the replica past the mark"}, nil
+			return Replica{Passed: true, Error: "the replica installed a snapshot past the checkpoint"}, nil
 		}
 	}
 }

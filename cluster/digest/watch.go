@@ -23,7 +23,7 @@ const (
 
 // ErrWrong is why a replica stops that a majority of the others disagreed with.
 var ErrWrong = errors.New("the replica differs from a majority of the others; " +
-	"let the node rejoin as new: empty its data directory, then quorumta cluster join")
+	"to rebuild it, empty the node's data directory and run quorumta cluster join")
 
 // Replicas are the replicas of this node. The methods may be called from any goroutine.
 type Replicas interface {
@@ -165,7 +165,7 @@ func (c *Comparer) examine(ctx context.Context, r Request) error {
 				v.Wrong = v.Wrong || name == replica.Node
 			}
 			if err := c.o.Ask(ctx, replica.Node, MethodVerdict, v, &struct{}{}); err != nil {
-				c.o.Log.Info("a node does not hear what came of a comparison", "shard", r.Shard, "member", replica.Node, "err", err)
+				c.o.Log.Info("failed to send the result of a replica comparison to a node", "shard", r.Shard, "member", replica.Node, "err", err)
 			}
 		})
 	}
@@ -200,10 +200,10 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	case v.Wrong:
 		c.o.Replicas.Stop(v.Shard, ErrWrong)
 	case v.Doubt && !had:
-		c.o.Log.Error("the replicas of a shard differ and no majority is equal: mail is accepted and not delivered until one is; "+
-			"find out which is right with quorumta cluster digest --deep", "shard", v.Shard)
+		c.o.Log.Error("the replicas of a shard differ and no majority of them agrees: mail is accepted, but delivery is paused; "+
+			"compare them with quorumta cluster digest --deep", "shard", v.Shard)
 	case had && !v.Doubt:
-		c.o.Log.Info("a majority of a shard's replicas is equal again: delivery goes on", "shard", v.Shard)
+		c.o.Log.Info("a majority of the shard's replicas agrees again; delivery has resumed", "shard", v.Shard)
 	}
 	return struct{}{}, nil
 }

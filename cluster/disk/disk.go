@@ -163,7 +163,7 @@ func (w *Watch) look(ctx context.Context) {
 		is := int64(0)
 		if slow {
 			is = 1
-			w.o.Log.Warn("the disk is slow: look at it, and at what else uses it", "dir", w.o.Dir, "slow", true, "oldest", oldest)
+			w.o.Log.Warn("the disk is slow: check its health and other processes that use it", "dir", w.o.Dir, "slow", true, "oldest", oldest)
 		} else {
 			w.o.Log.Info("the disk is fast again", "dir", w.o.Dir, "slow", false)
 		}
@@ -174,7 +174,7 @@ func (w *Watch) look(ctx context.Context) {
 	}
 	counted := time.Since(w.excused)
 	if min(leading, counted) > leaderPatience || min(oldest, counted) > followerPatience {
-		w.o.Fail(fmt.Errorf("a write has been hanging for %s; check the disk below %s", oldest, w.o.Dir))
+		w.o.Fail(fmt.Errorf("a disk write has been blocked for %s; check the disk that holds %s", oldest, w.o.Dir))
 	}
 }
 
@@ -186,7 +186,7 @@ func (w *Watch) compare(ctx context.Context) {
 	}
 	w.slower.Store(slower)
 	if slower {
-		w.o.Log.Warn("the disk is much slower than those of the other nodes: look what else uses it; until then this node leads nothing", "dir", w.o.Dir, "sync", w.Sync())
+		w.o.Log.Warn("the disk is much slower than those of the other nodes: check what else uses it; this node will not lead shards until it recovers", "dir", w.o.Dir, "sync", w.Sync())
 		w.meters.slower.Record(ctx, 1, w.dir())
 		return
 	}
@@ -206,10 +206,10 @@ func (w *Watch) logFreeSpace(ctx context.Context) {
 		return
 	}
 	if low {
-		w.o.Log.Warn("the disk is nearly full: make room; until then this node leads nothing", "dir", w.o.Dir, "free", w.Free(), "free_disk", w.o.Floor)
+		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir, "free", w.Free(), "free_disk", w.o.Floor)
 		w.lack.Record(ctx, 1)
 		return
 	}
-	w.o.Log.Info("the disk has room again", "dir", w.o.Dir, "free", w.Free())
+	w.o.Log.Info("the disk has enough free space again", "dir", w.o.Dir, "free", w.Free())
 	w.lack.Record(ctx, 0)
 }

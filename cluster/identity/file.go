@@ -36,8 +36,8 @@ func open(path string, text []byte) (content []byte, sealed bool, err error) {
 }
 
 func damaged(path string) error {
-	return fmt.Errorf("%s is damaged: its checksum is not that of its content; let the node rejoin as new: "+
-		"empty its data directory, then quorumta cluster join", path)
+	return fmt.Errorf("%s is damaged (checksum mismatch). To rejoin as a new node, "+
+		"empty the data directory and run quorumta cluster join", path)
 }
 
 func (i *Identity) path(name string) string { return i.owner.FS.PathJoin(i.owner.Dir, name) }

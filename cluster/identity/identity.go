@@ -94,7 +94,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, fmt.Errorf("read identity: %w", err)
 	}
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
-		return nil, fmt.Errorf("%s holds data but no id file: restore the file, or let the node rejoin as new with an empty directory", o.Dir)
+		return nil, fmt.Errorf("%s contains data but no id file: restore the file, or empty the directory and rejoin with quorumta cluster join", o.Dir)
 	}
 	if o.Alone {
 		o.Cluster, o.Incarnation = rand.Text(), rand.Text()
@@ -116,7 +116,7 @@ func Open(o Owner) (*Identity, error) {
 		return nil, err
 	}
 	if err := i.syncDir(o.FS.PathDir(o.Dir)); err != nil {
-		return nil, fmt.Errorf("sync the directory above %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("sync the parent directory of %s: %w", o.Dir, err)
 	}
 	return i, nil
 }
@@ -149,16 +149,16 @@ func (i *Identity) agree() error {
 	o, id := i.owner, i.id
 	switch {
 	case id.Node != o.Name:
-		return fmt.Errorf("%s belongs to node %s, and this is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
+		return fmt.Errorf("%s belongs to node %s, but this node is %s: give each node its own data directory", o.Dir, id.Node, o.Name)
 	case o.Cluster != "" && o.Cluster != id.Cluster:
-		return fmt.Errorf("%s belongs to cluster %s, and the configuration to %s: restore the right one, or empty the directory and join",
+		return fmt.Errorf("%s belongs to cluster %s, but first-start.json is for cluster %s: use the matching files, or empty the directory and rejoin",
 			o.Dir, id.Cluster, o.Cluster)
 	case o.Witness && !id.Witness:
-		return fmt.Errorf("%s has mail, and a witness has none: have %s leave the cluster, and let the witness join with an empty directory", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a full node and cannot be used by a witness: remove %s from the cluster, and add the witness with an empty directory", o.Dir, o.Name)
 	case id.Witness && !o.Witness:
-		return fmt.Errorf("%s is a witness's and has no mail: write cluster.witness: true, or have %s leave the cluster and join anew with an empty directory", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a witness and holds no queue: set cluster.witness: true, or remove %s from the cluster and add it again with an empty directory", o.Dir, o.Name)
 	case o.Incarnation != "" && o.Incarnation != id.Incarnation:
-		return fmt.Errorf("%s was made by another incarnation of %s than the configuration names: restore the right directory, or empty it and join", o.Dir, o.Name)
+		return fmt.Errorf("%s belongs to a different incarnation of %s than the configuration: use the matching directory, or empty it and rejoin", o.Dir, o.Name)
 	}
 	return nil
 }
@@ -286,7 +286,7 @@ func (i *Identity) KeepMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()
 	if err := i.replace("map", text); err != nil {
-		return fmt.Errorf("write the map: %w", err)
+		return fmt.Errorf("write the cluster map: %w", err)
 	}
 	return nil
 }

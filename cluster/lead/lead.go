@@ -127,7 +127,7 @@ func (m *Mover) place(ctx context.Context, g Group) {
 		move = m.flee
 	}
 	if err := move(ctx, g.Shard, to); err != nil && ctx.Err() == nil {
-		m.o.Log.Info("the lead was not moved", "shard", g.Shard, "to", to, "err", err)
+		m.o.Log.Info("leadership transfer failed", "shard", g.Shard, "to", to, "err", err)
 	}
 }
 
@@ -195,10 +195,10 @@ func (m *Mover) move(ctx context.Context, shard uint16, to string, first func(co
 	}
 	id := m.voter(g, to)
 	if id == "" {
-		return fmt.Errorf("%s is no voter of shard %d", to, shard)
+		return fmt.Errorf("%s is not a voting replica of shard %d", to, shard)
 	}
 	if !m.moves.begin(shard) {
-		return fmt.Errorf("the lead of shard %d is being moved already", shard)
+		return fmt.Errorf("a leadership transfer for shard %d is already in progress", shard)
 	}
 	defer m.moves.end(shard)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
@@ -218,7 +218,7 @@ func (m *Mover) announce(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	if err := m.o.Ask(ctx, to, MethodNotice, shard, &struct{}{}); err != nil {
-		m.o.Log.Info("a lead is moved unannounced", "shard", shard, "to", to, "err", err)
+		m.o.Log.Info("failed to announce a leadership transfer to its target", "shard", shard, "to", to, "err", err)
 	}
 }
 
@@ -235,7 +235,7 @@ func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 		return struct{}{}, err
 	}
 	if !m.fit(r.To, g) {
-		return struct{}{}, fmt.Errorf("%s is not fit to lead shard %d: it must be alive for %s, caught up, not draining, and have a disk with room that is not slow", r.To, r.Shard, settled)
+		return struct{}{}, fmt.Errorf("%s is not fit to lead shard %d: it must have been up for %s, be caught up, not be draining, and have a healthy disk with free space", r.To, r.Shard, settled)
 	}
 	return struct{}{}, m.Move(ctx, r.Shard, r.To)
 }
@@ -259,7 +259,7 @@ func (m *Mover) Drain(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("drain: %d shards are still led here: %w", left, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("drain: this node still leads %d shards: %w", left, errors.Join(err, ctx.Err()))
 		}
 	}
 }
@@ -273,7 +273,7 @@ func (m *Mover) drainOnce(ctx context.Context) (left int, err error) {
 		left++
 		to := m.refuge(g)
 		if to == "" {
-			err = errors.New("no other member is fit to lead")
+			err = errors.New("no other member is able to take over leadership")
 			continue
 		}
 		err = m.flee(ctx, g.Shard, to)

@@ -25,7 +25,7 @@ const (
 )
 
 // ErrMalformed: what came is not what Pack makes, or is not as long as it says.
-var ErrMalformed = errors.New("cannot be unpacked")
+var ErrMalformed = errors.New("cannot decompress data")
 
 // Packer packs and unpacks. Its methods are safe for concurrent use, and it takes no memory
 // before it is used.
@@ -77,7 +77,7 @@ func (p *Packer) Unpack(b []byte, size int) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
 	if len(out) != size {
-		return nil, fmt.Errorf("%w: %d bytes in place of %d", ErrMalformed, len(out), size)
+		return nil, fmt.Errorf("%w: got %d bytes, expected %d", ErrMalformed, len(out), size)
 	}
 	return out, nil
 }

@@ -52,7 +52,7 @@ func Run(ctx context.Context, o Options) {
 				within, cancel := context.WithTimeout(ctx, changeTimeout)
 				defer cancel()
 				if err := o.Change(within, group, step); err != nil && ctx.Err() == nil {
-					o.Log.Info("the configuration was not changed", "shard", group, "err", err)
+					o.Log.Info("failed to change the shard's Raft configuration", "shard", group, "err", err)
 				}
 				mu.Lock()
 				defer mu.Unlock()

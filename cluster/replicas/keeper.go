@@ -113,7 +113,7 @@ func (k *Keeper) resume(m control.Map) {
 	for _, r := range k.o.Node.Replicas() {
 		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
 			if err := r.Resume(); err != nil {
-				k.o.Log.Info("a replica does not resume", "shard", r.Shard(), "err", err)
+				k.o.Log.Info("failed to resume a replica", "shard", r.Shard(), "err", err)
 			}
 		}
 	}
@@ -128,10 +128,10 @@ func (k *Keeper) renew() {
 			continue
 		}
 		if err := k.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
-			k.o.Log.Error("a replica is damaged, and that cannot be noted", "shard", r.Shard(), "err", err)
+			k.o.Log.Error("a replica is damaged, and recording that failed", "shard", r.Shard(), "err", err)
 			continue
 		}
-		k.o.Log.Error("a replica is damaged; it is made anew from the others", "shard", r.Shard(), "err", why)
+		k.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", why)
 		k.o.Node.Close(r.Shard())
 	}
 }

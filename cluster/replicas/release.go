@@ -63,7 +63,7 @@ func (k *Keeper) letGo(ctx context.Context, s control.Shard, ask Request) bool {
 	if !k.o.Node.Close(s.ID) || k.o.Released(ctx, ask) {
 		return true
 	}
-	k.o.Log.Info("a replica that was to go is wanted again", "shard", s.ID)
+	k.o.Log.Info("a replica that was due for deletion is needed again", "shard", s.ID)
 	k.begin(s)
 	return false
 }
@@ -77,6 +77,6 @@ func (k *Keeper) drop(shard control.ShardID) error {
 	if err := k.o.Node.Drop(shard); err != nil {
 		return err
 	}
-	k.o.Log.Info("the replica has been deleted: the shard does without it", "shard", shard)
+	k.o.Log.Info("deleted a replica that the shard no longer needs", "shard", shard)
 	return k.o.Identity.Set(identity.Gone, shard)
 }

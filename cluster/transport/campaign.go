@@ -9,11 +9,11 @@ import (
 )
 
 // ErrLate: the term in which the office was offered is over.
-var ErrLate = errors.New("the term in which the office was offered is over")
+var ErrLate = errors.New("the term of the leadership offer has ended")
 
 // errUnasked: a vote is asked for with a privilege that was not given for its
 // term.
-var errUnasked = errors.New("withheld: the leader has not offered the office in this term")
+var errUnasked = errors.New("request not sent: the leader has not offered leadership in this term")
 
 // campaigns bounds what an offer of the office is good for. Who was offered it
 // asks for votes with the privilege of a transfer: the voters then forget their

@@ -59,14 +59,14 @@ type missing struct {
 // open is what stands behind the form and, if there is one, the unpacked length.
 func (t *Transport) open(frame []byte) (form byte, f fields, err error) {
 	if len(frame) == 0 || frame[0] >= knownForms {
-		return 0, f, fmt.Errorf("%w: its form is not known", errMalformed)
+		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
 	}
 	form, frame = frame[0], frame[1:]
 	if form&packed == 0 {
 		return form, fields{rest: frame}, nil
 	}
 	if len(frame) < 4 || binary.BigEndian.Uint32(frame) > frameLimit || t.o.Zones == nil {
-		return 0, f, fmt.Errorf("%w: it is packed, and not within the limit", errMalformed)
+		return 0, f, fmt.Errorf("%w: the decompressed size exceeds the limit", errMalformed)
 	}
 	whole, err := t.o.Zones.Packer().Unpack(frame[4:], int(binary.BigEndian.Uint32(frame)))
 	if err != nil {
@@ -120,7 +120,7 @@ func (t *Transport) formed(form byte, f fields) (*raft.AppendEntriesRequest, err
 		return nil, err
 	}
 	if err := t.complete(r, neighbour, absent); err != nil {
-		return nil, fmt.Errorf("get what entries hold: %w", err)
+		return nil, fmt.Errorf("fetch entry data: %w", err)
 	}
 	if form&carried != 0 {
 		t.nearby.add(r.Entries, t.o.Holds)
@@ -136,13 +136,13 @@ func (t *Transport) complete(r *raft.AppendEntriesRequest, neighbour raft.Server
 	size := uint64(0)
 	for _, m := range absent {
 		if size += m.length; m.length > frameLimit || size > frameLimit {
-			return fmt.Errorf("%w: its entries hold more than is allowed", errMalformed)
+			return fmt.Errorf("%w: the entries exceed the size limit", errMalformed)
 		}
 	}
 	err := t.fetchEntries(neighbour, absent, nearPatience+time.Duration(size)*time.Second/slowestNearby)
 	if err == nil {
 		return nil
 	}
-	t.o.Log.Info("a neighbour does not give what entries hold; the leader is asked", "neighbour", neighbour, "err", err)
+	t.o.Log.Info("failed to fetch entry data from a node in this zone; requesting it from the leader", "neighbour", neighbour, "err", err)
 	return t.fetchEntries(t.DecodePeer(r.Addr), absent, leaderPatience)
 }

@@ -43,7 +43,7 @@ var errMalformed = errors.New("malformed frame")
 func readFrame(r io.Reader) ([]byte, error) {
 	frame, formed, err := readAny(r)
 	if formed {
-		return nil, fmt.Errorf("%w: a form where none is due", errMalformed)
+		return nil, fmt.Errorf("%w: unexpected encoding field", errMalformed)
 	}
 	return frame, err
 }
@@ -223,7 +223,7 @@ func (f *fields) bytes(n uint64) []byte {
 // end fails unless the frame had all fields, and nothing more.
 func (f *fields) end() error {
 	if f.short || len(f.rest) > 0 {
-		return fmt.Errorf("%w: its fields do not fill it", errMalformed)
+		return fmt.Errorf("%w: the fields do not match the frame length", errMalformed)
 	}
 	return nil
 }

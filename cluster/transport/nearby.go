@@ -25,7 +25,7 @@ const (
 	mostNearby = 8 * appendLimit
 )
 
-var errNotThere = errors.New("the entries have not come")
+var errNotThere = errors.New("the entries have not arrived")
 
 // nearby has the entries that have come here and are not in the log yet, for neighbours
 // that ask for them.
@@ -117,13 +117,13 @@ func fill(absent []missing, answer []byte) error {
 	f := fields{rest: answer}
 	for _, m := range absent {
 		if n := f.number(); n != m.length {
-			return fmt.Errorf("%w: entry %d has %d bytes in place of %d", errMalformed, m.entry.Index, n, m.length)
+			return fmt.Errorf("%w: entry %d has %d bytes, expected %d", errMalformed, m.entry.Index, n, m.length)
 		}
 	}
 	for _, m := range absent {
 		m.entry.Data = f.bytes(m.length)
 		if xxhash.Sum64(m.entry.Data) != m.sum {
-			return fmt.Errorf("%w: entry %d is not what the leader has", errMalformed, m.entry.Index)
+			return fmt.Errorf("%w: entry %d does not match the leader's checksum", errMalformed, m.entry.Index)
 		}
 	}
 	return f.end()

@@ -22,8 +22,8 @@ const (
 )
 
 var (
-	errPipelineEnded = errors.New("an append before this one has failed")
-	errNear          = fmt.Errorf("%w: the follower is near by now", net.ErrClosed) // nothing to be told
+	errPipelineEnded = errors.New("an earlier append failed")
+	errNear          = fmt.Errorf("%w: the follower's latency is now too low for pipelining", net.ErrClosed) // nothing to be told
 )
 
 // pipeline is how a leader appends to a follower that is far away: the next append goes

@@ -22,9 +22,9 @@ const (
 )
 
 var (
-	errSilent   = errors.New("withheld: this node's disk is slow")
-	errPassive  = errors.New("withheld: this node takes no office")
-	errResigned = errors.New("withheld: this node has offered the office to another")
+	errSilent   = errors.New("request not sent: this node's disk is slow")
+	errPassive  = errors.New("request not sent: this node is not accepting leadership")
+	errResigned = errors.New("request not sent: this node has offered leadership to another")
 )
 
 // Stream connects the replicas of a shard. Closing it closes its connections.

@@ -36,10 +36,10 @@ var (
 	ErrUnreachable = errors.New("node not reachable")
 	// ErrNoMethod: the node answered, and has no such method; it may run an
 	// older program. It comes with ErrUnreachable.
-	ErrNoMethod = errors.New("no such method there")
+	ErrNoMethod = errors.New("the node does not support this RPC")
 	// ErrForeign: the node answered, and does not take this one for a member of
 	// its cluster. It comes with ErrUnreachable.
-	ErrForeign = errors.New("not taken for a member")
+	ErrForeign = errors.New("not recognized as a cluster member")
 )
 
 // Handler answers a call. from is the caller's name as its certificate says.
@@ -156,7 +156,7 @@ func (d *dialed) Close() error {
 
 func (c *calls) serve(l net.Listener) {
 	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		c.port.o.Log.Error("cluster calls ended", "err", err)
+		c.port.o.Log.Error("the cluster RPC server stopped", "err", err)
 	}
 }
 
@@ -263,7 +263,7 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 			level = slog.LevelInfo
 		}
 		c.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", why.String())
-		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s does not take %s in: %s", c.port.o.Self, id, why))
+		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s rejected %s: %s", c.port.o.Self, id, why))
 		if c.port.o.Refusal != nil && why == foreignNode && r.Header.Get(clusterHeader) == c.port.o.Cluster {
 			err.Meta().Set(tellHeader, c.port.o.Refusal(nameOf(id)))
 		}
@@ -271,7 +271,7 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 			w.Header().Set("Connection", "close")
 		}
 		if err := c.refusals.Write(w, r, err); err != nil {
-			c.port.o.Log.Debug("cannot refuse a cluster call", "err", err)
+			c.port.o.Log.Debug("failed to send the rejection of a cluster RPC", "err", err)
 		}
 	})
 }

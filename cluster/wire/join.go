@@ -43,7 +43,7 @@ type JoinError struct {
 }
 
 // Error implements error.
-func (e *JoinError) Error() string { return "not let join: " + e.Text }
+func (e *JoinError) Error() string { return "join rejected: " + e.Text }
 
 // asksToJoin reports whether a client speaks joinProtocol and nothing else.
 func asksToJoin(hello *tls.ClientHelloInfo) bool {
@@ -97,18 +97,18 @@ func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
 	// Who says nothing has no place yet.
 	from := addressOf(conn.RemoteAddr())
 	if !p.door.beginJoin(from) {
-		_, _ = conn.Write(appendFrame([]byte{refused}, []byte("too many nodes ask to join at this moment: try again")))
+		_, _ = conn.Write(appendFrame([]byte{refused}, []byte("too many nodes are trying to join: try again")))
 		p.refuse(conn, "busy", nil)
 		return
 	}
 	defer p.door.endJoin(from)
 	answer, err := p.o.Join(ctx, request)
 	if err == nil && len(answer) > joinAnswer {
-		err = errors.New("the answer is too long")
+		err = errors.New("the response is too long")
 	}
 	if err == nil {
 		_, err = conn.Write(appendFrame([]byte{joined}, answer))
-		p.o.Log.Info("let a node join", "peer", conn.RemoteAddr().String(), "err", err)
+		p.o.Log.Info("admitted a new node", "peer", conn.RemoteAddr().String(), "err", err)
 		return
 	}
 	select {
@@ -148,7 +148,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 	}
 	var verdict [1]byte
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
-		return nil, fmt.Errorf("join at %s: no answer, try again: %w", address, err)
+		return nil, fmt.Errorf("join at %s: no response, try again: %w", address, err)
 	}
 	answer, err = readFrame(conn, joinAnswer)
 	switch {
@@ -164,7 +164,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 // whose digest is known.
 func pinned(chain [][]byte, pin [32]byte) error {
 	if len(chain) != 2 || sha256.Sum256(chain[1]) != pin {
-		return errors.New("the port does not show the CA's certificate that the token names: the token is another cluster's, or somebody is in between")
+		return errors.New("the server's CA does not match the token: the token belongs to another cluster, or the connection was intercepted")
 	}
 	ca, err := x509.ParseCertificate(chain[1])
 	if err != nil {
@@ -191,7 +191,7 @@ func readFrame(r io.Reader, limit uint32) ([]byte, error) {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	if size > limit {
-		return nil, fmt.Errorf("%d bytes, and at most %d are taken", size, limit)
+		return nil, fmt.Errorf("%d bytes exceed the limit of %d", size, limit)
 	}
 	body := make([]byte, size)
 	_, err := io.ReadFull(r, body)

@@ -152,7 +152,7 @@ func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			p.o.Log.Warn("cannot take a cluster connection", "err", err)
+			p.o.Log.Warn("cannot accept a cluster connection", "err", err)
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-ctx.Done():
@@ -260,7 +260,7 @@ var cuts = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESE
 // refuse closes a connection that is not let in. One that was cut off is nobody's worry.
 func (p *Port) refuse(conn net.Conn, why string, err error) {
 	if slices.ContainsFunc(cuts, func(cut error) bool { return errors.Is(err, cut) }) {
-		p.o.Log.Debug("cluster connection ended before it was let in", "peer", conn.RemoteAddr().String(), "err", err)
+		p.o.Log.Debug("cluster connection closed during the handshake", "peer", conn.RemoteAddr().String(), "err", err)
 		_ = conn.Close()
 		return
 	}

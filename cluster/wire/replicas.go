@@ -35,12 +35,12 @@ func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, 
 // serveReplica hands a request to the replica that it is for.
 func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, error) {
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
-		return nil, errors.New("the request is cut short")
+		return nil, errors.New("the request is truncated")
 	}
 	shard, length := binary.BigEndian.Uint16(b), int(binary.BigEndian.Uint16(b[2:]))
 	to, request := string(b[4:4+length]), b[4+length:]
 	if to != p.o.Self {
-		return nil, fmt.Errorf("%s is asked, and this is %s", to, p.o.Self)
+		return nil, fmt.Errorf("the request is for %s, but this node is %s", to, p.o.Self)
 	}
 	p.mu.Lock()
 	l := p.layers[shard]

@@ -152,7 +152,7 @@ func (p *Port) SetMembers(members map[string]string) {
 	p.door.settle(members)
 	p.traffic.settle(nameOf(p.o.Self), members)
 	for _, h := range p.roster.set(members, roots) {
-		p.o.Log.Info("cluster connection closed: the member has gone or moved, or its certificate does not count any more",
+		p.o.Log.Info("cluster connection closed: the member has left or moved, or its certificate is no longer accepted",
 			"member", h.name, "peer", h.RemoteAddr().String())
 		_ = h.Close()
 	}
@@ -171,7 +171,7 @@ func (p *Port) connect(ctx context.Context, name string) (*held, error) {
 	h := p.roster.hold(conn, name, address)
 	if now, _ := p.roster.address(name); now != address {
 		_ = h.Close()
-		return nil, fmt.Errorf("dial %s: it has moved", name)
+		return nil, fmt.Errorf("dial %s: its address has changed", name)
 	}
 	return h, nil
 }

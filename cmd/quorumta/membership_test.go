@@ -251,7 +251,7 @@ func TestWhoIsNotLetInAgain(t *testing.T) {
 	}
 	first, third := tr.Cluster.Nodes[0], tr.Cluster.Nodes[2]
 	data := filepath.Join(filepath.Dir(third.Config), "data")
-	refused(t, 1, "needs no joining", "cluster", "join", "--config", third.Config)
+	refused(t, 1, "does not need to rejoin", "cluster", "join", "--config", third.Config)
 	saved := filepath.Join(t.TempDir(), "n3")
 	third.Kill()
 	if err := os.Rename(data, saved); err != nil {

@@ -151,7 +151,7 @@ func alike(t *testing.T, flags ...string) {
 	var status int
 	for end := time.Now().Add(patience); time.Now().Before(end); {
 		out, errs, status = command(t, append([]string{"cluster", "digest"}, flags...)...)
-		if !strings.Contains(out, "did not come to the mark") {
+		if !strings.Contains(out, "did not reach the checkpoint") {
 			break
 		}
 	}

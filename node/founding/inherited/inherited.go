@@ -47,7 +47,7 @@ func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, 
 		}
 		held, err := content(x)
 		if err != nil {
-			return "", fmt.Errorf("read what the cluster keeps: %w", err)
+			return "", fmt.Errorf("read the cluster's stored configurations and certificates: %w", err)
 		}
 		all = append(all, piece{x, held})
 	}
@@ -65,7 +65,7 @@ func Names(text string) (map[string]int, error) {
 	}
 	var all []piece
 	if err := json.Unmarshal([]byte(text), &all); err != nil {
-		return nil, fmt.Errorf("read what the cluster kept: %w", err)
+		return nil, fmt.Errorf("read the previous cluster's configurations and certificates: %w", err)
 	}
 	names := map[string]int{}
 	for _, p := range all {
@@ -81,7 +81,7 @@ func Leave(dir, text string) error {
 		return nil
 	}
 	if err := durable.Replace(filepath.Join(dir, file), []byte(text)); err != nil {
-		return fmt.Errorf("write what the cluster kept: %w", err)
+		return fmt.Errorf("save the previous cluster's configurations and certificates: %w", err)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (t *Taker) Run(ctx context.Context) error {
 		close(t.done)
 		return nil
 	case err != nil:
-		t.log.Error("what the former cluster kept cannot be read: push the configuration again", "file", t.path, "error", err)
+		t.log.Error("cannot read the previous cluster's configurations and certificates: push the configuration again", "file", t.path, "error", err)
 		close(t.done)
 		return nil
 	}
@@ -138,10 +138,10 @@ func (t *Taker) Run(ctx context.Context) error {
 			x, content, before, most := next(m, all)
 			err := t.node.Keep(ctx, x, content, before, most)
 			if err == nil && x.Name != marker {
-				t.log.Info("the cluster keeps again what the former one kept", "what", x.Name)
+				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
 			} else if err != nil && said != err.Error() && ctx.Err() == nil {
 				said = err.Error()
-				t.log.Warn("the cluster does not keep yet what the former one kept: it is tried again", "what", x.Name, "error", err)
+				t.log.Warn("failed to restore the previous cluster's configurations and certificates; retrying", "what", x.Name, "error", err)
 			}
 		}
 		select {
@@ -152,7 +152,7 @@ func (t *Taker) Run(ctx context.Context) error {
 		}
 	}
 	if err := os.Remove(t.path); err != nil {
-		t.log.Warn("a file with keys that nobody needs stays", "file", t.path, "error", err)
+		t.log.Warn("failed to delete an obsolete file that contains keys", "file", t.path, "error", err)
 	}
 	close(t.done)
 	return nil

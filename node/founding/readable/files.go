@@ -29,7 +29,7 @@ func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string
 			continue
 		}
 		if commands := mend(path, who, name); len(commands) > 0 {
-			lines = append(lines, fmt.Sprintf("%s cannot be read by %s, as which the node runs: %s", path, name, strings.Join(commands, " && ")))
+			lines = append(lines, fmt.Sprintf("%s cannot be read by %s, the user that the node runs as: %s", path, name, strings.Join(commands, " && ")))
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {
 				file = true
 			}

@@ -52,7 +52,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 		}
 	}
 	if err := writable(n.Dir); err != nil {
-		return nil, fmt.Errorf("the node's folder cannot be written, and the token stays good: %w", err)
+		return nil, fmt.Errorf("cannot write the node's directory (the token is still valid): %w", err)
 	}
 	key, err := authority.NewKey()
 	if err != nil {
@@ -73,7 +73,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 		Home: n.Home, Dir: n.Dir, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Answer: answer, Now: n.Now,
 	}.write()
 	if err != nil {
-		return nil, fmt.Errorf("the cluster has admitted %s, but its folder could not be written, and the token is spent: draw a new one and try again: %w", answer.Name, err)
+		return nil, fmt.Errorf("the cluster has admitted %s, but writing its directory failed; create a new token and try again: %w", answer.Name, err)
 	}
 	return &Admission{
 		Node: answer.Name, Incarnation: a.Member.Incarnation, Cluster: answer.Cluster, Config: path, Members: answer.Members,
@@ -113,7 +113,7 @@ func (j joined) write() (config string, err error) {
 		dir = filepath.Join(j.Dir, fmt.Sprintf("%s-%d", j.Answer.Name, i))
 	}
 	if j.Witness && !j.Answer.Witness {
-		return "", fmt.Errorf("the member that was asked does not know what a witness is, and has admitted a node with mail: quorumta cluster remove %s, and finish the upgrade before", j.Answer.Name)
+		return "", fmt.Errorf("the member runs a version without witness support and has admitted a full node: run quorumta cluster remove %s, and finish the upgrade before you try again", j.Answer.Name)
 	}
 	n, err := j.node()
 	if err != nil {
@@ -121,7 +121,7 @@ func (j joined) write() (config string, err error) {
 	}
 	// Nobody else looks in before the configuration, which may hold secrets, has its mode.
 	if err := errors.Join(os.MkdirAll(j.Dir, 0o755), os.Mkdir(dir, 0o700)); err != nil {
-		return "", fmt.Errorf("make the node's folder: %w", err)
+		return "", fmt.Errorf("create the node's directory: %w", err)
 	}
 	for name, text := range map[string]string{"ca.pem": j.Answer.CA, n.Name + ".pem": j.Answer.Certificate} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -140,7 +140,7 @@ func (j joined) write() (config string, err error) {
 		return "", err
 	}
 	if err := errors.Join(restrict(config, fs.FileMode(j.Answer.Pattern.Mode)), os.Chmod(dir, 0o755)); err != nil {
-		return "", fmt.Errorf("say who may read the configuration: %w", err)
+		return "", fmt.Errorf("set the permissions of the configuration file: %w", err)
 	}
 	first := FirstStart{
 		Cluster: j.Answer.Cluster, Node: n.Name, Joining: true, Members: j.Answer.Members,

@@ -26,13 +26,13 @@ func CheckOwner(data string, ca [32]byte) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read whose data it is: %w", err)
+		return fmt.Errorf("read the CA fingerprint of the data directory: %w", err)
 	}
 	if strings.TrimSpace(string(text)) == hex.EncodeToString(ca[:]) {
 		return nil
 	}
-	return fmt.Errorf("%s is of a cluster with another CA than cluster.tls.ca: mount this node's own disk, or move the data away and let the node join (quorumta cluster join). "+
-		"If the CA was exchanged on purpose, remove %s", data, path)
+	return fmt.Errorf("%s belongs to a cluster with another CA than cluster.tls.ca: mount this node's own disk, or move the data aside and run quorumta cluster join. "+
+		"If you replaced the CA on purpose, remove %s", data, path)
 }
 
 // KeepOwner notes whose data it is, once.
@@ -48,7 +48,7 @@ func KeepOwner(data string, ca [32]byte) error {
 func ChangeOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
 	if err := durable.Replace(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {
-		return fmt.Errorf("note whose data it is: %w", err)
+		return fmt.Errorf("write the CA fingerprint to the data directory: %w", err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 	}
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok {
-		return nil, fmt.Errorf("%s cannot sign", f.Cluster.TLS.Key)
+		return nil, fmt.Errorf("%s is not a signing key", f.Cluster.TLS.Key)
 	}
 	ca, err := authority.ReadCertificate(f.Cluster.TLS.CA)
 	if err != nil {
@@ -59,7 +59,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 		Incarnations: map[string]string{f.Node: a.Member.Incarnation},
 	}
 	if err := errors.Join(first.Write(dir), giveToNode(f, filepath.Join(dir, FirstStartFile))); err != nil {
-		return nil, fmt.Errorf("the cluster has taken %s back, but its first start could not be prepared; try again: %w", f.Node, err)
+		return nil, fmt.Errorf("the cluster has readmitted %s, but preparing its first start failed; try again: %w", f.Node, err)
 	}
 	return &Admission{
 		Node: f.Node, Incarnation: a.Member.Incarnation, Cluster: answer.Cluster, Config: f.Path(), Members: answer.Members,
@@ -103,8 +103,8 @@ func empty(f *config.File, dir string) error {
 			"If the cluster was restored or recovered since init wrote the file, remove it and run this command again", filepath.Join(dir, FirstStartFile))
 	}
 	if dataOf(f) != "" {
-		return fmt.Errorf("%s holds a node's data: a node that has its data needs no joining, run quorumta serve. "+
-			"If the data is damaged or another node's, move it away and join with an empty directory", f.Data)
+		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+
+			"If the data is damaged or belongs to another node, move it aside and run this command again", f.Data)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ type Node struct {
 }
 
 // ErrExists is wrapped by Write when something stands where it would write.
-var ErrExists = errors.New("is there already: choose another --dir or remove it")
+var ErrExists = errors.New("already exists: choose another --dir or remove it")
 
 // OnOneHost plans n nodes n1, n2, … on one host with the ports that the
 // command line promises: port+i between nodes, port+100+i for SMTP, port+200+i
@@ -103,7 +103,7 @@ func Write(p Plan) error {
 		}
 	}
 	if err := os.MkdirAll(p.Dir, 0o755); err != nil {
-		return fmt.Errorf("make the cluster's folder: %w", err)
+		return fmt.Errorf("create the cluster's directory: %w", err)
 	}
 	ca, err := authority.New(p.Now)
 	if err != nil {
@@ -162,7 +162,7 @@ func writeMailCertificate(dir, hostname, host string, now time.Time) error {
 func (p Plan) writeAdmin(ca *authority.Authority) error {
 	dir := filepath.Join(p.Dir, "admin")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the administrator's folder: %w", err)
+		return fmt.Errorf("create the administrator's directory: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), ca.PEM(), 0o644); err != nil {
 		return fmt.Errorf("write the administrator's CA: %w", err)

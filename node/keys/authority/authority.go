@@ -93,7 +93,7 @@ func Parse(cert, key []byte) (*Authority, error) {
 func of(pair tls.Certificate) (*Authority, error) {
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, errors.New("not the certificate of a CA")
+		return nil, errors.New("not a CA certificate")
 	}
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
@@ -195,7 +195,7 @@ func (a *Authority) Save(dir string) error {
 func NewKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("draw a key: %w", err)
+		return nil, fmt.Errorf("generate a key: %w", err)
 	}
 	return key, nil
 }
@@ -246,7 +246,7 @@ func Unsigned(key *ecdsa.PrivateKey, names []string, now time.Time) (*tls.Certif
 	}
 	der, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
 	if err != nil {
-		return nil, fmt.Errorf("make a certificate: %w", err)
+		return nil, fmt.Errorf("create a certificate: %w", err)
 	}
 	leaf, err := x509.ParseCertificate(der)
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, err

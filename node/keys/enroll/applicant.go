@@ -60,7 +60,7 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	}
 	var answer Answer
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return nil, fmt.Errorf("the cluster's answer cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot parse the cluster's response: %w", err)
 	}
 	return &answer, nil
 }
@@ -84,7 +84,7 @@ func (a *Applicant) locate(ctx context.Context, cluster string) error {
 	}
 	a.Member.Address = net.JoinHostPort(host, port)
 	if a.Member.Address == cluster {
-		return fmt.Errorf("%s is the member that is asked: say another --port for this node", cluster)
+		return fmt.Errorf("%s is the address of the member that you are joining: choose another --port for this node", cluster)
 	}
 	return nil
 }

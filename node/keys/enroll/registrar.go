@@ -83,14 +83,14 @@ func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
 	if errors.As(err, &known) {
 		return nil, known
 	}
-	d.Log.Error("cannot let a node in", "error", err)
-	return nil, errors.New("this member cannot admit another now; its log has the reason. Try again, or at another member")
+	d.Log.Error("failed to admit a node", "error", err)
+	return nil, errors.New("this member cannot admit a node at the moment; see its log. Try again, or join at another member")
 }
 
 func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 	var r Request
 	if err := json.Unmarshal(body, &r); err != nil || r.Version != requestVersion {
-		return nil, refuse("the request cannot be read here: use the same version of quorumta on both sides")
+		return nil, refuse("cannot parse the join request: use the same version of quorumta on both nodes")
 	}
 	key, err := r.proven()
 	if err != nil {
@@ -110,7 +110,7 @@ func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 	}
 	answer.Members = maps.Clone(d.Roster.Members())
 	answer.Members[r.Member.Name] = r.Member.Address
-	d.Log.Info("a node was let in", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
+	d.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
 	return answer, nil
 }
 
@@ -119,23 +119,23 @@ func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 func (d *Registrar) identify(r *Request, key crypto.PublicKey) error {
 	m := &r.Member
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
-		return refuse("%q is not an address that other nodes can reach: host:port is", m.Address)
+		return refuse("invalid node address %q: expected host:port", m.Address)
 	} else if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
-		return refuse("%s means every address: say the one by which the other nodes reach this one", host)
+		return refuse("%s is a wildcard address: use --host with the address at which the other nodes can reach this one", host)
 	} else if other := d.named(host, m.Name); other != "" {
-		return refuse("%s is the name of another member: say this machine's own address, --host", other)
+		return refuse("%s is the name of another member: use --host with this machine's own address", other)
 	}
 	if len(r.Certificate) > 0 {
 		return d.recognise(r, key)
 	}
 	if len(r.Secret) != token.SecretSize {
-		return refuse("neither a token nor a certificate was shown")
+		return refuse("the request has neither a token nor a certificate")
 	}
 	if m.Name == "" {
 		m.Name = free(d.Roster.Members())
 	}
 	if !config.IsNodeName(m.Name) || m.Name == authority.Administrator {
-		return refuse("%q cannot be a node's name: letters, digits, - and _ can, %q is taken", m.Name, authority.Administrator)
+		return refuse("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, authority.Administrator)
 	}
 	return nil
 }
@@ -162,20 +162,20 @@ func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
 		Roots: d.Roots(), CurrentTime: d.Now(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	if err != nil {
-		return refuse("the certificate is not one of this cluster's CA, or has expired: join with a token (quorumta cluster token)")
+		return refuse("the certificate was not issued by this cluster's CA, or has expired: join with a token (quorumta cluster token)")
 	}
 	if own, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !own.Equal(key) {
 		return refuse("the request is not signed with the certificate's key")
 	}
 	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == authority.Administrator {
-		return refuse("the certificate is of %q, and %q wants to join: a node has its own", cert.Subject.CommonName, r.Member.Name)
+		return refuse("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
 	}
 	if _, has := d.Roster.Members()[r.Member.Name]; !has {
-		return refuse("%q is no member: a new node, and one that was removed, joins with a token (quorumta cluster token)", r.Member.Name)
+		return refuse("%q is not a member: a new or removed node must join with a token (quorumta cluster token)", r.Member.Name)
 	}
 	says := control.ReadCertificate(cert)
 	if !d.Admits(says) {
-		return refuse("the certificate is of an earlier member of the name %q: join with a token (quorumta cluster token)", r.Member.Name)
+		return refuse("the certificate belongs to an earlier member named %q: join with a token (quorumta cluster token)", r.Member.Name)
 	}
 	r.Member.Certified, r.Member.Issued = says.Incarnation, says.Issued
 	return nil
@@ -189,7 +189,7 @@ func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, 
 		return d.redirect(ctx)
 	}
 	if err != nil {
-		d.Log.Error("cannot sign for a node that joins", "error", err)
+		d.Log.Error("cannot sign the certificate of a joining node", "error", err)
 		return refuse("%s, because it cannot read the file: join at another member; the token is still valid", NoKey)
 	}
 	host, _, _ := net.SplitHostPort(r.Member.Address)

@@ -102,7 +102,7 @@ func (e *Exchange) Handle() {
 
 func (e *Exchange) begin(_ context.Context, b begin) (begun, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
-		return begun{}, errors.New("the map that trusts the new CA has not come here yet")
+		return begun{}, errors.New("this node has not yet received the cluster map that trusts the new CA")
 	}
 	key, err := e.Ring.Begin()
 	return begun{Key: key, Hosts: e.hosts(), Signs: e.Ring.Signs()}, err
@@ -138,7 +138,7 @@ func hosts(of *x509.Certificate) []string {
 // Run has all members change to a new CA.
 func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if !e.running.TryLock() {
-		return nil, errors.New("this node exchanges the CA already")
+		return nil, errors.New("this node is already rotating the CA")
 	}
 	defer e.running.Unlock()
 	before := e.Node.Map()
@@ -169,10 +169,10 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 		err = e.joinedMeanwhile(members)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w; the old CA and the new one are trusted meanwhile: run the exchange again", err)
+		return nil, fmt.Errorf("%w; both the old and the new CA remain trusted: run the rotation again", err)
 	}
 	if err := e.Node.Trust(ctx, both, [][]byte{ca.DER()}); err != nil {
-		return nil, fmt.Errorf("every member has its new certificate, but the old CA is still trusted: run the exchange again: %w", err)
+		return nil, fmt.Errorf("every member has its new certificate, but the old CA is still trusted: run the rotation again: %w", err)
 	}
 	return out, nil
 }
@@ -186,7 +186,7 @@ func (e *Exchange) ready(m control.Map) ([]control.Member, error) {
 		}
 	}
 	if len(absent) > 0 {
-		return nil, fmt.Errorf("%s does not answer and would be locked out: start it, or remove it with quorumta cluster remove, and run the exchange again",
+		return nil, fmt.Errorf("%s is not responding and would be locked out: start it, or remove it with quorumta cluster remove, and run the rotation again",
 			strings.Join(absent, ", "))
 	}
 	return m.Members, nil
@@ -203,7 +203,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 	asked := make([]begun, len(members))
 	for i, x := range members {
 		if asked[i], err = e.askToBegin(ctx, x.Name, ca.DER()); err != nil {
-			return nil, fmt.Errorf("%s does not begin: %w", x.Name, err)
+			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
 		if asked[i].Signs {
 			out.Signers = append(out.Signers, x.Name)
@@ -226,7 +226,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 			a.CAKey = string(key)
 		}
 		if err := e.call(ctx, x.Name, methodAdopt, a, &struct{}{}); err != nil {
-			return nil, fmt.Errorf("%s does not take its new certificate: %w", x.Name, err)
+			return nil, fmt.Errorf("%s failed to install its new certificate: %w", x.Name, err)
 		}
 		out.Members = append(out.Members, x.Name)
 	}
@@ -238,7 +238,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 func (e *Exchange) joinedMeanwhile(members []control.Member) error {
 	for _, x := range e.Node.Map().Members {
 		if !slices.ContainsFunc(members, func(y control.Member) bool { return x.RaftID() == y.RaftID() }) {
-			return fmt.Errorf("%s has joined meanwhile", x.Name)
+			return fmt.Errorf("%s joined during the rotation", x.Name)
 		}
 	}
 	return nil
@@ -307,7 +307,7 @@ func (e *Exchange) Signers(ctx context.Context) (names []string) {
 	return names
 }
 
-var errNoSigner = errors.New("no member that answers has the key of the cluster's CA (cluster.tls.ca_key): give it back to one of them")
+var errNoSigner = errors.New("no reachable member has the cluster's CA key (cluster.tls.ca_key): copy it to one of them, or run quorumta cluster certificate rotate")
 
 // signer is the CA that there is now, with its key; keyring.ErrNoKey where this node does not
 // sign, or would with a CA that was exchanged.

@@ -92,7 +92,7 @@ func (e *Exchange) Keep(ctx context.Context) error {
 		wait = lookEvery
 		if shown := e.Shown(); Due(shown, time.Now()) || len(e.lacking()) > 0 {
 			if _, err := e.renewHere(ctx); err != nil && ctx.Err() == nil {
-				e.Log.Warn("the node's certificate is not renewed: it is tried again",
+				e.Log.Warn("failed to renew the node's certificate; retrying",
 					"expires", shown.NotAfter, "after", pause.String(), "error", err)
 				wait, pause = pause, min(2*pause, lookEvery)
 			}
@@ -120,9 +120,9 @@ func (e *Exchange) renewHere(ctx context.Context) (Lasting, error) {
 		return Lasting{}, err
 	}
 	end := e.Shown().NotAfter
-	e.Log.Info("the node's certificate is renewed", "expires", end)
+	e.Log.Info("renewed the node's certificate", "expires", end)
 	if err := e.Ring.InstallRenewed(e.CertFile, e.KeyFile); err != nil {
-		e.Log.Info("the new certificate is in the data directory alone", "why", err)
+		e.Log.Info("the new certificate is stored only in the data directory", "why", err)
 	}
 	return Lasting{end}, nil
 }
@@ -180,7 +180,7 @@ func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte,
 	m := e.Node.Map()
 	who, has := m.Member(from)
 	if !has {
-		return nil, fmt.Errorf("%s is no member", from)
+		return nil, fmt.Errorf("%s is not a member", from)
 	}
 	ca, err := e.signer()
 	if errors.Is(err, keyring.ErrNoKey) {
@@ -220,7 +220,7 @@ func (e *Exchange) Renew(ctx context.Context, node string) (*api.Renewed, error)
 		if x.Alive {
 			err = e.call(ctx, x.Name, methodRenew, struct{}{}, &l)
 		} else {
-			err = errors.New("it does not answer; it renews its certificate itself when it is back")
+			err = errors.New("not responding; it will renew its certificate itself when it is back")
 		}
 		if c.Expires = (api.Time{Time: l.Expires}); err != nil {
 			c.Error = err.Error()

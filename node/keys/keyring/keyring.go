@@ -54,7 +54,7 @@ type given struct {
 }
 
 // ErrDamaged: what the node was given cannot be read. The Ring goes on without it.
-var ErrDamaged = errors.New("it is damaged")
+var ErrDamaged = errors.New("the file is damaged")
 
 // Open reads what the node was given, if anything. With ErrDamaged there is a Ring all the same.
 func Open(data, caFile, keyFile string) (*Ring, error) {
@@ -64,11 +64,11 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 		return r, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s, the certificate that the cluster gave this node: %w", r.path, err)
+		return nil, fmt.Errorf("read the cluster-issued certificate in %s: %w", r.path, err)
 	}
 	g, err := read(text)
 	if err != nil {
-		return r, fmt.Errorf("read %s, the certificate that the cluster gave this node: %w: %w", r.path, ErrDamaged, err)
+		return r, fmt.Errorf("read the cluster-issued certificate in %s: %w: %w", r.path, ErrDamaged, err)
 	}
 	r.given = g
 	return r, nil
@@ -118,7 +118,7 @@ func (r *Ring) Signs() bool {
 }
 
 // ErrNoKey: the node does not sign.
-var ErrNoKey = errors.New("this member has no key of the cluster's CA (cluster.tls.ca_key)")
+var ErrNoKey = errors.New("this member does not have the cluster's CA key (cluster.tls.ca_key)")
 
 // Signer is the CA with its key.
 func (r *Ring) Signer() (*authority.Authority, error) {
@@ -157,7 +157,7 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 	next, current := r.next, r.current
 	r.mu.Unlock()
 	if next == nil {
-		return errors.New("no key was drawn for the certificate: begin again")
+		return errors.New("no key has been generated for the certificate: start the rotation again")
 	}
 	g := &given{Replaces: current[:], Certificate: cert, CA: ca, CAKey: caKey}
 	if err := r.keep(g, next); err != nil {
@@ -184,7 +184,7 @@ func (r *Ring) keep(g *given, of *ecdsa.PrivateKey) error {
 		return err
 	}
 	if err := durable.Replace(r.path, append(text, '\n')); err != nil {
-		return fmt.Errorf("keep the new certificate: %w", err)
+		return fmt.Errorf("store the new certificate: %w", err)
 	}
 	return nil
 }

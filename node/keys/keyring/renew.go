@@ -12,7 +12,7 @@ import (
 )
 
 // ErrChanged: the node has another certificate or CA than when its renewal began. Begin anew.
-var ErrChanged = errors.New("the node's certificate has changed while it was renewed")
+var ErrChanged = errors.New("the node's certificate changed during the renewal")
 
 // Renew takes a certificate (PEM) of the key in the place of old, which has to be the one that
 // counts. It is of the same CA (PEM), whose key stays where it is. It counts, durably, when
