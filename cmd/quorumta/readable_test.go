@@ -56,7 +56,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	if err := os.Chown(list, 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) || !strings.Contains(errs, " cannot be read by "+ordinary.Username+", as which the node runs: chgrp ") {
+	if _, errs, status := command(t, "check", "--config", config); status != 1 || !strings.Contains(errs, list) || !strings.Contains(errs, " cannot be read by "+ordinary.Username+", the user that the node runs as: chgrp ") {
 		t.Errorf("status %d: %s", status, errs)
 	}
 	mends(t, config, list)
