@@ -37,9 +37,9 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case m == nil:
 		return fmt.Errorf("%w open: %s", queue.ErrNotFound, id)
 	case m.Accepted.Envelope.From.IsNull():
-		return fmt.Errorf("%w: %s has no sender who could be told: remove it", queue.ErrRefused, id)
+		return fmt.Errorf("%w: %s has no sender to bounce to; use queue remove instead", queue.ErrRefused, id)
 	}
-	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "it is to be returned"); err != nil {
+	if err := d.o.Queue.Operate(ctx, queue.ActHold, id, by, "about to be bounced"); err != nil {
 		return err
 	}
 	m, err := d.awaitQuiet(ctx, q, id)
@@ -52,7 +52,7 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, by, why strin
 	case err != nil:
 		return err
 	case len(reports) > mostBounces:
-		return fmt.Errorf("%w: %s has too many recipients to be returned: remove it, and tell its sender", queue.ErrRefused, id)
+		return fmt.Errorf("%w: %s has too many recipients to bounce; use queue remove and notify the sender yourself", queue.ErrRefused, id)
 	}
 	if err := d.o.Queue.Bounce(ctx, id, reports, by, why); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (d *Deliverer) awaitQuiet(ctx context.Context, q *queue.Office, id mail.Mes
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %s is being tried: it is held now, return it in a while", queue.ErrRefused, id)
+			return nil, fmt.Errorf("%w: %s has a delivery in progress; it is now held, so run queue bounce again shortly", queue.ErrRefused, id)
 		case <-tick.C:
 		}
 	}

@@ -29,7 +29,7 @@ func TestWhatIsBeingSentIsNotReturned(t *testing.T) {
 		away.reply = always("RCPT", "450 4.2.0 not now")
 		id := h.submit(nil, "1@slow.example", "2@away.example")
 		time.Sleep(10 * time.Second) // of virtual time: one is being sent, the other waits
-		if err := h.delivery.Bounce(t.Context(), id, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "is being tried") {
+		if err := h.delivery.Bounce(t.Context(), id, "op", "stuck"); !errors.Is(err, queue.ErrRefused) || !strings.Contains(err.Error(), "delivery in progress") {
 			t.Fatalf("while it is being sent: %v", err)
 		}
 		hangs.Store(false)

@@ -47,7 +47,7 @@ func (d *Deliverer) remindSender(a *worker.Attempt, q *queue.Office, recipients 
 	id := a.Message.Accepted.ID
 	for _, facts := range d.rules.Load().outcomes().Remind(&a.Attempt, recipients, q.Now()) {
 		if err := a.Resolve(facts); err != nil {
-			d.o.Log.WarnContext(d.records, "a sender is not told yet that the time has passed by which its message was to be delivered",
+			d.o.Log.WarnContext(d.records, "failed to queue the delay warning for a missed DELIVERBY deadline",
 				"id", id, "error", err)
 		}
 	}

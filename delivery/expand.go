@@ -109,7 +109,7 @@ func (x *expansions) resolve(a *worker.Attempt, list []expanded, facts outcome.F
 		}
 		return false
 	case err != nil:
-		d.o.Log.ErrorContext(d.records, "expansion not recorded: it is done again", "id", id, "error", err)
+		d.o.Log.ErrorContext(d.records, "failed to record alias expansion; it will be retried", "id", id, "error", err)
 		return false
 	case !last:
 		return true

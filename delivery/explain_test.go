@@ -42,7 +42,7 @@ func TestExplain(t *testing.T) {
 		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(began).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(began).Round(time.Minute) != 10*time.Hour {
 			t.Errorf("greylisted: %+v", w)
 		}
-		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has failed since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
+		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
 			t.Errorf("of a bad host: %+v", w)
 		}
 		if w := got[2]; w.For != explain.ForAnswer || w.Rule != "" || !w.Expires.IsZero() {

@@ -98,7 +98,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	slices.SortFunc(reports[1:], func(a, b *state.Message) int { return cmp.Compare(a.Accepted.ID, b.Accepted.ID) })
 	about, history, err := d.o.Queue.Show(ctx, first.Cause)
 	if err != nil || about == nil && len(history) == 0 {
-		d.o.Log.DebugContext(ctx, "reports are not put together", "id", first.ID, "error", err)
+		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return false
 	}
 	accepted, at := (*event.Accepted)(nil), time.Time{}
@@ -113,7 +113,7 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	for _, r := range reports {
 		text, err := contentOf(q, &r.Accepted)
 		if err != nil { // it has ended meanwhile, or the office has
-			d.o.Log.DebugContext(ctx, "a report is not put together with others", "id", r.Accepted.ID, "error", err)
+			d.o.Log.DebugContext(ctx, "DSN was left out of the merged DSN", "id", r.Accepted.ID, "error", err)
 			break
 		}
 		texts = append(texts, text)
@@ -123,21 +123,21 @@ func (d *Deliverer) joinReports(ctx context.Context, q *queue.Office, reports []
 	}
 	joint, n, err := d.rules.Load().DSN.Join(accepted, at, first.Envelope.Recipients[0].Address, texts)
 	if err != nil || joint == nil || n < 2 {
-		d.o.Log.WarnContext(ctx, "reports on a message cannot be put together: each goes by itself", "id", first.Cause, "error", err)
+		d.o.Log.WarnContext(ctx, "failed to merge the DSNs for a message; sending them separately", "id", first.Cause, "error", err)
 		return false
 	}
 	end := func(r *state.Message, joint *event.Accepted) queue.Outcome {
-		why := "it is part of one report with others on " + string(first.Cause)
+		why := "merged into a single DSN for " + string(first.Cause)
 		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{&event.Removed{By: thaw.Holder, Why: why}}, Report: joint}
 	}
 	replaced, err := d.o.Queue.Replace(d.records, end(reports[0], joint))
 	if err != nil || !replaced { // the first has ended meanwhile, and the others stay
-		d.o.Log.DebugContext(ctx, "reports are not put together", "id", first.ID, "error", err)
+		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return true
 	}
 	for _, r := range reports[1:n] {
 		if err := d.o.Queue.Resolve(d.records, end(r, nil)); err != nil {
-			d.o.Log.WarnContext(ctx, "a report is not ended that is part of another", "id", r.Accepted.ID, "error", err)
+			d.o.Log.WarnContext(ctx, "failed to remove a DSN after merging it; the sender may receive it twice", "id", r.Accepted.ID, "error", err)
 			return true
 		}
 	}

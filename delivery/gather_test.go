@@ -52,7 +52,7 @@ func TestOneReportAMoment(t *testing.T) {
 		}
 		for _, want := range []string{
 			"Subject: Your message could not be delivered\r\n", "d7.example said: 550 5.1.1 nobody of that name", "Action: failed\r\nStatus: 5.1.1",
-			"It has been delivered, or handed over, for these:", "Action: relayed\r\n", "Subject: test\r\n",
+			"The message was delivered or relayed to these recipients:", "Action: relayed\r\n", "Subject: test\r\n",
 		} {
 			if !strings.Contains(first, want) {
 				t.Errorf("%q is missing in\n%s", want, first)

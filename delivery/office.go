@@ -70,11 +70,11 @@ func (d *Deliverer) serve(ctx context.Context, q *queue.Office) {
 			return
 		}
 		d.offices.paused.Add(1)
-		d.o.Log.Warn("delivery of a shard stops: its store is sick, or its lease has run out", "shard", q.Shard(), "term", q.Term())
+		d.o.Log.Warn("shard delivery paused: the store is unhealthy or the leader lease has expired", "shard", q.Shard(), "term", q.Term())
 		d.awaitMayDeliver(ctx, q, true, 0)
 		d.offices.paused.Add(-1)
 		if ctx.Err() == nil {
-			d.o.Log.Info("delivery of a shard goes on", "shard", q.Shard(), "term", q.Term())
+			d.o.Log.Info("shard delivery resumed", "shard", q.Shard(), "term", q.Term())
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *queue.Office) {
 // release has a message tried again that the relay itself holds.
 func (d *Deliverer) release(id mail.MessageID) {
 	if err := d.o.Queue.Thaw(d.records, id, thaw.Holder); err != nil {
-		d.o.Log.WarnContext(d.records, "a held message is not tried again", "id", id, "error", err)
+		d.o.Log.WarnContext(d.records, "failed to thaw a held message", "id", id, "error", err)
 	}
 }
 

@@ -135,7 +135,7 @@ func TestAnswersTeach(t *testing.T) {
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
 			why, _ := h.delivery.Explain(second)
-			return len(why) == 1 && why[0].For == explain.ForOrder && strings.Contains(why[0].Why, "rule all suspends the site for its answer 421 4.7.0 please slow down")
+			return len(why) == 1 && why[0].For == explain.ForOrder && strings.Contains(why[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
 		})
 		h.waitEmpty()
 		if took := time.Since(began); took < time.Hour || took > 2*time.Hour {

@@ -100,7 +100,7 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 			under <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
-					if err := fault.Caught(d.o.Log, "the look for a host of "+string(due.ID), recover()); err != nil {
+					if err := fault.Caught(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
 						d.still(due.Cause, hostForeign)
 					}
 					<-under

@@ -130,10 +130,10 @@ func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 	for _, q := range d.offices.all() {
 		n, err := d.flushShard(ctx, q, now)
 		if err != nil {
-			d.o.Log.Warn("mail that waits for a host keeps its time", "host", now.Any(), "hosts", len(now), "error", err)
+			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", now.Any(), "hosts", len(now), "error", err)
 		}
 		if n > 0 {
-			d.o.Log.Info("a host works again: what waits for it is tried", "host", now.Any(), "hosts", len(now), "shard", q.Shard(), "messages", n)
+			d.o.Log.Info("host recovered; retrying its deferred mail", "host", now.Any(), "hosts", len(now), "shard", q.Shard(), "messages", n)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestManyHostsComeBack(t *testing.T) {
 		if took := time.Since(began); took > time.Minute {
 			t.Errorf("after %v", took)
 		}
-		if n := log.count("a host works again"); n == 0 || n > 20 {
+		if n := log.count("host recovered"); n == 0 || n > 20 {
 			t.Errorf("the queue was read %d times for %d hosts", n, many)
 		}
 	})

@@ -43,7 +43,7 @@ func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
 		err = chain.Refused(s.conn.Context(), s.shown(s.tx), facts, to, replyOf(told))
 	}
 	if err != nil {
-		s.server.o.Log.Debug("a filter does not hear of a refused recipient", "client", s.client.IP, "error", err)
+		s.server.o.Log.Debug("failed to notify a filter of a rejected recipient", "client", s.client.IP, "error", err)
 	}
 }
 
@@ -64,7 +64,7 @@ func (s *session) Unknown(command string) error {
 		err = complete(stageFilters, &d)
 	}
 	if err != nil {
-		s.server.o.Log.Debug("a filter does not hear of an unknown command", "client", s.client.IP, "error", err)
+		s.server.o.Log.Debug("failed to notify a filter of an unknown command", "client", s.client.IP, "error", err)
 	}
 	if err != nil || d.Do == "" {
 		return nil
@@ -107,5 +107,5 @@ func (s *session) replaced(t *transaction, f *filter.Finding) {
 // misread tells of parameters that a filter gives, and nobody understands: an address counts without
 // them.
 func (s *session) misread(parameters string, why *gosmtp.SMTPError) {
-	s.server.o.Log.Warn("parameters of a filter are left out", "parameters", parameters, "error", why.Message)
+	s.server.o.Log.Warn("ignoring invalid ESMTP parameters from a filter", "parameters", parameters, "error", why.Message)
 }

@@ -34,7 +34,7 @@ func (s *session) nameClient() error {
 		return nil
 	}
 	if _, err := s.clientName(); err != nil {
-		s.server.o.Log.Warn("client's name not found", "client", s.client.IP, "error", err)
+		s.server.o.Log.Warn("reverse DNS lookup of the client failed", "client", s.client.IP, "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
 		return policyFailed.reply()
 	}

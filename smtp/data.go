@@ -222,7 +222,7 @@ func (s *session) arrive(t *transaction, head []byte, fingerprint *queue.Fingerp
 }
 
 // errCutOff: the client went away, or gave the message up.
-var errCutOff = errors.New("the content did not come to its end")
+var errCutOff = errors.New("the message was not received completely")
 
 // reading is an error of the content's reader: a reply, or errCutOff.
 func reading(err error) error {

@@ -60,7 +60,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 	}
 	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(asked) {
 		// Whoever was added to a table a moment ago must not be refused for good.
-		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is changing, try again: " + d.Reply.Text}
+		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
 	s.note(verdict{stage: name, rule: d.Rule, do: d.Do, err: err, began: began, ended: s.server.o.Now()})
 	if err != nil {
@@ -100,7 +100,7 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 			if n.Warn {
 				level = slog.LevelWarn
 			}
-			s.server.o.Log.Log(ctx, level, "rule says", "stage", name, "rule", n.Rule, "client", s.client.IP, "helo", s.client.Helo,
+			s.server.o.Log.Log(ctx, level, "rule logged a message", "stage", name, "rule", n.Rule, "client", s.client.IP, "helo", s.client.Helo,
 				"from", s.tx.envelope.From.String(), "text", n.Text)
 			continue
 		}
@@ -109,7 +109,7 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 			s.server.o.Log.Log(ctx, level, "rule skipped", "stage", name, "rule", n.Rule, "client", s.client.IP, "error", n.Err)
 			continue
 		}
-		s.server.o.Log.InfoContext(ctx, "rule on trial holds", "stage", name, "rule", n.Rule, "client", s.client.IP,
+		s.server.o.Log.InfoContext(ctx, "trial rule matched", "stage", name, "rule", n.Rule, "client", s.client.IP,
 			"from", s.tx.envelope.From.String(), "verdict", string(n.Would.Do), "reply", n.Would.Reply.String())
 	}
 }
@@ -154,13 +154,13 @@ func complete(name string, d *policy.Decision) error {
 		return nil
 	case policy.Reject, policy.Defer:
 	default:
-		return fmt.Errorf("rule %s: %q is no verdict", d.Rule, d.Do)
+		return fmt.Errorf("rule %s: %q is not a valid verdict", d.Rule, d.Do)
 	}
 	if d.Reply == (mail.Reply{}) {
 		d.Reply = d.Do.Reply()
 	}
 	if class := d.Reply.Code / 100; class != 4 && class != 5 {
-		return fmt.Errorf("rule %s: the reply %q does not refuse", d.Rule, d.Reply)
+		return fmt.Errorf("rule %s: the reply %q must have a 4xx or 5xx code", d.Rule, d.Reply)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (s *session) undecided(name string, err error) *refusedBy {
 	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrGone:
 		return &refusedBy{policyFailed.reply(), "cut_off"}
 	case errors.Is(err, filter.ErrRefused): // it would come again as large as it is
-		s.server.o.Log.Warn("refused: a filter does not take the message", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
+		s.server.o.Log.Warn("message rejected because a filter cannot process it", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
 		return &refusedBy{unchecked.reply(), "content"}
 	}
 	level, advice := blame(err, slog.LevelError)
@@ -194,7 +194,7 @@ func blame(err error, otherwise slog.Level) (level slog.Level, advice string) {
 		return otherwise, ""
 	}
 	if level = away.Level(); level == slog.LevelWarn {
-		advice = ": clients are told to come again. See that what was asked can be reached; with on_error: skip a rule does without it"
+		advice = ": mail is being deferred. Check that the service the rule queries is reachable, or set on_error: skip on the rule"
 	}
 	return level, advice
 }

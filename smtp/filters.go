@@ -96,7 +96,7 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 		return s.undecided(stageFilters, err)
 	}
 	for name, err := range found.Passed {
-		s.server.o.Log.WarnContext(t.trace.ctx, "filter passed over", "filter", name, "client", s.client.IP, "error", err)
+		s.server.o.Log.WarnContext(t.trace.ctx, "filter failed and was skipped", "filter", name, "client", s.client.IP, "error", err)
 	}
 	t.keepFindings(found)
 	m.Facts.Content.Filters = map[string]policy.Found{}
@@ -177,7 +177,7 @@ func (s *session) altered(t *transaction, a *arrival, m *Mail, f *filter.Finding
 	}
 	body, err := f.Body()
 	if err != nil {
-		return fmt.Errorf("read the new body: %w", err)
+		return fmt.Errorf("read the replacement body: %w", err)
 	}
 	size, eight, err := a.Replace(head, body)
 	t.size, t.envelope.EightBit = size, t.envelope.EightBit || eight

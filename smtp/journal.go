@@ -82,7 +82,7 @@ func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Ad
 		f.Header = header
 		list, archives, err := routers.Preview(ctx, f)
 		if err != nil && routers.Journals() { // else the report only lacks the members of an alias
-			return nil, fmt.Errorf("nobody can tell whether a router wants a journal report: %w", err)
+			return nil, fmt.Errorf("cannot determine whether a router requires a journal report: %w", err)
 		}
 		members[i], t.archives = list, append(t.archives, archives...)
 	}

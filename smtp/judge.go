@@ -208,7 +208,7 @@ func (s *session) edits(from, to fields.Header) ([]mail.HeaderEdit, error) {
 		return nil, nil
 	}
 	if len(edits) > mostEdits {
-		return nil, fmt.Errorf("%d changes to the header: %w", len(edits), fields.ErrTooLong)
+		return nil, fmt.Errorf("%d header changes: %w", len(edits), fields.ErrTooLong)
 	}
 	added := 0
 	for _, x := range edits {
@@ -216,7 +216,7 @@ func (s *session) edits(from, to fields.Header) ([]mail.HeaderEdit, error) {
 		e.EightBit = e.EightBit || eightBit([]byte(x.Put))
 	}
 	if added > mostAdded {
-		return nil, fmt.Errorf("%d octets are added to the header, at most %d can be", added, mostAdded)
+		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, mostAdded)
 	}
 	// Until every member knows such changes the message is not taken: without them it
 	// would go out as nobody wants it.

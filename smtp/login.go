@@ -42,13 +42,13 @@ const (
 )
 
 // errNoLogins: the listener names logins, and the policy has none.
-var errNoLogins = errors.New("no login is known")
+var errNoLogins = errors.New("no authentication backend is configured")
 
 // logIn has a login of the port checked.
 func (p *port) logIn(ctx context.Context, name, password string) (string, error) {
 	known := p.server.policy.Load().Logins
 	if known == nil {
-		p.server.o.Log.Error("nobody can log in: the policy knows no logins", "listener", p.Name)
+		p.server.o.Log.Error("AUTH is enabled but no logins are configured, so every login will fail", "listener", p.Name)
 		return "", errNoLogins
 	}
 	login, err := known.Check(ctx, p.Logins, name, password)
@@ -114,7 +114,7 @@ func (s *session) stillIn() error {
 	if known.Holds(ctx, s.port.Logins, s.client.Login, at) {
 		return nil
 	}
-	s.server.o.Log.Info("login ended", "client", s.client.IP, "login", s.client.Login, "since", at)
+	s.server.o.Log.Info("login is no longer valid; closing the session", "client", s.client.IP, "login", s.client.Login, "since", at)
 	s.server.metrics.Refused(s.conn.Context(), "login")
 	return loggedOut.reply()
 }
@@ -145,7 +145,7 @@ func (s *session) mayUse(why refusal, addresses ...mail.Address) *refusedBy {
 		may, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)
 		if err != nil {
 			level, _ := blame(err, slog.LevelError)
-			s.server.o.Log.Log(ctx, level, "nobody can tell whether a login may use an address", "login", s.client.Login, "address", a.String(), "error", err)
+			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
 			return &refusedBy{policyFailed.reply(), "policy_error"}
 		}
 		if !may {

@@ -37,25 +37,25 @@ func newMeters(m metric.Meter) (*meters, error) {
 		refusal: acceptedLabel(false),
 	}
 	x.open, errs[0] = m.Int64UpDownCounter("quorumta_smtp_open_connections",
-		metric.WithDescription("Connections of clients"))
+		metric.WithDescription("Open client connections"))
 	x.connections, errs[1] = m.Int64Counter("quorumta_smtp_connections",
-		metric.WithDescription("Connections: served, or why not: connections, per_client, memory, files, draining, proxy; by listener, result"))
+		metric.WithDescription("Inbound connections: served, or the reason for rejection (connections, per_client, memory, files, draining, proxy); by listener, result"))
 	x.replies, errs[2] = m.Int64Counter("quorumta_smtp_replies",
-		metric.WithDescription("Replies; DOT is the answer to a message; by command, class"))
+		metric.WithDescription("SMTP replies sent; DOT is the reply to the end of DATA; by command, class"))
 	x.refused, errs[3] = m.Int64Counter("quorumta_smtp_refused",
-		metric.WithDescription("Senders, recipients and messages refused: policy, policy_error, rate, return_path, content, syntax, login, unavailable, cut_off; by reason"))
+		metric.WithDescription("Rejected senders, recipients and messages: policy, policy_error, rate, return_path, content, syntax, login, unavailable, cut_off; by reason"))
 	x.size, errs[4] = m.Int64Histogram("quorumta_smtp_message_size_bytes", metric.WithUnit("By"),
 		metric.WithExplicitBucketBoundaries(1e3, 4e3, 1.6e4, 6.4e4, 2.5e5, 1e6, 4e6, 1.6e7, 6.4e7),
 		metric.WithDescription("Histogram: size of accepted messages"))
 	x.duration, errs[5] = m.Float64Histogram("quorumta_smtp_transaction_duration_seconds", metric.WithUnit("s"),
 		metric.WithExplicitBucketBoundaries(.001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10, 30, 60, 300),
-		metric.WithDescription("Histogram, from MAIL to the last reply; by accepted"))
+		metric.WithDescription("Histogram: transaction duration from MAIL to the final reply; by accepted"))
 	x.verdicts, errs[6] = m.Int64Counter("quorumta_smtp_verdicts",
-		metric.WithDescription("What rules decided beside accept: reject, defer, discard, hold, at connect and rcpt; by stage, verdict"))
+		metric.WithDescription("Policy verdicts other than accept (reject, defer, discard, hold) at connect and rcpt; by stage, verdict"))
 	x.limited, errs[7] = m.Int64Counter("quorumta_smtp_logins_limited",
-		metric.WithDescription("Messages and recipients above a limit of their login; by rate"))
+		metric.WithDescription("Messages and recipients that exceeded a rate limit of their login; by rate"))
 	x.feedback, errs[8] = m.Int64Counter("quorumta_smtp_feedback",
-		metric.WithDescription("Bounces and complaints that came in: recorded, repeated, unmatched, upgrade_unfinished; by kind, result"))
+		metric.WithDescription("Bounces and complaints received: recorded, repeated, unmatched, upgrade_unfinished; by kind, result"))
 	err := errors.Join(errs[:]...)
 	if err == nil {
 		x.begin()

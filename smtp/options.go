@@ -258,7 +258,7 @@ func (o *Options) complete() error {
 		o.Store = replicated{o.Queue}
 	}
 	if o.Store == nil || o.Policy.Env == nil || o.Hostname == "" {
-		return errors.New("smtp: Queue, Policy.Env and Hostname are needed")
+		return errors.New("smtp: Queue, Policy.Env and Hostname are required")
 	}
 	for i := range o.Listeners {
 		l := &o.Listeners[i]
@@ -273,7 +273,7 @@ func (o *Options) complete() error {
 				return fmt.Errorf("listener %s: tls: %s needs a certificate", l.Name, l.TLS)
 			}
 		default:
-			return fmt.Errorf("listener %s: tls: %q is none of off, offer, require, implicit", l.Name, l.TLS)
+			return fmt.Errorf("listener %s: tls: invalid value %q; expected off, offer, require or implicit", l.Name, l.TLS)
 		}
 	}
 	o.Limits = o.Limits.withDefaults()

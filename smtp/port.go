@@ -185,7 +185,7 @@ func (p *port) begin(conn net.Conn) (c *wire.Conn, over func()) {
 	conn, err := p.behindProxy(conn)
 	if err != nil {
 		p.server.metrics.Connection(p.Name, resultOf(err))
-		p.server.o.Log.Warn("no PROXY header from a balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
+		p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
 		_ = conn.Close()
 		return nil, nil
 	}

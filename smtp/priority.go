@@ -23,7 +23,7 @@ func (s *session) prioritise(t *transaction, facts *policy.Facts) error {
 	for _, r := range t.policy.Priorities {
 		holds, err := r.If.Eval(facts)
 		if err != nil {
-			s.server.o.Log.Error("priority rule not evaluated", "rule", r.Name, "client", s.client.IP, "error", err)
+			s.server.o.Log.Error("failed to evaluate a priority rule", "rule", r.Name, "client", s.client.IP, "error", err)
 			s.server.metrics.Refused(s.conn.Context(), "policy_error")
 			return policyFailed.reply()
 		}

@@ -172,7 +172,7 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 	}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
-		out.rest(Named{Unknown: "the listener " + m.Client.Listener + ", which this node lacks"})
+		out.rest(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
 		return out
 	}
 	s := r.session(ctx, p)

@@ -60,7 +60,7 @@ func TestReplayAnswersFromTheRecord(t *testing.T) {
 		{&taken, `header["X-Team"] == "north, south" && !("X-Absent" in header) && from == "eve@example.net"`, "reject"},
 		{&taken, `parts.exists(p, p.extension == "exe")`, "reject"}, {&taken, fmt.Sprint("message.size == ", len(content)), "reject"},
 		{&taken, `header["X-Other"] == "yes"`, `header["x-other"]`}, {&taken, `header["X-Other"] == "yes" && sender.local == "z"`, "accept"},
-		{&taken, `header.exists(name, name == "x-other")`, "all of the header"}, {&taken, `spf.result == "fail"`, "spf.result"},
+		{&taken, `header.exists(name, name == "x-other")`, "the complete header"}, {&taken, `spf.result == "fail"`, "spf.result"},
 		{&taken, `client.name == ""`, "reject"}, // filters are told the name, so that it was asked for
 		{&whole, `header["X-Other"] == "yes" && header.exists(name, name == "x-other")`, "reject"},
 		{&refused, `message.size > 500`, "reject"}, {&refused, `message.size > 5000`, "accept"},

@@ -51,7 +51,7 @@ func (r *Replayer) content(s *session, out *Replayed) Named {
 	case t.size > most, r.number(inOver) >= most:
 		return tooLarge()
 	case !whole:
-		return Named{Unknown: "the content, which did not come to its end"}
+		return Named{Unknown: "the content, which was not received completely"}
 	}
 	noAuthor := false
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope}
@@ -101,7 +101,7 @@ func (p *Replayed) markDiscarded(t *transaction) {
 // inform has the facts tell what is kept of the content. An expression cannot fail for want of the
 // author: noAuthor is set then.
 func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
-	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is gone") })
+	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is no longer stored") })
 	r.informOfHeader(f)
 	f.Author = func() mail.Address {
 		if r.mail.author == nil {
@@ -120,7 +120,7 @@ func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 // informOfHeader has the facts tell what is kept of the header.
 func (r *Replayer) informOfHeader(f *policy.Facts) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
-		h, err := r.header("all of the header")
+		h, err := r.header("the complete header")
 		return fields.Texts(h.Bytes()), err
 	})
 	f.Field = func(name string) (string, bool, error) {
@@ -202,7 +202,7 @@ func (r *Replayer) filtered(s *session, m *Mail) error {
 	for _, f := range chain {
 		text, kept := r.Past.Inputs.Get(inFilter + f.Name)
 		if !kept || f.Filter == nil {
-			return s.undecided(stageFilters, r.Past.Miss("the answer of the filter "+f.Name))
+			return s.undecided(stageFilters, r.Past.Miss("the result of filter "+f.Name))
 		}
 		score, found, _ := strings.Cut(text, " ")
 		n, _ := strconv.ParseFloat(score, 64) // we have written it
@@ -215,7 +215,7 @@ func (r *Replayer) filtered(s *session, m *Mail) error {
 		}
 	}
 	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // those behind it were not asked
-		return s.undecided(stageFilters, r.Past.Miss("the answers of the filters behind "+verdict[0]))
+		return s.undecided(stageFilters, r.Past.Miss("the results of the filters after "+verdict[0]))
 	}
 	return nil
 }

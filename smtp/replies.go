@@ -33,22 +33,22 @@ const (
 
 // refusals are what clients are told.
 var refusals = [...]gosmtp.SMTPError{
-	unavailable:  {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 0}, Message: "Mail cannot be stored safely now, try again later"},
-	diskFull:     {Code: 452, EnhancedCode: gosmtp.EnhancedCode{4, 3, 1}, Message: "Not enough storage now, try again later"},
-	policyFailed: {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 5}, Message: "The policy cannot be evaluated now, try again later"},
-	badSender:    {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 7}, Message: "The sender is not a mail address"},
-	badRecipient: {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 3}, Message: "The recipient is not a mail address"},
-	looping:      {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 4, 6}, Message: "Too many Received fields: the message seems to loop"},
-	longHeader:   {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "The header of the message is too long"},
-	unchecked:    {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "The message is too large to be checked here"},
+	unavailable:  {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 0}, Message: "Queue temporarily unavailable, try again later"},
+	diskFull:     {Code: 452, EnhancedCode: gosmtp.EnhancedCode{4, 3, 1}, Message: "Insufficient storage, try again later"},
+	policyFailed: {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 5}, Message: "Temporary policy failure, try again later"},
+	badSender:    {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 7}, Message: "Invalid sender address"},
+	badRecipient: {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 1, 3}, Message: "Invalid recipient address"},
+	looping:      {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 4, 6}, Message: "Too many Received headers, possible mail loop"},
+	longHeader:   {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "Message header is too long"},
+	unchecked:    {Code: 552, EnhancedCode: gosmtp.EnhancedCode{5, 3, 4}, Message: "Message is too large for the content filter"},
 	malformed:    {Code: 554, EnhancedCode: gosmtp.EnhancedCode{5, 6, 0}, Message: "The message cannot be parsed"},
-	forged:       {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: it is forged, or has expired"},
-	backscatter:  {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: what is sent from there is tagged"},
+	forged:       {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path is forged or has expired"},
+	backscatter:  {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "No mail was sent from this address: the return path lacks its BATV tag"},
 	// RFC 6409, section 6.1.
-	foreignSender: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Your login may not send from this address"},
-	foreignAuthor: {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Your login may not write as the address in From"},
-	manyAuthors:   {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "From names too many authors"},
-	loggedOut:     {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Your login has ended, connect and log in again"},
+	foreignSender: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use this sender address"},
+	foreignAuthor: {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "You are not authorized to use the address in the From header"},
+	manyAuthors:   {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 7, 1}, Message: "Too many addresses in the From header"},
+	loggedOut:     {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again"},
 }
 
 func (r refusal) reply() *gosmtp.SMTPError { return &refusals[r] }

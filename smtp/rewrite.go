@@ -58,7 +58,7 @@ func (s *session) rewritten(a mail.Address, in rewrite.Place) (mail.Address, err
 	}
 	steps, err := t.policy.Rewrites.Rewrite(s.facts(mail.Address{}), a, in, t.envelope.UTF8)
 	if err != nil {
-		s.server.o.Log.Error("address not rewritten", "client", s.client.IP, "from", t.given.String(), "error", err)
+		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.given.String(), "error", err)
 		s.server.metrics.Refused(s.conn.Context(), "policy_error")
 		return a, policyFailed.reply()
 	}

@@ -186,11 +186,11 @@ func (s *Server) closePorts() {
 
 // Why a connection is not served.
 var (
-	errDraining    = errors.New("this server is shutting down, try another")
+	errDraining    = errors.New("this server is shutting down, try another server")
 	errConnections = errors.New("too many connections, try again later")
 	errPerClient   = errors.New("too many connections from your address")
-	errPressed     = errors.New("not enough memory now, try again later")
-	errCrowded     = errors.New("too many connections now, try again later")
+	errPressed     = errors.New("insufficient memory, try again later")
+	errCrowded     = errors.New("server is too busy, try again later")
 )
 
 // results are what such errors are counted as; all others are those of balancers.

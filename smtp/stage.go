@@ -85,7 +85,7 @@ func (m *Mail) AtEnd(f func()) {
 }
 
 // errNoContent: the stage is asked about a recipient.
-var errNoContent = errors.New("the content is not here yet")
+var errNoContent = errors.New("the message content is not available at this stage")
 
 // Content reads what the client has sent, from its beginning, each time it is called, with the
 // header as it was completed and changed before the stage is asked.

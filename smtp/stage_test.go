@@ -166,8 +166,8 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 		"550 5.7.1 Refused by policy":   {Rule: "spam", Do: policy.Reject},
 		"451 4.7.1 Deferred by policy,": {Rule: "spam", Do: policy.Defer},
 		// What cannot be meant is our fault, and never a 250 for a message that is gone.
-		"451 4.3.5": {Rule: "odd", Do: policy.Reject, Reply: mail.Reply{Code: 250, Text: "Ok"}},
-		"451 4.3.5 The policy cannot be evaluated now": {Rule: "odd", Do: "perhaps"},
+		"451 4.3.5":                          {Rule: "odd", Do: policy.Reject, Reply: mail.Reply{Code: 250, Text: "Ok"}},
+		"451 4.3.5 Temporary policy failure": {Rule: "odd", Do: "perhaps"},
 	} {
 		do.Store(d)
 		for _, content := range []string{"Subject: x\r\n\r\nspam\r\n", long} {
@@ -207,7 +207,7 @@ func TestStageThatFails(t *testing.T) {
 		}, "451 4.3.5", "is not a valid header field"},
 		"adds too much": {func(context.Context, *smtp.Mail) (smtp.Decision, error) {
 			return smtp.Decision{Header: header.Header{header.Field("X-Much: " + strings.Repeat("x", 1<<17))}}, nil
-		}, "451 4.3.5", "octets are added"},
+		}, "451 4.3.5", "bytes to the header"},
 		"long header": {func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			_, err := m.Header()
 			return smtp.Decision{}, err

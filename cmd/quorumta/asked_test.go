@@ -133,7 +133,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 	gid, _ := strconv.ParseUint(ordinary.Gid, 10, 32)
 	for verb, want := range map[string]string{
 		"check": "not looked at: whether the node may act for user nobody",
-		"serve": "another user than nobody and may not act for it",
+		"serve": "lacks permission to deliver as nobody",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		cmd := exec.CommandContext(ctx, binary, verb, "--config", c.Nodes[0].Config)

@@ -54,7 +54,7 @@ func TestOperatorsReturnMail(t *testing.T) {
 		if !strings.Contains(text, "Action: failed") || !strings.Contains(text, "a@away.example") {
 			t.Errorf("the report is\n%s", text)
 		}
-		if strings.Contains(text, "it was returned by the postmaster: the host is gone") {
+		if strings.Contains(text, "the postmaster returned the message: the host is gone") {
 			told++
 		}
 	}
@@ -127,7 +127,7 @@ func TestReportsAtPostfix(t *testing.T) {
 	}
 	want := map[string]int{}
 	for _, line := range []string{
-		"<short@us.example> Not taken whole", "<long@us.example> Not taken", "<report@us.example> A report could not be delivered whole",
+		"<short@us.example> Not taken whole", "<long@us.example> Not taken", "<report@us.example> A bounce message could not be delivered whole",
 	} {
 		to := "me@them.example "
 		if strings.Contains(line, "report") {

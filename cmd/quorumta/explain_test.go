@@ -46,7 +46,7 @@ routers:
 	waitFor(t, "its leader to tell what is used", func(context.Context) bool { // an attempt has it know the site
 		must(t, "queue", "retry", id, "--config", c.Nodes[0].Config)
 		out := must(t, "queue", "show", id, "--routes", "--config", c.Nodes[0].Config)
-		return regexp.MustCompile(`\d of \d+ connections of this node\n.*rule careful: 3 connections, 600 messages a minute; \d connections here`).MatchString(out)
+		return regexp.MustCompile(`\d of \d+ connections in use on this node\n.*rule careful: 3 connections, 600 messages per minute; \d connections on this node`).MatchString(out)
 	})
 	for i := range c.Nodes {
 		saysAll(t, c.Nodes[i].Config, id,
@@ -54,16 +54,16 @@ routers:
 			"rest: accepted",
 			"→ delivered by transport partner, TLS: require",
 			"127.0.0.1 ["+strings.Replace(dead, ":", "]:", 1)+" group 0",
-			`fails since \d.*, last at node \S+: .*refused; next try \d.*; retry rule hurry, step F 1h 20m`,
+			`failing since \d.*, most recently on node \S+: .*refused; next attempt \d.*; retry rule hurry, step F 1h 20m`,
 			"TLS is encrypted; tls: require; DANE: on, an IP address cannot have TLSA records; MTA-STS: off",
-			"leaves EHLO out.us.example",
-			`rule careful: 3 connections, 600 messages a minute`,
+			"outbound: EHLO out.us.example",
+			`rule careful: 3 connections, 600 messages per minute`,
 			"retry rule hurry, step F 1h 20m; bounces at the first failure after ",
 			"the sender gets a delay warning at the first attempt after ",
 		)
 	}
 	must(t, "site", "suspend", "127.0.0.1", "--why", "they asked", "--config", c.Nodes[1].Config)
-	saysAll(t, c.Nodes[2].Config, id, "waits by site 127.0.0.1 is suspended by .*: they asked")
+	saysAll(t, c.Nodes[2].Config, id, "waiting: site 127.0.0.1 is suspended by .*: they asked")
 	var show api.Show
 	decode(t, must(t, "queue", "show", id, "--routes", "--config", c.Nodes[2].Config, "--json"), &show)
 	var trace explain.Trace
@@ -73,12 +73,12 @@ routers:
 	}
 	must(t, "site", "resume", "127.0.0.1", "--config", c.Nodes[1].Config)
 	out := must(t, "test", "address", "a@them.example", "--sender", "me@us.example", "--config", c.Nodes[0].Config)
-	for _, want := range []string{"rest: accepted\n", "leaves EHLO out.us.example\n", "rule careful: 3 connections", "return path <me@us.example>\n", "retry rule hurry for refused, "} {
+	for _, want := range []string{"rest: accepted\n", "outbound: EHLO out.us.example\n", "rule careful: 3 connections", "return path <me@us.example>\n", "retry rule hurry for refused, "} {
 		if !strings.Contains(out, want) {
 			t.Errorf("test address has no %q in\n%s", want, out)
 		}
 	}
-	if out := must(t, "test", "retry", "a@them.example", "--error", "timeout", "--config", c.Nodes[0].Config); !strings.Contains(out, "hurry: passes, errors: it is for refused\n") {
+	if out := must(t, "test", "retry", "a@them.example", "--error", "timeout", "--config", c.Nodes[0].Config); !strings.Contains(out, "hurry: passes, errors: the rule applies only to refused\n") {
 		t.Errorf("test retry: %s", out)
 	}
 	var plain api.Show

@@ -108,7 +108,7 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 		shows(n, `"suspend":true`, `"scale":0.5`, "known:gmail-address-rate")
 	}
 	giveEach(t, c.Nodes, 7)
-	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages a minute, 50 messages a connection)", "suspended by an operator")
+	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages per minute, 50 messages per connection)", "suspended by an operator")
 	if n := host.count("127.0.0.1"); n > 10 {
 		t.Errorf("22 messages were offered %d times", n)
 	}

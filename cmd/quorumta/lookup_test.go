@@ -80,7 +80,7 @@ func TestAliasesFromADatabase(t *testing.T) {
 	if out := must(t, "test", "address", "info@corp.example", "--config", node.Config); !strings.Contains(out, "lookup people, info@corp.example") {
 		t.Errorf("test address: %s", out)
 	}
-	if out, _, _ := command(t, "test", "address", "nobody@corp.example", "--config", node.Config); !strings.Contains(out, "people does not know it") {
+	if out, _, _ := command(t, "test", "address", "nobody@corp.example", "--config", node.Config); !strings.Contains(out, "people has no entry for it") {
 		t.Errorf("test address: %s", out)
 	}
 	if out, _, _ := command(t, "test", "address", "gone@corp.example", "--config", node.Config); !strings.Contains(out, "5.1.6 moved") {

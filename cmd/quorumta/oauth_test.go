@@ -112,7 +112,7 @@ func TestProvidersRecipe(t *testing.T) {
 		{command: "systemctl restart quorumta"}, // no connection is left that has logged in
 		{command: "echo hello | sendmail ann@else.example"},
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.gmail.com'", prints: []string{"1"}},
-		{command: "quorumta test address ann@else.example | grep -A1 'another way'", prints: []string{"another way out:", "→ delivered by transport google…"}},
+		{command: "quorumta test address ann@else.example | grep -A1 'another way'", prints: []string{"alternative upstream:", "→ delivered by transport google…"}},
 	}})
 }
 
@@ -290,7 +290,7 @@ func (x *tokenTrial) failureIsShown() {
 			return status == 0 && strings.Contains(out+errs, text)
 		})
 	}
-	const why = "and renewal is failing: the token server replies 401 invalid_client"
+	const why = "and renewal is failing: the token server replied 401 invalid_client"
 	shows(why, "cluster", "status")
 	shows(why, "check")
 	waitFor(x.t, "the metric", func(context.Context) bool {

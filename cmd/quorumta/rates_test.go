@@ -100,7 +100,7 @@ func TestFailingSenderIsStopped(t *testing.T) {
 	}
 	for _, n := range tr.Cluster.Nodes {
 		r, err := tr.Load(t.Context(), load.Options{Targets: []string{n.SMTP}, Sessions: 1, Count: 1, From: "bad@bench.example"})
-		if err != nil || r.Transient != 1 || !strings.Contains(fmt.Sprint(r.Refusals), "Too much of your mail has failed lately") {
+		if err != nil || r.Transient != 1 || !strings.Contains(fmt.Sprint(r.Refusals), "Too many of your recent messages have failed") {
 			t.Errorf("%s: %+v, %v", n.Name, r, err)
 		}
 	}

@@ -135,7 +135,7 @@ func TestWaitingMailArrivesOnce(t *testing.T) {
 	waitFor(t, "all nodes to know of the same failure", func(context.Context) bool {
 		told := map[string]bool{}
 		for _, id := range ids[:6] { // of all nodes
-			for _, last := range regexp.MustCompile(`last at node \w+`).FindAllString(must(t, "queue", "show", id, "--config", config), -1) {
+			for _, last := range regexp.MustCompile(`most recently on node \w+`).FindAllString(must(t, "queue", "show", id, "--config", config), -1) {
 				told[last] = true
 			}
 		}

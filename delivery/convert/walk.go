@@ -21,7 +21,7 @@ const (
 )
 
 // ErrTooComplex: the message's structure is beyond what is looked at.
-var ErrTooComplex = errors.New("the message has too many parts, or too long headers")
+var ErrTooComplex = errors.New("the message has too many MIME parts or its headers are too long")
 
 // entity is a MIME part with its header (RFC 2045, section 2.4), the message
 // itself being the first.

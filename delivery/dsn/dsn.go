@@ -141,7 +141,7 @@ type detail struct {
 var details = []detail{{800, 100, true}, {160, 30, true}, {0, 10, false}}
 
 // errTooLarge means that a report of so many recipients fits no event.
-var errTooLarge = errors.New("write a report: too many recipients for one report")
+var errTooLarge = errors.New("build DSN: too many recipients for one DSN")
 
 // Build writes the report to the Addressee that the recipients have in common, to
 // be put into queue.Outcome.Report; content is the message's, read only as far as
@@ -150,7 +150,7 @@ var errTooLarge = errors.New("write a report: too many recipients for one report
 // recipients asks for it, a rule is against it, or the message is a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
-		if fault := fault.Caught(b.log(), "a report on "+string(m.Accepted.ID), recover()); fault != nil {
+		if fault := fault.Caught(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); fault != nil {
 			written, err = nil, fault
 		}
 	}()
@@ -165,7 +165,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 		return nil, nil // most deliveries: the content is not read
 	}
 	if r.returned, err = r.read(content); err != nil {
-		return nil, fmt.Errorf("write a report on %s: %w", m.Accepted.ID, err)
+		return nil, fmt.Errorf("build DSN for %s: %w", m.Accepted.ID, err)
 	}
 	r.header = header.Texts(r.returned.text)
 	for _, status := range rcpts {
@@ -293,7 +293,7 @@ func (r *report) write(d detail) []byte {
 		w.line("Content-Transfer-Encoding: 8bit") // as of a part of it (RFC 2045, section 6.4)
 	}
 	w.line("")
-	w.line("This is a report in MIME format (RFC 3464).")
+	w.line("This is a delivery status notification in MIME format (RFC 3464).")
 	w.part(boundary, "text/plain; charset=utf-8", "Notification", words)
 	statusType := "message/delivery-status"
 	if r.utf8 {
@@ -316,7 +316,7 @@ func (r *report) people(d detail) []byte {
 	}
 	subject, text, err := r.set.render(r.tongue, kind, r.words(d))
 	if err != nil {
-		r.log().Warn("a template for reports fails: the words are English ones", "id", r.m.Accepted.ID, "error", err)
+		r.log().Warn("DSN template failed; using the built-in English text", "id", r.m.Accepted.ID, "error", err)
 	}
 	r.subject = subject
 	return text

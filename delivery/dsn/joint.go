@@ -43,7 +43,7 @@ func (a Action) kind() Kind {
 // first cannot be read.
 func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
-		if fault := fault.Caught(b.log(), "reports on "+string(about.ID), recover()); fault != nil {
+		if fault := fault.Caught(b.log(), "merging the DSNs for "+string(about.ID), recover()); fault != nil {
 			joint, n, err = nil, 0, fault
 		}
 	}()
@@ -52,12 +52,12 @@ func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, rep
 		r.now = b.Now()
 	}
 	if len(reports) == 0 {
-		return nil, 0, fmt.Errorf("join reports on %s: there are none", about.ID)
+		return nil, 0, fmt.Errorf("merge DSNs for %s: no DSNs to merge", about.ID)
 	}
 	for ; n < len(reports); n++ {
 		told, err := read(reports[n])
 		if n == 0 && err != nil {
-			return nil, 0, fmt.Errorf("read a report on %s: %w", about.ID, err)
+			return nil, 0, fmt.Errorf("read DSN for %s: %w", about.ID, err)
 		}
 		if err != nil || n > 0 && len(r.rcpts)+len(told.rcpts) > mostJoined {
 			break
@@ -93,18 +93,18 @@ type told struct {
 }
 
 // errNoReport is returned for what is no report of ours.
-var errNoReport = errors.New("it is no delivery report")
+var errNoReport = errors.New("not a delivery status notification")
 
 // read reads a report that Build or Join has written.
 func read(text []byte) (told, error) {
 	var t told
 	m, err := netmail.ReadMessage(bytes.NewReader(text))
 	if err != nil {
-		return t, fmt.Errorf("read its header: %w", err)
+		return t, fmt.Errorf("parse header: %w", err)
 	}
 	_, parameters, err := mime.ParseMediaType(m.Header.Get("Content-Type"))
 	if err != nil {
-		return t, fmt.Errorf("read its type: %w", err)
+		return t, fmt.Errorf("parse Content-Type: %w", err)
 	}
 	for parts := multipart.NewReader(m.Body, parameters["boundary"]); ; {
 		part, err := parts.NextRawPart()
@@ -112,11 +112,11 @@ func read(text []byte) (told, error) {
 			break
 		}
 		if err != nil {
-			return t, fmt.Errorf("read its parts: %w", err)
+			return t, fmt.Errorf("parse MIME parts: %w", err)
 		}
 		body, err := io.ReadAll(part)
 		if err != nil {
-			return t, fmt.Errorf("read a part: %w", err)
+			return t, fmt.Errorf("read MIME part: %w", err)
 		}
 		switch kind := part.Header.Get("Content-Type"); kind {
 		case "message/delivery-status", "message/global-delivery-status":
@@ -143,7 +143,7 @@ func (t *told) statuses(part []byte) error {
 		fields, err := textproto.NewReader(bufio.NewReader(io.MultiReader(
 			bytes.NewReader(group), strings.NewReader("\r\n\r\n")))).ReadMIMEHeader()
 		if err != nil {
-			return fmt.Errorf("read its fields: %w", err)
+			return fmt.Errorf("parse status fields: %w", err)
 		}
 		if i == 0 { // about the message
 			t.envID = fields.Get("Original-Envelope-Id")
@@ -151,7 +151,7 @@ func (t *told) statuses(part []byte) error {
 		}
 		to, err := mail.ParseAddress(typed(fields.Get("Final-Recipient")))
 		if err != nil || to.IsNull() {
-			return fmt.Errorf("read a recipient: %w", errors.Join(err, errNoReport))
+			return fmt.Errorf("parse Final-Recipient: %w", errors.Join(err, errNoReport))
 		}
 		r := mail.Recipient{Address: to}
 		if kind, address, ok := strings.Cut(fields.Get("Original-Recipient"), ";"); ok {

@@ -55,7 +55,7 @@ func (r *report) wanted(s Status) bool {
 	for _, rule := range r.Rules.Suppress {
 		holds, err := rule.If.Eval(facts)
 		if err != nil {
-			r.log().Warn("a rule on reports fails: the report is made", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
+			r.log().Warn("DSN suppression rule failed; sending the DSN", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
 		} else if holds {
 			r.log().Info("report suppressed", "rule", rule.Name, "id", r.m.Accepted.ID, "to", r.to.String(), "report", r.kind.String())
 			return false
@@ -72,7 +72,7 @@ func (r *report) wanted(s Status) bool {
 	}
 	holds, err := r.Rules.WarnIf.Eval(facts)
 	if err != nil {
-		r.log().Warn("dsn.warn_if fails: the sender is told of the delay", "id", r.m.Accepted.ID, "error", err)
+		r.log().Warn("dsn.warn_if failed; sending the delay warning", "id", r.m.Accepted.ID, "error", err)
 	}
 	return holds || err != nil
 }
@@ -105,7 +105,7 @@ func (r *report) language() string {
 	for _, rule := range r.Rules.Languages {
 		holds, err := rule.If.Eval(facts)
 		if err != nil {
-			r.log().Warn("a rule on the language of reports fails", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
+			r.log().Warn("DSN language rule failed and was skipped", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
 		} else if holds {
 			return rule.Use
 		}

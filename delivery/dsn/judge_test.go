@@ -54,7 +54,7 @@ func TestSuppress(t *testing.T) {
 		"by field":         {`"subject" in header && header["subject"].contains("Invoice")`, 0, "rule=r"},
 		"not by another":   {`report == "delay" || error == "connect" || reply.code == 551`, 2, ""},
 		"by a list":        {`sender.domain in lists.forged && error == "recipient"`, 0, ""},
-		"a rule that errs": {`header["x-spam"] == "yes"`, 2, "a rule on reports fails"},
+		"a rule that errs": {`header["x-spam"] == "yes"`, 2, "DSN suppression rule failed"},
 	} {
 		b := builder()
 		log := quiet(b)
@@ -203,10 +203,10 @@ func TestTemplatesAreTriedOut(t *testing.T) {
 	for text, want := range map[string]string{
 		"Subject: x\n\n{{.Nothing}}": "can't evaluate field Nothing",
 		"Subject: x\n\n{{if}}":       "missing value for if",
-		"Hello\n\nyou":               `begins with "Subject: …"`,
-		"Subject:\n\nyou":            `begins with "Subject: …"`,
-		"Subject: x\nyou":            `begins with "Subject: …"`,
-		"Subject: x\n\n{{range 1000000}}aaaaaaaaaaa{{end}}": "more than 65536 bytes",
+		"Hello\n\nyou":               `begin with "Subject: …"`,
+		"Subject:\n\nyou":            `begin with "Subject: …"`,
+		"Subject: x\nyou":            `begin with "Subject: …"`,
+		"Subject: x\n\n{{range 1000000}}aaaaaaaaaaa{{end}}": "exceeds 65536 bytes",
 	} {
 		_, err := NewTemplates(fstest.MapFS{"xx/failure.txt": {Data: []byte(text)}})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "xx/failure.txt") {
@@ -221,7 +221,7 @@ func TestTemplatesAreTriedOut(t *testing.T) {
 	log := quiet(b)
 	b.Templates = late
 	got := build(t, b, Failure, testMessage(mail.Recipient{Address: address("a@far.example")}), content, refused(0))
-	if got == nil || got.Subject != "Your message could not be delivered" || !strings.Contains(string(got.Content), "will\r\nnot be tried again") || !strings.Contains(log.String(), "a template for reports fails") {
+	if got == nil || got.Subject != "Your message could not be delivered" || !strings.Contains(string(got.Content), "No further\r\nattempts") || !strings.Contains(log.String(), "DSN template failed") {
 		t.Errorf("%+v; log %s", got, log)
 	}
 }

@@ -41,7 +41,7 @@ func (t returned) description() string {
 	if t.whole {
 		return "Your message"
 	}
-	return "Header of your message"
+	return "Headers of your message"
 }
 
 // read takes from the content what is to be returned: RET speaks of failures

@@ -44,7 +44,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 	t := &Templates{sets: map[string]map[string]*template.Template{}}
 	own, err := fs.Sub(shipped, "words")
 	if err != nil {
-		return nil, fmt.Errorf("read the program's words: %w", err)
+		return nil, fmt.Errorf("read built-in DSN templates: %w", err)
 	}
 	if err := t.read(own); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func NewTemplates(dir fs.FS) (*Templates, error) {
 func (t *Templates) read(dir fs.FS) error {
 	languages, err := fs.ReadDir(dir, ".")
 	if err != nil {
-		return fmt.Errorf("read the templates of reports: %w", err)
+		return fmt.Errorf("read DSN templates: %w", err)
 	}
 	var faults []error
 	for _, language := range languages {
@@ -133,7 +133,7 @@ func (t *Templates) render(language, kind string, data *words) (subject string, 
 	err = fmt.Errorf("template %s/%s.txt: %w", language, kind, err)
 	subject, text, broken := execute(t.safe[kind], data)
 	if broken != nil {
-		subject, text = "Delivery report", []byte("The report below says what became of your message.\r\n")
+		subject, text = "Delivery report", []byte("The report below shows the delivery status of your message.\r\n")
 	}
 	return subject, text, errors.Join(err, broken)
 }
@@ -147,7 +147,7 @@ type limited struct{ bytes.Buffer }
 // Write implements io.Writer.
 func (b *limited) Write(p []byte) (int, error) {
 	if b.Len()+len(p) > maxWords {
-		return 0, fmt.Errorf("it writes more than %d bytes", maxWords)
+		return 0, fmt.Errorf("output exceeds %d bytes", maxWords)
 	}
 	return b.Buffer.Write(p)
 }
@@ -163,7 +163,7 @@ func execute(t *template.Template, data *words) (subject string, text []byte, er
 	subject, named := strings.CutPrefix(head, "Subject:")
 	subject = clean(subject, false, 250)
 	if !ok || !named || strings.Contains(head, "\n") || subject == "" {
-		return "", nil, errors.New(`it begins with "Subject: …" and an empty line`)
+		return "", nil, errors.New(`the template must begin with "Subject: …" and an empty line`)
 	}
 	w := &writer{}
 	for line := range strings.Lines(body) {

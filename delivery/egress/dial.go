@@ -49,7 +49,7 @@ func (w *Way) through(ctx context.Context, to netip.AddrPort, system Dialer) (ne
 			return nc, nil
 		}
 		_ = nc.Close()
-		last = fmt.Errorf("by SOCKS server %s: %w", server.Server, err)
+		last = fmt.Errorf("via SOCKS server %s: %w", server.Server, err)
 		if ctx.Err() != nil {
 			break
 		}

@@ -149,9 +149,9 @@ func TestMicrosocks(t *testing.T) {
 	dead := Socks{Server: need.Address(t), Weight: 1000}
 	see(t, &Way{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
 	for want, s := range map[string]Socks{
-		"another login": {Server: server},
-		"refuses our":   {Server: server, User: "me", PasswordFile: file(t, "wrong", "falsch\n")},
-		"no such file":  {Server: server, User: "me", PasswordFile: "/nonexistent"},
+		"authentication method":    {Server: server},
+		"rejected the credentials": {Server: server, User: "me", PasswordFile: file(t, "wrong", "falsch\n")},
+		"no such file":             {Server: server, User: "me", PasswordFile: "/nonexistent"},
 	} {
 		_, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{s}}}, to)
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -181,7 +181,7 @@ func TestDante(t *testing.T) {
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
 	w := &Way{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
 	see(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
-	if _, err := seen(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by its rules") {
+	if _, err := seen(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
 		t.Errorf("what its rules forbid: %v", err)
 	}
 }
@@ -213,7 +213,7 @@ func TestHAProxy(t *testing.T) {
 		see(t, server, to, "192.0.2.44")
 	}
 	six := &Way{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}
-	if _, err := seen(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address of the family") {
+	if _, err := seen(t, six, netip.MustParseAddrPort("[2001:db8::1]:25")); err == nil || !strings.Contains(err.Error(), "no source address is configured") {
 		t.Errorf("%v", err)
 	}
 }

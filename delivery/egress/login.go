@@ -53,8 +53,8 @@ const (
 
 // Why a login is not even tried.
 var (
-	errClear      = errors.New("the session is in the clear, and a login goes over TLS only, to a verified server (auth: over)")
-	errUnverified = errors.New("the server's certificate was not verified, and a login goes to a verified server only (tls: verify, or auth: over)")
+	errClear      = errors.New("credentials were not sent because the connection is unencrypted; use TLS with a verified certificate, or change auth.over")
+	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified; set tls: verify, or change auth.over")
 )
 
 // May tells why the login must not be said over a session.
@@ -100,7 +100,7 @@ func ReadSecret(path string) (string, error) {
 		return "", fmt.Errorf("read the secret: %w", err)
 	}
 	if textfile.Shared(info) {
-		return "", fmt.Errorf("read the secret: others may read %s (mode %o): chmod 600 it", path, info.Mode().Perm())
+		return "", fmt.Errorf("read the secret: %s is readable by other users (mode %o); run chmod 600 on it", path, info.Mode().Perm())
 	}
 	text, err := io.ReadAll(io.LimitReader(f, mostSecret))
 	if err != nil {

@@ -42,14 +42,14 @@ func (w *Way) header(nc net.Conn, to netip.AddrPort) (*proxyproto.Header, error)
 	}
 	from, _ := nc.LocalAddr().(*net.TCPAddr)
 	if from == nil {
-		return nil, fmt.Errorf("PROXY: %s is no TCP connection", nc.LocalAddr())
+		return nil, fmt.Errorf("PROXY: %s is not a TCP connection", nc.LocalAddr())
 	}
 	source := from.AddrPort()
 	if own := w.source(to.Addr()); w.Proxy.Server.IsValid() && own.IsValid() {
 		source = netip.AddrPortFrom(own, source.Port())
 	}
 	if source.Addr().Unmap().Is4() != to.Addr().Unmap().Is4() {
-		return nil, fmt.Errorf("PROXY: no source address of the family of %s is set", to.Addr())
+		return nil, fmt.Errorf("PROXY: no source address is configured in the address family of %s", to.Addr())
 	}
 	h.SourceAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source.Addr().Unmap(), source.Port()))
 	return h, nil

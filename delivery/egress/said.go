@@ -30,7 +30,7 @@ type Texts struct {
 const mostUsers = 100_000
 
 // errNoPassword leaves out what was asked: it may be a secret.
-var errNoPassword = errors.New("no password is said for it")
+var errNoPassword = errors.New("no password is configured")
 
 // resolve is the login as its texts have it for a recipient; nil where they name nobody.
 // Mail with another password of the same user goes apart.

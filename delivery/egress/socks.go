@@ -67,7 +67,7 @@ func (s *Socks) connect(nc net.Conn, to netip.AddrPort) error {
 		return err
 	}
 	if chosen[0] != socksVersion || chosen[1] != method {
-		return errors.New("it wants another login than we have")
+		return errors.New("the proxy requires an authentication method that is not configured")
 	}
 	if method == socksPassword {
 		if err := s.login(nc); err != nil {
@@ -93,7 +93,7 @@ func (s *Socks) login(nc net.Conn) error {
 		return err
 	}
 	if len(s.User) > math.MaxUint8 || len(password) > math.MaxUint8 {
-		return errors.New("user or password is longer than 255 octets")
+		return errors.New("the user name or password is longer than 255 bytes")
 	}
 	said := append([]byte{1, byte(len(s.User))}, s.User...)
 	said = append(append(said, byte(len(password))), password...)
@@ -105,7 +105,7 @@ func (s *Socks) login(nc net.Conn) error {
 		return err
 	}
 	if heard[1] != 0 {
-		return errors.New("it refuses our login")
+		return errors.New("the proxy rejected the credentials")
 	}
 	return nil
 }
@@ -118,14 +118,14 @@ func socksReply(nc net.Conn) error {
 		return err
 	}
 	reasons := [...]string{
-		"", "general failure", "not allowed by its rules", "network unreachable", "host unreachable", "connection refused",
+		"", "general failure", "not allowed by the proxy's rules", "network unreachable", "host unreachable", "connection refused",
 		"TTL expired", "command not supported", "address type not supported",
 	}
 	switch code := int(head[1]); {
 	case head[0] != socksVersion:
-		return errors.New("it does not speak SOCKS5")
+		return errors.New("the server is not a SOCKS5 proxy")
 	case code >= len(reasons):
-		return fmt.Errorf("failure %d", code)
+		return fmt.Errorf("SOCKS error %d", code)
 	case code != 0:
 		return errors.New(reasons[code])
 	}

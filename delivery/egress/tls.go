@@ -41,7 +41,7 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 	}
 	roots, err := textfile.Roots(t.CA)
 	if err != nil {
-		return fmt.Errorf("read the roots: %w", err)
+		return fmt.Errorf("read the CA certificates: %w", err)
 	}
 	cfg.RootCAs = roots
 	return nil

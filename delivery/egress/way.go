@@ -74,7 +74,7 @@ type Way struct {
 }
 
 // ErrNoAddress: the node has no address of a pool, or not the one asked for.
-var ErrNoAddress = errors.New("no address to send from")
+var ErrNoAddress = errors.New("no source address available")
 
 // Way is what the settings come to for a recipient. What hangs on chance hangs
 // on the message alone, so that each attempt of it comes from the same address
@@ -183,7 +183,7 @@ func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) er
 		return fmt.Errorf("source: %q is not an address", text)
 	}
 	if !s.has(addr) {
-		return fmt.Errorf("%w: %s is not one of node %s", ErrNoAddress, addr, s.Node)
+		return fmt.Errorf("%w: %s is not an address of node %s", ErrNoAddress, addr, s.Node)
 	}
 	w.comesFrom(addr)
 	w.Key = " from=" + addr.String()
@@ -193,7 +193,7 @@ func (s *Settings) from(w *Way, f *policy.Facts, id mail.MessageID, c Choice) er
 func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) error {
 	pool, ok := s.Pools[name]
 	if !ok {
-		return fmt.Errorf("there is no pool %s", name)
+		return fmt.Errorf("unknown pool %s", name)
 	}
 	chosen := pool.pick(id, c, func(a *Address) bool {
 		for _, addr := range a.Addrs {
@@ -204,7 +204,7 @@ func (s *Settings) fromPool(w *Way, name string, id mail.MessageID, c Choice) er
 		return a.on(s.Node)
 	})
 	if chosen == nil {
-		return fmt.Errorf("%w: node %s has none of pool %s", ErrNoAddress, s.Node, name)
+		return fmt.Errorf("%w: node %s has no address in pool %s", ErrNoAddress, s.Node, name)
 	}
 	for _, addr := range chosen.Addrs {
 		w.comesFrom(addr)

@@ -74,10 +74,10 @@ func TestWay(t *testing.T) {
 		"pool.example":  {key: " pool=bulk/a helo=out.pool.example", name: "out.pool.example", from: "192.0.2.1 2001:db8::a"},
 		"login.example": {key: " helo=out.login.example auth=0:me", name: "out.login.example", login: true},
 		"odd.example":   {fault: "neither a host name"},
-		"gone.example":  {fault: "192.0.2.9 is not one of node n1"},
+		"gone.example":  {fault: "192.0.2.9 is not an address of node n1"},
 		"bad.example":   {fault: "not an address"},
-		"none.example":  {fault: "no pool nothing"},
-		"lost.example":  {fault: "node n1 has none of pool lost"},
+		"none.example":  {fault: "unknown pool nothing"},
+		"lost.example":  {fault: "node n1 has no address in pool lost"},
 	} {
 		w, err := s.Way(from(domain), "m1", Choice{})
 		if c.fault != "" {

@@ -71,7 +71,7 @@ func (b *Book) Of(n uint32, d *route.Decision) (Facts, error) {
 	}
 	children := x.children()
 	if len(x.m.Recipients)+len(children) > Most {
-		return Facts{}, fmt.Errorf("%d recipients in the place of <%s> are too many: a message has at most %d",
+		return Facts{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
 			len(children), x.m.Recipients[n].Address, Most)
 	}
 	return Facts{Parts: x.parts(children), Report: x.report()}, nil

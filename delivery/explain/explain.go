@@ -149,7 +149,7 @@ func (o Order) Words(key string) string {
 	}
 	var l suspension.Lesson
 	if strings.HasPrefix(key, suspension.Lessons) && json.Unmarshal([]byte(o.Value), &l) == nil {
-		return fmt.Sprintf("rule %s suspends the site for its answer %s", l.Rule, l.Reply)
+		return fmt.Sprintf("rule %s suspended the site after the reply %s", l.Rule, l.Reply)
 	}
 	return key
 }
@@ -195,10 +195,10 @@ func (c *Case) inLane(w *Waiting, s *site.Site) {
 		return
 	}
 	if why, ok := s.Failing(); ok {
-		w.For, w.Why = ForSite, "it is being tried; before: "+Failure(why.Host, why.Reply)
+		w.For, w.Why = ForSite, "a connection attempt is in progress; last error: "+Failure(why.Host, why.Reply)
 		return
 	}
-	w.For, w.Why = ForTurn, "other mail is before it, or the limit of connections is reached"
+	w.For, w.Why = ForTurn, "other mail is ahead of it, or the connection limit has been reached"
 }
 
 // bad says so where the host that failed is known to be bad.
@@ -211,7 +211,7 @@ func (c *Case) bad(w *Waiting, r *state.Recipient) {
 		return
 	}
 	w.For = ForHost
-	w.Why = fmt.Sprintf("%s has failed since %s, last at node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, reply(f.Reply))
+	w.Why = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, reply(f.Reply))
 }
 
 // Failure is a host with its reply, or with our own words where it gave none.

@@ -123,7 +123,7 @@ func (t *Tracer) site(ctx context.Context, out Trace, target route.Target, q *ro
 	hosts := len(target.Hosts)
 	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.Reaches(h.Addr) })
 	if hosts > 0 && len(target.Hosts) == 0 {
-		out.Result, out.Reply = results[route.Defer], "451 4.3.5 no host has an address that transport "+target.Transport+" may reach from here"
+		out.Result, out.Reply = results[route.Defer], "451 4.3.5 no host has an address that transport "+target.Transport+" can reach from this node"
 		return out
 	}
 	target.Secure(ctx, t.TLS, e)
@@ -157,9 +157,9 @@ func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) strin
 		return ""
 	}
 	now := t.Now()
-	text := fmt.Sprintf("fails since %s, last at node %s: %s", stamp(f.First), f.Node, reply(f.Reply))
+	text := fmt.Sprintf("failing since %s, most recently on node %s: %s", stamp(f.First), f.Node, reply(f.Reply))
 	if !f.Next.IsZero() {
-		text += "; next try " + stamp(f.Next)
+		text += "; next attempt " + stamp(f.Next)
 	}
 	plan := t.Retry.Plan(retry.Error{
 		Recipient: q.Facts.Rcpt, Sender: q.Facts.Sender, Kind: f.Kind, Reply: f.Reply, MX: !target.Named,
@@ -171,12 +171,12 @@ func (t *Tracer) bad(h route.Host, q *route.Request, target *route.Target) strin
 	case plan.Step < len(plan.Steps):
 		return text + "; retry rule " + named(plan.Rule) + ", step " + plan.Steps[plan.Step].String()
 	}
-	return text + "; retry rule " + named(plan.Rule) + ", past its last cut-off"
+	return text + "; retry rule " + named(plan.Rule) + ", past its last cutoff"
 }
 
 func named(rule string) string {
 	if rule == "" {
-		return "of the usual steps"
+		return "(default)"
 	}
 	return rule
 }
@@ -211,18 +211,18 @@ func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 	if !s.Suspended.IsZero() {
 		out.Rests = "until " + stamp(s.Suspended) + " after " + Failure(s.Why.Host, s.Why.Reply)
 	}
-	out.Limits = append(out.Limits, fmt.Sprintf("%d of %d connections of this node", s.Connections, s.Limit))
+	out.Limits = append(out.Limits, fmt.Sprintf("%d of %d connections in use on this node", s.Connections, s.Limit))
 	for i := range s.Used {
 		u := &s.Used[i]
-		text := allows(&u.Rule) + fmt.Sprintf("; %d connections here", u.Connections)
+		text := allows(&u.Rule) + fmt.Sprintf("; %d connections on this node", u.Connections)
 		switch {
 		case u.None:
-			text += ", this node has no part of the rates now"
+			text += ", this node currently has no share of the rate limits"
 		case u.Wait > 0:
-			text += ", the rates are used up for " + u.Wait.Truncate(time.Millisecond).String()
+			text += ", rate limit reached for the next " + u.Wait.Truncate(time.Millisecond).String()
 		}
 		if s.Shared {
-			text += fmt.Sprintf(", this node's part of the rates is %.0f %%", 100*s.Share)
+			text += fmt.Sprintf(", this node's share of the rate limits is %.0f%%", 100*s.Share)
 		}
 		out.Limits = append(out.Limits, text)
 	}
@@ -232,14 +232,14 @@ func (t *Tracer) limits(out *Trace, target route.Target, domain string) {
 func allows(r *limit.Rule) string {
 	words := r.Words()
 	for i := range r.Patterns {
-		words = append(words, "answers of "+r.Patterns[i].Match.String())
+		words = append(words, "replies matching "+r.Patterns[i].Match.String())
 	}
 	name := "rule " + r.Name
 	if r.Name == "" {
-		name = "learnt from answers"
+		name = "adaptive throttling"
 	}
 	if len(words) == 0 {
-		return name + " allows all"
+		return name + ": no limits"
 	}
 	return name + ": " + strings.Join(words, ", ")
 }
@@ -266,8 +266,8 @@ func leaves(w *egress.Way) (words []string) {
 		add(true, "login %s", w.Login.User)
 	}
 	for _, s := range w.Socks {
-		add(true, "by the SOCKS server %s", s.Server)
+		add(true, "via SOCKS server %s", s.Server)
 	}
-	add(w.Proxy.Server.IsValid(), "by the PROXY server %s", w.Proxy.Server)
+	add(w.Proxy.Server.IsValid(), "via PROXY server %s", w.Proxy.Server)
 	return words
 }

@@ -38,7 +38,7 @@ func (t *Trace) Lines() []string {
 		if h.TLS != nil && (i == 0 || t.Hosts[i-1].Name != h.Name || t.Hosts[i-1].Port != h.Port) {
 			verdict := "TLS is " + h.TLS.Needs
 			if h.TLS.Refused != "" {
-				verdict = "nothing may be sent: " + h.TLS.Refused
+				verdict = "delivery is blocked: " + h.TLS.Refused
 			}
 			add("        %s; %s", verdict, strings.Join(h.TLS.Why, "; "))
 		}
@@ -50,7 +50,7 @@ func (t *Trace) Lines() []string {
 		add("    %s", line)
 	}
 	for i := range t.Otherwise {
-		add("another way out:")
+		add("alternative upstream:")
 		for _, line := range t.Otherwise[i].Lines() {
 			add("    %s", line)
 		}
@@ -61,7 +61,7 @@ func (t *Trace) Lines() []string {
 // siteLines are what holds for the site.
 func (t *Trace) siteLines() (lines []string) {
 	for _, x := range []struct{ name, text string }{
-		{"leaves", strings.Join(t.Leaves, ", ")}, {"waits by", t.Order}, {"rests", t.Rests},
+		{"outbound:", strings.Join(t.Leaves, ", ")}, {"waiting:", t.Order}, {"backing off", t.Rests},
 	} {
 		if x.text != "" {
 			lines = append(lines, x.name+" "+x.text)

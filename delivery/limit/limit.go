@@ -56,9 +56,9 @@ func (r *Rule) Words() (words []string) {
 		n    int
 		text string
 	}{
-		{r.Connections, "connections"}, {r.PerNode, "connections of each node"}, {r.MessagesPerMinute, "messages a minute"},
-		{r.MessagesPerHour, "messages an hour"}, {r.RecipientsPerMinute, "recipients a minute"},
-		{r.MessagesPerConnection, "messages a connection"}, {r.RecipientsPerMessage, "recipients a message"},
+		{r.Connections, "connections"}, {r.PerNode, "connections per node"}, {r.MessagesPerMinute, "messages per minute"},
+		{r.MessagesPerHour, "messages per hour"}, {r.RecipientsPerMinute, "recipients per minute"},
+		{r.MessagesPerConnection, "messages per connection"}, {r.RecipientsPerMessage, "recipients per message"},
 	} {
 		if x.n > 0 {
 			words = append(words, fmt.Sprintf("%d %s", x.n, x.text))

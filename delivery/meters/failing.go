@@ -28,9 +28,9 @@ const mostFailing = 10
 // most waits, and of these the ones that have failed for longest.
 func ObserveFailing(m metric.Meter, failing func() []Failing) error {
 	since, err1 := m.Float64ObservableGauge("quorumta_delivery_site_failing", metric.WithUnit("s"),
-		metric.WithDescription("For how long a site has failed; the ten worst that this node knows; by site, named"))
+		metric.WithDescription("How long a site has been failing, for the ten worst sites known to this node; by site, named"))
 	waiting, err2 := m.Int64ObservableGauge("quorumta_delivery_site_waiting",
-		metric.WithDescription("Messages that wait for a site that fails; the ten worst that this node knows; by site, named"))
+		metric.WithDescription("Messages waiting for a failing site, for the ten worst sites known to this node; by site, named"))
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}

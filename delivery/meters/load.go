@@ -23,13 +23,13 @@ func Observe(m metric.Meter, load func() Load) error {
 		name, text string
 		value      func(Load) int
 	}{
-		{"quorumta_delivery_jobs", "Messages that the node has taken up for delivery", func(l Load) int { return l.Jobs }},
-		{"quorumta_delivery_waiting", "Messages that wait for a connection", func(l Load) int { return l.Waiting }},
-		{"quorumta_delivery_connections", "Connections open or being opened", func(l Load) int { return l.Connections }},
-		{"quorumta_delivery_offices_paused", "Shards led here whose mail may not be delivered",
+		{"quorumta_delivery_jobs", "Messages in this node's active queue", func(l Load) int { return l.Jobs }},
+		{"quorumta_delivery_waiting", "Messages waiting for an outbound connection", func(l Load) int { return l.Waiting }},
+		{"quorumta_delivery_connections", "Outbound connections that are open or being opened", func(l Load) int { return l.Connections }},
+		{"quorumta_delivery_offices_paused", "Shards led by this node whose delivery is paused",
 			func(l Load) int { return l.Paused }},
-		{"quorumta_delivery_failures_known", "Hosts and addresses known to fail, at any node", func(l Load) int { return l.Failures }},
-		{"quorumta_delivery_sites_suspended", "Sites that refuse and rest", func(l Load) int { return l.Suspended }},
+		{"quorumta_delivery_failures_known", "Hosts and addresses known to be failing, cluster-wide", func(l Load) int { return l.Failures }},
+		{"quorumta_delivery_sites_suspended", "Sites in backoff after a failure", func(l Load) int { return l.Suspended }},
 	}
 	for _, g := range gauges {
 		_, err := m.Int64ObservableGauge(g.name, metric.WithDescription(g.text),

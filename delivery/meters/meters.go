@@ -57,25 +57,25 @@ func New(m metric.Meter, outcomes []string) (*Meters, error) {
 	x := Meters{outcomes: outcomes, settled: map[By]metric.MeasurementOption{}}
 	var errs [8]error
 	x.Recipients, errs[0] = m.Int64Counter("quorumta_delivery_recipients",
-		metric.WithDescription("Recipients by outcome of an attempt; by outcome, transport"))
+		metric.WithDescription("Recipient outcomes of delivery attempts; by outcome, transport"))
 	x.Doubts, errs[1] = m.Int64Counter("quorumta_delivery_doubts",
-		metric.WithDescription("Recipients whose final dot was never answered"))
+		metric.WithDescription("Recipients in doubt because the end of DATA got no reply"))
 	x.Connections, errs[2] = m.Int64Counter("quorumta_delivery_connects",
-		metric.WithDescription("Connections to next hosts; by ok"))
+		metric.WithDescription("Outbound connection attempts; by ok"))
 	x.Duration, errs[3] = m.Float64Histogram("quorumta_delivery_attempt_duration", metric.WithUnit("s"),
-		metric.WithDescription("Histogram: how long attempts take"))
+		metric.WithDescription("Histogram: duration of delivery attempts"))
 	x.Delay, errs[4] = m.Float64Histogram("quorumta_delivery_delay", metric.WithUnit("s"),
 		metric.WithExplicitBucketBoundaries(delays...),
-		metric.WithDescription("Histogram, from acceptance to delivery, up to 7 days"))
+		metric.WithDescription("Histogram: time from acceptance to delivery, up to 7 days"))
 	x.Signatures, errs[5] = m.Int64Counter("quorumta_delivery_signatures",
-		metric.WithDescription("DKIM signatures, at each attempt"))
+		metric.WithDescription("DKIM signatures created, counted at each delivery attempt"))
 	x.Lessons, errs[6] = m.Int64Counter("quorumta_delivery_lessons",
-		metric.WithDescription("What the replies of sites have had done"))
+		metric.WithDescription("Adaptive throttling actions triggered by remote replies"))
 	x.Refusals, errs[7] = m.Int64Counter("quorumta_delivery_refusals",
-		metric.WithDescription("Recipients that a host has refused, for now or for good; by provider, means"))
+		metric.WithDescription("Recipients deferred or rejected by a remote host; by provider, means"))
 	var err error
 	x.JournalRefused, err = m.Int64Counter("quorumta_delivery_journal_refused",
-		metric.WithDescription("Attempts at which a journal report would have failed; it stays in the queue"))
+		metric.WithDescription("Journal report deliveries that failed; the report stays in the queue"))
 	err = errors.Join(append(errs[:], err)...)
 	if err == nil {
 		x.begin()

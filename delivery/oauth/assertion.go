@@ -50,7 +50,7 @@ func readKey(c Client) (*key, error) {
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
 		if json.Unmarshal(text, &account) != nil || account.Key == "" {
-			return nil, fmt.Errorf("key_file: %s is not the key of a service account: download one as JSON, under Keys", c.KeyFile)
+			return nil, fmt.Errorf("key_file: %s is not a service account key; download a JSON key from the account's Keys page", c.KeyFile)
 		}
 		text = []byte(account.Key)
 	}
@@ -73,7 +73,7 @@ func readKey(c Client) (*key, error) {
 	}
 	switch {
 	case c.Provider != "" && algorithm != jose.RS256:
-		return nil, fmt.Errorf("key_file: %s is no RSA key, and %s takes no other", c.KeyFile, c.Provider)
+		return nil, fmt.Errorf("key_file: %s is not an RSA key, which %s requires", c.KeyFile, c.Provider)
 	case c.Provider == Microsoft:
 		algorithm = jose.PS256 // https://learn.microsoft.com/entra/identity-platform/certificate-credentials
 	}
@@ -103,7 +103,7 @@ func parseKey(text []byte) (crypto.PrivateKey, jose.SignatureAlgorithm, error) {
 			return private, jose.ES256, nil
 		}
 	}
-	return nil, "", errors.New("has no private key that can be used: RSA or P-256, in PEM, without a password")
+	return nil, "", errors.New("contains no usable private key; expected an unencrypted RSA or P-256 key in PEM format")
 }
 
 // CertificateEnd is when the certificate of the client expires; the zero time where it has none.

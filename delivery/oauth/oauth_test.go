@@ -167,18 +167,18 @@ func TestWrongResponses(t *testing.T) {
 		after   time.Duration
 		refresh string
 	}{
-		"refusal":     {fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`), want: "replies 401 invalid_client AADSTS7000222: … and … are expired"},
+		"refusal":     {fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`), want: "replied 401 invalid_client AADSTS7000222: … and … are expired"},
 		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replies 400 üü"},
 		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replies 429", after: 90 * time.Second},
 		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replies 503", after: mostRetryAfter},
 		"redirect":    {fault: reply(307, "", "Location", "https://else.example/"), want: "replies 307"},
-		"a page":      {fault: reply(200, "<html>s3cret</html>"), want: "has no token"},
-		"empty":       {fault: reply(200, "{}"), want: "has no token"},
-		"endless":     {fault: reply(200, `{"access_token":"`+strings.Repeat("x", 2<<20)+`"}`), want: "has no token"},
-		"line break":  {fault: reply(200, `{"access_token":"a\r\nb","refresh_token":"next"}`), want: "characters that no token has", refresh: "next"},
+		"a page":      {fault: reply(200, "<html>s3cret</html>"), want: "contains no token"},
+		"empty":       {fault: reply(200, "{}"), want: "contains no token"},
+		"endless":     {fault: reply(200, `{"access_token":"`+strings.Repeat("x", 2<<20)+`"}`), want: "contains no token"},
+		"line break":  {fault: reply(200, `{"access_token":"a\r\nb","refresh_token":"next"}`), want: "invalid characters", refresh: "next"},
 		"not bearer":  {fault: reply(200, `{"access_token":"a","token_type":"DPoP"}`), want: "no bearer token"},
-		"expired":     {fault: reply(200, `{"access_token":"a","expires_in":-5}`), want: "has expired"},
-		"silent":      {fault: func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, want: "does not reply within 30s"},
+		"expired":     {fault: reply(200, `{"access_token":"a","expires_in":-5}`), want: "expired token"},
+		"silent":      {fault: func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, want: "did not reply within 30s"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &oauthtest.Server{}
@@ -218,10 +218,10 @@ func TestServerIsVerified(t *testing.T) {
 func TestWrongKeys(t *testing.T) {
 	curve := inPEM("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader)))))
 	for content, want := range map[string]string{
-		`{"installed": {"client_secret": "s3cret"}}`: "not the key of a service account",
-		`{"private_key": "s3cret`:                    "not the key of a service account",
-		"s3cret":                                     "has no private key",
-		curve:                                        "no RSA key",
+		`{"installed": {"client_secret": "s3cret"}}`: "not a service account key",
+		`{"private_key": "s3cret`:                    "not a service account key",
+		"s3cret":                                     "no usable private key",
+		curve:                                        "not an RSA key",
 	} {
 		_, err := Client{Provider: Google, Grant: JWTBearer, KeyFile: file(t, content)}.Load()
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {

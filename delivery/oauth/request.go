@@ -78,11 +78,11 @@ func (c *Credentials) Request(ctx context.Context, refresh string, now time.Time
 	}
 	switch {
 	case !wellFormed(got.AccessToken):
-		return out, &Error{text: "the token server sends a token that is too long, or has characters that no token has"}
+		return out, &Error{text: "the token server returned a token that is too long or contains invalid characters"}
 	case !strings.EqualFold(got.Type(), "Bearer"):
-		return out, &Error{text: "the token server sends no bearer token"}
+		return out, &Error{text: "the token server returned no bearer token"}
 	case life <= time.Since(began):
-		return out, &Error{text: "the token server sends a token that has expired"}
+		return out, &Error{text: "the token server returned an expired token"}
 	}
 	out.Access, out.Life = got.AccessToken, life
 	return out, nil
@@ -133,16 +133,16 @@ func failure(err error, secrets ...string) *Error {
 	e := &Error{}
 	switch {
 	case errors.As(err, &refusal):
-		e.text = fmt.Sprintf("the token server replies %d %s %s", refusal.Response.StatusCode, refusal.ErrorCode, refusal.ErrorDescription)
+		e.text = fmt.Sprintf("the token server replied %d %s %s", refusal.Response.StatusCode, refusal.ErrorCode, refusal.ErrorDescription)
 		if seconds, err := strconv.ParseUint(refusal.Response.Header.Get("Retry-After"), 10, 31); err == nil {
 			e.RetryAfter = min(time.Duration(seconds)*time.Second, mostRetryAfter)
 		}
 	case errors.Is(err, context.DeadlineExceeded):
-		e.text = "the token server does not reply within " + Timeout.String()
+		e.text = "the token server did not reply within " + Timeout.String()
 	case errors.As(err, &network):
 		e.text = "the token server cannot be reached: " + network.Err.Error()
 	default:
-		e.text = "the token server's response has no token: is the URL that of its token endpoint?"
+		e.text = "the token server's response contains no token; check that the URL is its token endpoint"
 	}
 	for _, secret := range secrets {
 		if secret != "" {

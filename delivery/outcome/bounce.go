@@ -12,7 +12,7 @@ import (
 // Bounce are the reports that all open recipients of a message get nothing, by an
 // operator's will: one to each who is to be told, for so many recipients at most.
 func (r Rules) Bounce(a *Attempt, why string, most int, now time.Time) ([]*event.Accepted, error) {
-	text := "it was returned by the postmaster"
+	text := "the postmaster returned the message"
 	if why != "" {
 		text += ": " + why
 	}

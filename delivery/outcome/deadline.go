@@ -54,7 +54,7 @@ func Overdue(m *state.Message, recipients []uint32) []Verdict {
 		r := &m.Recipients[n]
 		v := Verdict{Recipient: n, What: Failed, Kind: r.Error, Reply: r.Reply, Expired: true, Overdue: true}
 		if v.Kind == event.ErrorNone {
-			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Text: "it has not been tried"}
+			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Text: "no delivery was attempted"}
 		}
 		verdicts[i] = v
 	}

@@ -31,7 +31,7 @@ func (s *settlement) frozen(verdicts []Verdict) Facts {
 		if g.Reply.Code != 0 {
 			reply = g.Reply.String()
 		}
-		o.Hold = "it fails, and has no sender to be told: " + reply
+		o.Hold = "undeliverable, with no sender to notify: " + reply
 	}
 	return o
 }
@@ -46,7 +46,7 @@ func Late(m *state.Message) []Verdict {
 		}
 		v := Verdict{Recipient: uint32(i), What: Failed, Kind: r.Error, Reply: r.Reply}
 		if v.Kind == event.ErrorNone {
-			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Enhanced: "5.4.7", Text: "it was held for too long"}
+			v.Kind, v.Reply = event.ErrorInternal, mail.Reply{Enhanced: "5.4.7", Text: "the message was held for too long"}
 		}
 		verdicts = append(verdicts, v)
 	}

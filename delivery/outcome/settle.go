@@ -137,7 +137,7 @@ func (s *settlement) back(list []dsn.Status) Facts {
 	if s.claim == 0 {
 		return Facts{}
 	}
-	e := &event.Returned{Number: s.claim, Due: s.now.Add(RestAfterFault), Why: "no report could be made"}
+	e := &event.Returned{Number: s.claim, Due: s.now.Add(RestAfterFault), Why: "failed to build the DSN"}
 	for _, status := range list {
 		e.Recipients = append(e.Recipients, uint32(status.N))
 	}

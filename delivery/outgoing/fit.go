@@ -25,9 +25,9 @@ func (l *Letter) Fit(sevenBit bool, how egress.Convert) error {
 	case err != nil:
 		return err
 	case long && how.LongLines == egress.LinesRefuse && survey.LongLines:
-		return unsendable("5.6.0", fmt.Sprintf("the message has lines of more than %d octets", convert.MaxLine))
+		return unsendable("5.6.0", fmt.Sprintf("the message has lines longer than %d bytes", convert.MaxLine))
 	case eight && how.EightBit == egress.EightBitRefuse && survey.EightBit:
-		return unsendable("5.6.3", "the message has 8-bit content, which the server does not take")
+		return unsendable("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
 	plan, err := survey.Plan(convert.Want{SevenBit: eight, Header: eight && !l.UTF8, Lines: how.LongLines == egress.LinesRepair})
 	if err != nil {
@@ -58,7 +58,7 @@ func unfit(how egress.Convert, err error) error {
 	if how.EightBit == egress.EightBitTry {
 		return nil
 	}
-	return unsendable("5.6.3", "the message would have to be converted for the server: "+err.Error())
+	return unsendable("5.6.3", "the message cannot be converted to a format that the server accepts: "+err.Error())
 }
 
 func unsendable(enhanced, text string) error {

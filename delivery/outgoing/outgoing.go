@@ -103,7 +103,7 @@ func (r *Refusal) Unwrap() error { return r.Err }
 // unusable is a fault of the configuration, or of what it names: the message
 // waits until somebody has mended it.
 func unusable(err error) error {
-	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "the message cannot be prepared for delivery now"}, err}
+	return &Refusal{mail.Reply{Code: 451, Enhanced: "4.3.5", Text: "temporary failure preparing the message for delivery"}, err}
 }
 
 // maxHeader is the longest header that is looked at.
@@ -111,7 +111,7 @@ const maxHeader = 1 << 20
 
 // tooLong is for a header beyond that.
 func tooLong(err error) error {
-	return &Refusal{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the header of the message is too long to be signed or changed"}, err}
+	return &Refusal{mail.Reply{Code: 554, Enhanced: "5.6.0", Text: "the message header is too long to sign or modify"}, err}
 }
 
 // Prepare makes the form of a letter. The error may be a *Refusal; all others

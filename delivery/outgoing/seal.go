@@ -109,7 +109,7 @@ func (s *seal) fields(ctx context.Context, h header.Header, sums map[canon.Form]
 	}
 	found, why, err := s.chain.Verify(ctx, s.arrived, body, s.Lookup, d.Now)
 	if err != nil {
-		return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "a key of the message's ARC chain cannot be looked up now"}, err}
+		return nil, &Refusal{mail.Reply{Code: 451, Enhanced: "4.4.3", Text: "temporary failure looking up a key of the message's ARC chain"}, err}
 	}
 	// It goes on the chain that goes out, of which fields may have been taken out.
 	out := arc.Read(h)

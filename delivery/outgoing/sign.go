@@ -126,11 +126,11 @@ func (s *Signer) choice(f *policy.Facts) (chosen, bool, error) {
 // out of its folder by way of "..".
 func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 	if path == "" {
-		return nil, fmt.Errorf("the key has no name: %w", fs.ErrNotExist)
+		return nil, fmt.Errorf("the key file name is empty: %w", fs.ErrNotExist)
 	}
 	for part := range strings.SplitSeq(path, "/") {
 		if part == ".." {
-			return nil, fmt.Errorf("the key %q has .. in its path", path)
+			return nil, fmt.Errorf("the key path %q must not contain a .. element", path)
 		}
 	}
 	if !filepath.IsAbs(path) {

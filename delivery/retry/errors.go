@@ -102,7 +102,7 @@ func ParsePattern(s string) (Pattern, error) {
 		}
 		return Pattern{name: s, kinds: []event.ErrorKind{event.ErrorQuota}, unread: unread}, nil
 	}
-	return Pattern{}, fmt.Errorf("retry error %q is not known: %s are", s, strings.Join(PatternNames(), ", "))
+	return Pattern{}, fmt.Errorf("unknown retry error %q; expected one of %s", s, strings.Join(PatternNames(), ", "))
 }
 
 // PatternNames are the names that patterns may have.

@@ -55,5 +55,5 @@ func (rule *Rule) otherErrors() string {
 	for _, p := range rule.Errors {
 		names = append(names, p.name)
 	}
-	return "errors: it is for " + strings.Join(names, ", ")
+	return "errors: the rule applies only to " + strings.Join(names, ", ")
 }

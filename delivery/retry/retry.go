@@ -80,7 +80,7 @@ func New(rules []Rule, o Options) (*Rules, error) {
 				faults = append(faults, fmt.Errorf("retry rule %s: %w", rule.Name, err))
 			}
 			if step.Cutoff <= cutoff {
-				faults = append(faults, fmt.Errorf("retry rule %s: step %q: cut-offs count from the first failure, one after %s is expected",
+				faults = append(faults, fmt.Errorf("retry rule %s: step %q: the cutoff must be later than %s, because cutoffs count from the first failure",
 					rule.Name, step, formatDuration(cutoff)))
 			}
 			cutoff = step.Cutoff

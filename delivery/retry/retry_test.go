@@ -236,15 +236,15 @@ func TestParseStep(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                `"F cutoff interval"`,
 		"X 1h 1m":         `"F cutoff interval"`,
-		"F 1h":            "2 values are expected after F, as in F 2h 15m",
-		"F 1h 15m 2":      "2 values are expected after F",
-		"G 1h 15m":        "3 values are expected after G, as in G 16h 1h 1.5",
-		"F 1h 15":         `"15" is no time`,
-		"F 1.5h 15m":      `"1.5h" is no time`,
-		"F 0s 15m":        "a cut-off after the first failure",
+		"F 1h":            "expected 2 values after F, as in F 2h 15m",
+		"F 1h 15m 2":      "expected 2 values after F",
+		"G 1h 15m":        "expected 3 values after G, as in G 16h 1h 1.5",
+		"F 1h 15":         `invalid duration "15"`,
+		"F 1.5h 15m":      `invalid duration "1.5h"`,
+		"F 0s 15m":        "cutoff must be greater than zero",
 		"F 1h 0s":         "too short",
-		"G 1h 1m 0.5":     "factor 0.5 is not from 1 to 100",
-		"G 1h 1m x":       "a number is expected",
+		"G 1h 1m 0.5":     "factor 0.5 must be between 1 and 100",
+		"G 1h 1m x":       "expected a number",
 		"G 1h 1m NaN":     "factor NaN",
 		"F 99999999w 1d":  "longer than ten years",
 		"F 520w520w 1d":   "longer than ten years",
@@ -261,7 +261,7 @@ func TestNewRefuses(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	_, err := New([]Rule{{Name: "r", Steps: steps(t, "F 2h 1m", "F 1h 1m")}}, Options{})
-	if err == nil || !strings.Contains(err.Error(), `step "F 1h 1m": cut-offs count from the first failure, one after 2h is expected`) {
+	if err == nil || !strings.Contains(err.Error(), `step "F 1h 1m": the cutoff must be later than 2h`) {
 		t.Errorf("got %v", err)
 	}
 }

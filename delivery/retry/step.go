@@ -27,22 +27,22 @@ func ParseStep(s string) (Step, error) {
 	fields := strings.Fields(strings.ReplaceAll(s, ",", " "))
 	form := map[string]int{"F": 3, "G": 4, "H": 4}
 	if len(fields) == 0 || form[fields[0]] == 0 {
-		return Step{}, fmt.Errorf(`retry step %q: "F cutoff interval", "G cutoff interval factor" or "H cutoff interval factor" is expected`, s)
+		return Step{}, fmt.Errorf(`retry step %q: expected "F cutoff interval", "G cutoff interval factor" or "H cutoff interval factor"`, s)
 	}
 	if len(fields) != form[fields[0]] {
-		return Step{}, fmt.Errorf("retry step %q: %d values are expected after %s, as in %s", s, form[fields[0]]-1, fields[0], example[fields[0]])
+		return Step{}, fmt.Errorf("retry step %q: expected %d values after %s, as in %s", s, form[fields[0]]-1, fields[0], example[fields[0]])
 	}
 	step := Step{Letter: fields[0][0], Factor: 1}
 	var err error
 	if step.Cutoff, err = parseDuration(fields[1]); err != nil {
-		return Step{}, fmt.Errorf("retry step %q: cut-off: %w", s, err)
+		return Step{}, fmt.Errorf("retry step %q: cutoff: %w", s, err)
 	}
 	if step.Interval, err = parseDuration(fields[2]); err != nil {
 		return Step{}, fmt.Errorf("retry step %q: interval: %w", s, err)
 	}
 	if step.Letter != 'F' {
 		if step.Factor, err = strconv.ParseFloat(fields[3], 64); err != nil {
-			return Step{}, fmt.Errorf("retry step %q: factor: a number is expected, as 1.5", s)
+			return Step{}, fmt.Errorf("retry step %q: factor: expected a number, such as 1.5", s)
 		}
 	}
 	if err := step.check(); err != nil {
@@ -56,13 +56,13 @@ var example = map[string]string{"F": "F 2h 15m", "G": "G 16h 1h 1.5", "H": "H 16
 func (s Step) check() error {
 	switch {
 	case s.Letter != 'F' && s.Letter != 'G' && s.Letter != 'H':
-		return fmt.Errorf("letter %q is none of F, G, H", s.Letter)
+		return fmt.Errorf("invalid step type %q; expected F, G or H", s.Letter)
 	case s.Interval < time.Second:
-		return fmt.Errorf("an interval of %v is too short: a second at least", s.Interval)
+		return fmt.Errorf("interval %v is too short; the minimum is 1s", s.Interval)
 	case s.Cutoff <= 0:
-		return fmt.Errorf("a cut-off after the first failure is expected")
+		return fmt.Errorf("the cutoff must be greater than zero")
 	case !(s.Factor >= 1 && s.Factor <= 100):
-		return fmt.Errorf("factor %v is not from 1 to 100", s.Factor)
+		return fmt.Errorf("factor %v must be between 1 and 100", s.Factor)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func parseDuration(s string) (time.Duration, error) {
 			digits++
 		}
 		if digits == 0 || digits == len(rest) || units[rest[digits]] == 0 {
-			return 0, fmt.Errorf("%q is no time: 15m, 4h, 1d12h are", s)
+			return 0, fmt.Errorf("invalid duration %q; examples are 15m, 4h and 1d12h", s)
 		}
 		n, err := strconv.ParseInt(rest[:digits], 10, 32)
 		unit := units[rest[digits]]

@@ -25,16 +25,16 @@ type Affix struct {
 func (a *Affix) check() error {
 	for _, p := range a.Prefixes {
 		if text := strings.TrimPrefix(p, "*"); text == "" || strings.Contains(text, "*") {
-			return fmt.Errorf("prefix %q: a text is expected, with or without a * before it", p)
+			return fmt.Errorf("prefix %q: expected a string with an optional leading *", p)
 		}
 	}
 	for _, s := range a.Suffixes {
 		if text := strings.TrimSuffix(s, "*"); text == "" || strings.Contains(text, "*") {
-			return fmt.Errorf("suffix %q: a text is expected, with or without a * after it", s)
+			return fmt.Errorf("suffix %q: expected a string with an optional trailing *", s)
 		}
 	}
 	if a.PrefixOptional && len(a.Prefixes) == 0 || a.SuffixOptional && len(a.Suffixes) == 0 {
-		return errors.New("what is optional is missing")
+		return errors.New("a prefix or suffix is marked optional, but none is configured")
 	}
 	return nil
 }

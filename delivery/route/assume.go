@@ -45,7 +45,7 @@ func (r *router) describe() string {
 		return strings.Join(ways, ", or ")
 	}
 	if r.MX {
-		ways = append(ways, strings.TrimSuffix(fmt.Sprint("their MX at port ", r.Port), " at port 25"))
+		ways = append(ways, strings.TrimSuffix(fmt.Sprint("their MX on port ", r.Port), " on port 25"))
 	}
 	for _, group := range slices.Concat(r.groups, r.fallback) {
 		names := make([]string, len(group))

@@ -35,7 +35,7 @@ func TestNobodyFailsWhileFilesChange(t *testing.T) {
 	expect := func(when, want string) {
 		t.Helper()
 		d := table.Route(t.Context(), Request{Facts: facts("new@corp.example")})
-		if got := describe(d); got != want || d.Kind == Defer && !strings.Contains(d.Reply.Text, "changing") {
+		if got := describe(d); got != want || d.Kind == Defer && !strings.Contains(d.Reply.Text, "being updated") {
 			t.Errorf("%s: got %s %s, want %s", when, got, d.Reply.Text, want)
 		}
 	}

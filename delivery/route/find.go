@@ -80,7 +80,7 @@ func (f *Find) check() error {
 		switch a {
 		case "", ActFail, ActDefer, ActPass, ActDecline:
 		default:
-			return fmt.Errorf("%q is none of fail, defer, pass, decline", a)
+			return fmt.Errorf("invalid value %q; expected fail, defer, pass or decline", a)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func TestFind(t *testing.T) {
 		{"we are the best", "x@loop.example", mx(Find{Self: ActPass}), "last fail 556 5.1.10"},
 		{"we are the best, and wait", "x@loop.example", mx(Find{Self: ActDefer}), "r defer 451 4.4.6"},
 		{"secondary", "x@backup.example", mx(Find{Secondary: true}), "r 0:b.two.example=192.0.2.2:25"},
-		{"no secondary", "x@two.example", mx(Find{Secondary: true}), "next fail 556 5.1.10"},
+		{"not a secondary", "x@two.example", mx(Find{Secondary: true}), "next fail 556 5.1.10"},
 		{"primary is no secondary", "x@loop.example", mx(Find{Secondary: true}), "next fail 556 5.1.10"},
 		{"SRV", "x@srv.example", mx(Find{SRV: "smtp"}), "r 0:b.two.example=192.0.2.2:2525 0:c.two.example=192.0.2.3:2526 1:bare.example=192.0.2.4:25"},
 		{"SRV of none", "x@nosrv.example", mx(Find{SRV: "smtp"}), "r fail 556 5.1.10"},
@@ -118,13 +118,13 @@ func TestWeights(t *testing.T) {
 
 func TestFindRefuses(t *testing.T) {
 	for want, r := range map[string]Router{
-		"none of fail":       {Name: "r", MX: true, Find: Find{Self: "send"}},
-		"an address has no":  {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
-		"is no later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
-		"there is no router": {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},
-		"what is optional":   {Name: "r", MX: true, Affix: Affix{SuffixOptional: true}},
-		"suffix":             {Name: "r", MX: true, Affix: Affix{Suffixes: []string{"*+*"}}},
-		"prefix":             {Name: "r", MX: true, Affix: Affix{Prefixes: []string{"*"}}},
+		"expected fail":                  {Name: "r", MX: true, Find: Find{Self: "send"}},
+		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
+		"not the name of a later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
+		"unknown router":                 {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},
+		"marked optional":                {Name: "r", MX: true, Affix: Affix{SuffixOptional: true}},
+		"suffix":                         {Name: "r", MX: true, Affix: Affix{Suffixes: []string{"*+*"}}},
+		"prefix":                         {Name: "r", MX: true, Affix: Affix{Prefixes: []string{"*"}}},
 	} {
 		if _, err := New(Options{Resolver: world(), Routers: []Router{r}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v; want %s", r, err, want)

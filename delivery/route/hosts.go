@@ -47,7 +47,7 @@ func (e endpoint) String() string {
 
 func parseGroup(group []string, port uint16) ([]endpoint, error) {
 	if len(group) == 0 {
-		return nil, errors.New("a group without hosts")
+		return nil, errors.New("a host group is empty")
 	}
 	var endpoints []endpoint
 	for _, text := range group {
@@ -66,7 +66,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if len(text) > 3 && strings.EqualFold(text[len(text)-3:], "/mx") {
 		e, err := parseEndpoint(text[:len(text)-3], port)
 		if _, wrong := netip.ParseAddr(e.name); err == nil && wrong == nil {
-			err = fmt.Errorf("host %q: an address has no MX", text)
+			err = fmt.Errorf("host %q: an IP address cannot be used for an MX lookup", text)
 		}
 		e.mx = true
 		return e, err
@@ -76,11 +76,11 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	case strings.HasPrefix(text, "["):
 		end := strings.IndexByte(text, ']')
 		if end < 0 {
-			return endpoint{}, fmt.Errorf("host %q: a closing bracket is missing", text)
+			return endpoint{}, fmt.Errorf("host %q: missing closing bracket", text)
 		}
 		name, digits = text[1:end], text[end+1:]
 		if _, err := netip.ParseAddr(name); err != nil {
-			return endpoint{}, fmt.Errorf("host %q: an address is expected in brackets", text)
+			return endpoint{}, fmt.Errorf("host %q: expected an IP address in brackets", text)
 		}
 	case strings.Count(text, ":") == 1:
 		colon := strings.IndexByte(text, ':')
@@ -89,7 +89,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	if digits != "" {
 		n, err := strconv.ParseUint(strings.TrimPrefix(digits, ":"), 10, 16)
 		if err != nil || n == 0 || digits[0] != ':' {
-			return endpoint{}, fmt.Errorf("host %q: a port from 1 to 65535 is expected after the colon", text)
+			return endpoint{}, fmt.Errorf("host %q: expected a port from 1 to 65535 after the colon", text)
 		}
 		port = uint16(n)
 	}
@@ -99,7 +99,7 @@ func parseEndpoint(text string, port uint16) (endpoint, error) {
 	named := !strings.HasSuffix(name, ".")
 	name = canonical(name)
 	if strings.ContainsAny(name, " \t/@:,[]%") || strings.Contains("."+name+".", "..") || !utf8.ValidString(name) {
-		return endpoint{}, fmt.Errorf("host %q: name, name:port or [address]:port is expected", text)
+		return endpoint{}, fmt.Errorf("host %q: expected name, name:port or [address]:port", text)
 	}
 	return endpoint{name: name, port: port, named: named}, nil
 }
@@ -139,11 +139,11 @@ func (t *Table) byHosts(ctx context.Context, r *router) Decision {
 	case errors.Is(err, dns.ErrTemporary):
 		return r.Find.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
-		return r.Find.Self.instead(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"): mend its configuration"))
+		return r.Find.Self.instead(deferred(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case ignored:
-		return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" have addresses that it ignores: mend its configuration"))
+		return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	}
-	return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists: mend its configuration"))
+	return r.Find.NotFound.instead(deferred(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }
 
 // exchangers puts the mail exchangers of names in their place. The error says

@@ -24,7 +24,7 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 		return d
 	}
 	back := failed(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
-	second := declined(r.Name, "this relay is no secondary MX of "+domain)
+	second := declined(r.Name, "this relay is not a secondary MX for "+domain)
 	switch {
 	case len(found.groups) == 0 && f.Secondary:
 		return second
@@ -54,9 +54,9 @@ func (t *Table) byMX(ctx context.Context, r *router, domain string) Decision {
 		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
 		return f.Self.instead(back)
 	case known > 0:
-		return f.NotFound.instead(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reached from here"))
+		return f.NotFound.instead(failed(r.Name, 550, "5.4.4", "the mail hosts of "+domain+" have no address that is reachable from this relay"))
 	case found.implicit:
-		return f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has neither MX nor address"))
+		return f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" has no MX or address record"))
 	}
 	return f.missing(domain, failed(r.Name, 550, "5.4.4", "the MX hosts of "+domain+" have no address"))
 }
@@ -98,7 +98,7 @@ func (t *Table) mailHosts(ctx context.Context, r *router, domain string) (*mailH
 		list = []dns.MX{{Host: canonical(domain)}}
 	case errors.Is(err, dns.ErrNullMX):
 		// RFC 7505, section 4.
-		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" takes no mail (null MX)")
+		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (null MX)")
 	case errors.Is(err, dns.ErrNotFound):
 		return nil, f.missing(domain, failed(r.Name, 550, "5.1.2", "domain "+domain+" does not exist"))
 	default:
@@ -122,7 +122,7 @@ func (t *Table) services(ctx context.Context, r *router, domain string) (*mailHo
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
 	case errors.Is(err, dns.ErrNoService):
-		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not have this service (SRV)")
+		return nil, failed(r.Name, 556, "5.1.10", "domain "+domain+" does not offer this service (SRV)")
 	case err != nil:
 		return nil, r.Find.Timeout.instead(deferred(r.Name, "4.4.3", dns.Reason(err)+" for the SRV of "+domain))
 	}
@@ -154,7 +154,7 @@ func (t *Table) byLiteral(r *router, domain string) Decision {
 		return r.Find.Self.instead(failed(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
 	if hosts, _ = r.Find.usable(hosts); len(hosts) == 0 {
-		return r.Find.NotFound.instead(failed(r.Name, 550, "5.4.4", "the address literal is none that is reached from here"))
+		return r.Find.NotFound.instead(failed(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}
 	target.Hosts = hosts
 	return Decision{Kind: Deliver, Router: r.Name, Target: target}

@@ -54,7 +54,7 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	case d.Kind == Defer:
 		return fmt.Errorf("<%s>: %s", q.Facts.Rcpt, d.Reply)
 	case len(p.followed) > maxPreviewed:
-		return fmt.Errorf("<%s>: more than %d addresses come in the place of one", q.Facts.Rcpt, maxPreviewed)
+		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewed)
 	case d.Kind != Expand || len(d.Into) == 0:
 		p.list(q.Facts.Rcpt)
 		return nil

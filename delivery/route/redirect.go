@@ -58,14 +58,14 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		return deferred(r.Name, enhanced, "router "+r.Name+": "+err.Error())
 	}
 	if !ok {
-		return declined(r.Name, "nothing is said of this address")
+		return declined(r.Name, "no entry for this address")
 	}
 	items, err := aliases.Parse(list)
 	if err == nil {
 		items, err = w.files.Include(items)
 	}
 	if errors.Is(err, policy.ErrPath) {
-		return failed(r.Name, 553, "5.1.3", "the address cannot be that of a file here")
+		return failed(r.Name, 553, "5.1.3", "the address cannot be used in a file name")
 	}
 	if err != nil {
 		return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": "+err.Error())
@@ -75,7 +75,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Facts) Decisio
 		case aliases.Fail:
 			return Decision{Kind: Fail, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "no such address"})}
 		case aliases.Defer:
-			return Decision{Kind: Defer, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "not now"})}
+			return Decision{Kind: Defer, Router: r.Name, Reply: parseReply(text, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "delivery to this address is temporarily deferred"})}
 		case aliases.Unknown:
 			return declined(r.Name, where+": :unknown:")
 		}
@@ -161,7 +161,7 @@ func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where st
 			}
 			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: item.Text})
 		default:
-			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": an item stands alone that stands among others")
+			return deferred(r.Name, "4.3.5", "router "+r.Name+", "+where+": :fail:, :defer: and :unknown: cannot be combined with other targets")
 		}
 	}
 	if d.Reply.Text = where; len(by) > 0 {
@@ -170,7 +170,7 @@ func (w *walk) expand(r *router, f *policy.Facts, items []aliases.Item, where st
 	}
 	switch {
 	case len(d.Into) == 0 && (!dropped || r.Redirect.Unseen):
-		return declined(r.Name, where+" names nobody")
+		return declined(r.Name, where+" lists no recipients")
 	case r.Redirect.Unseen:
 		d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Self: true})
 	}
@@ -223,7 +223,7 @@ func (w *walk) item() Decision {
 			}
 		}
 	}
-	return deferred("", "4.3.5", "no router allows "+w.Item+" any more: mend the configuration, or remove the message")
+	return deferred("", "4.3.5", "no router allows "+w.Item+" any longer; fix the configuration or remove the message")
 }
 
 // codes are what the text of a :fail: or :defer: may begin with.

@@ -238,7 +238,7 @@ func TestFlow(t *testing.T) {
 		Router{Name: "last", If: condition(t, `rcpt.local == "n" || rcpt.local == "b"`), Redirect: decline, Flow: Flow{Last: true}},
 		Router{Name: "after", Accept: "lmtp"})
 	for local, want := range map[string]string{
-		"n": "last fail 550 5.1.1 no such address: last does not know it", "b": "last fail 550 5.1.1 no such address: last does not know it", "z": "after lmtp", "a": "alias into b@corp.example",
+		"n": "last fail 550 5.1.1 no such address: router last has no entry for it", "b": "last fail 550 5.1.1 no such address: router last has no entry for it", "z": "after lmtp", "a": "alias into b@corp.example",
 	} {
 		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(local + "@corp.example")})); got != want {
 			t.Errorf("%s: %s", local, got)
@@ -273,9 +273,9 @@ func TestExplained(t *testing.T) {
 	want := []string{
 		"inside skipped: if: rcpt.domain in lists.ours is false",
 		"owners skipped: the local-part has none of the prefixes or suffixes",
-		"old declined: nothing is said of this address",
-		"partner passed: no host of router partner exists: mend its configuration",
-		"internet failed: domain null.example takes no mail (null MX)",
+		"old declined: no entry for this address",
+		"partner passed: no host of router partner exists; fix its configuration",
+		"internet failed: domain null.example does not accept mail (null MX)",
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got\n%s", strings.Join(got, "\n"))
@@ -331,7 +331,7 @@ func TestSaid(t *testing.T) {
 	for name, say := range map[string]Say{
 		"errors_to: \"no\" is not": {Errors: text(t, `"no"`)},
 		"more than one line":       {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
-		"Name: value is expected":  {Add: []*policy.Text{text(t, `"X Y: a"`)}},
+		"expected Name: value":     {Add: []*policy.Text{text(t, `"X Y: a"`)}},
 		"address_data":             {Data: text(t, `rcpt.domain.split(".")[9]`)},
 		"headers_add: evaluate":    {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
 		"errors_to: evaluate":      {Errors: text(t, `rcpt.domain.split(".")[9]`)},

@@ -304,17 +304,17 @@ func TestAccept(t *testing.T) {
 
 func TestNewRefuses(t *testing.T) {
 	for want, r := range map[string]Router{
-		"one of hosts":               {Name: "r"},
-		"hosts, mx, accept and":      {Name: "r", MX: true, Hosts: [][]string{{"a"}}},
-		"mx, accept and redirect is": {Name: "r", MX: true, Accept: "boxes"},
-		"a group without hosts":      {Name: "r", Hosts: [][]string{{}}},
-		"a port from 1 to 65535":     {Name: "r", Hosts: [][]string{{"a:99999"}}},
-		"a closing bracket":          {Name: "r", Hosts: [][]string{{"[::1"}}},
-		"an address is expected":     {Name: "r", Hosts: [][]string{{"[mail]:25"}}},
-		"after the colon":            {Name: "r", Hosts: [][]string{{"[::1]25"}}},
-		`tls: "maybe"`:               {Name: "r", MX: true, TLS: "maybe"},
-		"is empty or taken":          {MX: true},
-		"name, name:port or [addr":   {Name: "r", Hosts: [][]string{{"a b"}}},
+		"one of hosts":                 {Name: "r"},
+		"hosts, mx, accept and":        {Name: "r", MX: true, Hosts: [][]string{{"a"}}},
+		"mx, accept and redirect must": {Name: "r", MX: true, Accept: "boxes"},
+		"a host group is empty":        {Name: "r", Hosts: [][]string{{}}},
+		"a port from 1 to 65535":       {Name: "r", Hosts: [][]string{{"a:99999"}}},
+		"closing bracket":              {Name: "r", Hosts: [][]string{{"[::1"}}},
+		"expected an IP address":       {Name: "r", Hosts: [][]string{{"[mail]:25"}}},
+		"after the colon":              {Name: "r", Hosts: [][]string{{"[::1]25"}}},
+		`tls: invalid value "maybe"`:   {Name: "r", MX: true, TLS: "maybe"},
+		"is empty or already in use":   {MX: true},
+		"name, name:port or [addr":     {Name: "r", Hosts: [][]string{{"a b"}}},
 	} {
 		if _, err := New(Options{Routers: []Router{r}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

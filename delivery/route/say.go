@@ -48,7 +48,7 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 			continue
 		}
 		if name, _, _ := strings.Cut(text, ":"); policy.Foreign(name) {
-			return h, fmt.Errorf("headers_add: the name of the field %q comes from the message", policy.Plain(name))
+			return h, fmt.Errorf("headers_add: the header name %q must not be taken from the message", policy.Plain(name))
 		}
 		text = policy.Plain(text)
 		if err := CheckField(text); err != nil {
@@ -68,10 +68,10 @@ func (s *Say) eval(f *policy.Facts) (mail.Handling, error) {
 func CheckField(text string) error {
 	name, _, ok := strings.Cut(text, ":")
 	if !ok || !fieldName(name) {
-		return fmt.Errorf("%q: Name: value is expected", text)
+		return fmt.Errorf("%q: expected Name: value", text)
 	}
 	if strings.ContainsAny(text, "\r\n\x00") {
-		return fmt.Errorf("field %s has more than one line", name)
+		return fmt.Errorf("header %s has more than one line", name)
 	}
 	return nil
 }

@@ -155,7 +155,7 @@ func New(o Options) (*Table, error) {
 	var faults []error
 	for i, r := range o.Routers {
 		if _, taken := t.index[r.Name]; r.Name == "" || taken {
-			faults = append(faults, fmt.Errorf("router %d: its name %q is empty or taken", i+1, r.Name))
+			faults = append(faults, fmt.Errorf("router %d: the name %q is empty or already in use", i+1, r.Name))
 		}
 		t.index[r.Name] = i
 		checked, err := newRouter(r)
@@ -186,14 +186,14 @@ func (t *Table) link() error {
 		if name := r.Flow.Pass; name != "" {
 			n, ok := t.index[name]
 			if !ok || n <= i {
-				faults = append(faults, fmt.Errorf("router %s: pass_router: %s is no later router", r.Name, name))
+				faults = append(faults, fmt.Errorf("router %s: pass_router: %s is not the name of a later router", r.Name, name))
 			}
 			r.next = n
 		}
 		if name := r.Flow.Redirect; name != "" {
 			n, ok := t.index[name]
 			if !ok {
-				faults = append(faults, fmt.Errorf("router %s: redirect_router: there is no router %s", r.Name, name))
+				faults = append(faults, fmt.Errorf("router %s: redirect_router: unknown router %s", r.Name, name))
 			}
 			r.first = n
 		}
@@ -214,7 +214,7 @@ func newRouter(r Router) (router, error) {
 	switch r.TLS {
 	case TLSOff, TLSTry, TLSRequire, TLSVerify:
 	default:
-		return router{}, fmt.Errorf("tls: %q is none of off, try, require, verify", r.TLS)
+		return router{}, fmt.Errorf("tls: invalid value %q; expected off, try, require or verify", r.TLS)
 	}
 	kinds := 0
 	for _, is := range []bool{r.MX, len(r.Hosts) > 0, len(r.Find.WaysOut) > 0, r.Accept != "", r.Redirect != nil} {
@@ -223,7 +223,7 @@ func newRouter(r Router) (router, error) {
 		}
 	}
 	if kinds != 1 && !r.onlyJournals() {
-		return router{}, errors.New("one of hosts, mx, accept and redirect is expected")
+		return router{}, errors.New("exactly one of hosts, mx, accept and redirect must be set")
 	}
 	if err := errors.Join(r.Find.check(), r.Affix.check()); err != nil {
 		return router{}, err
@@ -258,7 +258,7 @@ func (t *Table) rerouted(ctx context.Context, hosts []string) Decision {
 	}
 	r, err := newRouter(Router{Name: "rerouted", Hosts: groups})
 	if err != nil {
-		return deferred("rerouted", "4.3.5", "the hosts of the reroute are not usable: reroute again")
+		return deferred("rerouted", "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
 	return t.byHosts(ctx, &r)
 }

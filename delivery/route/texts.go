@@ -77,7 +77,7 @@ func (w *walk) withTexts(ctx context.Context, r *router, f *policy.Facts) (*rout
 	}
 	switch {
 	case errors.Is(err, nexthop.ErrForeign):
-		return nil, failed(r.Name, 550, "5.1.2", "the address names no host that mail can go to")
+		return nil, failed(r.Name, 550, "5.1.2", "the address does not yield a valid next hop")
 	case err != nil:
 		return nil, deferred(r.Name, "4.3.5", "router "+r.Name+": "+policy.Plain(err.Error()))
 	case s.ended != nil:
@@ -108,7 +108,7 @@ func (s *saying) first() error {
 	case s.domain:
 		s.Hosts, s.MX = nil, true
 	case len(groups) == 0:
-		d := declined(s.Name, "its hosts say nothing of this address")
+		d := declined(s.Name, "its hosts setting yields no host for this address")
 		s.ended = &d
 	}
 	s.groups, s.key = groups, siteKey(&s.Router, groups)
@@ -124,7 +124,7 @@ func (s *saying) otherwise() error {
 	s.domain = false
 	groups, err := s.all(list)
 	if err == nil && (s.ended != nil || s.domain || s.transport != "" && s.transport != s.Transport) {
-		err = errors.New("fallback: a text can name hosts there, and no other transport")
+		err = errors.New("fallback: an expression may only yield hosts, not another transport or action")
 	}
 	s.fallback, s.Find.Fallback = groups, nil
 	for _, group := range groups {
@@ -195,7 +195,7 @@ func (s *saying) hosts(host string) ([]endpoint, error) {
 			continue // it is written before each host
 		}
 		if h.Leads && s.names(strings.ToLower(h.Name)) {
-			return nil, fmt.Errorf("%q: %s is a transport, which has to stand before all hosts", text, h.Name)
+			return nil, fmt.Errorf("%q: transport %s must come before all hosts", text, h.Name)
 		}
 		if h.Port == 0 {
 			h.Port = port
@@ -238,14 +238,14 @@ func (s *saying) carrier(name string) (Carrier, uint16, error) {
 	} else {
 		// master.cf of Postfix has services like smtp-amavis, which differ in their settings.
 		if name != "esmtp" && name != "relay" && (!strings.HasPrefix(name, "smtp") || name == "smtps") {
-			return own, 0, fmt.Errorf("there is no transport %s: add it to transports, or have the table name another", name)
+			return own, 0, fmt.Errorf("unknown transport %s; add it to transports or correct the table", name)
 		}
 		if name = s.Transport; own.LMTP {
 			name, named, port = "smtp", Carrier{Hosts: true}, 25
 		}
 	}
 	if s.transport != "" && s.transport != name {
-		return own, 0, fmt.Errorf("hosts of one router go by one transport, and not by %s and %s, unless it has ways_out", s.transport, name)
+		return own, 0, fmt.Errorf("the hosts of a router must share one transport, but found %s and %s; use upstreams for several transports", s.transport, name)
 	}
 	s.transport = name
 	return named, port, nil

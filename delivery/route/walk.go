@@ -28,7 +28,7 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 	d := w.route(ctx)
 	if d.Kind == Fail && (t.files.Changing(began) || t.changing(began)) {
 		// Whoever was added a moment ago must not be unknown for good.
-		d = deferred(d.Router, "4.3.0", "a table of addresses is changing, try again: "+d.Reply.Text)
+		d = deferred(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
 	}
 	d.Steps = w.steps
 	d.Target.Data = d.Handling.Data
@@ -39,10 +39,10 @@ func (w *walk) route(ctx context.Context) Decision {
 	switch {
 	case len(w.Hosts) > 0:
 		d := w.rerouted(ctx, w.Hosts)
-		w.note(d.Router, d.Kind, "an operator has named the hosts")
+		w.note(d.Router, d.Kind, "rerouted by an operator")
 		return d
 	case len(w.Ancestors) > maxDepth:
-		return deferred(w.Ancestors[0].Router, "4.4.6", "too many aliases of aliases: mend router "+w.Ancestors[0].Router)
+		return deferred(w.Ancestors[0].Router, "4.4.6", "aliases are nested too deeply; check router "+w.Ancestors[0].Router)
 	case w.Item != "":
 		if name, ok := strings.CutPrefix(w.Item, byRouter); ok {
 			if i, there := w.index[name]; there {
@@ -55,7 +55,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		if d := w.try(ctx, w.filter); d.Kind != decline && d.Kind != pass {
 			return d
 		}
-		return deferred(w.filter.Name, "4.3.5", "FILTER names no host that mail can go to")
+		return deferred(w.filter.Name, "4.3.5", "FILTER does not specify a valid next hop")
 	}
 	for i := w.first(); i < len(w.routers); {
 		r := &w.routers[i]
@@ -66,7 +66,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		case d.Kind != decline:
 			return d
 		case r.Flow.Last && d.Router != "":
-			return failed(r.Name, 550, "5.1.1", "no such address: "+r.Name+" does not know it")
+			return failed(r.Name, 550, "5.1.1", "no such address: router "+r.Name+" has no entry for it")
 		default:
 			i++
 		}
@@ -88,7 +88,7 @@ func (w *walk) first() int {
 func (w *walk) try(ctx context.Context, r *router) Decision {
 	if w.handledBy(r) {
 		// So an address may stand for itself and others.
-		w.skipped(r, "it has handled this address before")
+		w.skipped(r, "it has already handled this address")
 		return Decision{Kind: decline}
 	}
 	facts, ok := r.Affix.strip(w.Facts)
@@ -109,7 +109,7 @@ func (w *walk) try(ctx context.Context, r *router) Decision {
 		return Decision{Kind: decline}
 	}
 	if r.onlyJournals() {
-		w.skipped(r, "it only names an archive")
+		w.skipped(r, "it only specifies a journal archive")
 		return w.journal(r, facts, Decision{Kind: decline})
 	}
 	d := w.decide(ctx, r, facts)
@@ -140,7 +140,7 @@ func (w *walk) beside(r *router) Decision {
 func (w *walk) only(ctx context.Context, r *router) Decision {
 	facts, ok := r.Affix.strip(w.Facts)
 	if !ok {
-		return deferred(r.Name, "4.3.5", "router "+r.Name+" has other prefixes or suffixes than before")
+		return deferred(r.Name, "4.3.5", "router "+r.Name+" no longer matches the address because its prefixes or suffixes have changed")
 	}
 	d := w.decide(ctx, r, facts)
 	if d.Kind == Deliver {
@@ -151,7 +151,7 @@ func (w *walk) only(ctx context.Context, r *router) Decision {
 		d.Handling = said
 	}
 	if d.Kind == decline || d.Kind == pass {
-		d = deferred(r.Name, "4.3.5", "router "+r.Name+" does not know the address any more")
+		d = deferred(r.Name, "4.3.5", "router "+r.Name+" no longer accepts the address")
 	}
 	w.note(r.Name, d.Kind, w.Item)
 	return d

@@ -42,7 +42,7 @@ func parseWaysOut(r *Router) ([]router, error) {
 		one.Hosts, one.Transport, one.Port, one.TLS, one.Demand = way.Hosts, way.Transport, way.Port, way.TLS, way.Demand
 		checked, err := newRouter(one)
 		if err != nil {
-			return nil, fmt.Errorf("way out %d: %w", i+1, err)
+			return nil, fmt.Errorf("upstream %d: %w", i+1, err)
 		}
 		all = append(all, checked)
 	}

@@ -55,7 +55,7 @@ func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose fun
 	}
 	var ok bool
 	if c.how, ok = s.set.transport(c.target); !ok {
-		return nil, ourFailure("transport " + c.target.Transport + " is not in the configuration any more")
+		return nil, ourFailure("transport " + c.target.Transport + " is no longer configured")
 	}
 	if c.how.Local != nil {
 		return s.openLocal(ctx, c.target.Transport, c.how.Local)
@@ -66,7 +66,7 @@ func (s *Site) connect(ctx context.Context, policy *tlspolicy.Policy, choose fun
 	}
 	hosts := c.candidates(choose(c.target.Hosts))
 	if len(hosts) == 0 {
-		return nil, ourFailure("no host has an address that transport " + c.target.Transport + " may reach from here")
+		return nil, ourFailure("no host has an address that transport " + c.target.Transport + " can reach from this node")
 	}
 	if failure := c.getToken(ctx, hosts[0]); failure != nil {
 		s.miss()
@@ -103,7 +103,7 @@ func (c *call) try(ctx context.Context, hosts []route.Host) (transport.Conn, *Fa
 		}
 		nc, i, err := c.race(ctx, hosts[:same])
 		if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-			return nil, ourFailure("this node has too many files open to connect: raise LimitNOFILE")
+			return nil, ourFailure("cannot connect because this node has too many open files; raise LimitNOFILE")
 		}
 		if err != nil {
 			last, final = connectFailure(hosts[0], err), false

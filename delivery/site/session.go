@@ -58,7 +58,7 @@ func (c *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 	res, err := c.transact(ctx, &now)
 	rcpts := make([]mail.Reply, len(m.Recipients))
 	for i := range rcpts {
-		rcpts[i] = mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "the server takes fewer domains in a session"}
+		rcpts[i] = mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "the server's limit on recipient domains per session has been reached"}
 	}
 	for i, n := range sent {
 		rcpts[n] = res.Rcpts[i]

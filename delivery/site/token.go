@@ -37,7 +37,7 @@ func (c *call) getToken(ctx context.Context, h route.Host) *Failure {
 	if name == "" {
 		return nil
 	}
-	err := errors.New("only a running node gets tokens")
+	err := errors.New("tokens can only be obtained by a running node")
 	if c.set.o.Tokens != nil {
 		if c.token, err = c.set.o.Tokens.Token(ctx, name); err == nil {
 			return nil
@@ -88,7 +88,7 @@ func (c *session) transact(ctx context.Context, m *transport.Message) (transport
 	}
 	for _, r := range replies {
 		if wantsLogin(*r) {
-			*r = mail.Reply{Code: 454, Enhanced: "4.7.0", Text: "the login has ended: " + r.String()}
+			*r = mail.Reply{Code: 454, Enhanced: "4.7.0", Text: "authentication has expired: " + r.String()}
 			c.Conn.Close()
 		}
 	}

@@ -132,7 +132,7 @@ func TestLogins(t *testing.T) {
 		"verified":             {mode: route.TLSVerify, answer: "235 in", asked: true},
 		"unverified":           {mode: route.TLSRequire, want: "was not verified"},
 		"unverified, but":      {mode: route.TLSRequire, over: egress.OverTLS, answer: "235 in", asked: true},
-		"in the clear":         {mode: route.TLSOff, over: egress.OverTLS, want: "is in the clear"},
+		"in the clear":         {mode: route.TLSOff, over: egress.OverTLS, want: "is unencrypted"},
 		"clear, but":           {mode: route.TLSOff, over: egress.OverClear, answer: "235 in", asked: true},
 		"refused":              {mode: route.TLSVerify, answer: "535 5.7.8 no such AG1lAGdlaGVpbQ==", want: "login as me: no such …", asked: true},
 		"unreadable":           {mode: route.TLSVerify, file: "/nonexistent", want: "no such file"},

@@ -41,7 +41,7 @@ func (c *Conn) Auth(ctx context.Context, who sasl.Login, host string) error {
 	reply, lines, err := l.open(name)
 	for n := 0; err == nil && reply.Code == 334; n++ {
 		if n == mostChallenges {
-			return c.fail(transport.PhaseAuth, mail.Reply{}, fmt.Errorf("%w: the server asks without end", transport.ErrProtocol))
+			return c.fail(transport.PhaseAuth, mail.Reply{}, fmt.Errorf("%w: too many AUTH challenges", transport.ErrProtocol))
 		}
 		reply, lines, err = l.respond(lines[0])
 	}

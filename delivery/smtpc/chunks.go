@@ -26,7 +26,7 @@ const (
 )
 
 // errRefused: a chunk was, and the server's word is in chunks.refused.
-var errRefused = errors.New("the server refused a chunk")
+var errRefused = errors.New("the server rejected a BDAT chunk")
 
 // chunks sends content by BDAT (RFC 3030), in chunks of chunkSize.
 type chunks struct {
@@ -70,7 +70,7 @@ func (c *Conn) again(m *transport.Message) error {
 	}
 	ext := parseExtensions(lines[1:])
 	if !ext.Chunking {
-		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it answers a second %s with %q", transport.ErrProtocol, c.introduction(), clip(reply.Text, 80)))
+		return c.fail(transport.PhaseMail, mail.Reply{}, fmt.Errorf("%w: it replied to a second %s with %q", transport.ErrProtocol, c.introduction(), clip(reply.Text, 80)))
 	}
 	c.ext = ext
 	c.used, c.needsReset = false, false // it is as good as new
@@ -168,7 +168,7 @@ func (w *chunks) hear() error {
 		w.taken++
 		return nil
 	case w.taken == 0 && reply.Code >= 500 && reply.Code <= 504:
-		err := fmt.Errorf("%w: it offers CHUNKING and answers BDAT with %d", transport.ErrProtocol, reply.Code)
+		err := fmt.Errorf("%w: it advertises CHUNKING but replied to BDAT with %d", transport.ErrProtocol, reply.Code)
 		w.broken = w.c.fail(transport.PhaseContent, reply, err)
 		return w.broken
 	}

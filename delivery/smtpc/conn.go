@@ -97,7 +97,7 @@ func (c *Conn) StartTLS(ctx context.Context, cfg *tls.Config) error {
 		return c.fail(transport.PhaseTLS, reply, err)
 	}
 	if c.r.Buffered() > 0 { // injected by somebody who cannot read what follows
-		return c.fail(transport.PhaseTLS, mail.Reply{}, fmt.Errorf("%w: it went on in the clear after STARTTLS", transport.ErrProtocol))
+		return c.fail(transport.PhaseTLS, mail.Reply{}, fmt.Errorf("%w: it sent plaintext after STARTTLS", transport.ErrProtocol))
 	}
 	tc, err := Handshake(c.ctx, c.nc, cfg, c.o.Timeouts.TLS)
 	if err != nil {

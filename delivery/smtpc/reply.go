@@ -35,10 +35,10 @@ func readReply(r *bufio.Reader) (mail.Reply, []string, error) {
 		}
 		c, last, text, ok := splitLine(line)
 		if !ok {
-			return mail.Reply{}, nil, fmt.Errorf("%w: it said %q", transport.ErrProtocol, clip(clean(string(line)), 80))
+			return mail.Reply{}, nil, fmt.Errorf("%w: invalid reply %q", transport.ErrProtocol, clip(clean(string(line)), 80))
 		}
 		if code != 0 && c != code {
-			return mail.Reply{}, nil, fmt.Errorf("%w: a reply changes from %d to %d", transport.ErrProtocol, code, c)
+			return mail.Reply{}, nil, fmt.Errorf("%w: the code of a multiline reply changed from %d to %d", transport.ErrProtocol, code, c)
 		}
 		code = c
 		lines = append(lines, clean(text))

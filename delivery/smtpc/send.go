@@ -62,7 +62,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, c.content(m, content, &res)
 	case res.Data.Code == 354 && c.o.LMTP:
 		// RFC 2033, section 4.2: 503 is due, for nobody would get a reply.
-		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it takes DATA without a recipient", transport.ErrProtocol))
+		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it accepted DATA without a recipient", transport.ErrProtocol))
 	case res.Data.Code == 354:
 		// A server that takes DATA without a recipient gets an empty message
 		// for nobody (RFC 2920, section 3.1).
@@ -70,7 +70,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 			return res, err
 		}
 	case res.Data.Positive():
-		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it answers DATA with %d", transport.ErrProtocol, res.Data.Code))
+		return res, c.fail(transport.PhaseData, res.Data, fmt.Errorf("%w: it replied to DATA with %d", transport.ErrProtocol, res.Data.Code))
 	}
 	return res, c.refused(&res, first)
 }
@@ -109,7 +109,7 @@ func (c *Conn) refused(res *transport.Result, first bool) error {
 }
 
 // errReset: what was said to the message before may hold for the next one.
-var errReset = fmt.Errorf("%w: it refuses RSET", transport.ErrProtocol)
+var errReset = fmt.Errorf("%w: it rejected RSET", transport.ErrProtocol)
 
 // cannot tells that this server will not get this message, in our own words:
 // it is too large for it (RFC 1870, section 6.1), or needs REQUIRETLS (RFC 8689,
@@ -118,7 +118,7 @@ var errReset = fmt.Errorf("%w: it refuses RSET", transport.ErrProtocol)
 // content, and puts a reader in its place that has it again.
 func (c *Conn) cannot(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
 	if c.ext.Size > 0 && m.Size > c.ext.Size {
-		text := fmt.Sprintf("message of %d bytes is larger than the %d that the server takes", m.Size, c.ext.Size)
+		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.Size)
 		return mail.Reply{Code: 552, Enhanced: "5.3.4", Text: text}, true
 	}
 	if m.RequireTLS && !m.From.IsNull() && !c.requireTLS(m) {
@@ -382,9 +382,9 @@ func (c *Conn) late(m *transport.Message) string {
 	case d == nil || !d.Return || c.o.LMTP && c.ext.DeliverBy == 0:
 		return ""
 	case c.ext.DeliverBy == 0:
-		return "message is to be delivered by a time, or to be returned, and the server does not offer DELIVERBY"
+		return "message has a delivery deadline, but the server does not offer DELIVERBY"
 	case d.Left.Truncate(time.Second) < c.ext.DeliverBy:
-		return fmt.Sprintf("%v are left to deliver the message in, and the server wants %v at least", d.Left.Truncate(time.Second), c.ext.DeliverBy)
+		return fmt.Sprintf("the delivery deadline is in %v, but the server requires at least %v", d.Left.Truncate(time.Second), c.ext.DeliverBy)
 	}
 	return ""
 }

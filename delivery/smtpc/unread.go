@@ -79,7 +79,7 @@ func (c *Conn) hasUnread() bool {
 func (c *Conn) unasked() (mail.Reply, error) {
 	reply, _, err := c.read(time.Second)
 	if err == nil && reply.Code != 421 {
-		err = fmt.Errorf("%w: it says more than it was asked for", transport.ErrProtocol)
+		err = fmt.Errorf("%w: it sent an unsolicited reply", transport.ErrProtocol)
 	}
 	return reply, err
 }
@@ -108,10 +108,10 @@ func (c *Conn) inStep(res *transport.Result) error {
 		case err != nil || !agrees(res, reply):
 			res.Final = mail.Reply{}
 			clear(res.Finals)
-			return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it gives several answers to one message", transport.ErrProtocol))
+			return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it sent several replies to one message", transport.ErrProtocol))
 		}
 	}
-	return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it answers without end", transport.ErrProtocol))
+	return c.fail(transport.PhaseDot, mail.Reply{}, fmt.Errorf("%w: it sent too many replies", transport.ErrProtocol))
 }
 
 // agrees reports whether a reply says the same of a message as those before.
@@ -125,7 +125,7 @@ func agrees(res *transport.Result, r mail.Reply) bool {
 }
 
 // errInterrupted: the server speaks while content is on its way.
-var errInterrupted = fmt.Errorf("%w: it does not wait for the end of the content", transport.ErrProtocol)
+var errInterrupted = fmt.Errorf("%w: it replied before the end of the message", transport.ErrProtocol)
 
 // interrupted is the end of a transaction in which the server speaks, or hangs up,
 // while content is on its way. A refusal then is one of the message (RFC 5321,

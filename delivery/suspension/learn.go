@@ -136,10 +136,10 @@ func (w *Watcher) learn(l Lesson, lasts, fresh time.Duration) {
 	w.o.Spawn(func(ctx context.Context) {
 		defer w.learning.Delete(l.Key())
 		w.o.Lessons.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Sort())))
-		w.o.Log.Log(ctx, level, "learnt from a server's answer", "site", l.Site, "rule", l.Rule, "pattern", l.Pattern, "reply", l.Reply,
+		w.o.Log.Log(ctx, level, "adaptive throttling adjusted", "site", l.Site, "rule", l.Rule, "pattern", l.Pattern, "reply", l.Reply,
 			"suspend", l.Suspend, "connections", l.Connections, "factor", l.Factor, "pool", l.Pool, "scale", l.Scale, "avoid", l.Avoid, "until", l.Until)
 		if err := w.o.Notes.Note(ctx, l.Key(), l.Value(), l.Until); err != nil {
-			w.o.Log.WarnContext(ctx, "what was learnt is not known to all nodes", "site", l.Site, "error", err)
+			w.o.Log.WarnContext(ctx, "failed to share an adaptive throttling change with the other nodes", "site", l.Site, "error", err)
 		}
 	})
 }

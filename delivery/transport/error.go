@@ -36,7 +36,7 @@ func (p Phase) String() string {
 // What an *Error can wrap, beside errors of the network.
 var (
 	// ErrProtocol: the server did not speak SMTP.
-	ErrProtocol = errors.New("server does not speak SMTP")
+	ErrProtocol = errors.New("server violated the SMTP protocol")
 	// ErrNoTLS: the server does not offer STARTTLS.
 	ErrNoTLS = errors.New("server does not offer STARTTLS")
 )

@@ -135,12 +135,12 @@ func (h *Hops) verify(ctx context.Context, d route.Decision, f *policy.Facts) (b
 	defer func() { <-s.turns }()
 	reply, failure := h.o.Sites.Site(target).Takes(ctx, f.Rcpt)
 	if failure != nil {
-		err := fmt.Errorf("%s cannot be asked about <%s>: %s", failure.Host, f.Rcpt, failure.Reply)
+		err := fmt.Errorf("cannot query %s to verify <%s>: %s", failure.Host, f.Rcpt, failure.Reply)
 		h.rest(ctx, s, err)
 		return false, err
 	}
 	if !reply.Positive() && reply.Code/100 != 5 {
-		return false, fmt.Errorf("the next hop says of <%s>: %s", f.Rcpt, reply)
+		return false, fmt.Errorf("the next hop's reply for <%s>: %s", f.Rcpt, reply)
 	}
 	takes := reply.Positive()
 	h.remember(key, takes)
@@ -201,7 +201,7 @@ func (h *Hops) remember(key string, takes bool) {
 }
 
 // errBusy: others ask the site, and it is slow.
-var errBusy = errors.New("the next hop is asked about many others")
+var errBusy = errors.New("too many address verifications are in progress at the next hop")
 
 // turn waits until the site may be asked. The caller gives the turn back.
 func (h *Hops) turn(ctx context.Context, key string) (*asked, error) {

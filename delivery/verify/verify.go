@@ -30,7 +30,7 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Facts) (stri
 // is more to know than that.
 func follow(ctx context.Context, table *route.Table, facts *policy.Facts) (route.Decision, *policy.Facts, error) {
 	if table == nil {
-		return route.Decision{}, nil, errors.New("there are no routers yet")
+		return route.Decision{}, nil, errors.New("the routers have not been loaded yet")
 	}
 	asked := false // the message, which is not here
 	f := *facts

@@ -134,7 +134,7 @@ func (t *Tracker) Count(s Share, delivered, blamed int) {
 	x.own.Blamed += blamed
 	t.changedLocked(x)
 	if !day.Stopped() && x.own.plus(x.others).Stopped() {
-		t.o.Log.Warn("a provider refuses much of a new address's mail: the address gets no more of it today; quorumta site list has the counts",
+		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; see quorumta site list",
 			"address", s.Address, "provider", s.Provider)
 	}
 }
@@ -232,7 +232,7 @@ func (t *Tracker) write(ctx context.Context) {
 	for key, day := range days {
 		value, _ := json.Marshal(day) // of plain fields
 		if err := t.o.Notes.Note(ctx, prefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(keepFor)); err != nil {
-			t.o.Log.WarnContext(ctx, "the counts of a new address are not on record yet", "share", key, "error", err)
+			t.o.Log.WarnContext(ctx, "failed to record IP warm-up counters", "share", key, "error", err)
 			t.mu.Lock()
 			t.changedLocked(t.shares[key])
 			t.mu.Unlock()

@@ -192,7 +192,7 @@ func (a *Attempt) awaitClaim() error {
 }
 
 // errSick: nothing is sent whose outcome could not be recorded.
-var errSick = fmt.Errorf("%w: the store is sick", queue.ErrNotInOffice)
+var errSick = fmt.Errorf("%w: the store is unhealthy", queue.ErrNotInOffice)
 
 // lastLook is asked right before the final dot.
 func (a *Attempt) lastLook() error {

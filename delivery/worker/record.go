@@ -22,7 +22,7 @@ import (
 func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log, id := a.pool.o.Log, a.Message.Accepted.ID
 	defer func() {
-		if err := fault.Caught(log, "the outcome of "+string(id), recover()); err != nil {
+		if err := fault.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.office.Now().Add(outcome.RestAfterFault)
 			a.doubt(again)
 			a.hold(thaw.Holder, err.Error()) // it may have been delivered
@@ -42,11 +42,11 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	a.rememberNextTry(verdicts)
 	all, err := rules.Settle(&a.Attempt, a.claim.Number, verdicts, now)
 	if err != nil {
-		log.ErrorContext(a.pool.o.Records, "no report can be made: the recipients wait", "id", id, "error", err)
+		log.ErrorContext(a.pool.o.Records, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)
 	}
 	for _, facts := range all {
 		if err := a.Resolve(facts); err != nil {
-			log.ErrorContext(a.pool.o.Records, "outcome not recorded: the shard's leader settles it", "id", id, "error", err)
+			log.ErrorContext(a.pool.o.Records, "failed to record the delivery outcome; the shard leader will resolve the attempt", "id", id, "error", err)
 			return again
 		}
 		if facts.Hold != "" {
@@ -64,7 +64,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	}
 	if a.damaged {
 		// It must neither go out nor bounce (PROTOCOL 13).
-		log.ErrorContext(a.pool.o.Records, "stored content is damaged: the message is held; look after the disk of this node, "+
+		log.ErrorContext(a.pool.o.Records, "stored content is damaged: the message is held; check the disk of this node, "+
 			"then release the message", "id", id)
 		a.hold(thaw.Holder, "stored content is damaged")
 	}
@@ -80,7 +80,7 @@ func (a *Attempt) doubt(due time.Time) {
 	doubted := &event.Doubted{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
 	id := a.Message.Accepted.ID
 	if err := a.pool.o.Queue.Resolve(a.pool.o.Records, queue.Outcome{ID: id, Events: []event.Event{doubted}}); err != nil {
-		a.pool.o.Log.ErrorContext(a.pool.o.Records, "doubt not recorded: the shard's leader settles it", "id", id, "error", err)
+		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
 	}
 }
 
@@ -93,7 +93,7 @@ func (p *Pool) endClaim(a *Attempt) {
 	if a.claiming == nil {
 		what = outcome.Doubted // the last look has been taken
 	}
-	why := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "the program has a fault"}}
+	why := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
 	p.o.Recorders.Go(func() { a.Record(sameVerdict(a.recipients, what, why)) })
 }
 
@@ -133,6 +133,6 @@ func (a *Attempt) Resolve(f outcome.Facts) error {
 func (a *Attempt) hold(by, why string) {
 	id := a.Message.Accepted.ID
 	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActHold, id, by, why); err != nil {
-		a.pool.o.Log.ErrorContext(a.pool.o.Records, "message not held", "id", id, "error", err)
+		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to hold the message", "id", id, "error", err)
 	}
 }

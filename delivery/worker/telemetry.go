@@ -156,7 +156,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 		}
 		if v.Kept() {
 			a.pool.o.Meters.JournalRefused.Add(ctx, 1)
-			a.pool.o.Log.ErrorContext(ctx, "the archive does not take a journal report: it stays in the queue; mend the archive or its route, then run queue retry",
+			a.pool.o.Log.ErrorContext(ctx, "journal report could not be delivered and stays in the queue; fix the archive or its route, then run queue retry",
 				"id", accepted.ID, "to", a.Message.Recipients[v.Recipient].Address.String(), "reply", v.Reply.String())
 		}
 		if v.What == outcome.Delivered {

@@ -81,13 +81,13 @@ func (p *Pool) planHandover(a *Attempt, j *window.Job, verdicts []outcome.Verdic
 	} else {
 		ways.Moves--
 	}
-	p.o.Log.InfoContext(p.o.Records, "the next way out is tried", "id", a.Message.Accepted.ID, "transport", a.Transport,
+	p.o.Log.InfoContext(p.o.Records, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
 		"host", a.Host, "reply", open[0].Reply.String(), "next", others[next].Key())
 	for _, v := range open {
 		ways.MayTakeLater = ways.MayTakeLater || refused && v.What == outcome.Deferred
 		h.recipients = append(h.recipients, v.Recipient)
 		v.What = outcome.Returned
-		v.Reply.Text = "the next way out is tried after " + a.Host + ": " + v.Reply.String()
+		v.Reply.Text = "trying the next upstream after " + a.Host + ": " + v.Reply.String()
 	}
 	h.ways, h.to = &ways, others[next]
 	return h

@@ -145,7 +145,7 @@ func (p *Pool) begin(j *window.Job) (t task) {
 // called.
 func (p *Pool) caught(j *window.Job, then func()) {
 	if panicked := recover(); panicked != nil {
-		_ = fault.Caught(p.o.Log, "an attempt at "+string(j.ID), panicked)
+		_ = fault.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
 		p.o.Window.Done(j, p.o.Now().Add(outcome.RestAfterFault))
 		then()
 	}
@@ -363,7 +363,7 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	defer a.form.Close()
 	w.o.Meters.Signed(a.form.Signatures)
 	if a.form.BrokenChain != nil {
-		w.o.Log.InfoContext(ctx, "the ARC chain of a message does not hold: sealed as such", "id", a.Message.Accepted.ID, "error", a.form.BrokenChain)
+		w.o.Log.InfoContext(ctx, "ARC chain validation failed; sealing the message with cv=fail", "id", a.Message.Accepted.ID, "error", a.form.BrokenChain)
 	}
 	ctx, span := w.partSpan(ctx, "smtp.data")
 	defer span.End()
@@ -396,7 +396,7 @@ func (w *worker) unprepared(ctx context.Context, a *Attempt, err error) (transpo
 	res := untriedResult(a)
 	var refusal *outgoing.Refusal
 	if errors.As(err, &refusal) {
-		w.o.Log.ErrorContext(ctx, "message not prepared for delivery", "id", a.Message.Accepted.ID, "error", err)
+		w.o.Log.ErrorContext(ctx, "failed to prepare the message for delivery", "id", a.Message.Accepted.ID, "error", err)
 		res.Mail = refusal.Reply
 		return res, nil
 	}

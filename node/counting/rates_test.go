@@ -256,7 +256,7 @@ func TestConnectionsAtOnce(t *testing.T) {
 		gone <- dialogue.Play(t.Context(), o, dialogue.Client{Addr: netip.MustParseAddr("192.0.2.1"), Written: true}, bufio.NewReader(lines), first)
 	}()
 	<-first
-	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many connections") {
+	if out := r.says(dialogue.Client{}, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Connection rate limit exceeded") {
 		t.Errorf("a second client at once: %s", out)
 	}
 	if out := r.says(dialogue.Client{Addr: netip.MustParseAddr("192.0.2.2")}, "EHLO x"); !strings.HasPrefix(out, "< 220 ") {
@@ -407,7 +407,7 @@ func TestFailuresStop(t *testing.T) {
 	}{
 		{2, 7, "250 2.0.0"}, // ten are needed
 		{15, 0, "250 2.0.0"},
-		{1, 3, "550 5.7.1 Too much of your mail has failed lately"},
+		{1, 3, "550 5.7.1 Too many of your recent messages have failed"},
 	} {
 		for n := range step.well + step.failed {
 			tried(t.Context(), &policy.Facts{Sender: ann}, n >= step.well)
@@ -440,7 +440,7 @@ func TestBytesAreCountedWithoutSIZE(t *testing.T) {
 		return append([]string{"EHLO x"}, lines...)
 	}
 	for _, do := range []struct{ do, refused string }{
-		{"", "< 450 4.7.1 Too much mail lately"}, {", do: reject", "< 550 5.7.1 Too much mail lately"},
+		{"", "< 450 4.7.1 Data rate limit exceeded"}, {", do: reject", "< 550 5.7.1 Data rate limit exceeded"},
 		{", do: discard", "< 250 2.0.0 Ok"}, {", do: hold", "accepted:"},
 	} {
 		for _, announce := range []string{"", " SIZE=1", " SIZE=3000"} {

@@ -101,9 +101,9 @@ func TestKeysAreReadWithTheFile(t *testing.T) {
 		`from.domain + ".pem"`: ``, // known when there is a message
 		`"` + filepath.Join(dir, "good.pem") + `"`: ``,
 		`"none.pem"`:    `quorumta.yaml:6:41: read the key`,
-		`"open.pem"`:    `chmod 600 it`,
+		`"open.pem"`:    `chmod 600`,
 		`"short.pem"`:   `the RSA key has 1024 bits`,
-		`"../good.pem"`: `has .. in its path`,
+		`"../good.pem"`: `must not contain a .. element`,
 	} {
 		f := load(t, dir, `dkim: [{name: x, selector: '"s"', key: '`+key+"'}]\n")
 		_, err := Outgoing(f, Keys(slog.New(slog.DiscardHandler)), nil)

@@ -231,9 +231,9 @@ func (r *Rate) above(what What, f *policy.Facts) (d policy.Decision, err error) 
 // usual is what a client is told where nothing else is said.
 func usual(do policy.Verdict, what What) mail.Reply {
 	text := map[What]string{
-		Messages: "Too many messages lately", Recipients: "Too many recipients lately", Bytes: "Too much mail lately",
-		Connections: "Too many connections lately", FailedLogins: "Too many failed logins lately",
-		Failures: "Too much of your mail has failed lately",
+		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
+		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
+		Failures: "Too many of your recent messages have failed",
 	}[what]
 	switch do {
 	case policy.Defer:

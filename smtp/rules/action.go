@@ -25,7 +25,7 @@ func (r *Rule) act(f *policy.Facts, a *answer) error {
 	a.note, a.warn = x.Note, x.Warn
 	if x.Field != "" {
 		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
-			return fmt.Errorf("%q: PREPEND Name: value is expected", text)
+			return fmt.Errorf("%q: expected PREPEND Name: value", text)
 		}
 		a.said.Handling.Add = append(a.said.Handling.Add, x.Field)
 	}

@@ -106,9 +106,9 @@ func (x *Field) eval(f *policy.Facts) (string, error) {
 	name, _, ok := strings.Cut(text, ":")
 	switch {
 	case policy.Foreign(name):
-		return "", fmt.Errorf("the name of the field %q comes from the message", policy.Plain(name))
+		return "", fmt.Errorf("the header name %q must not be taken from the message", policy.Plain(name))
 	case !ok || !header.IsName(name):
-		return "", fmt.Errorf("%q: Name: value is expected", policy.Plain(text))
+		return "", fmt.Errorf("%q: expected Name: value", policy.Plain(text))
 	}
 	return policy.Plain(oneLine(text)), nil
 }

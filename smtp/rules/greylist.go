@@ -50,7 +50,7 @@ func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 	if !known || age < g.For {
 		left := max(g.For-max(age, 0), time.Second).Round(time.Second)
 		return policy.Decision{Do: policy.Defer, Reply: mail.Reply{
-			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Mail from you is new here, try again in %v", left),
+			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, try again in %v", left),
 		}}, nil
 	}
 	_, _, err = g.Memory.Seen(ctx, GreylistSet, key, trust)

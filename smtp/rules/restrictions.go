@@ -39,23 +39,23 @@ func refused(code int, enhanced, text string) mail.Reply {
 	return mail.Reply{Code: code, Enhanced: enhanced, Text: text}
 }
 
-const listed = "Refused: on a block list"
+const listed = "Rejected: listed on a DNS blocklist"
 
 // restrictions are the names with what they mean, and the replies that Postfix gives unless it
 // is told otherwise.
 var restrictions = map[string]restriction{
-	"reject_unknown_sender_domain":    {`!dns.takes_mail(sender.domain)`, refused(450, "4.1.8", "The sender's domain takes no mail")},
-	"reject_unknown_recipient_domain": {`!dns.takes_mail(rcpt.domain)`, refused(450, "4.1.2", "The recipient's domain takes no mail")},
-	"reject_unknown_client_hostname":  {`client.name == ""`, refused(450, "4.7.25", "The client has no name")},
-	"reject_unknown_helo_hostname":    {`!client.helo.startsWith("[") && !dns.takes_mail(client.helo)`, refused(450, "4.7.1", "The name in HELO is not found")},
-	"reject_non_fqdn_sender":          {`sender.address != "" && !sender.domain.contains(".")`, refused(504, "5.5.2", "The sender needs a full domain")},
-	"reject_non_fqdn_recipient":       {`!rcpt.domain.contains(".")`, refused(504, "5.5.2", "The recipient needs a full domain")},
-	"reject_non_fqdn_helo_hostname":   {`!client.helo.contains(".")`, refused(504, "5.5.2", "HELO needs a full name")},
-	"reject_invalid_helo_hostname":    {`!client.helo.matches("^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?([.]|$))+$|^[[].*[]]$")`, refused(501, "5.5.2", "HELO needs a name")},
+	"reject_unknown_sender_domain":    {`!dns.takes_mail(sender.domain)`, refused(450, "4.1.8", "Sender domain does not accept mail")},
+	"reject_unknown_recipient_domain": {`!dns.takes_mail(rcpt.domain)`, refused(450, "4.1.2", "Recipient domain does not accept mail")},
+	"reject_unknown_client_hostname":  {`client.name == ""`, refused(450, "4.7.25", "Client address has no verified reverse DNS name")},
+	"reject_unknown_helo_hostname":    {`!client.helo.startsWith("[") && !dns.takes_mail(client.helo)`, refused(450, "4.7.1", "HELO host name not found")},
+	"reject_non_fqdn_sender":          {`sender.address != "" && !sender.domain.contains(".")`, refused(504, "5.5.2", "Sender address must have a fully qualified domain")},
+	"reject_non_fqdn_recipient":       {`!rcpt.domain.contains(".")`, refused(504, "5.5.2", "Recipient address must have a fully qualified domain")},
+	"reject_non_fqdn_helo_hostname":   {`!client.helo.contains(".")`, refused(504, "5.5.2", "HELO requires a fully qualified host name")},
+	"reject_invalid_helo_hostname":    {`!client.helo.matches("^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?([.]|$))+$|^[[].*[]]$")`, refused(501, "5.5.2", "Invalid HELO host name")},
 	"reject_unlisted_recipient":       {`!rcpt.known`, refused(550, "5.1.1", "No such user")},
-	"reject_unverified_recipient":     {`!rcpt.verified`, refused(450, "4.1.1", "The next host does not take this address")},
-	"reject_unverified_sender":        {`!sender.verified`, refused(450, "4.1.7", "The sender's host does not take this address")},
-	"reject_plaintext_session":        {`!client.tls`, refused(450, "4.7.1", "Use TLS")},
+	"reject_unverified_recipient":     {`!rcpt.verified`, refused(450, "4.1.1", "Recipient address verification failed")},
+	"reject_unverified_sender":        {`!sender.verified`, refused(450, "4.1.7", "Sender address verification failed")},
+	"reject_plaintext_session":        {`!client.tls`, refused(450, "4.7.1", "TLS is required")},
 	"reject_rbl_client":               {`dnsbl(%s, client.ip) != ""`, refused(554, "5.7.1", listed)},
 	"reject_rhsbl_sender":             {`dnsbl(%s, sender.domain) != ""`, refused(554, "5.7.1", listed)},
 	"reject_rhsbl_recipient":          {`dnsbl(%s, rcpt.domain) != ""`, refused(554, "5.7.1", listed)},
@@ -93,7 +93,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *a
 		case ends:
 			return nil
 		case x.Do != "" && try:
-			a.note, a.warn = "it would refuse: "+x.Reply.String(), true
+			a.note, a.warn = "would have rejected: "+x.Reply.String(), true
 		case x.Do != "":
 			a.decide(rule, &x)
 			return nil
@@ -123,7 +123,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 	case strings.HasPrefix(word, "permit") && last:
 		return x, true, nil // what it permits goes on to the next rule, and so does all else
 	case !ok || rs == nil:
-		return x, false, fmt.Errorf("%s cannot be said in a table here: write a rule for it", word)
+		return x, false, fmt.Errorf("%s is not supported in a table; write a policy rule instead", word)
 	case r.If == "":
 		return x, false, nil
 	}
@@ -140,7 +140,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 // holds evaluates a condition, which is compiled when it is first asked.
 func (rs *Restrictions) holds(expr string, f *policy.Facts) (bool, error) {
 	if rs == nil {
-		return false, fmt.Errorf("%s cannot be asked here", expr)
+		return false, fmt.Errorf("%s cannot be evaluated at this stage", expr)
 	}
 	rs.mu.Lock()
 	c := rs.compiled[expr]
@@ -148,7 +148,7 @@ func (rs *Restrictions) holds(expr string, f *policy.Facts) (bool, error) {
 	if c == nil {
 		var err error
 		if c, err = rs.env.Condition(expr, rs.groups...); err != nil {
-			return false, fmt.Errorf("what a table asks for cannot be known here: %w", err)
+			return false, fmt.Errorf("a restriction in a table cannot be evaluated at this stage: %w", err)
 		}
 		rs.mu.Lock()
 		if len(rs.compiled) < mostCompiled {

@@ -61,15 +61,15 @@ func (c *Conn) auth(arg string) {
 	case c.o.Login == nil:
 		c.give(502, 5, 5, 1, "Command not implemented")
 	case c.tls == nil && c.o.RequireTLS:
-		c.give(530, 5, 7, 0, "STARTTLS first")
+		c.give(530, 5, 7, 0, "Send STARTTLS first")
 	case c.tls == nil:
-		c.give(538, 5, 7, 11, "Passwords are taken over TLS alone")
+		c.give(538, 5, 7, 11, "Authentication requires TLS")
 	case c.session == nil || !c.hello.extended:
-		c.give(503, 5, 5, 1, "EHLO first")
+		c.give(503, 5, 5, 1, "Send EHLO first")
 	case c.login != "":
-		c.give(503, 5, 5, 1, "You are logged in already")
+		c.give(503, 5, 5, 1, "Already authenticated")
 	case c.tx.open:
-		c.give(503, 5, 5, 1, "A transaction is open")
+		c.give(503, 5, 5, 1, "AUTH is not allowed during a mail transaction")
 	default:
 		mechanism, initial, _ := strings.Cut(arg, " ")
 		initial = strings.Trim(initial, " ")
@@ -102,7 +102,7 @@ func (c *Conn) certified() string {
 func (c *Conn) external(initial string) {
 	login := c.certified()
 	if login == "" {
-		c.give(504, 5, 5, 4, "No certificate of yours is a login here; PLAIN and LOGIN are possible")
+		c.give(504, 5, 5, 4, "No authorized client certificate was presented; use PLAIN or LOGIN")
 		return
 	}
 	as, ok := c.response(initial, "")
@@ -112,7 +112,7 @@ func (c *Conn) external(initial string) {
 		c.wrongLogin()
 	default:
 		c.login = login
-		c.give(235, 2, 7, 0, "You are logged in")
+		c.give(235, 2, 7, 0, "Authentication successful")
 	}
 }
 
@@ -127,7 +127,7 @@ func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 		// RFC 4616: for whom, who, password. One acts for nobody else here.
 		parts := strings.Split(message, "\x00")
 		if len(parts) != 3 {
-			c.give(501, 5, 5, 2, "PLAIN has a name and a password, with a NUL before each")
+			c.give(501, 5, 5, 2, "Malformed PLAIN response: expected a user name and a password, each preceded by NUL")
 			return "", "", false
 		}
 		if parts[0] != "" && !strings.EqualFold(parts[0], parts[1]) {
@@ -140,7 +140,7 @@ func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 		}
 		return name, password, ok
 	}
-	c.give(504, 5, 5, 4, "PLAIN and LOGIN are possible")
+	c.give(504, 5, 5, 4, "Unsupported authentication mechanism; use PLAIN or LOGIN")
 	return "", "", false
 }
 
@@ -155,7 +155,7 @@ func (c *Conn) response(initial, challenge string) (string, bool) {
 		switch err {
 		case nil:
 		case errTooLong:
-			c.give(500, 5, 5, 6, "The line is too long for a login")
+			c.give(500, 5, 5, 6, "Authentication line is too long")
 			return "", false
 		case errBareLF, errBareCR, errNUL:
 			c.give(501, 5, 5, 2, "Syntax error: "+err.Error())
@@ -172,12 +172,12 @@ func (c *Conn) response(initial, challenge string) (string, bool) {
 		initial = ""
 	}
 	if initial == "*" {
-		c.give(501, 5, 7, 0, "The login is cancelled")
+		c.give(501, 5, 7, 0, "Authentication canceled")
 		return "", false
 	}
 	text, err := base64.StdEncoding.DecodeString(initial)
 	if err != nil {
-		c.give(501, 5, 5, 2, "This is not base64")
+		c.give(501, 5, 5, 2, "Invalid base64 data")
 		return "", false
 	}
 	return string(text), true
@@ -197,12 +197,12 @@ func (c *Conn) logIn(name, password string) {
 	}
 	switch {
 	case err != nil:
-		c.give(454, 4, 7, 0, "Logins cannot be checked now, try again later")
+		c.give(454, 4, 7, 0, "Temporary authentication failure, try again later")
 	case login == "":
 		c.wrongLogin()
 	default:
 		c.login, c.since = login, time.Now()
-		c.give(235, 2, 7, 0, "You are logged in")
+		c.give(235, 2, 7, 0, "Authentication successful")
 	}
 }
 
@@ -221,7 +221,7 @@ func (c *Conn) wrongLogin() {
 	case <-rest.C:
 	case <-c.ctx.Done():
 	}
-	c.give(535, 5, 7, 8, "Name and password do not fit")
+	c.give(535, 5, 7, 8, "Invalid user name or password")
 	if c.failures >= mostFailures {
 		c.give(421, 4, 7, 0, "Too many failed logins, closing")
 	}

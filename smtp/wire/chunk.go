@@ -8,7 +8,7 @@ import (
 )
 
 // errReset: the client gave the message up between two chunks.
-var errReset = errors.New("the client gave the message up")
+var errReset = errors.New("the client aborted the message")
 
 // chunkReader strings the chunks of BDAT together (RFC 3030). Between chunks it
 // answers the one and reads the command of the next. Content that does not end
@@ -143,7 +143,7 @@ func (r *chunkReader) take(p []byte) (int, error) {
 func (r *chunkReader) nextChunk() error {
 	c := r.c
 	c.answered = present{verb: "BDAT"}
-	c.give(250, 2, 0, 0, strconv.FormatInt(r.size, 10)+" octets taken")
+	c.give(250, 2, 0, 0, strconv.FormatInt(r.size, 10)+" octets received")
 	for !c.closing {
 		cmd, err := c.next()
 		if err != nil {
@@ -165,7 +165,7 @@ func (r *chunkReader) nextChunk() error {
 			c.pending = &cmd
 			return errReset
 		default:
-			c.give(503, 5, 5, 1, "BDAT or RSET is expected")
+			c.give(503, 5, 5, 1, "Expected BDAT or RSET")
 		}
 	}
 	return io.ErrUnexpectedEOF

@@ -15,8 +15,8 @@ type command struct {
 
 // What a command line is refused for before its verb is looked at.
 var (
-	errControl = errors.New("a command has control characters")
-	errNotUTF8 = errors.New("a command is not UTF-8")
+	errControl = errors.New("command contains control characters")
+	errNotUTF8 = errors.New("command is not valid UTF-8")
 )
 
 // parseCommand takes a line without its CR LF.

@@ -20,7 +20,7 @@ import (
 var (
 	errDraining = errors.New("the server is draining")
 	errSlow     = errors.New("the client is too slow")
-	errUnread   = errors.New("the session took content that it did not read")
+	errUnread   = errors.New("the session accepted a message without reading all of it")
 	errNoTLS    = errors.New("the TLS handshake failed")
 )
 
@@ -212,9 +212,9 @@ func (c *Conn) broken(err error) bool {
 	case errors.Is(err, errEndless):
 		c.give(500, 5, 5, 2, "Line too long, closing")
 	case errors.Is(err, errSlow):
-		c.give(421, 4, 4, 2, "Too slow, closing")
+		c.give(421, 4, 4, 2, "Data rate too low, closing")
 	case errors.As(err, &timeout) && timeout.Timeout():
-		c.give(421, 4, 4, 2, "Idle for too long, closing")
+		c.give(421, 4, 4, 2, "Idle timeout, closing")
 	default:
 		return false
 	}

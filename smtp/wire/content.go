@@ -7,7 +7,7 @@ import (
 )
 
 // errTooMuch: a refused message goes on and on; the connection is given up.
-var errTooMuch = errors.New("the refused content does not end")
+var errTooMuch = errors.New("the client keeps sending a rejected message")
 
 // lineStart says where in its lines the content stands.
 type lineStart uint8

@@ -18,7 +18,7 @@ const (
 )
 
 // ErrGone is the cause with which the context of Attend ends.
-var ErrGone = errors.New("the client has hung up, or waits no longer")
+var ErrGone = errors.New("the client disconnected or stopped waiting")
 
 // Attend returns a context that ends soon after the client has hung up while it waits for a
 // reply, or after the time that clients wait. That lasts until stop is called; then the context

@@ -35,7 +35,7 @@ func (c *Conn) meet() {
 		c.reply(code, enhancedOf(g.Refuse), g.Refuse.Message)
 		c.closing = true
 	case g.Silence > 0 && !c.silent(g.Silence):
-		c.reply(554, gosmtp.EnhancedCode{5, 5, 0}, "You speak before you are greeted")
+		c.reply(554, gosmtp.EnhancedCode{5, 5, 0}, "Protocol error: command sent before the greeting")
 		c.closing = true
 	default:
 		c.reply(220, gosmtp.NoEnhancedCode, c.o.greeting())

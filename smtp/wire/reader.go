@@ -22,11 +22,11 @@ const (
 // What is wrong with a command line. All but errEndless leave the reader
 // behind the line.
 var (
-	errBareLF   = errors.New("a line ended with LF alone")
-	errBareCR   = errors.New("a line has CR without LF")
-	errNUL      = errors.New("a line has NUL")
+	errBareLF   = errors.New("line ends with a bare LF")
+	errBareCR   = errors.New("line contains a bare CR")
+	errNUL      = errors.New("line contains a NUL byte")
 	errTooLong  = errors.New("a line is too long")
-	errEndless  = errors.New("a line does not end")
+	errEndless  = errors.New("line has no terminator")
 	errNoBuffer = errors.New("the read buffer is full")
 )
 

@@ -16,14 +16,14 @@ func (c *Conn) startTLS(cmd command) {
 	case !c.plain(cmd):
 		return
 	case c.tls != nil:
-		c.give(503, 5, 5, 1, "TLS is on already")
+		c.give(503, 5, 5, 1, "TLS is already active")
 		return
 	case c.o.TLS == nil:
 		c.give(502, 5, 5, 1, "TLS is not offered")
 		return
 	case len(c.in.buffered()) > 0:
 		// What was sent in the clear must not count as said under TLS.
-		c.give(521, 5, 5, 1, "Nothing may follow STARTTLS before TLS is on; closing")
+		c.give(521, 5, 5, 1, "Data received after STARTTLS before the handshake; closing")
 		return
 	}
 	c.reset()

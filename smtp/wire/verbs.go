@@ -39,7 +39,7 @@ func (c *Conn) handle(cmd command) {
 	case "STARTTLS":
 		c.startTLS(cmd)
 	case "VRFY":
-		c.give(252, 2, 1, 5, "Cannot verify, send to it and see")
+		c.give(252, 2, 1, 5, "Cannot verify the address, but will attempt delivery")
 	case "HELP":
 		c.give(214, 2, 0, 0, "See RFC 5321")
 	case "AUTH":
@@ -83,7 +83,7 @@ func (c *Conn) plain(cmd command) bool {
 func (c *Conn) greet(cmd command) {
 	name, ok := helloName(cmd.arg)
 	if !ok {
-		c.give(501, 5, 5, 4, cmd.verb+" needs a domain or an address literal")
+		c.give(501, 5, 5, 4, cmd.verb+" requires a domain or an address literal")
 		return
 	}
 	c.reset()
@@ -145,13 +145,13 @@ func (c *Conn) mail(arg string) {
 	c.tx.announced = 0
 	switch {
 	case c.session == nil:
-		c.give(503, 5, 5, 1, "EHLO first")
+		c.give(503, 5, 5, 1, "Send EHLO first")
 		return
 	case c.o.RequireTLS && c.tls == nil:
-		c.give(530, 5, 7, 0, "STARTTLS first")
+		c.give(530, 5, 7, 0, "Send STARTTLS first")
 		return
 	case c.tx.open:
-		c.give(503, 5, 5, 1, "A transaction is open already")
+		c.give(503, 5, 5, 1, "A mail transaction is already in progress")
 		return
 	}
 	from, rest, ok := cutPath(arg, "FROM:")
@@ -188,7 +188,7 @@ func (c *Conn) mail(arg string) {
 
 func (c *Conn) rcpt(arg string) {
 	if !c.tx.open {
-		c.give(503, 5, 5, 1, "MAIL first")
+		c.give(503, 5, 5, 1, "Send MAIL first")
 		return
 	}
 	to, rest, ok := cutPath(arg, "TO:")
@@ -197,7 +197,7 @@ func (c *Conn) rcpt(arg string) {
 		return
 	}
 	if c.tx.recipients >= c.o.MaxRecipients {
-		c.give(452, 4, 5, 3, "Too many recipients, send to the others in another transaction")
+		c.give(452, 4, 5, 3, "Too many recipients, send the rest in another transaction")
 		return
 	}
 	opts, refused := parameter.Rcpt(rest, c.tx.offers)
@@ -221,7 +221,7 @@ func (c *Conn) rcpt(arg string) {
 func (c *Conn) ready() bool {
 	switch {
 	case !c.tx.open:
-		c.give(503, 5, 5, 1, "MAIL first")
+		c.give(503, 5, 5, 1, "Send MAIL first")
 	case c.tx.recipients == 0:
 		c.give(554, 5, 5, 1, "No valid recipients")
 	default:

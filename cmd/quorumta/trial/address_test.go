@@ -89,16 +89,16 @@ func TestAddress(t *testing.T) {
 		"a failure":            {addressCmd{Address: "gone@corp.example"}, 2, "  aliases: failed, left\n  → fails: 550 5.7.1 left\n"},
 		"a delay":              {addressCmd{Address: "later@corp.example"}, 1, "  → defers: 451 4.3.0 tomorrow\n"},
 		"one of several fails": {addressCmd{Address: "mixed@corp.example"}, 2, "    later@corp.example\n"},
-		"a null MX":            {addressCmd{Address: "x@null.far.example"}, 2, "takes no mail (null MX)\n"},
+		"a null MX":            {addressCmd{Address: "x@null.far.example"}, 2, "does not accept mail (null MX)\n"},
 		"by sender and client": {addressCmd{Address: "ann@corp.example", who: who{Sender: "x@robot.example", Client: "10.1.2.3"}}, 0, "  robots: accepted\n  → delivered by transport nowhere\n"},
 		"by the header":        {addressCmd{Address: "ann@far.example", who: who{Header: []string{"X-Other: 1", "X-Team: sales"}}}, 0, "  team: accepted\n  → delivered by transport nowhere\n"},
-		"what is said":         {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, nothing is said of this address\n"},
+		"what is said":         {addressCmd{Address: "ann@corp.example"}, 0, "  aliases: declined, no entry for this address\n"},
 		"data":                 {addressCmd{Address: "ann@corp.example"}, 0, "  local: accepted\n  → delivered by transport nowhere\n    removes X-*\n    data ann\n"},
 		"a list": {addressCmd{Address: "list@corp.example"}, 2, `    bounces go to <owner@corp.example>
 `},
 		"a list's fields": {addressCmd{Address: "list@corp.example"}, 2, "adds X-List: 1\n"},
 		"nobody":          {addressCmd{Address: "void@far.example"}, 0, "  → discarded\n"},
-		"a copy":          {addressCmd{Address: "boss@corp.example"}, 0, "    boss@corp.example\n      journal: skipped, it has handled this address before\n"},
+		"a copy":          {addressCmd{Address: "boss@corp.example"}, 0, "    boss@corp.example\n      journal: skipped, it has already handled this address\n"},
 		"postmaster":      {addressCmd{Address: "postmaster"}, 0, "postmaster@corp.example\n"},
 	} {
 		test.c.Config = path
@@ -148,7 +148,7 @@ batv: {if: 'sender.domain == "corp.example"', keys: {"1": batv.key}, key: "1"}
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"site mx1.far.example:25|mx2.far.example:25 out require helo=out.corp.example\n      leaves EHLO out.corp.example\n      rule slow: 2 connections\n",
+		"site mx1.far.example:25|mx2.far.example:25 out require helo=out.corp.example\n      outbound: EHLO out.corp.example\n      rule slow: 2 connections\n",
 		"return path <prvs=1", "=ann@corp.example>\n", "signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s1\n    signed: DKIM-Signature a=ed25519-sha256 d=corp.example s=s2\n",
 		"retry rule quick for refused, refused_A, refused_MX, timeout, timeout_A", "F 1h 5m\n", "default retry schedule for *: F 2h 15m, G 16h 1h 1.5, F 4d 6h\n",
 	} {
@@ -190,7 +190,7 @@ func TestLoopsOfAliases(t *testing.T) {
 	for _, to := range []string{"c", "a", "n0"} {
 		var out bytes.Buffer
 		err := (&addressCmd{Address: to + "@corp.example", Config: path}).Run(t.Context(), console.Streams{Out: &out, Err: t.Output()})
-		if got := out.String(); err != nil || !strings.Contains(got, "it has handled this address before") || !strings.Contains(got, "delivered by transport nowhere") {
+		if got := out.String(); err != nil || !strings.Contains(got, "it has already handled this address") || !strings.Contains(got, "delivered by transport nowhere") {
 			t.Errorf("%s: %v\n%.3000s", to, err, got)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func parseAddress(s string) (mail.Address, error) {
 	spec := addrSpec(s)
 	if spec == "" {
-		return mail.Address{}, errors.New("an address is expected")
+		return mail.Address{}, errors.New("expected an address")
 	}
 	at := lastAt(spec)
 	switch {

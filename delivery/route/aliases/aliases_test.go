@@ -84,7 +84,7 @@ func TestItems(t *testing.T) {
 		`":include:/etc/my list"`:             `include /etc/my list`,
 		`:include:"/etc/my list"`:             `include /etc/my list`,
 		`:Include: /etc/list`:                 `include /etc/list`,
-		`:include:list`:                       `!a path that begins with /`,
+		`:include:list`:                       `!expected an absolute path`,
 		`:fail: gone, ask bob@x.example`:      `fail gone, ask bob@x.example`,
 		`a, :fail: gone`:                      `fail gone`,
 		`":fail: gone"`:                       `fail gone`,
@@ -95,16 +95,16 @@ func TestItems(t *testing.T) {
 		`a, :blackhole:, b`:                   `blackhole`,
 		`a, :unknown:, b`:                     `a@?; b@?`,
 		`:unknown: who?, :unknown:`:           `unknown`,
-		`:blackhole: a`:                       `!nothing but a comma`,
-		`:wrong: x`:                           `!only :include:`,
-		`"a`:                                  `!a closing quote`,
-		`a (b`:                                `!a closing parenthesis`,
+		`:blackhole: a`:                       `!only a comma`,
+		`:wrong: x`:                           `!unknown directive`,
+		`"a`:                                  `!missing closing quote`,
+		`a (b`:                                `!missing closing parenthesis`,
 		`a b`:                                 `a@?; b@?`,
 		`a b@`:                                `!"a b@"`,
 		`a@`:                                  `!"a@"`,
 		`a@b@c.example`:                       `!"a@b@c.example"`,
-		`|`:                                   `!a command is missing`,
-		`<>`:                                  `!an address is expected`,
+		`|`:                                   `!missing command after |`,
+		`<>`:                                  `!expected an address`,
 		`ä@münchen.example`:                   `ä@münchen.example`,
 	} {
 		items, err := Parse(list)
@@ -159,16 +159,16 @@ bad: a b@
 	if s := strings.Join(got, "\n"); s != want || len(table.places) != 10 {
 		t.Errorf("got %d entries\n%s\nwant\n%s", len(table.places), s, want)
 	}
-	wantFaults := `12: key: items is expected
-13: "nocolon": key: items is expected
-16: key: items is expected
-17: root has an entry in line 4, which counts
+	wantFaults := `12: expected an entry of the form name: targets
+13: "nocolon": expected an entry of the form name: targets
+16: expected an entry of the form name: targets
+17: duplicate entry for root; the one on line 4 is used
 18: "a b@": not a mail address`
 	var told []string
 	for _, f := range faults {
 		told = append(told, f.String())
 	}
-	if s := strings.Join(told, "\n"); !strings.HasPrefix(s, wantFaults) || !strings.HasSuffix(s, `19: "\"open: x": a closing quote is missing`) {
+	if s := strings.Join(told, "\n"); !strings.HasPrefix(s, wantFaults) || !strings.HasSuffix(s, `19: "\"open: x": missing closing quote`) {
 		t.Errorf("faults:\n%s", s)
 	}
 	if _, faults := ParseTable(" x: y\n"); len(faults) != 1 {
@@ -268,9 +268,9 @@ func TestIncludes(t *testing.T) {
 		":include:DIR/wrong":                   "!/wrong:1: not a mail address",
 		":include:DIR/none":                    "!no such file",
 		":include:DIR/odd":                     "a@x.example; c@x.example; e@x.example; f@x.example",
-		":include:DIR/word":                    "!/word:3: only :include:",
+		":include:DIR/word":                    "!/word:3: unknown directive",
 		":include:DIR/few":                     "!/few:2: not a mail address",
-		":include:DIR/page":                    "!a web server",
+		":include:DIR/page":                    "!a web page",
 		":include:DIR/more, :include:DIR/more": "d@?; d@?",
 	} {
 		items, err := Parse(strings.ReplaceAll(list, "DIR", dir))
@@ -303,7 +303,7 @@ func TestIncludes(t *testing.T) {
 func TestNotes(t *testing.T) {
 	table, _ := ParseTable("a: b\nowner-a: boss\nowner-none: boss\nx: y, :fail: gone\nz: :fail: gone, ask y\nc: d\nowner-c: boss\nq: \":defer: later\"\n")
 	for owned, want := range map[bool]string{
-		false: "2: failures of a go to the sender; Postfix sends them to owner-a, and so for 1 others: ", true: "4: x: nobody gets the mail",
+		false: "2: bounces for a go to the sender; Postfix sends them to owner-a (likewise for 1 more). ", true: "4: x: addresses listed before",
 	} {
 		notes := table.Notes(owned)
 		if len(notes) == 0 || !strings.HasPrefix(notes[0].String(), want) || len(notes) != map[bool]int{false: 2, true: 1}[owned] {

@@ -139,7 +139,7 @@ func (in *inclusion) include(items []Item, depth int) ([]Item, error) {
 			continue
 		}
 		if in.files++; depth == maxIncludes || in.files > mostIncludes {
-			return nil, fmt.Errorf("%s: files include each other too deeply, or too many", item.Text)
+			return nil, fmt.Errorf("%s: too many :include: files, or they are nested too deeply", item.Text)
 		}
 		x, err := in.file(use{item.Text, true})
 		if err != nil {
@@ -192,7 +192,7 @@ func (f *Files) look(u use) (*file, *reading, error) {
 	}
 	switch {
 	case !info.Mode().IsRegular():
-		return nil, nil, fmt.Errorf("%s: not a file", u.path)
+		return nil, nil, fmt.Errorf("%s: not a regular file", u.path)
 	case info.Size() > most:
 		return nil, nil, fmt.Errorf("%s: larger than %d bytes", u.path, most)
 	}
@@ -276,13 +276,13 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 	}
 	if int64(len(text)) != info.Size() {
 		if before == nil {
-			return nil, errors.New(u.path + ": it is being written")
+			return nil, errors.New(u.path + ": the file changed while it was being read")
 		}
 		return before, nil
 	}
 	text = textfile.Decode(text)
 	if textfile.Page(text) {
-		return nil, errors.New(u.path + ": this is what a web server says in the place of the file: see what fetches it")
+		return nil, errors.New(u.path + ": the file contains a web page instead of aliases; check the job that downloads it")
 	}
 	text = textfile.Blanks(text)
 	faults := foreign(text)
@@ -292,7 +292,7 @@ func (f *Files) read(u use, info os.FileInfo, before *file) (*file, error) {
 		x.text = string(text)
 		_, more, _ = ParseFile(x.text) // who includes a list that does not work is told why
 	} else if x.table, more = ParseTable(string(text)); hardlyAny(len(x.table.places), x.table.unread) {
-		return nil, fmt.Errorf("%s:%s (%d lines cannot be read, %d can)", u.path, more[0], x.table.unread, len(x.table.places))
+		return nil, fmt.Errorf("%s:%s (%d invalid lines, %d valid)", u.path, more[0], x.table.unread, len(x.table.places))
 	}
 	faults = append(faults, more...)
 	if f.Told != nil && len(faults) > 0 {

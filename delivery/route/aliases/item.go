@@ -207,9 +207,9 @@ func itemEnd(s string) (int, error) {
 	}
 	switch {
 	case quoted:
-		return 0, errors.New("a closing quote is missing")
+		return 0, errors.New("missing closing quote")
 	case depth > 0:
-		return 0, errors.New("a closing parenthesis is missing")
+		return 0, errors.New("missing closing parenthesis")
 	}
 	return len(s), nil
 }
@@ -295,7 +295,7 @@ func parsePlain(s string) (Item, error) {
 			text = strings.TrimSpace(inside)
 		}
 		if text == "" {
-			return Item{}, errors.New("a command is missing")
+			return Item{}, errors.New("missing command after |")
 		}
 		return Item{Kind: Command, Text: policy.Command(text)}, nil
 	case '/':
@@ -306,18 +306,18 @@ func parsePlain(s string) (Item, error) {
 	text = strings.TrimSpace(text)
 	switch {
 	case !ok:
-		return Item{}, errors.New("only :include:, :fail:, :defer:, :unknown: and :blackhole: are known")
+		return Item{}, errors.New("unknown directive; expected :include:, :fail:, :defer:, :unknown: or :blackhole:")
 	case kind == Include:
 		if inside, quoted := unquote(text); quoted {
 			text = inside
 		}
 		if !strings.HasPrefix(text, "/") {
-			return Item{}, errors.New("a path that begins with / is expected")
+			return Item{}, errors.New("expected an absolute path")
 		}
 		path, err := policy.Path(text)
 		return Item{Kind: Include, Text: path}, err
 	case kind == Blackhole && text != "":
-		return Item{}, errors.New(":blackhole: may be followed by nothing but a comma")
+		return Item{}, errors.New("only a comma may follow :blackhole:")
 	}
 	return Item{Kind: kind, Text: words(text)}, nil
 }

@@ -19,7 +19,7 @@ func ParseFile(list string) ([]Item, []Fault, error) {
 			first = m
 		}
 		if unread <= mostFaults {
-			faults = append(faults, Fault{m.Line, m.Error() + ": it is left out, the others of the list get their mail"})
+			faults = append(faults, Fault{m.Line, m.Error() + "; this entry is skipped, and the other list members still receive mail"})
 		}
 		return !strings.HasPrefix(strings.TrimLeft(m.Item, `"`), ":")
 	}}

@@ -19,15 +19,15 @@ func (t *Table) Notes(owned bool) []Fault {
 			}
 		}
 		if items, err := Parse(e.Items); err == nil && len(items) == 1 && (items[0].Kind == Fail || items[0].Kind == Defer) && !strings.HasPrefix(strings.TrimLeft(e.Items, ` "`), ":") {
-			notes = append(notes, Fault{e.Line, fmt.Sprintf("%s: nobody gets the mail who stands before :fail: or :defer:; Exim would send it", key)})
+			notes = append(notes, Fault{e.Line, fmt.Sprintf("%s: addresses listed before :fail: or :defer: receive no mail, although Exim would deliver to them", key)})
 		}
 	}
 	if byLine(owners); len(owners) > 0 {
-		what := fmt.Sprintf("failures of %s go to the sender; Postfix sends them to owner-%[1]s", owners[0].What)
+		what := fmt.Sprintf("bounces for %s go to the sender; Postfix sends them to owner-%[1]s", owners[0].What)
 		if n := len(owners) - 1; n > 0 {
-			what += fmt.Sprintf(", and so for %d others", n)
+			what += fmt.Sprintf(" (likewise for %d more)", n)
 		}
-		notes = append(notes, Fault{owners[0].Line, what + `: a router of its own for lists has errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
+		notes = append(notes, Fault{owners[0].Line, what + `. To do the same, add a separate router for lists with errors_to: '"owner-" + rcpt.local + "@" + rcpt.domain'`})
 	}
 	byLine(notes)
 	return notes

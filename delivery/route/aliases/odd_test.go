@@ -34,7 +34,7 @@ func TestOddLines(t *testing.T) {
 	if got := strings.Join(told, "\n"); !strings.Contains(got, `list:3: "b@": not a mail address`) {
 		t.Errorf("told:\n%s", got)
 	}
-	for name, want := range map[string]string{"page": "a web server", "junk": `junk:2: "junk": key: items is expected (11 lines cannot be read, 1 can)`} {
+	for name, want := range map[string]string{"page": "a web page", "junk": `junk:2: "junk": expected an entry of the form name: targets (11 invalid lines, 1 valid)`} {
 		if _, _, _, err := f.Lookup(filepath.Join(dir, name), "a"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", name, err, want)
 		}

@@ -60,7 +60,7 @@ func ParseTable(text string) (*Table, []Fault) {
 			return true
 		}
 		if key = Fold(key); key == "" || strings.TrimSpace(items) == "" {
-			unread(line, "key: items is expected")
+			unread(line, "expected an entry of the form name: targets")
 			return true
 		}
 		t.places = append(t.places, place{maphash.String(t.seed, key), uint32(at), uint32(line)})
@@ -77,7 +77,7 @@ func ParseTable(text string) (*Table, []Fault) {
 		}
 		key, _ := t.entry(t.places[i])
 		if first, ok := t.Find(key); ok && first.Line != int(t.places[i].line) {
-			fault(int(t.places[i].line), fmt.Sprintf("%s has an entry in line %d, which counts", key, first.Line))
+			fault(int(t.places[i].line), fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line))
 		}
 	}
 	byLine(faults)
@@ -145,7 +145,7 @@ func scan(text string, yield func(at, line int, entry string) bool, fault func(l
 			}
 			at, begun, entry = here, number, line
 		case begun == 0:
-			fault(number, "a line that begins with white space continues an entry: there is none")
+			fault(number, "the line begins with whitespace, but there is no entry for it to continue")
 		default:
 			if more.Len() == 0 {
 				more.WriteString(entry)
@@ -162,13 +162,13 @@ func cutKey(text string) (key, items string, err error) {
 	if strings.HasPrefix(text, `"`) {
 		inside, after, ok := cutQuoted(text)
 		if !ok {
-			return "", "", fmt.Errorf("%q: a closing quote is missing", shorten(text))
+			return "", "", fmt.Errorf("%q: missing closing quote", shorten(text))
 		}
 		key, rest = inside, after
 	}
 	end := strings.IndexAny(rest, ": \t")
 	if end < 0 {
-		return "", "", fmt.Errorf("%q: key: items is expected", shorten(text))
+		return "", "", fmt.Errorf("%q: expected an entry of the form name: targets", shorten(text))
 	}
 	key += rest[:end]
 	rest = strings.TrimLeft(rest[end:], " \t")

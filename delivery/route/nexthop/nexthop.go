@@ -42,7 +42,7 @@ type Host struct {
 }
 
 // ErrForeign is the error for a host that strangers cannot name.
-var ErrForeign = errors.New("what comes from the message is no host's name")
+var ErrForeign = errors.New("the value taken from the message is not a valid host name")
 
 // Parse reads a text, which may have marks.
 func Parse(text string) (Hop, error) {
@@ -115,21 +115,21 @@ func parseHost(item string) (h Host, rest string, err error) {
 	if strings.HasPrefix(item, "[") {
 		var closed bool
 		if name, behind, closed = strings.Cut(item[1:], "]"); !closed {
-			return h, "", fmt.Errorf("host %q: a closing bracket is missing", policy.Plain(item))
+			return h, "", fmt.Errorf("host %q: missing closing bracket", policy.Plain(item))
 		}
 		if len(name) > 5 && strings.EqualFold(name[:5], "ipv6:") {
 			name = name[5:]
 		}
 		h.MX = false
 		if behind, colon = strings.CutPrefix(behind, ":"); !colon && behind != "" {
-			return h, "", fmt.Errorf("host %q: a colon and a port are expected behind the bracket", policy.Plain(item))
+			return h, "", fmt.Errorf("host %q: expected a colon and a port after the bracket", policy.Plain(item))
 		}
 	}
 	if policy.Foreign(name) {
 		return h, "", fmt.Errorf("host %q: %w", policy.Plain(name), ErrForeign)
 	}
 	if h.Name = strings.TrimSuffix(name, "/mx"); h.Name == "" {
-		return h, "", fmt.Errorf("host %q: a name is missing", policy.Plain(item))
+		return h, "", fmt.Errorf("host %q: missing host name", policy.Plain(item))
 	}
 	if _, err := netip.ParseAddr(h.Name); err == nil {
 		h.MX = false
@@ -157,7 +157,7 @@ func parsePort(text string) (uint16, error) {
 		n = uint64(named)
 	}
 	if err != nil || n == 0 {
-		return 0, errors.New("a port from 1 to 65535 is expected after the colon")
+		return 0, errors.New("expected a port from 1 to 65535 after the colon")
 	}
 	return uint16(n), nil
 }

@@ -37,24 +37,24 @@ func TestParse(t *testing.T) {
 		"error:nohost Gone":                     "error 550 5.1.2 Gone",
 		"ERROR:Gone":                            "error 550 5.1.2 Gone",
 		"error:tempfail Later":                  "error 451 4.0.0 Later",
-		"error:":                                "error 550 5.1.2 no mail is sent to this address",
+		"error:":                                "error 550 5.1.2 delivery to this address is not permitted",
 		"retry:4.4.1 Later":                     "retry 451 4.4.1 Later",
 		"retry:Later":                           "retry 451 4.1.2 Later",
 		"discard:":                              "discard",
 		"":                                      "",
 
-		"[mail.example":      "error: a closing bracket is missing",
+		"[mail.example":      "error: missing closing bracket",
 		"[mail.example]25":   "error: a colon and a port",
 		"smtp:[a]:99999":     "error: a port from 1",
 		"mail.example:0":     "error: a port from 1",
-		"smtp:[]:25":         "error: a name is missing",
+		"smtp:[]:25":         "error: missing host name",
 		"smtp:[a.example]:x": "error: a port from 1",
 
 		// What strangers write is a part of a name.
-		policy.Mark("smtp:[10.0.0.1]:25"):            "error: what comes from the message",
-		"smtp:[" + policy.Mark("a.example,b") + "]":  "error: what comes from the message",
+		policy.Mark("smtp:[10.0.0.1]:25"):            "error: the value taken from the message",
+		"smtp:[" + policy.Mark("a.example,b") + "]":  "error: the value taken from the message",
 		"[mail." + policy.Mark("corp.example") + "]": "mail.corp.example:0",
-		policy.Mark("error:5.7.1") + " x":            "error: what comes from the message",
+		policy.Mark("error:5.7.1") + " x":            "error: the value taken from the message",
 	}
 	for text, want := range tests {
 		got, err := Parse(text)

@@ -44,7 +44,7 @@ func Refusal(text, otherwise string) mail.Reply {
 		return said
 	}
 	if reply.Text = text; text == "" {
-		reply.Text = "no mail is sent to this address"
+		reply.Text = "delivery to this address is not permitted"
 	}
 	return reply
 }

@@ -61,7 +61,7 @@ type Exchange interface {
 }
 
 // ErrNone: the server offers no mechanism that the login may use.
-var ErrNone = errors.New("no common mechanism")
+var ErrNone = errors.New("no common SASL mechanism")
 
 // Choose begins a login by the best mechanism that the server offers and the
 // login allows. state is the session's TLS, nil in the clear; host is the
@@ -80,7 +80,7 @@ func Choose(l Login, offered []string, state *tls.ConnectionState, host string) 
 		}
 		return name, l.plainly(name, host), nil
 	}
-	return "", nil, fmt.Errorf("%w: the server offers %s, we may use %s", ErrNone,
+	return "", nil, fmt.Errorf("%w: the server offers %s, but only %s can be used", ErrNone,
 		list(offered), list(l.mechanisms()))
 }
 
@@ -136,7 +136,7 @@ func (s *spoken) Begin() ([]byte, error) {
 // Respond implements Exchange.
 func (s *spoken) Respond([]byte) ([]byte, error) {
 	if len(s.later) == 0 {
-		return nil, errors.New("the server asks for more than the mechanism has")
+		return nil, errors.New("the server sent an unexpected SASL challenge")
 	}
 	next := s.later[0]
 	s.later = s.later[1:]

@@ -127,7 +127,7 @@ func TestScramDistrusts(t *testing.T) {
 		challenges []string
 		want       string
 	}{
-		"endless hashing":      {[]string{"r=%s,s=c2FsdA==,i=2000000000"}, "rounds of hashing"},
+		"endless hashing":      {[]string{"r=%s,s=c2FsdA==,i=2000000000"}, "iteration count"},
 		"hashing for show":     {[]string{"r=%s,s=c2FsdA==,i=1"}, "too few"},
 		"not our nonce":        {[]string{"r=x,s=c2FsdA==,i=4096"}, "nonce"},
 		"junk":                 {[]string{"hello %s"}, ""},

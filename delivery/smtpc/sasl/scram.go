@@ -71,7 +71,7 @@ func (x *exchange) Respond(challenge []byte) ([]byte, error) {
 	for field := range strings.SplitSeq(string(challenge), ",") {
 		if digits, ok := strings.CutPrefix(field, "i="); ok {
 			if n, err := strconv.Atoi(digits); err == nil && n > mostIterations {
-				return nil, fmt.Errorf("the server asks for %d rounds of hashing", n)
+				return nil, fmt.Errorf("the server requested an unsupported SCRAM iteration count of %d", n)
 			}
 		}
 	}

@@ -14,9 +14,9 @@ import (
 
 var (
 	// ErrAddress: the address does not make the name of a mailbox.
-	ErrAddress = errors.New("the address cannot be that of a mailbox here")
+	ErrAddress = errors.New("the address is not a valid mailbox name")
 	// ErrSetup: the configuration is at fault.
-	ErrSetup = errors.New("mend the transport")
+	ErrSetup = errors.New("transport is misconfigured")
 )
 
 // Place is the mailbox of the i-th recipient: an absolute path, as the expression has it, or an
@@ -47,7 +47,7 @@ func parsePath(marked string) (string, error) {
 		return "", ErrAddress
 	}
 	if !filepath.IsAbs(text) || filepath.Clean(text) != strings.TrimSuffix(text, "/") {
-		return "", fmt.Errorf("%w: %q is not an absolute and plain path", ErrSetup, text)
+		return "", fmt.Errorf("%w: %q is not a clean absolute path", ErrSetup, text)
 	}
 	return filepath.Clean(text), nil
 }

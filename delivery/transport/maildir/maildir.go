@@ -112,7 +112,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		linked, err := c.link(&letters[i])
 		switch {
 		case err == nil:
-			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered into " + letters[i].box}
+			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + letters[i].box}
 		case linked:
 			unknown = err
 		default:

@@ -74,7 +74,7 @@ func (q Quota) fits(root *os.Root, size int64, now time.Time) error {
 		}
 	}
 	if q.over(u, size) {
-		return fmt.Errorf("%w: it holds %d octets in %d messages of the %s that it may, and %d are to be added", errFull, u.bytes, u.messages, q.line(), size)
+		return fmt.Errorf("%w: it holds %d bytes in %d messages, the quota is %s, and the new message has %d bytes", errFull, u.bytes, u.messages, q.line(), size)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func rootsLink(box string) error {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok && s.Uid == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is a link of another user than root, and is not followed (chown -h root makes it an administrator's)", local.ErrSetup, box)
+	return fmt.Errorf("%w: %s is a symbolic link that root does not own, so it is not followed; run chown -h root on it if it is trusted", local.ErrSetup, box)
 }
 
 // makeFolder makes a folder where it is missing, and those above it, so that they
@@ -84,7 +84,7 @@ func openFile(root *os.Root, name string, flag int) (*os.File, error) {
 	}
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		_ = f.Close()
-		return nil, fmt.Errorf("%s is no file: %w", name, errors.Join(err, fs.ErrInvalid))
+		return nil, fmt.Errorf("%s is not a regular file: %w", name, errors.Join(err, fs.ErrInvalid))
 	}
 	return f, nil
 }

@@ -93,7 +93,7 @@ func (b *mailbox) lock() error {
 		return err
 	}
 	if s := info.Sys().(*syscall.Stat_t); !info.Mode().IsRegular() || s.Nlink > 1 || int(s.Uid) != b.who.UID() {
-		return fmt.Errorf("%w: %s is no file of %s alone (chown mends that)", local.ErrSetup, b.path, b.who)
+		return fmt.Errorf("%w: %s must be a regular file without hard links that is owned by %s; check it and fix the owner with chown", local.ErrSetup, b.path, b.who)
 	}
 	// A lock of the open file, and not of the process, which may have it open twice.
 	whole := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}

@@ -78,7 +78,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	undone, err := box.add(text)
 	switch {
 	case err == nil:
-		res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered into " + path}
+		res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + path}
 	case undone:
 		res.Final = reply(err)
 	default:

@@ -42,7 +42,7 @@ func Lookup(name string) (Owner, error) {
 	u, err := user.Lookup(who)
 	if err != nil {
 		if u, err = user.LookupId(who); err != nil {
-			return Owner{}, fmt.Errorf("there is no user %q on this machine", who)
+			return Owner{}, fmt.Errorf("user %q does not exist on this host", who)
 		}
 	}
 	o := Owner{Name: name, home: u.HomeDir}
@@ -55,7 +55,7 @@ func Lookup(name string) (Owner, error) {
 		g, err := user.LookupGroup(group)
 		if err != nil {
 			if g, err = user.LookupGroupId(group); err != nil {
-				return Owner{}, fmt.Errorf("there is no group %q on this machine", group)
+				return Owner{}, fmt.Errorf("group %q does not exist on this host", group)
 			}
 		}
 		o.gid, _ = strconv.Atoi(g.Gid)
@@ -69,7 +69,7 @@ func (o Owner) Permitted() error {
 	if o.Self() || maySwitch() {
 		return nil
 	}
-	return fmt.Errorf("the node runs as another user than %s and may not act for it: where the key user is set, restart it; else give it CAP_SETUID and CAP_SETGID", o.Name)
+	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level user key is set, restart the node, otherwise grant it CAP_SETUID and CAP_SETGID", o.Name)
 }
 
 // node is who runs the node, with the groups that the system gives that user: the
@@ -180,7 +180,7 @@ func (o Owner) switched(f func() error) (err error, restored bool) {
 // they are taken: it gives up the right to change groups where it matters.
 func (o Owner) become() error {
 	if err := setGroups(o.memberships()); err != nil {
-		return fmt.Errorf("take the groups of %s: %w", o.Name, err)
+		return fmt.Errorf("switch to the groups of %s: %w", o.Name, err)
 	}
 	// setfsuid(2) tells nothing: what it was is what a second call says.
 	_, _ = unix.SetfsgidRetGid(o.gid)
@@ -188,7 +188,7 @@ func (o Owner) become() error {
 	gid, _ := unix.SetfsgidRetGid(-1)
 	uid, _ := unix.SetfsuidRetUid(-1)
 	if uid != o.uid || gid != o.gid {
-		return errors.New("take the rights of " + o.Name + ": not permitted")
+		return errors.New("switch to user " + o.Name + ": not permitted")
 	}
 	return nil
 }

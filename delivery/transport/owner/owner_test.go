@@ -66,7 +66,7 @@ func TestDo(t *testing.T) {
 }
 
 func TestLookup(t *testing.T) {
-	for name, want := range map[string]string{"nobody-of-that-name": "no user", "root:no-such-group": "no group"} {
+	for name, want := range map[string]string{"nobody-of-that-name": `user "nobody-of-that-name" does not`, "root:no-such-group": `group "no-such-group" does not`} {
 		if _, err := Lookup(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -25,7 +25,7 @@ func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {
 		if err := o.bare(gain); err != nil {
-			return fmt.Errorf("give up the node's rights: %w", err)
+			return fmt.Errorf("drop privileges: %w", err)
 		}
 		return cmd.Start()
 	})

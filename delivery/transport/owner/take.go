@@ -38,7 +38,7 @@ func Of(path string) (Owner, error) {
 	}
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return Owner{}, fmt.Errorf("%s: this system does not say whose it is", path)
+		return Owner{}, fmt.Errorf("%s: cannot determine the file's owner on this system", path)
 	}
 	return Owner{uid: int(s.Uid), gid: int(s.Gid), groups: []int{int(s.Gid)}}, nil
 }

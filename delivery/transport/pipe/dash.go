@@ -10,7 +10,7 @@ import (
 )
 
 // errDash is wrapped where what a stranger has written would be read as an option.
-var errDash = errors.New("an address that begins with a dash is not given to a command, which may take it for an option")
+var errDash = errors.New("an address that begins with a dash is not passed to a command, which could mistake it for an option")
 
 // options finds the texts in an expression that are an option, or begin one.
 var options = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9][^']*)'`)

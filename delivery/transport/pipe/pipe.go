@@ -117,7 +117,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	case errors.As(err, &e):
 		return res, err
 	case err != nil:
-		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.1", Text: "the message cannot be made ready for the command: " + err.Error()}
+		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.1", Text: "failed to prepare the message for the command: " + err.Error()}
 		return res, nil
 	}
 	defer func() { _ = input.Close() }()
@@ -173,14 +173,14 @@ func (c *conn) owner(f *policy.Facts) (owner.Owner, error) {
 		return owner.Owner{}, fmt.Errorf("account: %w", err)
 	}
 	if strings.Trim(name, "+-0123456789") == "" || strings.Contains(name, ":") {
-		return owner.Owner{}, fmt.Errorf("account: %q is not the name of an account", name)
+		return owner.Owner{}, fmt.Errorf("account: %q is not a valid account name", name)
 	}
 	who, err := owner.Lookup(name)
 	switch {
 	case err != nil:
 		return who, err
 	case who.UID() == 0:
-		return who, errors.New("the command would run as root: give this recipient an alias")
+		return who, errors.New("refusing to run the command as root; alias this recipient to another user")
 	}
 	return who, who.Permitted()
 }
@@ -275,7 +275,7 @@ func (c *conn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error
 	case <-ended:
 		return cmd.ProcessState, nil
 	case <-timer.C:
-		why = fmt.Errorf("the command has not ended after %v and was killed", c.o.Timeout)
+		why = fmt.Errorf("the command timed out after %v and was killed", c.o.Timeout)
 	case <-ctx.Done():
 		why, ours = context.Cause(ctx), true
 	}

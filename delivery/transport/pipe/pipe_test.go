@@ -126,17 +126,17 @@ func TestExitStatus(t *testing.T) {
 		temporary []int
 		want      string
 	}{
-		{"exit 0", nil, "250 2.0.0 the command took it"},
-		{"exit 1", nil, "554 5.3.0 the command ended with status 1"},
-		{"exit 67", nil, "554 5.1.1 the command ended with status 67 (EX_NOUSER)"},
-		{"exit 75", nil, "451 4.3.0 the command ended with status 75 (EX_TEMPFAIL)"},
-		{"exit 73", nil, "451 4.2.0 the command ended with status 73 (EX_CANTCREAT)"},
-		{"exit 75", []int{1}, "554 5.3.0 the command ended with status 75 (EX_TEMPFAIL)"},
-		{"exit 1", []int{1}, "451 4.3.0 the command ended with status 1"},
-		{"exit 127", []int{}, "451 4.3.0 the command ended with status 127"},
+		{"exit 0", nil, "250 2.0.0 delivered to command"},
+		{"exit 1", nil, "554 5.3.0 the command exited with status 1"},
+		{"exit 67", nil, "554 5.1.1 the command exited with status 67 (EX_NOUSER)"},
+		{"exit 75", nil, "451 4.3.0 the command exited with status 75 (EX_TEMPFAIL)"},
+		{"exit 73", nil, "451 4.2.0 the command exited with status 73 (EX_CANTCREAT)"},
+		{"exit 75", []int{1}, "554 5.3.0 the command exited with status 75 (EX_TEMPFAIL)"},
+		{"exit 1", []int{1}, "451 4.3.0 the command exited with status 1"},
+		{"exit 127", []int{}, "451 4.3.0 the command exited with status 127"},
 		{"kill -9 $$", nil, "451 4.3.0 the command was killed by signal killed"},
-		{`echo no room; printf 'for \033[1myou\r\n' >&2; exit 1`, nil, "554 5.3.0 the command ended with status 1:\nno room\nfor ?[1myou"},
-		{"echo fine", nil, "250 2.0.0 the command took it"},
+		{`echo no room; printf 'for \033[1myou\r\n' >&2; exit 1`, nil, "554 5.3.0 the command exited with status 1:\nno room\nfor ?[1myou"},
+		{"echo fine", nil, "250 2.0.0 delivered to command"},
 	} {
 		o := shell(t, c.script)
 		o.Temporary = c.temporary
@@ -236,10 +236,10 @@ func TestNotRun(t *testing.T) {
 		t.Error("it ran")
 	}
 	for text, o := range map[string]Options{
-		"no such file":  {Command: "/no/such/command", Spool: t.TempDir()},
-		"evaluate":      shell(t, "true", `${rcpt.domain.split(".")[7]}`),
-		"made ready":    {Command: "/bin/true", Spool: "/no/such/folder"},
-		"exec format e": {Command: script(t, "no program"), Spool: t.TempDir()},
+		"no such file":      {Command: "/no/such/command", Spool: t.TempDir()},
+		"evaluate":          shell(t, "true", `${rcpt.domain.split(".")[7]}`),
+		"failed to prepare": {Command: "/bin/true", Spool: "/no/such/folder"},
+		"exec format e":     {Command: script(t, "no program"), Spool: t.TempDir()},
 	} {
 		res, err := send(t, t.Context(), o, message("x\r\n"))
 		if r := res.FinalOf(0); err != nil || r.Code != 451 || res.Dot || !strings.Contains(r.Text, text) {

@@ -130,7 +130,7 @@ func TestAccount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cases := map[string]string{"root": "as root", "65534": "not the name", "nobody:root": "not the name", "": "not the name", "no-such-account": "no user"}
+	cases := map[string]string{"root": "as root", "65534": "not a valid account", "nobody:root": "not a valid account", "": "not a valid account", "no-such-account": "does not exist"}
 	if os.Getuid() == 0 {
 		cases["nobody"] = "I am nobody"
 	}

@@ -24,7 +24,7 @@ func split(line string) ([]string, error) {
 		words, s = append(words, word), rest
 	}
 	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
-		return nil, fmt.Errorf("the command of an alias, %q, does not begin with the path of a program", line)
+		return nil, fmt.Errorf("alias command %q must begin with the path of a program", line)
 	}
 	return words, nil
 }
@@ -35,7 +35,7 @@ func word(s string) (first, rest string, err error) {
 	case '\'':
 		end := strings.IndexByte(s[1:], '\'')
 		if end < 0 {
-			return "", "", fmt.Errorf("a quote is not closed: %s", s)
+			return "", "", fmt.Errorf("missing closing quote: %s", s)
 		}
 		return s[1 : 1+end], s[2+end:], nil
 	case '"':
@@ -49,7 +49,7 @@ func word(s string) (first, rest string, err error) {
 			}
 			b.WriteByte(s[i])
 		}
-		return "", "", fmt.Errorf("a quote is not closed: %s", s)
+		return "", "", fmt.Errorf("missing closing quote: %s", s)
 	}
 	end := strings.IndexAny(s, " \t")
 	if end < 0 {

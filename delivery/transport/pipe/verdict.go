@@ -24,12 +24,12 @@ var words = map[int]struct{ name, code string }{
 // the end by a signal are faults of this machine and never fail a recipient.
 func (t *Transport) verdict(state *os.ProcessState, said string) mail.Reply {
 	status := state.ExitCode()
-	what := fmt.Sprintf("the command ended with status %d", status)
+	what := fmt.Sprintf("the command exited with status %d", status)
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: with("the command was killed by signal "+ws.Signal().String(), said)}
 	}
 	if status == 0 {
-		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "the command took it"}
+		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to command"}
 	}
 	word, ok := words[status]
 	if ok {

@@ -21,7 +21,7 @@ func (c *conn) verdict(answer *http.Response, said string) mail.Reply {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + answer.Status}
 	case status/100 == 3:
 		later.Enhanced = "4.3.5"
-		later.Text = "HTTP " + answer.Status + " to " + answer.Header.Get("Location") + ": redirections are not followed, mend the transport's url"
+		later.Text = "HTTP " + answer.Status + " to " + answer.Header.Get("Location") + ": redirects are not followed; fix the transport's url"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
 		later.Enhanced = "4.7.8"
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly:

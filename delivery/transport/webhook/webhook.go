@@ -84,7 +84,7 @@ func (t *Transport) Open(context.Context) (transport.Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if rest := t.rest.Sub(t.o.Now()); rest > 0 {
-		text := "the server asked to be left alone until " + t.rest.UTC().Format(time.RFC3339)
+		text := "the server asked not to be retried until " + t.rest.UTC().Format(time.RFC3339)
 		return nil, &transport.Error{Reply: mail.Reply{Code: 451, Enhanced: "4.3.2", Text: text}}
 	}
 	return &conn{Transport: t}, nil

@@ -159,7 +159,7 @@ func TestStatus(t *testing.T) {
 		200: "250 2.0.0 HTTP 200 OK", 204: "250 2.0.0 HTTP 204 No Content",
 		400: "554 5.3.0 HTTP 400 Bad Request:\nno ?", 404: "554 5.3.0", 413: "552 5.3.4",
 		401: "451 4.7.8", 407: "451 4.7.8", 408: "451 4.3.0", 425: "451 4.3.0", 429: "451 4.3.0", 500: "451 4.3.0 HTTP 500 Internal Server Error:\nno ?", 503: "451 4.3.0",
-		302: "451 4.3.5 HTTP 302 Found to /other: redirections are not followed",
+		302: "451 4.3.5 HTTP 302 Found to /other: redirects are not followed",
 	} {
 		s := serve(t, false, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
@@ -320,7 +320,7 @@ func TestRetryAfter(t *testing.T) {
 			}
 			if now = start.Add(want - time.Second); want > 0 {
 				var e *transport.Error
-				if _, err := x.Open(t.Context()); !errors.As(err, &e) || e.Reply.Code != 451 || !strings.Contains(e.Reply.Text, "left alone until 2026-01-01T0") {
+				if _, err := x.Open(t.Context()); !errors.As(err, &e) || e.Reply.Code != 451 || !strings.Contains(e.Reply.Text, "not to be retried until 2026-01-01T0") {
 					t.Errorf("%q: %v", after, err)
 				}
 			}

@@ -10,7 +10,7 @@ import (
 )
 
 // errPlace: what comes with the message makes no URL.
-var errPlace = errors.New("the address cannot stand in the URL of this server")
+var errPlace = errors.New("the address cannot be used in the webhook URL")
 
 // where is the URL for a recipient. A value is one segment of its path, or a part
 // of one, one value in its query, or a part of the server's name, by where it

@@ -335,7 +335,7 @@ func waits(c Clock, r *api.Recipient, who Line) Line {
 
 // resting is why a site gets nothing for now, or one attempt alone, by its last failure.
 func resting(why string) string {
-	why = strings.TrimPrefix(why, "it is being tried; before: ")
+	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
 	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
 		return Why("", reply)
 	}

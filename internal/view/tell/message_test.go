@@ -110,9 +110,9 @@ func TestWhatARetryCameTo(t *testing.T) {
 
 func TestWhyASiteRests(t *testing.T) {
 	for why, want := range map[string]string{
-		"mx.x.example: connection refused":                              "the server is refusing connections",
-		"it is being tried; before: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
-		"it is being tried; before: mx.x.example: dial tcp: no address": "the server is unreachable",
+		"mx.x.example: connection refused":                                                    "the server is refusing connections",
+		"a connection attempt is in progress; last error: mx.x.example: 421 4.3.2 Not now":    "the server is not accepting mail",
+		"a connection attempt is in progress; last error: mx.x.example: dial tcp: no address": "the server is unreachable",
 	} {
 		if got := resting(why); got != want {
 			t.Errorf("%s: %q, want %q", why, got, want)

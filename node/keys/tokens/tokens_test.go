@@ -155,8 +155,8 @@ func TestOneRequestsForAll(t *testing.T) {
 // itself.
 func TestBrokenServer(t *testing.T) {
 	for want, fault := range map[string]http.HandlerFunc{
-		"replies 503":    func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
-		"does not reply": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"replied 503":   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
+		"did not reply": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBed(t)

@@ -22,20 +22,20 @@ func TestRelease(t *testing.T) {
 	}{
 		{"HOLDFOR=1", "", now.Add(time.Second)},
 		{"SIZE=10 holdfor=86400", "", now.Add(24 * time.Hour)},
-		{"HOLDFOR=86401", "501 5.5.4 The time of release", time.Time{}},
-		{"HOLDFOR=999999999", "501 5.5.4 The time of release", time.Time{}},
+		{"HOLDFOR=86401", "501 5.5.4 Release time", time.Time{}},
+		{"HOLDFOR=999999999", "501 5.5.4 Release time", time.Time{}},
 		{"HOLDFOR=0", "501 5.5.4 HOLDFOR", time.Time{}},
 		{"HOLDFOR=0000000001", "501 5.5.4 HOLDFOR", time.Time{}},
 		{"HOLDFOR=-1", "501 5.5.4 HOLDFOR", time.Time{}},
 		{"HOLDFOR", "501 5.5.4 HOLDFOR", time.Time{}},
 		{"HOLDUNTIL=2026-03-01T18:00:00Z", "", now.Add(6 * time.Hour)},
 		{"HOLDUNTIL=2026-03-01T18:00:00.5+01:00", "", now.Add(5*time.Hour + 500*time.Millisecond)},
-		{"HOLDUNTIL=2026-03-02T12:00:01Z", "501 5.5.4 The time of release", time.Time{}},
+		{"HOLDUNTIL=2026-03-02T12:00:01Z", "501 5.5.4 Release time", time.Time{}},
 		{"HOLDUNTIL=2026-03-01T11:00:00Z", "", now.Add(-time.Hour)},
 		{"HOLDUNTIL=2026-02-30T11:00:00Z", "501 5.5.4 HOLDUNTIL", time.Time{}},
 		{"HOLDUNTIL=tomorrow", "501 5.5.4 HOLDUNTIL", time.Time{}},
-		{"HOLDFOR=1 HOLDUNTIL=2026-03-01T18:00:00Z", "501 5.5.4 A parameter", time.Time{}},
-		{"HOLDFOR=1 HOLDFOR=2", "501 5.5.4 A parameter", time.Time{}},
+		{"HOLDFOR=1 HOLDUNTIL=2026-03-01T18:00:00Z", "501 5.5.4 Duplicate parameter", time.Time{}},
+		{"HOLDFOR=1 HOLDFOR=2", "501 5.5.4 Duplicate parameter", time.Time{}},
 		{"HOLDFOREVER=1", "555 5.5.4", time.Time{}},
 	} {
 		wantReply(t, c.said, offers, c.refused)
@@ -43,7 +43,7 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%s: released at %v", c.said, wishes.Release)
 		}
 		if !strings.HasPrefix(c.said, "HOLDFOREVER") {
-			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 A parameter")
+			wantReply(t, c.said[strings.Index(strings.ToUpper(c.said), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 Duplicate parameter")
 		}
 	}
 	if got := offers.Extensions(now); len(got) != 2 || got[0] != "FUTURERELEASE 86400 2026-03-02T12:00:00Z" || got[1] != "XQUEUEONLY" {
@@ -111,23 +111,23 @@ func TestBy(t *testing.T) {
 		wantReply(t, said[strings.Index(strings.ToUpper(said), "BY"):], Offers{}, "555 5.5.4")
 	}
 	for said, refusal := range map[string]string{
-		"BY=59;R":              "555 5.5.4 The time of BY",
-		"BY=0;R":               "501 5.5.4 BY is not",
-		"BY=-1;R":              "501 5.5.4 BY is not",
-		"BY=1234567890;N":      "501 5.5.4 BY is not",
-		"BY=1.5;N":             "501 5.5.4 BY is not",
-		"BY=;N":                "501 5.5.4 BY is not",
-		"BY=+-1;N":             "501 5.5.4 BY is not",
-		"BY=60":                "501 5.5.4 BY is not",
-		"BY=60;T":              "501 5.5.4 BY is not",
-		"BY=60;RN":             "501 5.5.4 BY is not",
-		"BY=60;RTT":            "501 5.5.4 BY is not",
-		"BY=60;N BY=61;N":      "501 5.5.4 A parameter",
-		"BY=120;R HOLDFOR=120": "501 5.5.4 BY ends before",
-		"HOLDFOR=121 BY=120;R": "501 5.5.4 BY ends before",
-		"HOLDFOR=120 BY=120;N": "501 5.5.4 BY ends before",
-		"BY=-5;NT HOLDFOR=1":   "501 5.5.4 BY ends before",
-		"BY=10;N HOLDUNTIL=" + now.Add(time.Minute).Format(time.RFC3339): "501 5.5.4 BY ends before",
+		"BY=59;R":              "555 5.5.4 BY time",
+		"BY=0;R":               "501 5.5.4 BY must be",
+		"BY=-1;R":              "501 5.5.4 BY must be",
+		"BY=1234567890;N":      "501 5.5.4 BY must be",
+		"BY=1.5;N":             "501 5.5.4 BY must be",
+		"BY=;N":                "501 5.5.4 BY must be",
+		"BY=+-1;N":             "501 5.5.4 BY must be",
+		"BY=60":                "501 5.5.4 BY must be",
+		"BY=60;T":              "501 5.5.4 BY must be",
+		"BY=60;RN":             "501 5.5.4 BY must be",
+		"BY=60;RTT":            "501 5.5.4 BY must be",
+		"BY=60;N BY=61;N":      "501 5.5.4 Duplicate parameter",
+		"BY=120;R HOLDFOR=120": "501 5.5.4 BY deadline",
+		"HOLDFOR=121 BY=120;R": "501 5.5.4 BY deadline",
+		"HOLDFOR=120 BY=120;N": "501 5.5.4 BY deadline",
+		"BY=-5;NT HOLDFOR=1":   "501 5.5.4 BY deadline",
+		"BY=10;N HOLDUNTIL=" + now.Add(time.Minute).Format(time.RFC3339): "501 5.5.4 BY deadline",
 	} {
 		wantReply(t, said, offers, refusal)
 	}
