@@ -15,16 +15,19 @@ import (
 
 // Command is bench soak.
 type Command struct {
-	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
-	Nodes    int           `help:"Nodes." default:"3"`
-	Rate     float64       `help:"Messages a second, of 2 KB to 1 MB." default:"300"`
-	Sessions int           `help:"Sessions for each of the four sizes, at most." default:"12"`
-	For      time.Duration `help:"How long load is made." default:"1h"`
-	Every    time.Duration `help:"How often a node is killed, or ended and started again." default:"1m"`
-	Drain    time.Duration `help:"How long the rest may take to be delivered." default:"5m"`
-	Seed     uint64        `help:"Repeat this sequence; 0: draw one." default:"0"`
-	Dir      string        `help:"Keep configurations, data and logs here." type:"path"`
-	JSON     string        `help:"Write the report here." type:"path" name:"json"`
+	Binary    string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
+	Nodes     int           `help:"Nodes." default:"3"`
+	Rate      float64       `help:"Messages a second, of 2 KB to 1 MB." default:"300"`
+	Sessions  int           `help:"Sessions for each of the four sizes, at most." default:"12"`
+	For       time.Duration `help:"How long load is made." default:"1h"`
+	Every     time.Duration `help:"How often a node is killed, or ended and started again; 0: never." default:"1m"`
+	Down      time.Duration `help:"Keep the first node down for this long, starting a third of the way into the run."`
+	IdleShard bool          `help:"Send the last node a single message, so that its shard stays idle."`
+	LogKeep   int64         `help:"Set cluster.log_keep to this many MB (default: the node's own default)." name:"log-keep-mb"`
+	Drain     time.Duration `help:"How long the rest may take to be delivered." default:"5m"`
+	Seed      uint64        `help:"Repeat this sequence; 0: draw one." default:"0"`
+	Dir       string        `help:"Keep configurations, data and logs here." type:"path"`
+	JSON      string        `help:"Write the report here." type:"path" name:"json"`
 }
 
 // Run runs it, prints, and fails where something was lost, refused or grew.
@@ -44,9 +47,10 @@ func (c *Command) Run(ctx context.Context) error {
 	r, err := Run(ctx, Options{
 		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Rate: c.Rate, Sessions: c.Sessions,
 		For: c.For, Every: c.Every, Drain: c.Drain, Seed: c.Seed,
+		Down: c.Down, IdleShard: c.IdleShard, LogKeep: c.LogKeep * megabyte,
 		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
-	if c.JSON != "" && len(r.Acts) > 0 {
+	if c.JSON != "" && len(r.Samples) > 0 {
 		text, _ := json.MarshalIndent(r, "", " ")
 		err = errors.Join(err, os.WriteFile(c.JSON, append(text, '\n'), 0o644))
 	}
@@ -57,14 +61,13 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	if !r.OK() {
-		return errors.New("mail was lost, refused or doubled, replicas differ, or nodes grew")
+		return errors.New("mail was lost, refused or doubled, replicas differ, nodes grew, or disk usage was not as documented")
 	}
 	return nil
 }
 
 // Print writes how the nodes fared, and the verdict.
 func (r Report) Print(w io.Writer) error {
-	const megabyte = 1_000_000
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "largest node\tmemory MB\tgoroutines\tdisk MB\t")
 	for i, name := range []string{"first third", "second", "last"} {
@@ -88,5 +91,6 @@ func (r Report) Print(w io.Writer) error {
 		}
 		fmt.Fprintf(w, "  %s %s %s: %d %s\n", refusal.At.Format(time.TimeOnly), refusal.Target, refusal.Stage, refusal.Code, refusal.Text)
 	}
+	r.Disk.print(w)
 	return r.Verdict.Print(w)
 }

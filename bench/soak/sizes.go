@@ -2,7 +2,6 @@ package soak
 
 import (
 	"context"
-	"path/filepath"
 	"time"
 
 	"quorumta/bench/measure"
@@ -17,13 +16,15 @@ type Size struct {
 	Memory     int64 `json:"memory"`
 	Disk       int64 `json:"disk"`
 	Goroutines int   `json:"goroutines"`
+	// Queued is the content of the open messages in the shards that the node leads, in bytes.
+	Queued int64 `json:"queued"`
 }
 
 // Sizes are those of all nodes in the sequence of time.
 type Sizes []Size
 
 // between is how often nodes are looked at.
-const between = 10 * time.Second
+const between = 5 * time.Second
 
 // sample looks at the nodes until the context ends. One that does not run, or has no
 // answer, is left out.
@@ -39,7 +40,8 @@ func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 			if err != nil {
 				continue
 			}
-			all = append(all, Size{Node: n.Name, At: time.Now(), Memory: memory, Disk: proc.DiskUse(filepath.Dir(n.Config)), Goroutines: int(page["go_goroutine_count"])})
+			all = append(all, Size{Node: n.Name, At: time.Now(), Memory: memory, Disk: dataBytes(n),
+				Goroutines: int(page["go_goroutine_count"]), Queued: int64(page["quorumta_queue_content_bytes"])})
 		}
 	}
 	return all

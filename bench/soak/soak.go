@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,8 +27,14 @@ type Options struct {
 	Rate     float64
 	Sessions int
 	// For is how long load is made; every so often a node is killed, or ended and
-	// started again.
+	// started again. If Every is 0, no node is.
 	For, Every time.Duration
+	// Down is how long the first node is down, starting a third of the way into the run.
+	Down time.Duration
+	// IdleShard sends the last node a single message, so that the shard it leads stays idle.
+	IdleShard bool
+	// LogKeep is cluster.log_keep in bytes; 0 means the default.
+	LogKeep int64
 	// Drain is how long the rest may take to be delivered.
 	Drain time.Duration
 	Seed  uint64
@@ -64,24 +71,47 @@ type Report struct {
 	Gap         float64         `json:"longest_gap_s"`
 	Verdict     verdict.Verdict `json:"verdict"`
 	Differences int             `json:"differences"`
+	Disk        DiskReport      `json:"disk"`
 }
 
-// OK reports whether nothing was lost, refused or left unlike, and the nodes have
-// not grown.
+// OK reports whether no mail was lost or refused, the replicas are equal, the nodes have not
+// grown, and disk usage was as documented.
 func (r Report) OK() bool {
-	return r.Verdict.OK() && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.Level()
+	return r.Verdict.OK() && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.Level() && r.Disk.OK()
+}
+
+// validate rejects options that would leave the clients without a node or a quorum.
+func (o Options) validate() error {
+	switch {
+	case o.Down > 0 && o.Nodes < 3:
+		return errors.New("--down needs at least 3 nodes, so that a quorum remains")
+	case o.Down > o.For*2/3:
+		return errors.New("--down must not exceed two thirds of --for")
+	case o.IdleShard && o.Nodes < 2:
+		return errors.New("--idle-shard needs at least 2 nodes")
+	}
+	return nil
 }
 
 // Run runs the cluster, and judges.
 func Run(ctx context.Context, o Options) (Report, error) {
 	r := Report{Seed: o.Seed}
+	if err := o.validate(); err != nil {
+		return r, err
+	}
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes})
+	t, err := trial.Start(starting, trial.Options{Binary: o.Binary, Dir: o.Dir, Nodes: o.Nodes, Edit: o.editConfig})
 	if err != nil {
 		return r, err
 	}
 	defer t.Close()
+	r.Disk.Baseline = largestData(t.Cluster.Nodes)
+	if o.IdleShard {
+		if err := seedIdleShard(ctx, t); err != nil {
+			return r, err
+		}
+	}
 	loads, err := o.loads(t)
 	if err != nil {
 		return r, err
@@ -107,6 +137,9 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err := t.WaitEmpty(waiting); err != nil {
 		return r, err
 	}
+	if err := r.judgeDisk(ctx, o, t); err != nil {
+		return r, err
+	}
 	if r.Verdict, err = t.Judge(ctx); err != nil {
 		return r, err
 	}
@@ -117,12 +150,16 @@ func Run(ctx context.Context, o Options) (Report, error) {
 }
 
 func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
+	targets := t.Cluster.SMTP()
+	if o.IdleShard {
+		targets = targets[:len(targets)-1]
+	}
 	var loads []*load.Load
 	for _, m := range mix {
 		// Each session sends about every second, so that it notices soon when its node
 		// has ended.
 		rate := o.Rate * m.share
-		l, err := t.NewLoad(load.Options{Sessions: min(o.Sessions, int(math.Ceil(rate))), Size: m.size, Rate: rate})
+		l, err := t.NewLoad(load.Options{Targets: targets, Sessions: min(o.Sessions, int(math.Ceil(rate))), Size: m.size, Rate: rate})
 		if err != nil {
 			return nil, err
 		}
@@ -131,19 +168,47 @@ func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
 	return loads, nil
 }
 
-// trouble ends one node after the other and starts it again, until the context
-// ends. The next one is only ended when the last one is ready.
-func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
+// outage is a planned stop of a node.
+type outage struct {
+	node      int
+	kill      bool
+	at, lasts time.Duration
+}
+
+// outages returns the planned stops in order of time. No restart falls into the long outage.
+func (o Options) outages() (plan []outage) {
 	random := rand.New(rand.NewPCG(o.Seed, 0))
+	long := outage{kill: true, at: o.For / 3, lasts: o.Down}
+	if o.Down > 0 {
+		plan = append(plan, long)
+	}
+	for at := o.Every; o.Every > 0 && at < o.For; at += o.Every {
+		next := outage{node: random.IntN(o.Nodes), kill: random.IntN(2) == 0, at: at}
+		if o.Down == 0 || at < long.at || at > long.at+long.lasts {
+			plan = append(plan, next)
+		}
+	}
+	slices.SortFunc(plan, func(a, b outage) int { return cmp.Compare(a.at, b.at) })
+	return plan
+}
+
+// trouble stops and starts nodes as planned, and returns when the context ends. A node is
+// stopped only after the previous one is ready again.
+func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
+	began := time.Now()
 	var acts []Act
-	for next := time.Now().Add(o.Every); proc.Sleep(ctx, time.Until(next)) == nil; next = next.Add(o.Every) {
-		n := t.Cluster.Nodes[random.IntN(len(t.Cluster.Nodes))]
-		act := Act{Node: n.Name, Kill: random.IntN(2) == 0, At: time.Now()}
+	for _, next := range o.outages() {
+		if proc.Sleep(ctx, time.Until(began.Add(next.at))) != nil {
+			break
+		}
+		n := t.Cluster.Nodes[next.node]
+		act := Act{Node: n.Name, Kill: next.kill, At: time.Now()}
 		if act.Kill {
 			n.Kill()
 		} else if err := n.Stop(context.WithoutCancel(ctx)); err != nil {
-			return acts, fmt.Errorf("%s was asked to end: %w", n.Name, err)
+			return acts, fmt.Errorf("stop %s: %w", n.Name, err)
 		}
+		_ = proc.Sleep(ctx, next.lasts) // the node is needed for the verdict in any case
 		if err := n.Start(); err != nil {
 			return acts, err
 		}
@@ -157,6 +222,7 @@ func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
 		acts = append(acts, act)
 		o.Say(fmt.Sprintf("%s %s, back after %.1f s", act.Node, map[bool]string{true: "killed", false: "restarted"}[act.Kill], act.Back.Sub(act.At).Seconds()))
 	}
+	<-ctx.Done()
 	return acts, nil
 }
 
