@@ -31,7 +31,7 @@ func (n *Node) Differences() []survey.Difference { return survey.Differences(n.N
 // publishDifferences tells the metrics of them, until stop is called.
 func (n *Node) publishDifferences() (stop func() error, err error) {
 	gauge, err := n.o.Meter.Int64ObservableGauge("quorumta_raft_settings_differ",
-		metric.WithDescription("1 for a setting that has to be the same on all nodes and is not, with who has which value; by setting, values"))
+		metric.WithDescription("1 if a setting that must be the same on all nodes differs. The values label lists each node's value; by setting, values"))
 	if err != nil {
 		return nil, err
 	}

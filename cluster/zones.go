@@ -95,7 +95,7 @@ func (n *Node) watchZones(ctx context.Context) {
 		return
 	}
 	gauge, err := n.o.Meter.Int64Gauge("quorumta_raft_one_zone",
-		metric.WithDescription("Shards led here that take no new mail, because no replica in another zone keeps up (cluster.acknowledge: zones)"))
+		metric.WithDescription("Shards led by this node that defer new mail because no replica in another zone is up to date (cluster.acknowledge: zones)"))
 	if err != nil {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}

@@ -114,9 +114,9 @@ func (r *record) item(used int64) Item {
 // publish tells how much is remembered here.
 func (c *Counters) publish() error {
 	keys, err1 := c.o.Meter.Int64ObservableGauge("quorumta_counters_keys",
-		metric.WithDescription("What the node remembers for limits and greylisting, copies for other nodes included"))
+		metric.WithDescription("Rate limit and greylisting keys held in memory, including copies held for other nodes"))
 	dropped, err2 := c.o.Meter.Int64ObservableCounter("quorumta_counters_dropped",
-		metric.WithDescription("Keys that were forgotten early, for want of memory"))
+		metric.WithDescription("Rate limit and greylisting keys evicted early because of the memory limit"))
 	if err := errors.Join(err1, err2); err != nil {
 		return fmt.Errorf("make the metrics of counters: %w", err)
 	}

@@ -92,7 +92,7 @@ type Verdict struct {
 // New makes a comparer.
 func New(o Options) (*Comparer, error) {
 	differ, err := o.Meter.Int64Gauge("quorumta_raft_digest_differs",
-		metric.WithDescription("1 while the replicas of a shard led here differ; by shard"))
+		metric.WithDescription("1 if the replicas of a shard that this node leads have diverged; by shard"))
 	if err != nil {
 		return nil, fmt.Errorf("make metrics: %w", err)
 	}

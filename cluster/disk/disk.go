@@ -71,13 +71,13 @@ type meters struct {
 func newMeters(m metric.Meter) (x meters, err error) {
 	var errs [4]error
 	x.slow, errs[0] = m.Int64Gauge("quorumta_raft_slow_disk",
-		metric.WithDescription("1 while a write has been waiting for more than a second"))
+		metric.WithDescription("1 while a disk write has been pending for more than a second"))
 	x.slower, errs[1] = m.Int64Gauge("quorumta_raft_slower_disk",
-		metric.WithDescription("1 while syncs take much longer here than at the other nodes: this node leads nothing"))
+		metric.WithDescription("1 while this node's fsync latency is much higher than that of the other nodes. The node then gives up shard leadership"))
 	x.lack, errs[2] = m.Int64Gauge("quorumta_raft_low_disk",
-		metric.WithDescription("1 while less disk is free than free_disk: this node leads nothing, and its shards take mail as long as most of their replicas have room"))
+		metric.WithDescription("1 while free disk space is below keep.free_disk. The node then gives up shard leadership. Shards accept mail while a majority of their replicas have enough space"))
 	x.syncs, errs[3] = m.Float64Histogram("quorumta_raft_disk_sync_seconds", metric.WithUnit("s"),
-		metric.WithDescription("Histogram: syncs of the log to this node's disk"),
+		metric.WithDescription("Histogram: fsync latency of the Raft log on this node"),
 		metric.WithExplicitBucketBoundaries(.0001, .0002, .0005, .001, .002, .005, .01, .02, .05, .1, .2, .5, 1, 2, 5, 10))
 	if err := errors.Join(errs[:]...); err != nil {
 		return x, fmt.Errorf("make metrics: %w", err)

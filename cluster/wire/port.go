@@ -106,7 +106,7 @@ func New(o Options) (*Port, error) {
 	p.Handle(replicaMethod, p.serveReplica)
 	var err error
 	p.refused, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
-		metric.WithDescription("Connections that the cluster port refused; by reason"))
+		metric.WithDescription("Connections rejected by the cluster port; by reason"))
 	if err != nil {
 		return nil, fmt.Errorf("make metric: %w", err)
 	}

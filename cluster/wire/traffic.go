@@ -93,7 +93,7 @@ func (s *sent) takeChunks(n int64) int64 {
 // zone than this node's.
 func (t *traffic) publish(m metric.Meter, zone func(member string) string) error {
 	_, err := m.Int64ObservableCounter("quorumta_raft_sent_bytes", metric.WithUnit("By"),
-		metric.WithDescription("Sent to other members: appends, heartbeats, elections, calls, snapshots; zone is empty where it is the node's own; by peer, zone, kind"),
+		metric.WithDescription("Bytes sent to other nodes. The kind is appends, heartbeats, elections, calls (RPCs) or snapshots. The zone is empty for peers in this node's zone; by peer, zone, kind"),
 		metric.WithInt64Callback(func(_ context.Context, to metric.Int64Observer) error {
 			t.mu.Lock()
 			defer t.mu.Unlock()
