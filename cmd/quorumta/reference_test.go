@@ -21,18 +21,21 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/messages/tables"
 	"quorumta/internal/alarm"
+	"quorumta/internal/config/alias"
 	"quorumta/internal/config/keytable"
 	"quorumta/internal/known"
 )
 
-var update = flag.Bool("update", false, "write docs/reference.md anew")
+var update = flag.Bool("update", false, "regenerate docs/reference.md")
 
 // TestReference: docs/reference.md is what the program's own definitions say.
 func TestReference(t *testing.T) {
 	t.Parallel()
 	const path = "../../docs/reference.md"
 	var b strings.Builder
-	b.WriteString("# Reference\n\nWritten from the program's own definitions, by `go test ./cmd/quorumta -run TestReference -update`.\n")
+	b.WriteString("# Reference\n\nThis page lists all [configuration keys](#configuration-keys), [variables](#variables), [functions](#functions), [commands](#commands), " +
+		"[metrics](#metrics), [alerts](#alerts), [event columns](#event-columns) and [provider profiles](#provider-profiles). " +
+		"It is generated from the source code by `go test ./cmd/quorumta -run TestReference -update`.\n")
 	writeKeys(&b)
 	writeWords(&b)
 	writeCommands(t, &b)
@@ -46,25 +49,45 @@ func TestReference(t *testing.T) {
 		}
 	}
 	if text, err := os.ReadFile(path); err != nil || string(text) != b.String() {
-		t.Errorf("%s is not what the program says: go test ./cmd/quorumta -run TestReference -update (%v)", path, err)
+		t.Errorf("%s is out of date: run go test ./cmd/quorumta -run TestReference -update (%v)", path, err)
 	}
 }
 
 // cell is a text that stands in a table.
 func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 
+// keySections are the headings of the key tables, by the first key of each table.
+var keySections = map[string]string{
+	"node": "Node and cluster", "admin.socket": "Admin API, web UI and HTTP API", "nets.NAME": "Networks and lists", "tls.cert": "Certificates",
+	"listeners[]": "Listeners", "logins[]": "Authentication backends", "limits.message": "Inbound limits", "filters[]": "Content filters",
+	"policy.connect[]": "Policy rules", "rates[]": "Rate limits and priorities", "lookups[]": "Lookup tables", "pools[]": "Source address pools",
+	"transports[]": "Transports", "routers[]": "Routers", "sites[]": "Destination limits", "retry[]": "Retries and bounces",
+	"rewrites[]": "Address rewriting", "dkim[]": "DKIM, ARC, SRS and BATV", "keep.history": "Retention, DNS, logging and other settings",
+}
+
 func writeKeys(b *strings.Builder) {
-	b.WriteString("\n## Keys of the configuration\n\n" +
-		"`[]` marks a list, whose rows begin with `- `; `NAME` is a name of your choice. \"one kind\" and \"this or …\" mean that exactly one of these keys is set. " +
-		"Rules in a list are tried in order. [Forms of values](configuration.md#forms-of-values) says how types are written.\n\n" +
-		"| key | type | default | what it is |\n| --- | --- | --- | --- |\n")
+	b.WriteString("\n## Configuration keys\n\n" +
+		"In a key's path, `[]` marks a list entry and `NAME` stands for a name that you choose. " +
+		"[Value types](configuration.md#value-types) describes the syntax of each type. " +
+		"A *network name* is a name defined under `nets`, and a *keyword* is one of the values listed in the description.\n")
 	for _, k := range keytable.Keys() {
-		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, k.What)
+		if title, ok := keySections[k.Path]; ok {
+			fmt.Fprintf(b, "\n### %s\n\n| Key | Type | Default | Description |\n| --- | --- | --- | --- |\n", title)
+		}
+		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, sentence(k.What))
+	}
+	b.WriteString("\n### Key aliases\n\nThese keys can also be written with a legacy name, which has the same meaning. Setting a key under both names is an error.\n\n" +
+		"| Key | Legacy name |\n| --- | --- |\n")
+	for _, k := range alias.Keys() {
+		fmt.Fprintf(b, "| `%s` | `%s` |\n", k.Path(), k.Legacy)
 	}
 }
 
+// sentence ends a description with a period.
+func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
+
 func writeWords(b *strings.Builder) {
-	b.WriteString("\n## Words of conditions\n\n[Conditions and expressions](configuration.md#conditions-and-expressions) says how they are used.\n")
+	b.WriteString("\n## Expression language\n\nConditions and expressions are written in CEL. See [Conditions and expressions](policy.md#conditions-and-expressions) for an introduction.\n")
 	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", keytable.Variables, keytable.Functions)
 }
 
@@ -74,15 +97,15 @@ func writeCommands(t *testing.T, b *strings.Builder) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.WriteString("\n## Commands\n\n`--help` explains each flag; so do the manual pages.\n\n| command | does |\n| --- | --- |\n")
+	b.WriteString("\n## Commands\n\nRun `quorumta help COMMAND` or read the man pages for the arguments and flags of each command.\n\n| Command | Description |\n| --- | --- |\n")
 	for _, c := range program.Model.Leaves(true) {
 		fmt.Fprintf(b, "| `%s` | %s |\n", c.Path(), cell(c.Help))
 	}
-	b.WriteString("\n### Exit statuses\n\n| status | means |\n| --- | --- |\n")
+	b.WriteString("\n### Exit statuses\n\n| Status | Meaning |\n| --- | --- |\n")
 	for _, s := range console.Statuses {
 		fmt.Fprintf(b, "| %d | %s |\n", s.Code, s.Means)
 	}
-	b.WriteString("\n[The sendmail command](sendmail.md#what-callers-can-rely-on) has those of sysexits.h.\n")
+	b.WriteString("\n[The sendmail command](sendmail.md#options-and-exit-statuses) uses the exit statuses of sysexits.h instead.\n")
 }
 
 // instrument is a metric as the code makes it.
@@ -108,15 +131,17 @@ func writeMetrics(t *testing.T, b *strings.Builder) {
 	}
 	slices.SortFunc(all, func(x, y instrument) int { return cmp.Compare(x.name, y.name) })
 	if len(all) < 90 {
-		t.Errorf("only %d metrics are found", len(all))
+		t.Errorf("found only %d metrics", len(all))
 	}
-	b.WriteString("\n## Metrics\n\nAt `/metrics` of `admin.metrics`, and by OTLP. Units are seconds and bytes; no label has a domain. " +
-		"Counters begin at 0, so that `increase()` sees the first event, except where labels follow from what happens. " +
-		"Gauges of the queue are for the shards that a node leads: their sum over all nodes is right. `go_*`, `process_*` and `target_info` are there, too.\n\n" +
-		"| metric | labels | what it is |\n| --- | --- | --- |\n")
+	b.WriteString("\n## Metrics\n\nEach node serves these metrics in Prometheus format at `/metrics` on the `admin.metrics` address, and can export them over OTLP. " +
+		"It also exports the standard `go_*`, `process_*` and `target_info` metrics.\n\n" +
+		"- Times are in seconds and sizes are in bytes. No metric has a label for the sender or recipient domain.\n" +
+		"- Counters are exported from startup with the value 0, so that `increase()` detects the first event. Series whose label values are not known in advance appear on first use.\n" +
+		"- Queue gauges cover only the shards that the node leads. Sum them over all nodes to get the cluster total.\n\n" +
+		"| Metric | Labels | Description |\n| --- | --- | --- |\n")
 	for _, x := range all {
 		if x.what == "" {
-			t.Errorf("%s says nothing of itself", x.name)
+			t.Errorf("metric %s has no description", x.name)
 		}
 		fmt.Fprintf(b, "| `%s` | %s | %s |\n", x.name, x.labels, cell(x.what))
 	}
@@ -199,34 +224,37 @@ func exported(name, unit string, counter bool) string {
 }
 
 func writeColumns(b *strings.Builder) {
-	b.WriteString("\n## Columns of events\n\nOf `events --format`. What says nothing of an event is null. Times are in UTC, in milliseconds. Columns may come, and none changes.\n\n" +
-		"| column | type | |\n| --- | --- | --- |\n")
+	b.WriteString("\n## Event columns\n\n`quorumta events --format` exports these columns. A column is null if it does not apply to an event. " +
+		"Times are in UTC with millisecond precision. Future versions may add columns but will not change existing ones.\n\n" +
+		"| Column | Type | Description |\n| --- | --- | --- |\n")
 	for _, c := range tables.Columns {
 		fmt.Fprintf(b, "| `%s` | %s | %s |\n", c.Name, c.Type, c.Means)
 	}
 }
 
 func writeAlarms(b *strings.Builder) {
-	b.WriteString("\n## Alarms\n\nEach node raises these about itself; `deploy/prometheus/alerts.yml` has the same for Prometheus, and two more for nodes that do not answer. " +
-		"Those that *wake* somebody have the severity `page`, the others `ticket`.\n\n| what is wrong | | when |\n| --- | --- | --- |\n")
+	b.WriteString("\n## Alerts\n\nEach node evaluates these alerts against its own metrics. " +
+		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus two that detect unreachable nodes. " +
+		"In Prometheus, critical alerts have the severity `page` and warnings have `ticket`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
 	for _, r := range slices.Concat(alarm.Rules, alarm.Lesser) {
-		wakes := ""
+		severity := "warning"
 		if r.Urgent {
-			wakes = "wakes"
+			severity = "critical"
 		}
-		what := regexp.MustCompile(`\{(\w+)\}`).ReplaceAllString(r.What, "…")
+		what := regexp.MustCompile(`\{(\w+)\}`).ReplaceAllStringFunc(r.What, func(label string) string { return strings.ToUpper(strings.Trim(label, "{}")) })
 		when := r.When.Words()
 		if r.For > 0 {
 			when += fmt.Sprintf(" for %s", regexp.MustCompile(`(\D)0s$`).ReplaceAllString(r.For.String(), "$1"))
 		}
-		fmt.Fprintf(b, "| [%s](operations.md#%s) | %s | %s |\n", what, r.See, wakes, cell(when))
+		fmt.Fprintf(b, "| `%s` | [%s](troubleshooting.md#%s) | %s | %s |\n", r.Name, what, r.See, severity, cell(when))
 	}
 }
 
 func writeKnownSites(b *strings.Builder) {
 	table := known.Default()
-	b.WriteString("\n## Known sites\n\n[Large providers](providers.md#known-sites) says how the table works. `quorumta site known` prints it with its patterns.\n\n" +
-		"| provider | hosts at and below | connections | messages a minute | messages a connection | grows to | sources |\n| --- | --- | --- | --- | --- | --- | --- |\n")
+	b.WriteString("\n## Provider profiles\n\nDelivery to large mailbox providers starts with these built-in limits. " +
+		"See [Provider profiles](providers.md#provider-profiles) for how they adapt. `quorumta site known` prints the profiles and the patterns of the reply rules.\n\n" +
+		"| Provider | Hosts (including subdomains) | Connections | Messages per minute | Messages per connection | Maximum growth | Sources |\n| --- | --- | --- | --- | --- | --- | --- |\n")
 	for _, p := range table.Providers() {
 		var sources []string
 		for i, url := range p.Sources {
@@ -235,15 +263,15 @@ func writeKnownSites(b *strings.Builder) {
 		fmt.Fprintf(b, "| `%s` | %s | %d | %d | %d | %d × | %s |\n",
 			p.Name, strings.Join(p.Hosts, ", "), p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo, strings.Join(sources, " "))
 	}
-	b.WriteString("\n### Meanings of replies\n\n| `means` | what the host says | usual `do` |\n| --- | --- | --- |\n")
+	b.WriteString("\n### Reply categories\n\n| Category (`means`) | Description | Default action (`do`) |\n| --- | --- | --- |\n")
 	for _, m := range known.Meanings {
 		fmt.Fprintf(b, "| `%s` | %s | `%s` |\n", m.Name, m.Text, m.Do)
 	}
-	b.WriteString("\n### Actions after replies\n\nAfter a 5yz reply to a message the recipient fails, whatever the action; after a 4yz reply it is tried again.\n\n| `do` | what follows |\n| --- | --- |\n")
+	b.WriteString("\n### Reply actions\n\nRegardless of the action, a 5xx reply to a message bounces the recipient and a 4xx reply leads to a retry.\n\n| Action (`do`) | Effect |\n| --- | --- |\n")
 	for _, a := range known.Actions {
 		fmt.Fprintf(b, "| `%s` | %s |\n", a.Name, a.Text)
 	}
-	b.WriteString("\n### Rows\n\nThe first that fits counts.\n\n| row | provider | `means` | `do` | note |\n| --- | --- | --- | --- | --- |\n")
+	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Action | Note |\n| --- | --- | --- | --- | --- |\n")
 	for _, r := range table.Rows() {
 		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Means, r.Do, cell(r.Note))
 	}

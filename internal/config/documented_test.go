@@ -121,17 +121,17 @@ func TestConditionsSeeWhatIsDocumented(t *testing.T) {
 		"report": `report == ""`, "error": `error == ""`, "reply": `reply.code == 0`,
 	}
 	all := strings.Join(slices.Collect(maps.Values(groups)), " || ")
-	unknown := regexp.MustCompile(`(?:unknown name (\w+)|(\w+)(?:\.\w+)? is not known here)`)
+	unknown := regexp.MustCompile(`(?:unknown name (\w+)|(\w+)(?:\.\w+)? is not available here)`)
 	named := regexp.MustCompile("`(\\w+)[.\\w]*`")
 	rows := table(t)
 	for path, row := range rows {
 		if row.kind != "condition" {
 			continue
 		}
-		if other, same := strings.CutPrefix(row.what, "as `"); same {
+		if _, other, same := strings.Cut(row.what, "the same variables as `"); same {
 			row = rows[strings.Trim(other, "`")]
 		}
-		_, list, ok := strings.Cut(row.what, "sees ")
+		_, list, ok := strings.Cut(row.what, "Variables: ")
 		if !ok {
 			t.Errorf("%s: the row does not say what the condition sees", path)
 		}
