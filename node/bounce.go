@@ -51,14 +51,14 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	}
 	leader := n.cluster.Leader(id.Shard())
 	if leader == "" || leader == n.file.Node {
-		return fmt.Errorf("%w: nobody leads shard %d now, or may deliver", queue.ErrUnavailable, id.Shard())
+		return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
 	}
 	a, err := call.Do[bouncing, bounced](ctx, n.cluster.Call, leader, callBounce, bouncing{id, by, why})
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: ask %s: %w", queue.ErrUnavailable, leader, err)
+		return fmt.Errorf("%w: forward request to %s: %w", queue.ErrUnavailable, leader, err)
 	case a.NotFound:
-		return fmt.Errorf("%w open: %s", queue.ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case a.Refused != "":
 		return &refusedThere{a.Refused}
 	}

@@ -47,7 +47,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 		}
 	}
 	if why := rules.Shut(f); why != "" {
-		fmt.Fprintf(w, "%s: no mail is taken: %s\n", path, why)
+		fmt.Fprintf(w, "%s: this configuration accepts no mail: %s\n", path, why)
 	}
 	for _, text := range hostWarnings(f) {
 		fmt.Fprintf(w, "%s: %s\n", path, text)
@@ -66,7 +66,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 		return ErrPrinted
 	}
 	if f.Even() && !force && founds(f) {
-		return fmt.Errorf("%s: %d members stop when half of them are lost, as %d do: take an odd number, or say --force", path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
+		return fmt.Errorf("%s: a cluster of %d members tolerates no more failures than one of %d; use an odd number of members, or pass --force", path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ type opened struct {
 func (n *node) openCredentials() (c opened, err error) {
 	f := n.file
 	if c.ring, err = keyring.Open(f.Data, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, keyring.ErrDamaged) {
-		n.log.Error("the node shows the certificate of its configuration: if the others refuse it, sign it a new one", "error", err)
+		n.log.Error("stored cluster credentials are damaged; using the certificate from cluster.tls (issue a new one if other nodes reject it)", "error", err)
 	} else if err != nil {
 		return c, err
 	}
@@ -83,7 +83,7 @@ func (n *node) offerAuthority(c opened) error {
 	e.Log, e.CertFile, e.KeyFile = n.log, n.file.Cluster.TLS.Cert, n.file.Cluster.TLS.Key
 	var err error
 	e.Count, err = n.telemetry.Meter("raft").Int64Counter("quorumta_raft_certificate_renewals",
-		metric.WithDescription("How often the node renewed its certificate, or failed to; by result"))
+		metric.WithDescription("Attempts to renew this node's cluster certificate; by result"))
 	e.Handle()
 	n.authority = e
 	n.adminTo.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Exchange: e.Run, Renew: e.Renew}

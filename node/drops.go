@@ -44,7 +44,7 @@ func (n *node) receive(ctx context.Context) error {
 // countWaiting measures how long mail of the host's programs waits in their folders.
 func countWaiting(m metric.Meter, folders []*drop.Forwarder) error {
 	_, err := m.Float64ObservableGauge("quorumta_smtp_folder_waiting", metric.WithUnit("s"),
-		metric.WithDescription("How long mail that sendmail has left in a folder is not taken; by folder"),
+		metric.WithDescription("How long mail left by the sendmail command has been waiting in a drop directory; by folder"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
 			for _, f := range folders {
 				o.Observe(f.Waiting(time.Now()).Seconds(), metric.WithAttributes(attribute.String("folder", string(f.Folder))))

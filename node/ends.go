@@ -16,7 +16,7 @@ import (
 func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) error {
 	first := authorityOf(path)
 	_, err := m.Int64ObservableGauge("quorumta_raft_authority_expiry", metric.WithUnit("s"),
-		metric.WithDescription("Time until the cluster's CA expires"),
+		metric.WithDescription("Time until the cluster CA certificate expires"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			ca := first
 			if all := exchanged(); len(all) > 0 {

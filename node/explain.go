@@ -56,7 +56,7 @@ func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within t
 	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.file.Node {
 		var err error
 		if all, err = call.Do[mail.MessageID, []T](ctx, n.cluster.Call, leader, name, id); err != nil {
-			n.log.DebugContext(ctx, "not told why a message waits", "id", id, "leader", leader, "error", err)
+			n.log.DebugContext(ctx, "failed to ask the shard leader why a message is waiting", "id", id, "leader", leader, "error", err)
 		}
 	}
 	return all

@@ -22,7 +22,7 @@ func tooFewFiles(f *config.File, most int64) (warnings []string) {
 		clients += view.MostConnections
 	}
 	if room := pressure.ForClients(most) - ownFiles; room < clients {
-		warnings = append(warnings, fmt.Sprintf("only %d files and sockets may be open, which is enough for about %d of %d clients at once: others are turned away. Set LimitNOFILE=%d in the node's unit, or raise ulimit -Hn",
+		warnings = append(warnings, fmt.Sprintf("the limit of %d file descriptors allows only about %d of the configured %d concurrent connections, and further clients will be refused; set LimitNOFILE=%d in the systemd unit or raise ulimit -Hn",
 			most, max(room, 0), clients, pressure.FilesFor(clients+ownFiles)))
 	}
 	return warnings

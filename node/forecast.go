@@ -36,7 +36,7 @@ const (
 // forecast plays mail that is on record through this node's file, and through that with another shared part.
 func (n *node) forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
 	if !n.pushes.forecasting.TryLock() {
-		return nil, errors.New("this node is playing mail for somebody else: wait for that, or ask another node")
+		return nil, errors.New("this node is already running an impact preview; wait for it to finish or use another node")
 	}
 	defer n.pushes.forecasting.Unlock()
 	o := forecast.Options{Since: q.Since.Time, Until: n.queue.Time(), Tell: tell, Details: q.Details}
@@ -59,7 +59,7 @@ func (n *node) play(ctx context.Context, text []byte, o forecast.Options) (*api.
 	}
 	var done [2]func()
 	if o.Today, done[0], err = n.playable(today); err != nil {
-		return nil, fmt.Errorf("this node's own configuration: %w", err)
+		return nil, fmt.Errorf("load this node's current configuration: %w", err)
 	}
 	defer done[0]()
 	if o.Tomorrow, done[1], err = n.playable(tomorrow); err != nil {
@@ -79,22 +79,22 @@ func (n *node) play(ctx context.Context, text []byte, o forecast.Options) (*api.
 func (n *node) unplayed(today, tomorrow *config.File, since time.Time) (notes []string) {
 	all := changes(today, tomorrow)
 	if keys := slices.DeleteFunc(slices.Clone(all), func(key string) bool { return slices.Contains(played, key) }); len(keys) > 0 {
-		notes = append(notes, "Changes to these keys are not played: "+strings.Join(keys, ", ")+".")
+		notes = append(notes, "The preview does not cover changes to these keys: "+strings.Join(keys, ", ")+".")
 	}
 	if slices.Contains(all, "rates") || slices.Contains(all, "limits") {
-		notes = append(notes, "Rates count from nothing at the beginning. Limits on connections, failed logins and failures are not played.")
+		notes = append(notes, "Rate limit counters start at zero in the preview. Limits on connections, failed logins and delivery failures are not simulated.")
 	}
 	if rules.Discards(today) {
-		notes = append(notes, "Messages that rules have discarded for all their recipients are on no record.")
+		notes = append(notes, "Messages that policy rules discarded for all recipients were not recorded and are not included.")
 	}
 	if begins := n.queue.HistoryBegins(); since.Before(begins) {
-		notes = append(notes, "The history is whole from "+begins.UTC().Format(time.RFC3339)+" on.")
+		notes = append(notes, "The message history is complete only from "+begins.UTC().Format(time.RFC3339)+" onward.")
 	}
 	if kept := time.Duration(n.file.Keep.Refused); n.queue.Time().Sub(since) > kept {
-		notes = append(notes, "Refusals are kept for less than that time: keep.refused.")
+		notes = append(notes, "Records of rejected mail do not cover the whole period (see keep.refused).")
 	}
 	if today.Digest() != n.pushes.Own().Digest {
-		notes = append(notes, "This node's file was changed and not reloaded. It is played as it stands.")
+		notes = append(notes, "This node's configuration file has changed since it was last loaded. The preview uses the file on disk.")
 	}
 	return notes
 }

@@ -59,7 +59,7 @@ func runNode(ctx context.Context, f *config.File, version string, reload <-chan 
 		bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbyeBound)
 		defer cancel()
 		if err := t.Shutdown(bye); err != nil {
-			t.Log().Warn("not all telemetry was delivered", "error", err)
+			t.Log().Warn("failed to export some telemetry before shutdown", "error", err)
 		}
 	}()
 	if err := store.AwaitOwner(ctx, f.Data, n.log); err != nil {
@@ -206,11 +206,11 @@ func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.S
 			return nil
 		case err := <-broken:
 			if errors.Is(err, cluster.ErrRemoved) && n.quieted.Load() {
-				n.log.Info("this node has left the cluster, and ends", "reason", err)
+				n.log.Info("this node has been removed from the cluster; shutting down", "reason", err)
 				time.Sleep(removalLinger)
 				return nil
 			}
-			n.log.Error("the node cannot go on", "error", err)
+			n.log.Error("fatal error; shutting down", "error", err)
 			return err
 		case <-reload:
 			n.book.Reopen()
@@ -256,7 +256,7 @@ func (n *node) bow(ctx context.Context, deliver *room) {
 		delivering.Go(deliver.stop)
 	}
 	if err := n.quieten(ctx); err != nil {
-		n.log.Warn("sessions were cut off", "error", err)
+		n.log.Warn("closed SMTP sessions that did not finish before shutdown", "error", err)
 	}
 	delivering.Wait()
 	deliver.stop()
@@ -275,7 +275,7 @@ func (n *node) handOver(ctx context.Context) {
 	leads, cancel := context.WithTimeout(ctx, leadsBound)
 	defer cancel()
 	if err := n.cluster.Drain(leads); err != nil {
-		n.log.Warn("not every lead was handed over: the others elect", "error", err)
+		n.log.Warn("failed to transfer leadership of some shards; the remaining nodes will elect new leaders", "error", err)
 	}
 }
 
@@ -302,7 +302,7 @@ func (n *node) ready() error {
 // memory may be acknowledged any more. Listeners go first, for a process with
 // a thread stuck in the kernel keeps them open.
 func (n *node) fatal(err error) {
-	n.log.Error("the node stops: its storage cannot be trusted", "error", err)
+	n.log.Error("storage failure; stopping the node", "error", err)
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
 	done := make(chan struct{})

@@ -21,7 +21,7 @@ func (n *node) notify(state string) {
 		_ = c.Close()
 	}
 	if err != nil {
-		n.log.Warn("systemd is not told of the node's state", "state", state, "error", err)
+		n.log.Warn("failed to notify systemd of the node's state", "state", state, "error", err)
 	}
 }
 

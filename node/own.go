@@ -18,7 +18,7 @@ func (n *node) own() api.Own {
 // wireACME makes what has a CA on the internet sign certificates.
 func (n *node) wireACME() error {
 	orders, err := n.telemetry.Meter("smtp").Int64Counter("quorumta_smtp_certificate_orders",
-		metric.WithDescription("Orders at a CA: signed, failed; by result"))
+		metric.WithDescription("ACME certificate orders. The result is signed or failed; by result"))
 	if err != nil {
 		return err
 	}

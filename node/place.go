@@ -207,7 +207,7 @@ func pattern(f *config.File) (*enroll.Pattern, error) {
 	for _, name := range f.Files() { // their content comes into one
 		info, err := os.Stat(name)
 		if err != nil {
-			return nil, fmt.Errorf("read the configuration: %w", err)
+			return nil, fmt.Errorf("read configuration: %w", err)
 		}
 		mode &= info.Mode().Perm()
 	}

@@ -22,8 +22,8 @@ const (
 	// usualFolder has the configuration of a host's own node.
 	usualFolder = "/etc/quorumta"
 	// withoutListener says what a configuration lacks that has no listener for programs.
-	withoutListener = `no listener takes the mail of this host's programs (cron, PHP, sendmail): the node takes it at ` + programsSocket + ` and accepts all of it. ` +
-		`To decide about it, write listeners: [{name: local, address: ` + programsSocket + `, submission: {}}], and a rule in policy.rcpt: {name: programs, if: client.login != "", do: accept}`
+	withoutListener = "no listener is configured for mail from local programs (cron, PHP, sendmail), so the node accepts all such mail at " + programsSocket + ". " +
+		"To apply policy to it, add listeners: [{name: local, address: " + programsSocket + `, submission: {}}] and a policy.rcpt rule such as {name: programs, if: client.login != "", do: accept}`
 )
 
 // programsOf is the listener that a node adds for the programs of its host, where its
@@ -104,7 +104,7 @@ func (n *node) listen() func(address string) (net.Listener, error) {
 		if err == nil || len(n.programs) == 0 || address != n.programs[0].Address {
 			return l, err
 		}
-		n.log.Warn("mail of this host's programs goes by way of a folder, some seconds later: their socket cannot be opened",
+		n.log.Warn("cannot open the local submission socket; mail from local programs will go through the drop directory, with a delay of a few seconds",
 			"socket", address, "folder", value.DropFolder, "error", err)
 		return open(sockets.Inside)
 	}

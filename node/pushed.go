@@ -36,7 +36,7 @@ func (n *node) offerPushes() error {
 		Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List, Forecast: n.forecast, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 	})
 	_, err := n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
-		metric.WithDescription("1 while the node runs another configuration than the last that was pushed"),
+		metric.WithDescription("1 if the node's configuration differs from the most recently pushed one"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			differs := int64(0)
 			if n.pushes.Differs() {

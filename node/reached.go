@@ -34,7 +34,7 @@ func unreached(f *config.File) []string {
 	if err != nil || wrong != nil || port == second && meet(host, other) {
 		return nil
 	}
-	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), and the others look for it at %s (cluster.members.%s): they do not reach it, unless something passes connections on. Write the same address into both, or leave out cluster.listen",
+	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
 		listen, told, f.Node)}
 }
 

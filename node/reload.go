@@ -29,7 +29,7 @@ func (n *node) reload() error {
 		err = n.exchange(f)
 	}
 	if err != nil {
-		n.log.Error("the configuration is not taken: the old one stays", "error", err)
+		n.log.Error("configuration reload failed; keeping the previous configuration", "error", err)
 		return err
 	}
 	level := logLevel(f.Log.Level)
@@ -41,7 +41,7 @@ func (n *node) reload() error {
 	n.log.Info("configuration reloaded", "changed", strings.Join(taken, " "))
 	n.pushes.Runs(f.Digest(), fixed)
 	if len(fixed) > 0 {
-		n.log.Warn("changes that take effect with a restart only", "keys", strings.Join(fixed, " "))
+		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func (n *node) reload() error {
 func (n *node) exchange(f *config.File) error {
 	for i, l := range n.file.Listeners {
 		if l.Proxy != "" && f.Nets[l.Proxy] == nil {
-			return fmt.Errorf("listener %d (%s) runs with proxy: %s, and there is no such net any more: restart the node", i+1, l.Name, l.Proxy)
+			return fmt.Errorf("listener %d (%s) is running with proxy: %s, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
 	}
 	if faults := rules.Foreign(f, denied); len(faults) > 0 {

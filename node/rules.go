@@ -140,7 +140,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 		}
 	}
 	for _, fault := range rules.Later(f) {
-		n.log.Error("the node goes on, and mail that needs this waits", "fault", fault.String())
+		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", fault.String())
 	}
 	return x.Rules, nil
 }

@@ -87,13 +87,13 @@ func explained(s rules.Step) string {
 	}
 	switch {
 	case s.Err != nil:
-		return rule + ": cannot tell: " + s.Err.Error()
+		return rule + ": evaluation failed: " + s.Err.Error()
 	case !s.Holds:
-		return rule + " does not hold"
+		return rule + " does not match"
 	case s.Decision.Do == "":
-		return rule + " holds, and goes on"
+		return rule + " matches, continuing with the next rule"
 	}
-	text := rule + " holds: " + string(s.Decision.Do)
+	text := rule + " matches: " + string(s.Decision.Do)
 	if s.Decision.Reply.Code != 0 {
 		text += " " + s.Decision.Reply.String()
 	}
@@ -106,12 +106,12 @@ func traceSources(s policy.Sources, say func(string, ...any)) policy.Sources {
 		if err != nil {
 			answer = err
 		}
-		say("asked: %s: %v", what, answer)
+		say("lookup: %s: %v", what, answer)
 	}
 	takes, listed, refusal, service := s.TakesMail, s.Listed, s.Refusal, s.PolicyService
 	s.TakesMail = func(ctx context.Context, domain string) (bool, error) {
 		takes, err := takes(ctx, domain)
-		told("does "+domain+" take mail", takes, err)
+		told("does "+domain+" accept mail", takes, err)
 		return takes, err
 	}
 	s.Listed = func(ctx context.Context, zone, key string) (string, error) {
@@ -121,18 +121,18 @@ func traceSources(s policy.Sources, say func(string, ...any)) policy.Sources {
 	}
 	s.Refusal = func(ctx context.Context, f *policy.Facts) (string, error) {
 		reply, err := refusal(ctx, f)
-		told("do the routers refuse "+f.Rcpt.String(), reply, err)
+		told("routing rejection for "+f.Rcpt.String(), reply, err)
 		return reply, err
 	}
 	s.PolicyService = func(ctx context.Context, address string, f *policy.Facts) (string, error) {
 		action, err := service(ctx, address, f)
-		told("the policy service at "+address, action, err)
+		told("policy service at "+address, action, err)
 		return action, err
 	}
 	verified := func(ask func(context.Context, *policy.Facts) (bool, error), who func(*policy.Facts) mail.Address) func(context.Context, *policy.Facts) (bool, error) {
 		return func(ctx context.Context, f *policy.Facts) (bool, error) {
 			takes, err := ask(ctx, f)
-			told("does the next hop take "+who(f).String(), takes, err)
+			told("does the next hop accept "+who(f).String(), takes, err)
 			return takes, err
 		}
 	}

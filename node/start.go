@@ -32,7 +32,7 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 	boundMemory()
 	err = runNode(ctx, f, version, reload)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
-		return fmt.Errorf("%w: the node runs as user %d, to whom its configuration's folder, its keys and its data must belong (chown -R)", err, os.Geteuid())
+		return fmt.Errorf("%w; the node runs as UID %d, which must own the configuration directory, the key files and the data directory (use chown -R)", err, os.Geteuid())
 	}
 	return err
 }

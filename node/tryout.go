@@ -113,7 +113,7 @@ func (x *findings) without(path string) bool {
 	if err != nil || info.Size() > 0 {
 		return false
 	}
-	what := path + " is empty: no node starts with it"
+	what := path + " is empty; the node cannot start until it contains a valid certificate or key"
 	for _, told := range x.empty {
 		if told == what {
 			return true
@@ -141,7 +141,7 @@ func (x *findings) cluster(f *config.File) {
 	if ok {
 		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 		if err != nil {
-			x.later = append(x.later, placed(f, f.Fault("cluster.tls.cert", fmt.Sprintf("%s: the other members will not let this node in: it is not signed by %s", t.Cert, t.CA)))...)
+			x.later = append(x.later, placed(f, f.Fault("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
 		}
 	}
 	if t.CAKey != "" && !x.without(t.CAKey) {

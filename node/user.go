@@ -20,11 +20,11 @@ import (
 )
 
 // staysRoot is what a node without a user means that root has started.
-const staysRoot = "a node that root starts runs as root and stays so: whoever finds a fault in it has the machine. Write user: NAME (useradd --system NAME makes one)"
+const staysRoot = "user is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
 
 // gainsNothing is what it means for commands that this process cannot gain rights. A node
 // with the key user gives that up at its start where no command needs it.
-const gainsNothing = "commands gain no rights in spite of allow_setuid: restart the node; if systemd runs it, it takes NoNewPrivileges=no, too"
+const gainsNothing = "allow_setuid has no effect because this process cannot gain privileges; restart the node and, under systemd, set NoNewPrivileges=no"
 
 // rightsWarnings are what it means that root runs a node without a user, and that commands
 // are to gain rights where nobody can.
@@ -37,7 +37,7 @@ func rightsWarnings(f *config.File) (warnings []string) {
 	}
 	warnings = append(warnings, staysRoot)
 	if names := rules.RootsMailboxes(f); len(names) > 0 {
-		warnings = append(warnings, "mailboxes are not written as root: transports without a user write as who has the mailbox or the folder above it, and as nobody where that is root: "+strings.Join(names, ", "))
+		warnings = append(warnings, "mailboxes are never written as root; these transports have no user and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
 	}
 	return warnings
 }
@@ -60,7 +60,7 @@ func become(f *config.File) error {
 		return f.Fault("user", err.Error())
 	}
 	if err := handOver(f, who); err != nil {
-		return fmt.Errorf("give %s what the node needs: %w", who, err)
+		return fmt.Errorf("transfer ownership of the node's files to %s: %w", who, err)
 	}
 	return launch.As(who, capabilities(f, who), gains(f))
 }
@@ -70,7 +70,7 @@ func denied(who owner.Owner) string { return who.Permitted().Error() }
 
 // unseen is what that means for who only reads a file over, and is not the node.
 func unseen(who owner.Owner) string {
-	return fmt.Sprintf("not looked at: whether the node may act for %s. Root can tell", who)
+	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", who)
 }
 
 // lowPort is the first that needs no right.

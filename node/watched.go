@@ -22,11 +22,11 @@ type reloads struct {
 func newReloads(m metric.Meter) (r reloads, err error) {
 	var errs [3]error
 	r.total, errs[0] = m.Int64Counter("quorumta_config_reloads",
-		metric.WithDescription("Reloads: taken, refused; by result"))
+		metric.WithDescription("Configuration reloads. The result is taken (applied) or refused (failed); by result"))
 	r.taken, errs[1] = m.Float64Gauge("quorumta_config_taken_timestamp", metric.WithUnit("s"),
-		metric.WithDescription("When the configuration that holds was read"))
+		metric.WithDescription("Unix time at which the active configuration was loaded"))
 	r.well, errs[2] = m.Int64Gauge("quorumta_config_last_reload_successful",
-		metric.WithDescription("0 after a reload that was refused"))
+		metric.WithDescription("1 if the last configuration reload succeeded, 0 if it failed"))
 	if err := errors.Join(errs[:]...); err != nil {
 		return r, err
 	}
@@ -79,7 +79,7 @@ func (n *node) reloadCounted() error {
 // now.
 func watchCertificates(m metric.Meter, c certificate.Listeners) error {
 	_, err := m.Int64ObservableGauge("quorumta_smtp_certificate_expiry", metric.WithUnit("s"),
-		metric.WithDescription("Time until a listener's certificate expires, by its file or name; by certificate"),
+		metric.WithDescription("Time until a listener certificate expires. The label is its file or name; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			for _, one := range c.List() {
 				o.Observe(int64(time.Until(one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))

@@ -105,7 +105,7 @@ func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	stopped, err := n.Logged("node stopped")
-	warned, failed := n.Logged("not every lead was handed over")
+	warned, failed := n.Logged("failed to transfer leadership of some shards")
 	if err != nil || failed != nil || stopped != 1 || warned != 0 {
 		t.Errorf("stopped %d times, warned %d times: %v, %v", stopped, warned, err, failed)
 	}
@@ -132,7 +132,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 	uid, _ := strconv.ParseUint(ordinary.Uid, 10, 32)
 	gid, _ := strconv.ParseUint(ordinary.Gid, 10, 32)
 	for verb, want := range map[string]string{
-		"check": "not looked at: whether the node may act for user nobody",
+		"check": "could not check whether the node can act as user nobody",
 		"serve": "lacks permission to deliver as nobody",
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)

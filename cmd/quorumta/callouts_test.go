@@ -115,8 +115,8 @@ func TestCallouts(t *testing.T) {
 	}
 	out := must(t, "test", "session", "--config", c.Nodes[0].Config, "--from", "127.0.0.1", played)
 	for _, want := range []string{
-		"asked: does the next hop take bob@example.org: false", "asked: does the next hop take ann@example.net: true",
-		"DEFER_IF_PERMIT Come back", "grey holds: defer 451 4.7.1 Come back",
+		"lookup: does the next hop accept bob@example.org: false", "lookup: does the next hop accept ann@example.net: true",
+		"DEFER_IF_PERMIT Come back", "grey matches: defer 451 4.7.1 Come back",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing in\n%s", want, out)

@@ -67,7 +67,7 @@ func saysNothing(t *testing.T, config string) {
 	t.Helper()
 	out, errs, status := command(t, "check", "--config", config)
 	for line := range strings.Lines(errs) {
-		if !strings.Contains(line, "runs as root and stays so") {
+		if !strings.Contains(line, "keeps root privileges") {
 			t.Errorf("check: %s", line)
 		}
 	}

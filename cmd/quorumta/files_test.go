@@ -54,7 +54,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 		k, _ := conn.Read(buf)
 		return bytes.HasPrefix(buf[:k], []byte("220 "))
 	})
-	if log, err := os.ReadFile(n.LogFile); err != nil || !bytes.Contains(log, []byte("only 300 files and sockets may be open")) {
+	if log, err := os.ReadFile(n.LogFile); err != nil || !bytes.Contains(log, []byte("the limit of 300 file descriptors")) {
 		t.Errorf("the log does not say that there are too few files: %v", err)
 	}
 }

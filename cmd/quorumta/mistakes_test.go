@@ -57,78 +57,78 @@ var tableFiles = map[string]string{
 type mistake struct{ old, text, want string }
 
 var inYAML = []mistake{
-	{"  office: [10.20", "\toffice: [10.20", "a tab, where YAML wants spaces"},
-	{`"127.0.0.1:0"`, `"127.0.0.1:0`, "the text has no closing quote in its line"},
-	{"lists.ours)', do: reject", "lists.ours), do: reject", "the text has no closing quote in its line"},
-	{"'!(rcpt.domain in lists.ours)'", "!(rcpt.domain in lists.ours)", "a text that begins with ! stands in quotes"},
-	{"ours: [corp.example]", "ours: [*.corp.example]", "a text that begins with * stands in quotes"},
+	{"  office: [10.20", "\toffice: [10.20", "the line is indented with a tab"},
+	{`"127.0.0.1:0"`, `"127.0.0.1:0`, "the closing quote is missing on this line"},
+	{"lists.ours)', do: reject", "lists.ours), do: reject", "the closing quote is missing on this line"},
+	{"'!(rcpt.domain in lists.ours)'", "!(rcpt.domain in lists.ours)", "a value that starts with ! must be quoted"},
+	{"ours: [corp.example]", "ours: [*.corp.example]", "a value that starts with * must be quoted"},
 	{"logins: [staff]", "logins: staff", "write [staff]"},
-	{"hosts: [mail.corp.example]", "hosts: mail.corp.example", "write hosts: [mail1.example:25"},
+	{"hosts: [mail.corp.example]", "hosts: mail.corp.example", "for example: hosts: [mail1.example:25"},
 	{"ours: [corp.example]", "ours: domains", "write [domains], or {file: domains}"},
-	{"lookups.people.get(login)", "[lookups.people.get(login)]", "one value is expected here, not a list"},
-	{"free_disk: 500MB", "free_disk: 500 MB", "a size is written as"},
+	{"lookups.people.get(login)", "[lookups.people.get(login)]", "expected a single value, not a list"},
+	{"free_disk: 500MB", "free_disk: 500 MB", "expected a size such as"},
 	{"free_disk:", "freedisk:", "did you mean free_disk?"},
-	{"", "name: x, set: {who: ${client.ip}}", "stands in quotes within {…}"},
-	{"", "include: more.yaml", "the name is relative to the file in which it stands"},
+	{"", "name: x, set: {who: ${client.ip}}", "must be quoted inside {…}"},
+	{"", "include: more.yaml", "relative paths start at the including file's directory"},
 	{"", "include: rules.yaml", "rules.yaml:1:34: unknown name nets.ofice; did you mean nets.office?"},
-	{"", "name: x, do: reject, reply: '550 5.7.1 ${env.QUORUMTA_NOWHERE}'", "the variable QUORUMTA_NOWHERE is not set, set it in the node's environment"},
+	{"", "name: x, do: reject, reply: '550 5.7.1 ${env.QUORUMTA_NOWHERE}'", "the environment variable QUORUMTA_NOWHERE is not set; set it in the node's environment"},
 }
 
 var inRules = []mistake{
-	{"", `name: x, if: rcpt.domain = "a.example", do: reject`, "== compares"},
-	{"", `name: x, if: client.tls and client.login == "", do: reject`, "&& means and"},
-	{"", `name: x, if: client.ip not in nets.office, do: reject`, "not in is written !(ONE in OTHERS)"},
-	{"", `name: x, if: rcpt.domain == "a.example, do: reject`, "the text has no closing quote"},
-	{"", `name: x, if: rcpt.local == info, do: reject`, `a text has quotes: "info"`},
+	{"", `name: x, if: rcpt.domain = "a.example", do: reject`, "use == to test for equality"},
+	{"", `name: x, if: client.tls and client.login == "", do: reject`, `use && for "and"`},
+	{"", `name: x, if: client.ip not in nets.office, do: reject`, `write "not in" as !(VALUE in LIST)`},
+	{"", `name: x, if: rcpt.domain == "a.example, do: reject`, "the closing quote is missing"},
+	{"", `name: x, if: rcpt.local == info, do: reject`, `if you meant a string, quote it: "info"`},
 	{"", `name: x, if: client.ip in office, do: accept`, "did you mean nets.office?"},
-	{"", `name: x, if: client.ip in "10.0.0.0/8", do: accept`, "name the net under nets:"},
+	{"", `name: x, if: client.ip in "10.0.0.0/8", do: accept`, "define the network under nets"},
 	{"", `name: x, if: recipient.domain == "a.example", do: accept`, "did you mean rcpt.domain?"},
-	{"", `name: x, if: client.login, do: accept`, `true or false is expected; compare it, as in … != ""`},
+	{"", `name: x, if: client.login, do: accept`, `a boolean is required; add a comparison, as in … != ""`},
 	{"", `name: x, if: message.size > 20MB, do: reject`, "write 20000000"},
-	{"", `name: x, if: 'rcpt.local.matches("^(?!ann)")', do: reject`, "a pattern has no (?!"},
+	{"", `name: x, if: 'rcpt.local.matches("^(?!ann)")', do: reject`, "regular expressions do not support (?!"},
 	{"", `name: x, verdict: lookups.acess.find(sender)`, "did you mean lookups.access?"},
-	{"", `name: x, verdict: lookups.access`, "a table is asked by lookups.NAME.find(KEY)"},
-	{"", `name: x, delay: 5`, "a duration is written as 90s"},
-	{"", `name: x, do: reject, reply: no`, "a reply is written as 550 5.7.1 text"},
-	{"", `name: x, do: reject, reply: 550 4.7.1 later`, "write 550 5.7.1 later"},
-	{"", `name: x, do: reject, reply: "550 5.7.1 ${client.addr} is listed"`, "client has ip, name"},
-	{"", `name: x, do: deny`, "known here: accept, reject, defer, discard, hold"},
+	{"", `name: x, verdict: lookups.access`, "query the table with lookups.NAME.find(KEY)"},
+	{"", `name: x, delay: 5`, "expected a duration such as 90s"},
+	{"", `name: x, do: reject, reply: no`, "use a 4xx or 5xx code"},
+	{"", `name: x, do: reject, reply: 550 4.7.1 later`, "as in 550 5.7.1 later"},
+	{"", `name: x, do: reject, reply: "550 5.7.1 ${client.addr} is listed"`, "client has only: ip, name"},
+	{"", `name: x, do: deny`, "expected one of: accept, reject, defer, discard, hold"},
 	{"", `name: x, do: reject, dry_run: yes`, "write true"},
 	{"", `name: x, headers_add: [X-Spam yes]`, `write "Name: value"`},
-	{"", `name: x, if: client.tls`, "the rule does nothing, write do:"},
+	{"", `name: x, if: client.tls`, "the rule has no action; set do to"},
 }
 
 var inTables = []mistake{
-	{"file: access}", "file: acess}", "acess, paths are relative to the file"},
-	{"file: access}", "file: access.db}", "name that text: it is read as it is"},
+	{"file: access}", "file: acess}", "acess; check that it exists"},
+	{"file: access}", "file: access.db}", "use the source text file instead"},
 	{"file: access}", "file: 'hash:/etc/postfix/access'}", "write file: /etc/postfix/access"},
-	{"file: access}", "file: bare.regexp, form: patterns}", "bare.regexp:1:1: a pattern stands between slashes"},
-	{"file: access}", "file: clients.cidr, form: cidr}", "known here: nets, patterns"},
-	{"office: [10.20.0.0/16]", "office: [10.20.0.1/16]", "10.20.0.0/16 is meant, or 10.20.0.1/32"},
+	{"file: access}", "file: bare.regexp, form: patterns}", "bare.regexp:1:1: enclose the pattern in slashes"},
+	{"file: access}", "file: clients.cidr, form: cidr}", "expected one of: nets, patterns"},
+	{"office: [10.20.0.0/16]", "office: [10.20.0.1/16]", "use 10.20.0.0/16 for the network or 10.20.0.1/32"},
 }
 
 var inListeners = []mistake{
-	{"tls: offer}", "tls: yes}", "known here: off, offer, require, implicit"},
-	{"tls: offer}", "tls: {mode: offer, min: TLSv1.2}}", "known here: 1.0, 1.1, 1.2, 1.3"},
-	{"tls: offer}", "tls: offer, bare_lf: 10.0.0.0/8}", "bare_lf names one of nets:"},
-	{"tls: offer}", "tls: offer, banner: 220 mx ESMTP}", "the code 220 is put before a banner"},
+	{"tls: offer}", "tls: yes}", "expected one of: off, offer, require, implicit"},
+	{"tls: offer}", "tls: {mode: offer, min: TLSv1.2}}", "expected one of: 1.0, 1.1, 1.2, 1.3"},
+	{"tls: offer}", "tls: offer, bare_lf: 10.0.0.0/8}", "set bare_lf to the name of a network"},
+	{"tls: offer}", "tls: offer, banner: 220 mx ESMTP}", "the banner must not start with 220"},
 	{`"127.0.0.1:0"`, "587", `write ":587"`},
-	{"logins: [staff]", "logins: [stuff]", "there is no login stuff, did you mean staff?"},
-	{"tls: require, logins", "tls: off, logins", "write tls: require"},
+	{"logins: [staff]", "logins: [stuff]", "unknown authentication backend stuff; did you mean staff?"},
+	{"tls: require, logins", "tls: off, logins", "set tls: require"},
 	{"submission: {from: office}", "submission: true", "write submission: {}"},
-	{"submission: {from: office}", "submission: {headers_remove: ['Received:']}", "write Name, or Name-*"},
-	{"password: lookups.people.get(login)", "file: people", "a login has one of password, dovecot"},
+	{"submission: {from: office}", "submission: {headers_remove: ['Received:']}", "use a header name, or a prefix"},
+	{"password: lookups.people.get(login)", "file: people", "an authentication backend requires exactly one of password, dovecot"},
 }
 
 // harmless are mistakes by which a relay still does what it says: check warns of them.
 var harmless = []mistake{
-	{"", `name: x, do: reject, reply: 550 5.7.1 $client_ip is listed`, "an expression is written as ${client.ip}"},
-	{"file: access}", "file: ahead.regexp}", "ahead.regexp:1: this is a pattern, which counts in a table with form: patterns"},
-	{"file: access}", "file: ahead.regexp, form: patterns}", "ahead.regexp:2: the pattern cannot be read"},
-	{"file: access}", "file: clients.cidr, form: nets}", "clients.cidr:2: 192.0.2.1/24 has bits beyond its length: write 192.0.2.0/24"},
-	{"office: [10.20.0.0/16]", "office: {file: partners.nets}", `partners.nets:2: "10.20.0.300" is no network`},
-	{"file: people}", "file: plain}", "plain:1: the password is in clear text"},
-	{"file: people}", "file: plain}", "plain:2: the password is in clear text"},
+	{"", `name: x, do: reject, reply: 550 5.7.1 $client_ip is listed`, "write expressions in the form ${client.ip}"},
+	{"file: access}", "file: ahead.regexp}", "ahead.regexp:1: the key looks like a regular expression, which works only in a table with form: patterns"},
+	{"file: access}", "file: ahead.regexp, form: patterns}", "ahead.regexp:2: invalid regular expression"},
+	{"file: access}", "file: clients.cidr, form: nets}", "clients.cidr:2: 192.0.2.1/24 has host bits set: use 192.0.2.0/24"},
+	{"office: [10.20.0.0/16]", "office: {file: partners.nets}", `partners.nets:2: "10.20.0.300" is not a valid network`},
+	{"file: people}", "file: plain}", "plain:1: the password is in plaintext"},
+	{"file: people}", "file: plain}", "plain:2: the password is in plaintext"},
 }
 
 // in is a configuration with the mistake, and the line in which it is.
@@ -196,7 +196,7 @@ func TestMistakes(t *testing.T) {
 	for _, all := range [][]mistake{inYAML, inRules, inTables, inListeners} {
 		for _, m := range all {
 			check(m, 1)
-			if said := reload(t, n, func(text string) string { return text }); !strings.Contains(said, "the old one stays") {
+			if said := reload(t, n, func(text string) string { return text }); !strings.Contains(said, "keeping the previous configuration") {
 				t.Errorf("%s is taken: %s", m.text, said)
 			}
 		}

@@ -71,7 +71,7 @@ func TestProgramsWithoutListener(t *testing.T) {
 		return strings.Contains(must(t, "events", "--config", config), `"to":["waited@them.example"]`)
 	})
 	check := within(exec.CommandContext(t.Context(), binary, "check"), filepath.Dir(config))
-	if out, err := check.CombinedOutput(); err != nil || !strings.Contains(string(out), "no listener takes the mail of this host's programs") {
+	if out, err := check.CombinedOutput(); err != nil || !strings.Contains(string(out), "no listener is configured for mail from local programs") {
 		t.Errorf("check: %v: %s", err, out)
 	}
 }

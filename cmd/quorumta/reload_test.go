@@ -36,7 +36,7 @@ func reload(t *testing.T, n *proc.Node, edit func(string) string) string {
 	var said string
 	waitFor(t, "the node to have reloaded", func(context.Context) bool {
 		said = strings.TrimPrefix(logOf(t, n), before)
-		return strings.Contains(said, `"configuration reloaded"`) || strings.Contains(said, "configuration is not taken")
+		return strings.Contains(said, `"configuration reloaded"`) || strings.Contains(said, "configuration reload failed")
 	})
 	return said
 }
@@ -100,7 +100,7 @@ func TestReload(t *testing.T) {
 	arrives("its mail", other, 2)
 
 	said = reload(t, node, func(text string) string { return replaceOnce(t, text, "F 2h 15m", "F 2 hours") })
-	if !strings.Contains(said, "not taken") {
+	if !strings.Contains(said, "reload failed") {
 		t.Errorf("a bad file is taken:\n%s", said)
 	}
 	if err := send("after-2"); err != nil {

@@ -37,8 +37,8 @@ func TestSessionShowsRules(t *testing.T) {
 	}
 	out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", dialogue)
 	for _, want := range []string{
-		"connect: slow does not hold", "rcpt: trial holds: reject 550 5.7.1 Refused by policy\n", "rcpt: spam holds: reject 554 5.7.1 No spam\n< 554 5.7.1 No spam",
-		"< 550 5.7.1 Relaying denied", "rcpt: look holds: hold\n< 250", "accepted: from <a@example.net>", "to <odd@example.org>\n    look puts it on hold", "content: team holds, and goes on\n", "    team sets team: red", "< 221 ",
+		"connect: slow does not match", "rcpt: trial matches: reject 550 5.7.1 Refused by policy\n", "rcpt: spam matches: reject 554 5.7.1 No spam\n< 554 5.7.1 No spam",
+		"< 550 5.7.1 Relaying denied", "rcpt: look matches: hold\n< 250", "accepted: from <a@example.net>", "to <odd@example.org>\n    look puts it on hold", "content: team matches, continuing with the next rule\n", "    team sets team: red", "< 221 ",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing", want)
@@ -47,7 +47,7 @@ func TestSessionShowsRules(t *testing.T) {
 	if t.Failed() || strings.Contains(out, "passed over") {
 		t.Error(out)
 	}
-	if out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login holds: accept") {
+	if out := must(t, "test", "session", "--config", file, "--from", "192.0.2.1", "--tls", "--login", "Ann", dialogue); !strings.Contains(out, "login matches: accept") {
 		t.Error(out)
 	}
 	if _, errs, status := command(t, "test", "session", "--config", file, "--from", "somewhere", dialogue); status == 0 || !strings.Contains(errs, "not a valid IP address") {
@@ -66,7 +66,7 @@ func TestOpenRelaysAreTold(t *testing.T) {
 	if err := os.WriteFile(file, []byte(changed), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, errs, status := command(t, "check", "--config", file); status != 0 || !strings.Contains(errs, "by policy rule all: an open relay") {
+	if _, errs, status := command(t, "check", "--config", file); status != 0 || !strings.Contains(errs, "is an open relay: policy rule all lets") {
 		t.Error(status, errs)
 	}
 }

@@ -47,10 +47,10 @@ func TestCheckBuildsWhatServeBuilds(t *testing.T) {
 	write("empty.zone", "; nothing\n")
 	write("mixed.pem", node+mx)
 	for name, x := range map[string]struct{ old, text, want string }{
-		"another's key":      {"cert: mx.pem, key: mx.key", "cert: n1.pem, key: mx.key", "n1.pem and " + dir + "/mx.key are no pair"},
-		"the wrong order":    {"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the certificate of the key " + dir + "/mx.key is number 2 in it"},
-		"the cluster's, too": {"cert: n1.pem", "cert: mx.pem", "mx.pem and " + dir + "/n1.key are no pair"},
-		"not a host":         {`"127.0.0.1:2525"`, `"a..b:25"`, "is not a host"},
+		"another's key":      {"cert: mx.pem, key: mx.key", "cert: n1.pem, key: mx.key", "n1.pem with the key " + dir + "/mx.key: "},
+		"the wrong order":    {"cert: mx.pem, key: mx.key", "cert: mixed.pem, key: mx.key", "the certificate for the key " + dir + "/mx.key is at position 2 in the file"},
+		"the cluster's, too": {"cert: n1.pem", "cert: mx.pem", "mx.pem with the key " + dir + "/n1.key: "},
+		"not a host":         {`"127.0.0.1:2525"`, `"a..b:25"`, "is not a valid host"},
 		"an empty zone":      {"routers:", "dns: {zones: {corp.example: {file: empty.zone}}}\nrouters:", "empty.zone has no record"},
 		"a DSN": {"routers:", "lookups:\n  - {name: people, sql: {driver: postgres, dsn: 'postgres://h:port/db', query: 'select $1'}}\nrouters:",
 			"invalid dsn"},
@@ -58,7 +58,7 @@ func TestCheckBuildsWhatServeBuilds(t *testing.T) {
 			"lookup people: filter (mail=%s"},
 		"a base": {"routers:", "lookups:\n  - {name: people, ldap: {servers: ['ldap://127.0.0.1'], base: people, filter: '(mail=%s)', attributes: [mail]}}\nrouters:",
 			`base "people" is not a distinguished name`},
-		"a client's certificate": {"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "are no pair"},
+		"a client's certificate": {"routers:", "transports:\n  - {name: smtp, smtp: {tls: {cert: mx.pem, key: n1.key}}}\nrouters:", "cannot use the certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !strings.Contains(text, x.old) {

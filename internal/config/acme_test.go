@@ -12,9 +12,9 @@ func TestMistakesInACME(t *testing.T) {
 		t.Fatalf("%+v, %v", f, err)
 	}
 	for old, x := range map[string]struct{ text, want string }{
-		"https://ca":         {"http://ca", "an https URL"},
-		"terms: accepted, ":  {"", "write terms: accepted"},
-		"[mx1.corp.example]": {"['*.corp.example']", "cannot be proven"},
+		"https://ca":         {"http://ca", "the HTTPS URL"},
+		"terms: accepted, ":  {"", "set terms: accepted"},
+		"[mx1.corp.example]": {"['*.corp.example']", "wildcards are not supported"},
 		"name: public":       {"name: ''", "name is missing"},
 		"terms: accepted":    {"terms: accepted, account: {id: x}", "id and key_file"},
 	} {

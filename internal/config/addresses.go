@@ -56,7 +56,7 @@ func (c *checker) sockets() {
 	}
 	for path, name := range paths {
 		if len(name) > longestSocket {
-			c.faultAt(path, fmt.Sprintf("%s has %d bytes, and the path of a socket at most %d", name, len(name), longestSocket), "choose a folder with a shorter name, as /run/quorumta")
+			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", name, len(name), longestSocket), "use a shorter directory, such as /run/quorumta")
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (c *checker) apart() {
 	}
 	for i, p := range ports {
 		if j := slices.IndexFunc(ports[:i], func(q port) bool { return same(p.address, q.address) }); j >= 0 {
-			c.faultAt(p.path, p.address+" is taken by "+ports[j].path+": "+ports[j].address, "choose another port")
+			c.faultAt(p.path, p.address+" is already used by "+ports[j].path+" ("+ports[j].address+")", "choose another port")
 		}
 	}
 }

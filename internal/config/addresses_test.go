@@ -17,10 +17,10 @@ func TestAddresses(t *testing.T) {
 	}
 	long := "/run/" + strings.Repeat("x", 103)
 	for name, x := range map[string]struct{ old, text, want string }{
-		"a long socket":    {"/run/quorumta/admin.sock", long, "11:17: " + long + " has 108 bytes, and the path of a socket at most 107"},
-		"a long LMTP one":  {"/run/dovecot/lmtp", long, "has 108 bytes"},
-		"one port twice":   {`address: ":25"`, `address: "10.0.0.1:7980"`, "16:26: 10.0.0.1:7980 is taken by admin.listen"},
-		"one within all":   {`address: ":25"`, `address: ":9125"`, "16:26: :9125 is taken by admin.metrics: 127.0.0.1:9125"},
+		"a long socket":    {"/run/quorumta/admin.sock", long, "11:17: socket path " + long + " is too long (108 bytes, maximum 107)"},
+		"a long LMTP one":  {"/run/dovecot/lmtp", long, "108 bytes"},
+		"one port twice":   {`address: ":25"`, `address: "10.0.0.1:7980"`, "16:26: 10.0.0.1:7980 is already used by admin.listen"},
+		"one within all":   {`address: ":25"`, `address: ":9125"`, "16:26: :9125 is already used by admin.metrics (127.0.0.1:9125)"},
 		"any port is free": {`address: ":25"`, `address: ":0"`, ""},
 	} {
 		_, err := Load(write(t, strings.Replace(example, x.old, x.text, 1)), "")

@@ -9,6 +9,6 @@ func (c *checker) api() {
 		c.compiled("api.senders", err)
 	}
 	if a.Webhooks.Allow != "" {
-		c.net("api.webhooks.allow", a.Webhooks.Allow, "allow names one of nets: whose addresses events may be posted to, though they are not public")
+		c.net("api.webhooks.allow", a.Webhooks.Allow, "set allow to the name of a network defined under nets")
 	}
 }

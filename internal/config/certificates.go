@@ -26,7 +26,7 @@ func (c *checker) certificates() {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		c.name(path, x.Name, names)
 		if x.Cert == "" || x.Key == "" {
-			c.faultAt(path, "a certificate needs cert and key", "write {name: partners, cert: partners.pem, key: partners.key}")
+			c.faultAt(path, "a certificate requires both cert and key", "for example: {name: partners, cert: partners.pem, key: partners.key}")
 			continue
 		}
 		c.readable(path+".cert", x.Cert)
@@ -35,7 +35,7 @@ func (c *checker) certificates() {
 	c.acme(names)
 	for i, l := range c.file.Listeners {
 		if l.Certificate != "" && !names[l.Certificate] {
-			c.faultAt("listeners["+strconv.Itoa(i)+"].certificate", "there is no certificate "+l.Certificate, "certificate names one of certificates: or of acme.certificates:")
+			c.faultAt("listeners["+strconv.Itoa(i)+"].certificate", "unknown certificate "+l.Certificate, "use a name defined under certificates or acme.certificates")
 		}
 	}
 }
@@ -43,9 +43,9 @@ func (c *checker) certificates() {
 // readable checks that a file is there, and that a key is its owner's alone.
 func (c *checker) readable(path, name string) {
 	if info, err := os.Stat(name); err != nil {
-		c.faultAt(path, "cannot read "+name, "paths are relative to the file")
+		c.faultAt(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	} else if strings.HasSuffix(path, "key") && textfile.Shared(info) {
-		c.faultAt(path, fmt.Sprintf("%s may be read by others (mode %o)", name, info.Mode().Perm()), "chmod 600 it")
+		c.faultAt(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
 

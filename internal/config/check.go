@@ -38,7 +38,7 @@ func (c *checker) check() {
 	c.address("admin.listen", f.Admin.Listen, false)
 	c.address("admin.metrics", f.Admin.Metrics, false)
 	for path, hint := range f.Cluster.Unfit(len(f.Listeners) > 0, f.View.Listen != "", f.API.Listen != "") {
-		c.faultAt(path, "a witness (cluster.witness) takes no mail and has none to show", hint)
+		c.faultAt(path, "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API", hint)
 	}
 	c.files()
 	c.view()
@@ -68,12 +68,12 @@ func (c *checker) check() {
 	c.rewrites()
 	c.outgoing()
 	if f.Keep.Content > f.Keep.History {
-		c.faultAt("keep.content", "content cannot be kept for longer than the history of its message", "raise keep.history as well")
+		c.faultAt("keep.content", "keep.content cannot be longer than keep.history", "increase keep.history or reduce keep.content")
 	}
 	c.choice("in_doubt", f.InDoubt, "retry", "hold")
 	c.choice("log.format", f.Log.Format, "json", "text", "exim", "postfix")
 	if wrong := outlet.Check(f.Log.To); wrong != "" {
-		c.faultAt("log.to", "the log cannot go to "+strconv.Quote(f.Log.To), wrong)
+		c.faultAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), wrong)
 	}
 	c.choice("log.level", f.Log.Level, "debug", "info", "warn", "error")
 	c.dns()
@@ -84,26 +84,26 @@ func (c *checker) check() {
 func (c *checker) identity() {
 	f := c.file
 	if f.Node == "" {
-		c.faultAt("node", "node is missing", "write node: n1, or say serve --node n1")
+		c.faultAt("node", "node is missing", "set it in the file, as in node: n1, or pass --node n1")
 	}
 	if f.Hostname == "" {
-		c.faultAt("hostname", "hostname is missing", "write the name that the node's address resolves to")
+		c.faultAt("hostname", "hostname is missing", "set it to the name that this node's IP address resolves to")
 	} else if !value.IsHostName(f.Hostname) {
-		c.faultAt("hostname", strconv.Quote(f.Hostname)+" is not a host name", "")
+		c.faultAt("hostname", strconv.Quote(f.Hostname)+" is not a valid host name", "")
 	}
 	if f.Postmaster == (Address{}) {
-		c.faultAt("postmaster", "postmaster is missing", "RFC 5321 wants an address that a person reads")
+		c.faultAt("postmaster", "postmaster is missing", "set it to an address that a person reads, as RFC 5321 requires")
 	}
 	if len(f.Cluster.Members) == 0 {
-		c.faultAt("cluster.members", "cluster.members is missing", "write members: {n1: 10.0.0.1:7900, …}, this node included")
+		c.faultAt("cluster.members", "cluster.members is missing", "list all nodes, including this one, as in members: {n1: 10.0.0.1:7900, …}")
 		return
 	}
 	if _, ok := f.Cluster.Members[f.Node]; f.Node != "" && !ok {
-		c.faultAt("cluster.members", "node "+f.Node+" is not among the members", "")
+		c.faultAt("cluster.members", "node "+f.Node+" is not listed in cluster.members", "add it there, or correct the node name")
 	}
 	for name, address := range f.Cluster.Members {
 		if !nodeName.MatchString(name) {
-			c.faultAt("cluster.members."+name, strconv.Quote(name)+" is not a node name", "letters, digits, - and _ are")
+			c.faultAt("cluster.members."+name, strconv.Quote(name)+" is not a valid node name", "use only letters, digits, - and _")
 		}
 		c.address("cluster.members."+name, address, true)
 	}
@@ -118,14 +118,14 @@ func (c *checker) groups() {
 	f := c.file.Cluster
 	f.CheckZone(within{c, "cluster"})
 	if f.Shards < 0 || f.Shards > 4095 {
-		c.faultAt("cluster.shards", "there are 1 to 4095 shards", "")
+		c.faultAt("cluster.shards", "cluster.shards must be between 1 and 4095", "")
 	}
 	if r := f.Replicas; r != 1 && r != 3 && r != 5 {
-		c.faultAt("cluster.replicas", fmt.Sprintf("%d replicas are not possible", r),
-			"write 1, 3 or 5: an even number survives no more losses than one fewer")
+		c.faultAt("cluster.replicas", fmt.Sprintf("cluster.replicas cannot be %d", r),
+			"use 1, 3 or 5 (an even number does not improve fault tolerance)")
 	}
 	if f.LogKeep < leastLog {
-		c.faultAt("cluster.log_keep", "a shard keeps at least 16MB of log", "a node that was away longer is sent the whole state")
+		c.faultAt("cluster.log_keep", "cluster.log_keep must be at least 16MB", "with less, even a short restart forces a full snapshot transfer")
 	}
 }
 
@@ -138,10 +138,10 @@ func (c *checker) files() {
 	f := c.file
 	t := f.Cluster.TLS
 	if t.CA == "" || t.Cert == "" || t.Key == "" {
-		c.faultAt("cluster.tls", "cluster.tls needs ca, cert and key", "quorumta init writes them")
+		c.faultAt("cluster.tls", "cluster.tls requires ca, cert and key", "quorumta init generates these files")
 	}
 	if (f.TLS.Cert == "") != (f.TLS.Key == "") {
-		c.faultAt("tls", "tls needs cert and key", "")
+		c.faultAt("tls", "tls requires both cert and key", "")
 	}
 	for path, name := range map[string]string{
 		"cluster.tls.ca": t.CA, "cluster.tls.cert": t.Cert, "cluster.tls.key": t.Key, "cluster.tls.ca_key": t.CAKey,
@@ -161,7 +161,7 @@ func (c *checker) listeners() {
 		c.name(path, l.Name, names)
 		c.port(path, &l)
 		if l.Proxy != "" {
-			c.net(path+".proxy", l.Proxy, "proxy names one of nets:")
+			c.net(path+".proxy", l.Proxy, "set proxy to the name of a network defined under nets")
 		}
 		c.extensions(path, l)
 		c.submission(path+".submission", l.Submission)
@@ -179,7 +179,7 @@ func (c *checker) limits() {
 		}
 	}
 	if l.Recipients > 0 && l.Recipients < 100 {
-		c.faultAt("limits.recipients", "fewer than 100 recipients are not allowed", "RFC 5321, section 4.5.3.1.8")
+		c.faultAt("limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
 	}
 }
 
@@ -200,9 +200,9 @@ func (f *File) Fault(path, what string) error {
 func (c *checker) name(path, name string, seen map[string]bool) {
 	switch {
 	case name == "":
-		c.faultAt(path, "name is missing", "it stands in events and traces")
+		c.faultAt(path, "name is missing", "give each entry in this list a unique name")
 	case seen[name]:
-		c.faultAt(path+".name", "the name "+name+" is used twice", "")
+		c.faultAt(path+".name", "the name "+name+" is used more than once in this list", "")
 	}
 	seen[name] = true
 }
@@ -245,30 +245,31 @@ func (c *checker) choice(path, value string, allowed ...string) {
 	if slices.Contains(allowed, value) {
 		return
 	}
-	c.faultAt(path, strconv.Quote(value)+" is not possible", suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
+	key := row.ReplaceAllString(path[strings.LastIndexByte(path, '.')+1:], "")
+	c.faultAt(path, strconv.Quote(value)+" is not a valid value for "+strconv.Quote(key), suggest(value, slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return s == "" })))
 }
 
 // address checks host:port.
 func (c *checker) address(path, value string, needed bool) {
 	if value == "" {
 		if needed {
-			c.faultAt(path, path+" is missing", "write host:port")
+			c.faultAt(path, path+" is missing", "set it to host:port")
 		}
 		return
 	}
 	_, port, err := net.SplitHostPort(value)
 	if err != nil {
-		hint := "an IPv6 address stands in brackets: \"[::1]:25\""
+		hint := `write an IPv6 address in brackets, as in "[::1]:25"`
 		if _, notPort := strconv.Atoi(value); notPort == nil {
-			hint = "write \":" + value + "\" for all addresses of the machine"
+			hint = `write ":` + value + `" to listen on all addresses`
 		} else if !strings.Contains(value, ":") {
-			hint = "a port is missing, as in " + value + ":25"
+			hint = "add a port, as in " + value + ":25"
 		}
-		c.faultAt(path, strconv.Quote(value)+" is not host:port", hint)
+		c.faultAt(path, strconv.Quote(value)+" is not a valid host:port address", hint)
 		return
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
-		c.faultAt(path, strconv.Quote(port)+" is not a port", "")
+		c.faultAt(path, strconv.Quote(port)+" is not a valid port number", "")
 	}
 }
 

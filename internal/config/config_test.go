@@ -139,7 +139,7 @@ func TestOneFileForAllNodes(t *testing.T) {
 	if f, err := Load(shared, "n3"); err != nil || f.Cluster.Listen != "10.0.0.3:7900" {
 		t.Errorf("a node of a shared file listens on %q, %v", f.Cluster.Listen, err)
 	}
-	if _, err := Load(path, "n9"); err == nil || !strings.Contains(err.Error(), "not among the members") {
+	if _, err := Load(path, "n9"); err == nil || !strings.Contains(err.Error(), "not listed in cluster.members") {
 		t.Errorf("a node that is no member: %v", err)
 	}
 }
@@ -147,39 +147,39 @@ func TestOneFileForAllNodes(t *testing.T) {
 // TestFaults changes one thing of the example and expects one fault.
 func TestFaults(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
-		{"unknown key", "hostname:", "hostnam:", `2:1: unknown key "hostnam", did you mean hostname?`},
-		{"unknown inner key", "max_body: 50KB", "maxbody: 50KB", `28:42: unknown key "maxbody", did you mean max_body?`},
-		{"size", "50MB", "50 megs", `17:19: "50 megs" does not fit, a size is written as`},
-		{"duration", "7d", "a week", `29:17: "a week" does not fit, a duration is written as`},
-		{"prefix", "10.20.0.0/16", "10.20.0.1/16", `12:39: "10.20.0.1/16" does not fit, 10.20.0.1/16 has bits beyond its length`},
+		{"unknown key", "hostname:", "hostnam:", `2:1: unknown key "hostnam"; did you mean hostname?`},
+		{"unknown inner key", "max_body: 50KB", "maxbody: 50KB", `28:42: unknown key "maxbody"; did you mean max_body?`},
+		{"size", "50MB", "50 megs", `17:19: "50 megs" is not a valid value; expected a size such as`},
+		{"duration", "7d", "a week", `29:17: "a week" is not a valid value; expected a duration such as`},
+		{"prefix", "10.20.0.0/16", "10.20.0.1/16", `12:39: "10.20.0.1/16" is not a valid value; 10.20.0.1/16 has host bits set`},
 		{"misspelt net", "nets.trusted, do", "nets.trustd, do", `20:39: unknown name nets.trustd; did you mean nets.trusted?`},
 		{"not a bool", "rcpt.domain in lists.ours, do", "rcpt.domain, do", `22:27: `},
-		{"verdict", "do: reject", "do: rejct", `21:50: "rejct" is not possible, did you mean reject?`},
-		{"router of neither kind", "mx: {}", "tls: off", `25:5: a router has one of hosts, mx, accept, redirect and copy`},
-		{"DANE", "mx: {}", "mx: {}, dane: maybe", `"maybe" is not possible`},
-		{"DANE without TLS", "mx: {}", "mx: {}, tls: off, dane: require", `dane: require with tls: off is not possible, DANE is about TLS`},
-		{"MTA-STS without TLS", "mx: {}", "mx: {}, tls: off, mta_sts: on", `mta_sts: on with tls: off is not possible`},
-		{"MTA-STS of hosts", "tls: verify", "tls: verify, mta_sts: on", `mta_sts: on needs mx`},
-		{"reports from nobody", "log:", "tls_reports: {contact: me}\nlog:", `tls_reports needs from`},
-		{"unquoted IPv6", `"[::1]:26"`, `::1:26:`, `not YAML`},
-		{"host", "mail1.corp.example:25", "mail1.corp.example:smtp", `is not a host, the port is not between 1 and 65535`},
+		{"verdict", "do: reject", "do: rejct", `21:50: "rejct" is not a valid value for "do"; did you mean reject?`},
+		{"router of neither kind", "mx: {}", "tls: off", `25:5: a router requires exactly one of hosts, mx, upstreams, accept, redirect and copy`},
+		{"DANE", "mx: {}", "mx: {}, dane: maybe", `"maybe" is not a valid value`},
+		{"DANE without TLS", "mx: {}", "mx: {}, tls: off, dane: require", `dane: require cannot be combined with tls: off; DANE requires TLS`},
+		{"MTA-STS without TLS", "mx: {}", "mx: {}, tls: off, mta_sts: on", `mta_sts: on cannot be combined with tls: off`},
+		{"MTA-STS of hosts", "tls: verify", "tls: verify, mta_sts: on", `mta_sts: on applies only to routers with mx`},
+		{"reports from nobody", "log:", "tls_reports: {contact: me}\nlog:", `tls_reports.from is missing`},
+		{"unquoted IPv6", `"[::1]:26"`, `::1:26:`, `invalid YAML`},
+		{"host", "mail1.corp.example:25", "mail1.corp.example:smtp", `is not a valid host; the port must be between 1 and 65535`},
 		{"listener without address", `address: ":25", `, ``, `listeners[0].address is missing`},
-		{"unknown proxy net", "proxy: balancers", "proxy: lb", `there is no net lb`},
-		{"unknown certificate", "proxy: balancers", "certificate: lb", `there is no certificate lb`},
-		{"certificate without key", "partners, cert: mx.pem, key: mx.key", "partners, cert: mx.pem", `a certificate needs cert and key`},
+		{"unknown proxy net", "proxy: balancers", "proxy: lb", `unknown network lb`},
+		{"unknown certificate", "proxy: balancers", "certificate: lb", `unknown certificate lb`},
+		{"certificate without key", "partners, cert: mx.pem, key: mx.key", "partners, cert: mx.pem", `a certificate requires both cert and key`},
 		{"missing certificate", "partners, cert: mx.pem", "partners, cert: old.pem", `cannot read`},
-		{"name twice", "name: inbound", "name: inside", `the name inside is used twice`},
-		{"list expected", "steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]", "steps: F 2h", `a list is expected here`},
-		{"alias", "do: reject", "do: *reject", `21:50: not YAML: *reject refers to nothing`},
+		{"name twice", "name: inbound", "name: inside", `the name inside is used more than once`},
+		{"list expected", "steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h]", "steps: F 2h", `expected a list`},
+		{"alias", "do: reject", "do: *reject", `21:50: invalid YAML: *reject is read as a reference to an undefined YAML anchor`},
 		{"missing file", "mx.pem", "none.pem", `cannot read`},
-		{"twice", "data: data", "data: data\ndata: more", `duplicate key "data", it is already set at`},
-		{"recipients", "recipients: 1000", "recipients: 10", `fewer than 100 recipients are not allowed`},
-		{"even replicas", "replicas: 5", "replicas: 4", `9:13: 4 replicas are not possible, write 1, 3 or 5: an even number`},
-		{"no replicas", "replicas: 5", "replicas: 0", `9:13: 0 replicas are not possible`},
-		{"no log", "log_keep: 2GB", "log_keep: 15MB", `10:13: a shard keeps at least 16MB of log`},
-		{"not a number", "recipients: 1000", "recipients: many", `"many" is not a number`},
-		{"second document", "log:", "---\nlog:", `a second document`},
-		{"broken", "lists: {", "lists: {{", `not YAML`},
+		{"twice", "data: data", "data: data\ndata: more", `duplicate key "data"; it is already set at`},
+		{"recipients", "recipients: 1000", "recipients: 10", `the recipient limit must be at least 100`},
+		{"even replicas", "replicas: 5", "replicas: 4", `9:13: cluster.replicas cannot be 4; use 1, 3 or 5 (an even number`},
+		{"no replicas", "replicas: 5", "replicas: 0", `9:13: cluster.replicas cannot be 0`},
+		{"no log", "log_keep: 2GB", "log_keep: 15MB", `10:13: cluster.log_keep must be at least 16MB`},
+		{"not a number", "recipients: 1000", "recipients: many", `"many" is not a valid number`},
+		{"second document", "log:", "---\nlog:", `the file contains more than one YAML document`},
+		{"broken", "lists: {", "lists: {{", `invalid YAML`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if !strings.Contains(example, c.old) {
@@ -212,7 +212,7 @@ func TestKeysThatOthersMayReadAreRefused(t *testing.T) {
 	if err := os.Chmod(filepath.Join(filepath.Dir(path), "n1.key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "may be read by others") {
+	if _, err := Load(path, ""); err == nil || !strings.Contains(err.Error(), "is accessible to other users") {
 		t.Errorf("a key with mode 640: %v", err)
 	}
 }
@@ -234,7 +234,7 @@ func TestABalancerInATrustedNetIsWarnedOf(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "nets.trusted holds an address of nets.balancers") {
+	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "nets.trusted overlaps nets.balancers") {
 		t.Errorf("warnings: %v", w)
 	}
 	f, err = Load(write(t, example), "")

@@ -31,15 +31,15 @@ type DNSZone struct {
 func (c *checker) dns() {
 	for i, s := range c.file.DNS.Servers {
 		if _, err := ParseServer(s); err != nil {
-			c.faultAt("dns.servers["+strconv.Itoa(i)+"]", err.Error(), "write 127.0.0.1 or 127.0.0.1:53")
+			c.faultAt("dns.servers["+strconv.Itoa(i)+"]", err.Error(), "use an address such as 127.0.0.1 or 127.0.0.1:53")
 		}
 	}
 	for name, z := range c.file.DNS.Zones {
 		path := strict.Join("dns.zones", name)
 		if z.File == "" {
-			c.faultAt(path, "zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
+			c.faultAt(path, "DNS zone "+name+" has no file", "write "+name+": {file: "+name+".zone}")
 		} else if _, err := os.Stat(z.File); err != nil {
-			c.faultAt(strict.Join(path, "file"), "cannot read "+z.File, "paths are relative to the file")
+			c.faultAt(strict.Join(path, "file"), "cannot read "+z.File, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 }
@@ -63,7 +63,7 @@ func (f *File) resolverWarnings() []string {
 	if f.DNS.TrustAD != nil || len(near) == 0 || len(far) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s: dns.servers: %s is not asked, as %s is believed about DNSSEC and it is not: take it out, or set dns.trust_ad",
+	return []string{fmt.Sprintf("%s: dns.servers: %s will never be queried, because only resolvers trusted for DNSSEC are used (here %s); remove the unused servers or set dns.trust_ad",
 		f.path, strings.Join(far, ", "), near[0])}
 }
 
@@ -84,7 +84,7 @@ func ParseServer(s string) (netip.AddrPort, error) {
 	}
 	server, err := netip.ParseAddrPort(s)
 	if err != nil {
-		return server, fmt.Errorf("%q is not an address", s)
+		return server, fmt.Errorf("%q is not a valid IP address", s)
 	}
 	return server, nil
 }

@@ -21,7 +21,7 @@ func TestDNS(t *testing.T) {
 		t.Errorf("%v, trust_ad %v\n%s", err, f.DNS.TrustAD, diff)
 	}
 	for dns, want := range map[string]string{
-		"{servers: [127.0.0.1, 192.0.2.53]}":                 `dns.servers: 192.0.2.53 is not asked`,
+		"{servers: [127.0.0.1, 192.0.2.53]}":                 `dns.servers: 192.0.2.53 will never be queried`,
 		"{servers: [127.0.0.1, 192.0.2.53], trust_ad: true}": "",
 		"{servers: [192.0.2.53, 192.0.2.54]}":                "",
 	} {
@@ -34,12 +34,12 @@ func TestDNS(t *testing.T) {
 		}
 	}
 	for dns, want := range map[string]string{
-		"{servers: [localhost]}":                        `30:17: "localhost" is not an address, write 127.0.0.1`,
-		"{trust_ad: yes}":                               `"yes" is neither true nor false`,
-		"{zones: {corp.example: corp.zone}}":            `30:29: keys and values are expected here`,
-		"{zones: {corp.example: {secure: true}}}":       `30:29: zone corp.example has no file, write corp.example: {file: corp.example.zone}`,
+		"{servers: [localhost]}":                        `30:17: "localhost" is not a valid IP address; use an address such as 127.0.0.1`,
+		"{trust_ad: yes}":                               `"yes" is not a valid boolean`,
+		"{zones: {corp.example: corp.zone}}":            `30:29: expected a mapping`,
+		"{zones: {corp.example: {secure: true}}}":       `30:29: DNS zone corp.example has no file; write corp.example: {file: corp.example.zone}`,
 		"{zones: {corp.example: {file: none.zone}}}":    `30:36: cannot read `,
-		"{zones: {corp.example: {file: x, secur: no}}}": `unknown key "secur", did you mean secure?`,
+		"{zones: {corp.example: {file: x, secur: no}}}": `unknown key "secur"; did you mean secure?`,
 	} {
 		if _, err := Load(write(t, with(dns)), ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", dns, err, want)

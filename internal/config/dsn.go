@@ -18,7 +18,7 @@ func (c *checker) dsn() {
 	if d.Templates != "" {
 		entries, err := os.ReadDir(d.Templates)
 		if err != nil {
-			c.faultAt("dsn.templates", "cannot read the directory "+d.Templates, "paths are relative to the file")
+			c.faultAt("dsn.templates", "cannot read the directory "+d.Templates, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 		for _, e := range entries {
 			languages = append(languages[:len(languages):len(languages)], e.Name())
@@ -37,7 +37,7 @@ func (c *checker) dsn() {
 		c.name(path, s.Name, names)
 		c.report(path+".if", s.If)
 		if s.If == "" {
-			c.faultAt(path, "a rule that suppresses all reports", "write if: and what it is about: no sender would ever learn that mail was lost")
+			c.faultAt(path, "this rule has no condition and would suppress every bounce", "add an if condition that selects the DSNs to suppress")
 		}
 	}
 }

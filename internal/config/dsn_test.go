@@ -37,13 +37,13 @@ func TestReportKeys(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"  warn_if: message.bulkk\n":                                         "29:12: unknown name message.bulkk; did you mean message.bulk?",
-		"  warn_after: [1d, 4h]\n":                                           "ages are above zero and ascend",
+		"  warn_after: [1d, 4h]\n":                                           "warn_after must list positive durations in ascending order",
 		"  templates: nowhere\n":                                             "cannot read the directory",
-		"  language: [{name: x, use: fr}]\n":                                 `"fr" is not possible`,
-		"  suppress: [{name: all}]\n":                                        "a rule that suppresses all reports",
+		"  language: [{name: x, use: fr}]\n":                                 `"fr" is not a valid value`,
+		"  suppress: [{name: all}]\n":                                        "would suppress every bounce",
 		"  suppress: [{if: 'true'}]\n":                                       "name is missing",
-		"  double_bounce: away\n":                                            `"away" is not possible`,
-		"  suppress: [{name: a, if: 'true'}, {name: a, if: 'reply.code'}]\n": "the name a is used twice",
+		"  double_bounce: away\n":                                            `"away" is not a valid value`,
+		"  suppress: [{name: a, if: 'true'}, {name: a, if: 'reply.code'}]\n": "the name a is used more than once",
 	} {
 		if _, err := with(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)

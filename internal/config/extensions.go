@@ -18,33 +18,33 @@ func (c *checker) extensions(path string, l Listener) {
 	for _, keyword := range slices.Sorted(maps.Keys(l.Extensions)) {
 		at := path + ".extensions." + keyword
 		if !slices.Contains(withholdable, keyword) {
-			c.faultAt(at, "there is no extension "+keyword+" that can be kept from some clients", "one of "+strings.Join(withholdable, ", "))
+			c.faultAt(at, "the extension "+keyword+" is unknown or cannot be restricted", "use one of "+strings.Join(withholdable, ", "))
 			continue
 		}
 		if l.Extensions[keyword] != "off" {
-			c.net(at, l.Extensions[keyword], keyword+" names one of nets: whose clients are offered it; off is for nobody")
+			c.net(at, l.Extensions[keyword], keyword+" must be off or the name of a network defined under nets")
 		}
 	}
 	if l.Priority != "" {
-		c.net(path+".priority", l.Priority, "priority names one of nets: whose clients may say how urgent a message is")
+		c.net(path+".priority", l.Priority, "set priority to the name of a network defined under nets")
 	}
 	if r := l.FutureRelease; r != nil {
-		c.net(path+".future_release.from", r.From, "from names one of nets: whose clients may have messages held back")
+		c.net(path+".future_release.from", r.From, "set from to the name of a network defined under nets")
 		if most := time.Duration(r.Max); most < time.Second || most >= 1e9*time.Second {
-			c.faultAt(path+".future_release.max", "a message is held back for 1s at least, and for less than 31 years", "max: 30d")
+			c.faultAt(path+".future_release.max", "future_release.max must be at least 1s and less than 31 years", "for example: max: 30d")
 		}
 	}
 	if r := l.DeliverBy; r != nil {
-		c.net(path+".deliver_by.from", r.From, "from names one of nets: whose clients may say by when a message is to be delivered")
+		c.net(path+".deliver_by.from", r.From, "set from to the name of a network defined under nets")
 		if least := time.Duration(r.Min); least >= 1e9*time.Second || least%time.Second != 0 {
-			c.faultAt(path+".deliver_by.min", "the shortest time is in whole seconds, and less than 31 years", "min: 1m")
+			c.faultAt(path+".deliver_by.min", "deliver_by.min must be a whole number of seconds and less than 31 years", "for example: min: 1m")
 		}
 	}
 }
 
 func (c *checker) net(path, name, hint string) {
 	if c.file.Nets[name] == nil {
-		c.faultAt(path, "there is no net "+name, hint)
+		c.faultAt(path, "unknown network "+name, hint)
 	}
 }
 
@@ -60,7 +60,7 @@ func (c *checker) priorities() {
 		c.name(path, r.Name, names)
 		c.condition(path+".if", r.If, PriorityConditions()...)
 		if r.Priority < -9 || r.Priority > 9 {
-			c.faultAt(path+".priority", "a priority is a number from -9 to 9", "mail without one has 0")
+			c.faultAt(path+".priority", "priority must be between -9 and 9", "the default is 0")
 		}
 	}
 }

@@ -21,15 +21,15 @@ priorities:
 		t.Errorf("%+v, %+v", l, f.Priorities)
 	}
 	for _, c := range []struct{ old, new, want string }{
-		{"priority: trusted", "priority: nobody", "there is no net nobody"},
-		{"{from: trusted,", "{from: nobody,", "there is no net nobody"},
-		{"max: 7d", "max: 100ms", "for 1s at least"},
-		{"deliver_by: {from: trusted", "deliver_by: {from: nobody", "there is no net nobody"},
-		{"min: 90s", "min: 1500ms", "in whole seconds"},
-		{"DSN: trusted", "DSN: nobody", "there is no net nobody"},
-		{"DSN: trusted", "SIZE: trusted", "there is no extension SIZE"},
-		{"priority: 9", "priority: 10", "a number from -9 to 9"},
-		{"name: alarms", "name: bulk", "the name bulk is used twice"},
+		{"priority: trusted", "priority: nobody", "unknown network nobody"},
+		{"{from: trusted,", "{from: nobody,", "unknown network nobody"},
+		{"max: 7d", "max: 100ms", "at least 1s"},
+		{"deliver_by: {from: trusted", "deliver_by: {from: nobody", "unknown network nobody"},
+		{"min: 90s", "min: 1500ms", "a whole number of seconds"},
+		{"DSN: trusted", "DSN: nobody", "unknown network nobody"},
+		{"DSN: trusted", "SIZE: trusted", "the extension SIZE is unknown"},
+		{"priority: 9", "priority: 10", "between -9 and 9"},
+		{"name: alarms", "name: bulk", "the name bulk is used more than once"},
 		{"sender.address ==", "rcpt.address ==", "rcpt.address"},
 	} {
 		if !strings.Contains(text, c.old) {

@@ -26,5 +26,5 @@ func suggest(word string, known []string) string {
 	if best != "" {
 		return "did you mean " + best + "?"
 	}
-	return "known here: " + strings.Join(known, ", ")
+	return "expected one of: " + strings.Join(known, ", ")
 }

@@ -24,7 +24,7 @@ func (c *checker) filters() {
 		path := "filters[" + strconv.Itoa(i) + "]"
 		c.name(path, f.Name, names)
 		if err := policy.CheckName(f.Name); f.Name != "" && err != nil {
-			c.faultAt(path+".name", err.Error(), "rules call it filters.NAME.score")
+			c.faultAt(path+".name", err.Error(), "policy rules refer to a filter by name, as in filters.NAME.score")
 		}
 		c.condition(path+".if", f.If, FilterFacts()...)
 		c.choice(path+".on_error", f.OnError, "", "defer", "skip")

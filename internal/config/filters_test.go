@@ -23,22 +23,22 @@ func TestFiltersAreChecked(t *testing.T) {
 		t.Errorf("%+v", f.Filters)
 	}
 	for _, c := range []struct{ old, new, want string }{
-		{`client.login`, `message.size`, "is not known here"},
-		{`on_error: skip`, `on_error: pass`, `"pass" is not possible`},
-		{`name: virus`, `name: spam`, "the name spam is used twice"},
-		{`name: virus`, `name: my virus`, "is no name for conditions"},
+		{`client.login`, `message.size`, "is not available here"},
+		{`on_error: skip`, `on_error: pass`, `"pass" is not a valid value`},
+		{`name: virus`, `name: spam`, "the name spam is used more than once"},
+		{`name: virus`, `name: my virus`, "cannot be used as a name in expressions"},
 		{`rspamd:`, `rspamc:`, "did you mean rspamd?"},
-		{`spamd: "127.0.0.1:783", `, ``, "a filter has one of rspamd, spamd, clamd and milter"},
-		{`spamd: "127.0.0.1:783"`, `spamd: "127.0.0.1:783", clamd: /run/x`, "a filter has one of"},
-		{`spamd: "127.0.0.1:783"`, `spamd: 127.0.0.1`, "is not host:port"},
-		{`http://127.0.0.1:11333`, `127.0.0.1:11333`, "is no address of rspamd's"},
-		{`http://127.0.0.1:11333`, `http://127.0.0.1:11333/checkv2`, "is no address of rspamd's"},
-		{`http://127.0.0.1:11333`, `https://127.0.0.1:11333`, "some servers are asked by TLS"},
+		{`spamd: "127.0.0.1:783", `, ``, "a filter requires exactly one of rspamd, spamd, clamd and milter"},
+		{`spamd: "127.0.0.1:783"`, `spamd: "127.0.0.1:783", clamd: /run/x`, "a filter requires exactly one of"},
+		{`spamd: "127.0.0.1:783"`, `spamd: 127.0.0.1`, "is not a valid host:port"},
+		{`http://127.0.0.1:11333`, `127.0.0.1:11333`, "is not a valid rspamd URL"},
+		{`http://127.0.0.1:11333`, `http://127.0.0.1:11333/checkv2`, "is not a valid rspamd URL"},
+		{`http://127.0.0.1:11333`, `https://127.0.0.1:11333`, "mix http:// and https://"},
 		{`milter: /run/opendkim.sock 127.0.0.1:8891`, `milter: "inet:8891@localhost"`, "write localhost:8891"},
 		{`milter: /run/opendkim.sock 127.0.0.1:8891`, `milter: "unix:/run/opendkim.sock"`, "write /run/opendkim.sock"},
-		{`milter: /run/opendkim.sock 127.0.0.1:8891`, `milter: ""`, "a socket is missing"},
-		{`timeout: 2m`, `timeout: 6m`, "five minutes at most"},
-		{`size: 1MB`, `size: large`, "a size is written as"},
+		{`milter: /run/opendkim.sock 127.0.0.1:8891`, `milter: ""`, "the server address is missing"},
+		{`timeout: 2m`, `timeout: 6m`, "at most 5m"},
+		{`size: 1MB`, `size: large`, "expected a size such as"},
 	} {
 		text := strings.Replace(good, c.old, c.new, 1)
 		if text == good {

@@ -16,7 +16,7 @@ func (f *File) replyWarnings() []string {
 	var out []string
 	tell := func(path, text string) {
 		if name := foreignVariable.FindString(text); name != "" {
-			out = append(out, f.Fault(path, fmt.Sprintf("%s stands for nothing here: an expression is written as ${client.ip}", name)).Error())
+			out = append(out, f.Fault(path, fmt.Sprintf("%s looks like a variable from another MTA and will not be expanded; write expressions in the form ${client.ip}", name)).Error())
 		}
 	}
 	for stage, rules := range map[string][]Rule{"policy.connect": f.Policy.Connect, "policy.rcpt": f.Policy.RCPT, "policy.content": f.Policy.Content} {

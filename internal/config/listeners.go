@@ -22,7 +22,7 @@ var socketMode = regexp.MustCompile(`^0?[0-7]{3}$`)
 func (c *checker) port(path string, l *Listener) {
 	if name, ok := strings.CutPrefix(l.Address, BySystemd); ok {
 		if name == "" {
-			c.faultAt(path+".address", "which of systemd's sockets?", "write systemd:NAME, with FileDescriptorName=NAME in the socket's unit")
+			c.faultAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
 		}
 	} else if l.Local() {
 		c.local(path, l)
@@ -30,32 +30,32 @@ func (c *checker) port(path string, l *Listener) {
 		c.address(path+".address", l.Address, true)
 	}
 	if l.Mode != "" && (!l.Local() || !socketMode.MatchString(l.Mode)) {
-		c.faultAt(path+".mode", "mode says who may use a socket that is a path, in three octal digits", "write address: /run/quorumta/smtp, mode: 0660")
+		c.faultAt(path+".mode", "mode must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
 	}
 	c.listenerTLS(path, l)
 	c.loginsOf(path, l)
 	if l.BareLF != "" {
-		c.net(path+".bare_lf", l.BareLF, "bare_lf names one of nets: whose clients may end lines with LF alone")
+		c.net(path+".bare_lf", l.BareLF, "set bare_lf to the name of a network defined under nets")
 	}
 	if l.Once != "" && l.Once != "off" {
-		c.net(path+".deduplicate", l.Once, "once names one of nets: whose messages are taken once, though they are sent again; off is for nobody")
+		c.net(path+".deduplicate", l.Once, "use off or the name of a network defined under nets")
 	}
 	if strings.Contains(strings.ReplaceAll(l.Banner, "${hostname}", ""), "${") {
-		c.faultAt(path+".banner", "a banner knows ${hostname} alone", `write banner: "${hostname} ESMTP ready"`)
+		c.faultAt(path+".banner", "the only variable allowed in a banner is ${hostname}", `for example: banner: "${hostname} ESMTP ready"`)
 	}
 	if len(l.Banner) > 3 && strings.HasPrefix(l.Banner, "220") && (l.Banner[3] == ' ' || l.Banner[3] == '-') {
-		c.faultAt(path+".banner", "the code 220 is put before a banner", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
+		c.faultAt(path+".banner", "the banner must not start with 220, which is added automatically", "write banner: \""+strings.TrimSpace(l.Banner[4:])+"\"")
 	}
 	if greeting := l.Greeting(c.file.Hostname); len(greeting) > longestBanner || strings.ContainsFunc(greeting, func(r rune) bool { return r < ' ' || r > '~' }) {
-		c.faultAt(path+".banner", "a banner is one line of ASCII, of at most "+strconv.Itoa(longestBanner)+" characters", "")
+		c.faultAt(path+".banner", "the banner must be a single line of printable ASCII with at most "+strconv.Itoa(longestBanner)+" characters", "")
 	}
 	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
 		if n < 0 {
-			c.faultAt(path+".limits."+key, "a limit is at least 1", "leave it out for that of limits:")
+			c.faultAt(path+".limits."+key, "this limit must be at least 1", "remove it to use the value from the top-level limits section")
 		}
 	}
 	if n := l.Limits.Recipients; n > 0 && n < 100 {
-		c.faultAt(path+".limits.recipients", "fewer than 100 recipients are not allowed", "RFC 5321, section 4.5.3.1.8")
+		c.faultAt(path+".limits.recipients", "the recipient limit must be at least 100", "this is the minimum required by RFC 5321, section 4.5.3.1.8")
 	}
 }
 
@@ -65,11 +65,11 @@ const longestBanner = 500
 // local checks a listener at a Unix socket.
 func (c *checker) local(path string, l *Listener) {
 	if len(l.Address) > longestSocket {
-		c.faultAt(path+".address", fmt.Sprintf("%s has %d bytes, and the path of a socket at most %d", l.Address, len(l.Address), longestSocket), "choose a folder with a shorter name, as /run/quorumta")
+		c.faultAt(path+".address", fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", l.Address, len(l.Address), longestSocket), "use a shorter directory, such as /run/quorumta")
 	}
 	for key, set := range map[string]bool{"tls": l.Security() != "off", "proxy": l.Proxy != "", "logins": len(l.Logins) > 0} {
 		if set {
-			c.faultAt(path+"."+key, key+" is not possible at a socket of this machine", "who comes by it is known by its account: leave "+key+" out")
+			c.faultAt(path+"."+key, key+" cannot be used on a Unix socket listener", "local clients are identified by their system account, so remove "+key)
 		}
 	}
 }
@@ -79,13 +79,13 @@ func (c *checker) listenerTLS(path string, l *Listener) {
 	mode := l.Security()
 	c.choice(path+".tls.mode", mode, "off", "offer", "require", "implicit")
 	if mode != "off" && c.file.TLS.Cert == "" && !c.file.shows(l.Certificate) {
-		c.faultAt(path+".tls", "tls: "+mode+" needs a certificate", "add tls: {cert: …, key: …} to the file")
+		c.faultAt(path+".tls", "tls: "+mode+" requires a certificate", "add a top-level section tls: {cert: …, key: …}")
 	}
 	if l.TLS != nil {
 		FloorOf(l).CheckServer(within{c, path})
 	}
 	if len(l.Logins) > 0 && mode == "off" {
-		c.faultAt(path+".logins", "logins need TLS: passwords are not taken in the clear", "write tls: require")
+		c.faultAt(path+".logins", "logins requires TLS, because passwords are never accepted over an unencrypted connection", "set tls: require on this listener")
 	}
 }
 
@@ -106,6 +106,6 @@ func (c *checker) authorities() {
 	if _, err := textfile.Roots(path); errors.Is(err, fs.ErrNotExist) {
 		c.readable("tls.clients", path)
 	} else if err != nil {
-		c.faultAt("tls.clients", err.Error(), "it has the certificates of those who sign your clients', in PEM")
+		c.faultAt("tls.clients", err.Error(), "tls.clients must be a PEM file with the CA certificates that sign your client certificates")
 	}
 }

@@ -38,8 +38,8 @@ func TestListenersAreWrittenInTwoForms(t *testing.T) {
 // What only old devices need is possible where the file names it, and check warns of it.
 func TestListenersForOldDevices(t *testing.T) {
 	for keys, want := range map[string]string{
-		`min: "1.0"`: "accepts TLS 1.0:", `ciphers: [TLS_RSA_WITH_AES_128_CBC_SHA]`: "accepts TLS_RSA_WITH_AES_128_CBC_SHA:", `min: "1.2"`: "",
-		`min: "1.1", ciphers: [TLS_RSA_WITH_3DES_EDE_CBC_SHA, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]`: "accepts TLS 1.1, TLS_RSA_WITH_3DES_EDE_CBC_SHA:",
+		`min: "1.0"`: "accepts TLS 1.0, which", `ciphers: [TLS_RSA_WITH_AES_128_CBC_SHA]`: "accepts TLS_RSA_WITH_AES_128_CBC_SHA, which", `min: "1.2"`: "",
+		`min: "1.1", ciphers: [TLS_RSA_WITH_3DES_EDE_CBC_SHA, TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]`: "accepts TLS 1.1, TLS_RSA_WITH_3DES_EDE_CBC_SHA, which",
 	} {
 		f, err := Load(write(t, withListener(`{name: devices, address: ":2501", tls: {mode: offer, `+keys+`}}`)), "")
 		if err != nil {
@@ -54,19 +54,19 @@ func TestListenersForOldDevices(t *testing.T) {
 
 func TestMistakesAtListeners(t *testing.T) {
 	for row, want := range map[string]string{
-		`{name: a, address: ":2501", tls: ofer}`:                                               `"ofer" is not possible`,
-		`{name: a, address: ":2501", tls: {mode: offer, min: "0.9"}}`:                          `"0.9" is not possible`,
-		`{name: a, address: ":2501", tls: {mode: offer, ciphers: [TLS_RSA_WITH_RC4_128_SHA]}}`: `is not possible`,
-		`{name: a, address: ":2501", logins: [staff]}`:                                         "logins need TLS",
-		`{name: a, address: /run/x/smtp, tls: offer}`:                                          "tls is not possible at a socket of this machine",
+		`{name: a, address: ":2501", tls: ofer}`:                                               `"ofer" is not a valid value`,
+		`{name: a, address: ":2501", tls: {mode: offer, min: "0.9"}}`:                          `"0.9" is not a valid value`,
+		`{name: a, address: ":2501", tls: {mode: offer, ciphers: [TLS_RSA_WITH_RC4_128_SHA]}}`: `is not a valid value`,
+		`{name: a, address: ":2501", logins: [staff]}`:                                         "logins requires TLS",
+		`{name: a, address: /run/x/smtp, tls: offer}`:                                          "tls cannot be used on a Unix socket listener",
 		`{name: a, address: /run/x/smtp, mode: rw}`:                                            "three octal digits",
 		`{name: a, address: ":2501", mode: 0600}`:                                              "three octal digits",
-		`{name: a, address: "systemd:"}`:                                                       "which of systemd's sockets?",
-		`{name: a, address: ":2501", bare_lf: old}`:                                            "there is no net old",
-		`{name: a, address: ":2501", banner: "${client.ip}"}`:                                  "a banner knows ${hostname} alone",
-		`{name: a, address: ":2501", banner: "Grüße"}`:                                         "one line of ASCII",
-		`{name: a, address: ":2501", limits: {recipients: 5}}`:                                 "fewer than 100 recipients",
-		`{name: a, address: /run/x/s}` + "\n  - {name: b, address: /run/x/s}":                  "is taken by",
+		`{name: a, address: "systemd:"}`:                                                       "the name of the systemd socket is missing",
+		`{name: a, address: ":2501", bare_lf: old}`:                                            "unknown network old",
+		`{name: a, address: ":2501", banner: "${client.ip}"}`:                                  "the only variable allowed in a banner is ${hostname}",
+		`{name: a, address: ":2501", banner: "Grüße"}`:                                         "a single line of printable ASCII",
+		`{name: a, address: ":2501", limits: {recipients: 5}}`:                                 "must be at least 100",
+		`{name: a, address: /run/x/s}` + "\n  - {name: b, address: /run/x/s}":                  "is already used by",
 	} {
 		if _, err := Load(write(t, withListener(row)), ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "quorumta.yaml:") {
 			t.Errorf("%s: %v, want %s", row, err, want)

@@ -22,7 +22,7 @@ import (
 func Load(path, node string) (*File, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, fmt.Errorf("read the configuration: %w", err)
+		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	return LoadText(text, path, node)
 }
@@ -31,7 +31,7 @@ func Load(path, node string) (*File, error) {
 func LoadText(text []byte, path, node string) (*File, error) {
 	absolute, err := filepath.Abs(path)
 	if err != nil {
-		return nil, fmt.Errorf("find the configuration: %w", err)
+		return nil, fmt.Errorf("resolve configuration path: %w", err)
 	}
 	faults := decoder(path)
 	f := decode(source.Read(faults, text), faults)
@@ -68,7 +68,7 @@ func parse(path string) (*File, *strict.Decoder, error) {
 func read(path string) (*source.Tree, *strict.Decoder, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the configuration: %w", err)
+		return nil, nil, fmt.Errorf("read configuration: %w", err)
 	}
 	d := decoder(path)
 	return source.Read(d, text), d, nil

@@ -28,9 +28,9 @@ func (c *checker) loginsOf(path string, l *Listener) {
 		switch {
 		case slices.Contains(known, name):
 		case known == nil:
-			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "there is no login "+name, "the file has no logins: yet, which say who checks passwords")
+			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, "define it in the top-level logins section")
 		default:
-			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "there is no login "+name, suggest(name, known))
+			c.faultAt(path+".logins["+strconv.Itoa(i)+"]", "unknown authentication backend "+name, suggest(name, known))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (c *checker) logins() {
 			c.compiled(path+".senders", err)
 		}
 		if time.Duration(l.Timeout) > time.Minute {
-			c.faultAt(path+".timeout", "a question takes a minute at most", "a client does not wait longer")
+			c.faultAt(path+".timeout", "timeout must be at most 1m", "SMTP clients may not wait longer")
 		}
 	}
 }
@@ -91,12 +91,12 @@ func (c *checker) backEnd(path string, l Login) {
 		}
 	}
 	if set != 1 {
-		c.faultAt(path, "a login has one of password, dovecot, ldap, saslauthd, command and certificate",
-			"write password: lookups.NAME.get(login), dovecot: /run/dovecot/auth-client, ldap: {servers: […], …}, saslauthd: /run/saslauthd/mux, command: [/path/to/program] or certificate: true")
+		c.faultAt(path, "an authentication backend requires exactly one of password, dovecot, ldap, saslauthd, command and certificate",
+			"for example: password: lookups.NAME.get(login), or dovecot: /run/dovecot/auth-client")
 		return
 	}
 	if l.Plain && l.Password == "" {
-		c.faultAt(path+".plain", "plain is said of password alone", "the others know themselves how passwords are stored")
+		c.faultAt(path+".plain", "plain applies only to backends that use password", "remove it")
 	}
 	switch {
 	case l.Password != "" && c.file.env != nil:
@@ -111,23 +111,23 @@ func (c *checker) backEnd(path string, l Login) {
 	case l.Saslauthd != "":
 		c.authSockets(path+".saslauthd", []string{l.Saslauthd})
 	case l.Certificate && c.file.TLS.Clients == "":
-		c.faultAt(path+".certificate", "no client is asked for a certificate", "write tls: {clients: ca.pem}: who signs those of clients")
+		c.faultAt(path+".certificate", "certificate authentication requires tls.clients", "set tls: {clients: ca.pem} to the CA that signs your client certificates")
 	case l.Command != nil && (len(l.Command) == 0 || !filepath.IsAbs(l.Command[0])):
-		c.faultAt(path+".command", "command begins with the path of a program", "write command: [/usr/local/bin/check-password, argument]; no shell reads it")
+		c.faultAt(path+".command", "command must start with the absolute path of a program", "no shell is used, so write it as command: [/usr/local/bin/check-password, argument]")
 	}
 }
 
 // authSockets checks where a service is asked.
 func (c *checker) authSockets(path string, sockets []string) {
 	if len(sockets) == 0 {
-		c.faultAt(path, "a socket is missing", "write its path, or host:port")
+		c.faultAt(path, "the server address is missing", "set it to a socket path or host:port")
 	}
 	for _, s := range sockets {
 		switch {
 		case !strings.HasPrefix(s, "/"):
 			c.address(path, s, true)
 		case len(s) > longestSocket:
-			c.faultAt(path, fmt.Sprintf("%s has %d bytes, and the path of a socket at most %d", s, len(s), longestSocket), "")
+			c.faultAt(path, fmt.Sprintf("socket path %s is too long (%d bytes, maximum %d)", s, len(s), longestSocket), "")
 		}
 	}
 }
@@ -138,8 +138,8 @@ func (c *checker) entryName(path string, d LoginLDAP) {
 	case d.DN == "":
 		return
 	case d.Filter != "" || d.Base != "":
-		c.faultAt(path, "an entry has either its name from dn, or is searched for by base and filter", "leave out the others")
+		c.faultAt(path, "dn cannot be combined with base or filter", "use dn to build the user's DN from a template, or base and filter to search for it")
 	case !strings.Contains(d.DN, "%"):
-		c.faultAt(path, "dn is the same for every login", "write dn: uid=%u,ou=people,dc=corp,dc=example; %u is the login's local part, %d its domain, %s all of it")
+		c.faultAt(path, "dn has no placeholder for the user name", "use %s (the full name), %u (its local part) or %d (its domain), as in dn: uid=%u,ou=people,dc=corp,dc=example")
 	}
 }

@@ -15,7 +15,7 @@ func (f *File) listWarnings() []string {
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		for i, entry := range f.Lists[name].List {
 			if why := mail.Misspelt(entry); why != "" {
-				out = append(out, f.Fault(fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q fits no address, domain or name: %s", name, entry, why)).Error())
+				out = append(out, f.Fault(fmt.Sprintf("lists.%s[%d]", name, i), fmt.Sprintf("lists.%s: %q can never match an address, domain or name: %s", name, entry, why)).Error())
 			}
 		}
 	}

@@ -19,7 +19,7 @@ func TestListEntriesThatFitNothing(t *testing.T) {
 		"wrong": {List: []string{"corp.example, branch.example", "\u201ccorp.example\u201d", "two words"}},
 	}
 	told := f.listWarnings()
-	if len(told) != 3 || !strings.Contains(told[0], `lists.wrong: "corp.example, branch.example" fits no address`) {
+	if len(told) != 3 || !strings.Contains(told[0], `lists.wrong: "corp.example, branch.example" can never match an address`) {
 		t.Errorf("%q", told)
 	}
 	if all := strings.Join(f.Warnings(), "\n"); !strings.Contains(all, told[2]) {

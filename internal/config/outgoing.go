@@ -39,7 +39,7 @@ func (c *checker) outgoing() {
 		c.fields(path+".oversign", d.Oversign)
 		for j, name := range d.Oversign {
 			if strings.HasSuffix(name, "*") {
-				c.faultAt(path+".oversign["+strconv.Itoa(j)+"]", name+" stands for the fields that a message has, and oversigned are those that it must not get", "name them one by one, or put the pattern into headers")
+				c.faultAt(path+".oversign["+strconv.Itoa(j)+"]", name+" is a wildcard, which cannot be oversigned", "list the headers individually, or move the wildcard to headers")
 			}
 		}
 	}
@@ -65,7 +65,7 @@ func (c *checker) arc() {
 		c.fields(path+".headers", a.Headers)
 		for j, server := range append([]string{a.Server}, a.Trust...) {
 			if strings.ContainsFunc(server, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ';' || r == '"' }) || server == "" && j > 0 {
-				c.faultAt(path, strconv.Quote(server)+" is not the name of a server", "write what stands behind Authentication-Results: (RFC 8601, section 2.5)")
+				c.faultAt(path, strconv.Quote(server)+" is not a valid server name", `use the authserv-id, the name that follows "Authentication-Results:" (RFC 8601, section 2.5)`)
 			}
 		}
 	}
@@ -77,18 +77,18 @@ const day = Duration(24 * time.Hour)
 func (c *checker) srs(s *SRS) {
 	c.condition("srs.if", s.If, "client", "sender", "message")
 	if !value.IsHostName(s.Domain) {
-		c.faultAt("srs.domain", "srs needs a domain for rewritten addresses", "one whose MX records lead here")
+		c.faultAt("srs.domain", "srs.domain is missing or invalid", "set it to a domain whose MX records point to this relay")
 	}
 	if s.Secret == "" {
-		c.faultAt("srs.secret", "srs needs a secret", "the name of a file, mode 0600, the same on all nodes")
+		c.faultAt("srs.secret", "srs.secret is missing", "set it to the path of a file that has mode 0600 and is identical on all nodes")
 	}
 	c.choice("srs.hash", s.Hash, "", "sha256", "sha1")
 	c.choice("srs.separator", s.Separator, "", "=", "+", "-")
 	if s.Length != 0 && (s.Length < 4 || s.Length > 20) {
-		c.faultAt("srs.length", "a hash has 4 to 20 characters", "")
+		c.faultAt("srs.length", "srs.length must be between 4 and 20", "")
 	}
 	if s.MaxAge != 0 && (s.MaxAge < day || s.MaxAge > 500*day) {
-		c.faultAt("srs.max_age", "an address is good for 1d to 500d", "21d is usual")
+		c.faultAt("srs.max_age", "srs.max_age must be between 1d and 500d", "the default is 21d")
 	}
 }
 
@@ -97,14 +97,14 @@ func (c *checker) batv(b *BATV) {
 	c.condition("batv.check", b.Check, "client", "sender", "rcpt", "message")
 	for number, file := range b.Keys {
 		if len(number) != 1 || number[0] < '0' || number[0] > '9' || file == "" {
-			c.faultAt("batv.keys."+number, strconv.Quote(number)+" is not the number of a key", "write keys: {1: FILE}, with a digit before the colon")
+			c.faultAt("batv.keys."+number, strconv.Quote(number)+" is not a valid BATV key entry", "map a single digit to a key file, as in keys: {1: FILE}")
 		}
 	}
 	if b.Keys[b.Key] == "" {
-		c.faultAt("batv.key", "key names none of keys", "write key: 1")
+		c.faultAt("batv.key", "batv.key does not refer to an entry in batv.keys", "set it to the number of the signing key, as in key: 1")
 	}
 	if b.MaxAge != 0 && (b.MaxAge < day || b.MaxAge > 300*day) {
-		c.faultAt("batv.max_age", "a tag is good for 1d to 300d", "7d is usual")
+		c.faultAt("batv.max_age", "batv.max_age must be between 1d and 300d", "the default is 7d")
 	}
 }
 
@@ -114,7 +114,7 @@ func contentGroups() []string { return []string{"client", "sender", "message", "
 // neededText checks an expression that must be there.
 func (c *checker) neededText(path, key, expr string) {
 	if expr == "" {
-		c.faultAt(path, key+" is missing", `it is an expression: a constant is written '"text"'`)
+		c.faultAt(path, key+" is missing", `the value is an expression, so write a constant with inner quotes, as in '"text"'`)
 		return
 	}
 	c.computed(path+"."+key, expr, contentGroups()...)
@@ -137,9 +137,9 @@ func (c *checker) fields(path string, names []string) {
 			strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`:;/\^$()[]`, r) })
 		switch {
 		case bad:
-			c.faultAt(at, strconv.Quote(name)+" is not the name of a header field", "write Name, or Name-* for all that begin so")
+			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 		case contains(unsignable, name):
-			c.faultAt(at, name+" cannot be signed: it changes on the way", "RFC 6376, section 5.4.1")
+			c.faultAt(at, name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
 		}
 	}
 }

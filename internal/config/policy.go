@@ -72,17 +72,17 @@ func (c *checker) stage(stage string, rules []Rule, groups ...string) {
 func (c *checker) decides(path string, r *Rule) {
 	switch {
 	case r.Do != "" && r.Verdict != "":
-		c.faultAt(path+".verdict", "a rule has either do or verdict", "do decides itself, verdict has a table decide")
+		c.faultAt(path+".verdict", "do and verdict cannot both be set", "use do for a fixed action, or verdict to take the action from a table")
 	case r.Greylist != 0:
 	case r.Do != "":
 		c.choice(path+".do", r.Do, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal == "":
-		c.faultAt(path, "the rule does nothing", "write do: "+strings.Join(verdicts, ", ")+", or what it sets, adds or has wait")
+		c.faultAt(path, "the rule has no action", "set do to one of "+strings.Join(verdicts, ", ")+", or add an effect such as set, headers_add or delay")
 	}
 	if r.Reply != (Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
-		what := "a reply is for rules that reject or defer"
+		what := "reply applies only to rules that reject or defer"
 		if r.Do == "accept" {
-			what = "an accepting rule has no reply"
+			what = "reply cannot be used with do: accept"
 		}
 		c.faultAt(path+".reply", what, "")
 	}
@@ -94,7 +94,7 @@ var varName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`)
 func (c *checker) effects(path string, r *Rule, groups ...string) {
 	for name, text := range r.Set {
 		if !varName.MatchString(name) {
-			c.faultAt(path+".set."+name, strconv.Quote(name)+" is no name for a variable", "letters, digits and _ are, up to 64")
+			c.faultAt(path+".set."+name, strconv.Quote(name)+" is not a valid variable name", "use up to 64 letters, digits and underscores, starting with a letter or underscore")
 		}
 		c.template(path+".set."+name, text, groups...)
 	}
@@ -104,7 +104,7 @@ func (c *checker) effects(path string, r *Rule, groups ...string) {
 		case IsField(c.file.env, field, groups...):
 			c.template(at, field, groups...)
 		case unwritten.MatchString(field):
-			c.faultAt(at, strconv.Quote(field)+" has no colon behind the field's name", `write "Name: value"`)
+			c.faultAt(at, strconv.Quote(field)+" has no colon after the header name", `write "Name: value"`)
 		default:
 			c.computed(at, field, groups...)
 		}
@@ -112,7 +112,7 @@ func (c *checker) effects(path string, r *Rule, groups ...string) {
 	for i, name := range r.HeadersRemove {
 		at := path + ".headers_remove[" + strconv.Itoa(i) + "]"
 		if _, pattern, err := header.Pattern(name); err != nil {
-			c.faultAt(at, err.Error(), "Go's syntax, RE2, is expected between the slashes")
+			c.faultAt(at, err.Error(), "the pattern between the slashes must be a Go (RE2) regular expression")
 		} else if !pattern {
 			c.removedField(at, name)
 		}
@@ -128,20 +128,20 @@ func (c *checker) effects(path string, r *Rule, groups ...string) {
 	case err != nil:
 		c.faultAt(path+".delay", strconv.Quote(r.Delay)+": "+err.Error(), "")
 	case d > mostPause:
-		c.faultAt(path+".delay", "a client waits a minute at most", "it gives up after five, and others wait behind it")
+		c.faultAt(path+".delay", "delay must be at most 1m", "longer delays tie up connections and can make clients time out")
 	}
 }
 
 // others checks who else gets a message, or gets it instead.
 func (c *checker) others(path string, r *Rule, content bool) {
 	if content && r.Greylist != 0 {
-		c.faultAt(path+".greylist", "mail is greylisted before its content comes", "write the rule in policy.rcpt")
+		c.faultAt(path+".greylist", "greylist cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
 	for key, text := range map[string]string{"redirect": r.Redirect, "copy": r.Copy} {
 		switch at := path + "." + key; {
 		case text == "":
 		case !content:
-			c.faultAt(at, key+" is for rules of policy.content", "at connect and rcpt nobody knows yet whether there is a message; rewrites change recipients")
+			c.faultAt(at, key+" is allowed only in policy.content", "move the rule there, or use rewrites to change recipients")
 		case strings.Contains(text, "${"):
 			c.template(at, text, policy.ContentFacts()...)
 		default:
@@ -163,7 +163,7 @@ func (c *checker) journal(path, text string, groups ...string) {
 func (c *checker) addresses(path, text string) {
 	for one := range strings.SplitSeq(text, ",") {
 		if a, err := mail.ParseAddress(strings.TrimSpace(one)); err != nil || a.Domain == "" {
-			c.faultAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a mail address", "write ann@corp.example; an expression stands in ${}")
+			c.faultAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
 		}
 	}
 }

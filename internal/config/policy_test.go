@@ -11,12 +11,12 @@ func TestRulesOfContent(t *testing.T) {
 		`{name: r, if: 'header["X-Team"] == "a" && from.domain in lists.ours', set: {team: a}}`: "",
 		`{name: r, redirect: "${vars.team}@corp.example, ann@corp.example"}`:                    "",
 		`{name: r, copy: "ann@corp.example, archive@corp.example"}`:                             "",
-		`{name: r, copy: archive}`:                                           `"archive" is not a mail address`,
+		`{name: r, copy: archive}`:                                           `"archive" is not a valid email address`,
 		`{name: r, redirect: "${rcpt.locl}@corp.example"}`:                   "unknown name rcpt.locl",
 		`{name: r, headers_remove: [Received, X-*, "/^Received:.*inside/"]}`: "",
 		`{name: r, headers_remove: ["/(inside/"]}`:                           "is not a valid regular expression",
-		`{name: r, headers_remove: ["Received: from"]}`:                      `"Received: from" is not the name of a field`,
-		`{name: r, if: client.tls}`:                                          "the rule does nothing",
+		`{name: r, headers_remove: ["Received: from"]}`:                      `"Received: from" is not a valid header name`,
+		`{name: r, if: client.tls}`:                                          "the rule has no action",
 	} {
 		_, err := Load(write(t, merged(t, example, "policy: {content: ["+row+"]}")), "")
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
@@ -24,7 +24,7 @@ func TestRulesOfContent(t *testing.T) {
 		}
 	}
 	_, err := Load(write(t, merged(t, example, "policy: {rcpt: [{name: r, do: accept, copy: ann@corp.example}]}")), "")
-	if err == nil || !strings.Contains(err.Error(), "copy is for rules of policy.content") {
+	if err == nil || !strings.Contains(err.Error(), "copy is allowed only in policy.content") {
 		t.Error(err)
 	}
 }

@@ -43,7 +43,7 @@ func (c *checker) pools() {
 		for j, a := range c.file.Pools[i].Addresses {
 			for k, node := range a.Nodes {
 				if !IsNodeName(node) {
-					c.faultAt(path+".addresses["+strconv.Itoa(j)+"].nodes["+strconv.Itoa(k)+"]", strconv.Quote(node)+" is not a node name", "")
+					c.faultAt(path+".addresses["+strconv.Itoa(j)+"].nodes["+strconv.Itoa(k)+"]", strconv.Quote(node)+" is not a valid node name", "")
 				}
 			}
 		}

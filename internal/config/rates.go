@@ -51,7 +51,7 @@ func (c *checker) rates() {
 		path, groups := "rates["+strconv.Itoa(i)+"]", RateFacts(r)
 		c.name(path, r.Name, names)
 		if len(r.Limits()) == 0 {
-			c.faultAt(path, "the rate has no limit", "write messages: 100/1h, or recipients, bytes, connections, failed_logins or failures")
+			c.faultAt(path, "the rate limit does not limit anything", "set messages, recipients, bytes, connections, failed_logins or failures, as in messages: 100/1h")
 		}
 		c.condition(path+".if", r.If, groups...)
 		if c.file.env != nil {
@@ -78,10 +78,10 @@ func (c *checker) above(path string, r *value.Rate) {
 	c.choice(path+".do", r.Do, verdicts...)
 	c.choice(path+".on_error", r.OnError, "", "defer", "skip")
 	if r.Reply != (Reply{}) && (r.Do == "hold" || r.Do == "discard") {
-		c.faultAt(path+".reply", "a reply is for rates that reject or defer", "")
+		c.faultAt(path+".reply", "reply applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {
-		c.faultAt(path+".per", "nobody has logged in yet when a connection is counted", "count connections by client.ip, and messages by client.login")
+		c.faultAt(path+".per", "connections cannot be counted per client.login, because clients connect before they authenticate", "count connections per client.ip and messages per client.login")
 	}
 }
 
@@ -93,16 +93,16 @@ const mostGreylisted = 12 * time.Hour
 func (c *checker) greylists() {
 	for i, r := range c.file.Policy.Connect {
 		if r.Greylist != 0 {
-			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "a connection has no sender and recipient yet", "write the rule in policy.rcpt")
+			c.faultAt("policy.connect["+strconv.Itoa(i)+"].greylist", "greylist cannot be used in policy.connect, where sender and recipient are not known yet", "move the rule to policy.rcpt")
 		}
 	}
 	for i, r := range c.file.Policy.RCPT {
 		path := "policy.rcpt[" + strconv.Itoa(i) + "].greylist"
 		switch {
 		case r.Greylist != 0 && (r.Do != "" || r.Verdict != ""):
-			c.faultAt(path, "a rule greylists, or has do or verdict", "greylist defers what is new, and goes on with what is known")
+			c.faultAt(path, "greylist cannot be combined with do or verdict", "put the action in a separate rule after the greylist rule")
 		case r.Greylist > Duration(mostGreylisted):
-			c.faultAt(path, "mail is greylisted for 12h at most", "5m is usual: most programs that never come again are found by then")
+			c.faultAt(path, "greylist must be at most 12h", "5m is a typical value")
 		}
 	}
 }

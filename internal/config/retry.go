@@ -24,21 +24,21 @@ func (c *checker) retries() {
 		c.name(path, r.Name, names)
 		c.condition(path+".if", r.If, "sender", "rcpt")
 		if r.Steps == nil {
-			c.faultAt(path, "a retry rule needs steps", "write steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h], or steps: [] to make the first failure final")
+			c.faultAt(path, "the retry rule has no steps", "add a schedule such as steps: [F 2h 15m, G 16h 1h 1.5, F 4d 6h], or steps: [] to bounce after the first failure")
 		}
 		c.ascending(path+".warn_after", r.WarnAfter)
 	}
 	if l := time.Duration(c.file.RetryLimits.Interval); l < time.Minute || l > 24*time.Hour {
-		c.faultAt("retry_limits.interval", "the longest interval is from 1m to 24h", "steps say how long theirs are")
+		c.faultAt("retry_limits.interval", "retry_limits.interval must be between 1m and 24h", "it caps the intervals of all retry steps")
 	}
 	if time.Duration(c.file.RetryLimits.Remember) < time.Hour {
-		c.faultAt("retry_limits.remember", "failures are remembered for an hour at least", "longer than the longest interval")
+		c.faultAt("retry_limits.remember", "retry_limits.remember must be at least 1h", "it should be longer than the longest retry interval")
 	}
 }
 
 // ascending checks ages at which a sender is told of a delay.
 func (c *checker) ascending(path string, ages []Duration) {
 	if !slices.IsSorted(ages) || len(slices.Compact(slices.Clone(ages))) < len(ages) || len(ages) > 0 && ages[0] <= 0 {
-		c.faultAt(path, "ages are above zero and ascend", "write [4h, 8h, 1d]: behind the last one they go on at its distance from the one before")
+		c.faultAt(path, "warn_after must list positive durations in ascending order", "for example: [4h, 8h, 1d]")
 	}
 }

@@ -20,11 +20,11 @@ func TestRetryKeys(t *testing.T) {
 		t.Errorf("got %+v, %+v", r, f.RetryLimits)
 	}
 	for text, want := range map[string]string{
-		"  - {name: a}\n": "27:5: a retry rule needs steps",
-		"  - {name: a, steps: [F 1h 1m], warn_after: [8h, 4h]}\n":            "27:45: ages are above zero and ascend",
-		"  - {name: a, steps: [F 1h 1m], warn_after: [0s]}\n":                "ages are above zero and ascend",
-		"  - {name: a, steps: [F 1h 1m]}\nretry_limits: {interval: 25h}\n":   "28:26: the longest interval is from 1m to 24h",
-		"  - {name: a, steps: [F 1h 1m], if: 'client.ip in nets.trusted'}\n": "client.ip is not known here",
+		"  - {name: a}\n": "27:5: the retry rule has no steps",
+		"  - {name: a, steps: [F 1h 1m], warn_after: [8h, 4h]}\n":            "27:45: warn_after must list positive durations in ascending order",
+		"  - {name: a, steps: [F 1h 1m], warn_after: [0s]}\n":                "warn_after must list positive durations in ascending order",
+		"  - {name: a, steps: [F 1h 1m]}\nretry_limits: {interval: 25h}\n":   "28:26: retry_limits.interval must be between 1m and 24h",
+		"  - {name: a, steps: [F 1h 1m], if: 'client.ip in nets.trusted'}\n": "client.ip is not available here",
 	} {
 		if _, err := with(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %s", text, err, want)
@@ -36,8 +36,8 @@ func TestRetryKeys(t *testing.T) {
 func TestFallbackKey(t *testing.T) {
 	for new, want := range map[string]string{
 		"{name: internet, mx: {}, fallback: [relay.example.com:2525]}":           "",
-		"{name: internet, mx: {}, fallback: ['relay.example.com:smtp']}":         "25:40: \"relay.example.com:smtp\" is not a host",
-		"{name: internet, redirect: {data: '\"x@y.z\"'}, fallback: [a.example]}": "fallback is for routers with hosts or mx",
+		"{name: internet, mx: {}, fallback: ['relay.example.com:smtp']}":         `25:40: "relay.example.com:smtp" is not a valid host`,
+		"{name: internet, redirect: {data: '\"x@y.z\"'}, fallback: [a.example]}": "fallback applies only to routers with hosts or mx",
 	} {
 		_, err := Load(write(t, strings.Replace(example, "{name: internet, mx: {}}", new, 1)), "")
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

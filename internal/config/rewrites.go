@@ -19,7 +19,7 @@ func (c *checker) rewrites() {
 		}
 		c.leaving(path, &r)
 		if r.To == "" && !r.Stop {
-			c.faultAt(path, "to is missing", `it is an expression: to: 'address.local + "@new.example"'; a rule that leaves addresses as they are has stop: true`)
+			c.faultAt(path, "to is missing", `set it to an expression such as 'address.local + "@new.example"', or set stop: true to leave matching addresses unchanged`)
 		}
 		if env := c.file.env; env != nil {
 			_, err := env.AddressCondition(r.If)
@@ -41,7 +41,7 @@ func (c *checker) leaving(path string, r *Rewrite) {
 	}
 	for i, place := range r.In {
 		if len(r.Transports) > 0 && (place == "envelope" || place == "envelope_to" || place == "smtp") {
-			c.faultAt(path+".in["+strconv.Itoa(i)+"]", "a rule with transports changes the header and the envelope's sender", "write headers and envelope_from, or leave out the key in for both")
+			c.faultAt(path+".in["+strconv.Itoa(i)+"]", "a rewrite rule with transports can change only headers and the envelope sender", `use headers or envelope_from, or remove the "in" key to rewrite both`)
 		}
 	}
 }

@@ -21,15 +21,15 @@ func TestRewriteFaults(t *testing.T) {
 	}
 	for _, c := range []struct{ name, old, new, want string }{
 		{"no name", `name: named, `, ``, `name is missing`},
-		{"twice", `name: named`, `name: keep`, `the name keep is used twice`},
-		{"nothing to do", `, stop: true`, ``, `to is missing, it is an expression`},
-		{"place", `[from, `, `[form, `, `"form" is not possible, did you mean from?`},
+		{"twice", `name: named`, `name: keep`, `the name keep is used more than once`},
+		{"nothing to do", `, stop: true`, ``, `to is missing; set it to an expression`},
+		{"place", `[from, `, `[form, `, `"form" is not a valid value for "in"; did you mean from?`},
 		{"recipient", `address.local == "keep"`, `rcpt.local == "keep"`, `unknown name rcpt.local`},
-		{"no bool", `address.local == "keep"`, `address.local`, `true or false is expected`},
+		{"no bool", `address.local == "keep"`, `address.local`, `a boolean is required`},
 		{"bare text", `'"A <a@b.example>"'`, `b`, `unknown name b; `},
-		{"no text", `'"A <a@b.example>"'`, `message.size`, `a text is expected`},
-		{"transport", `repeat: true`, `transports: [smpt]`, `there is no transport smpt`},
-		{"recipients on their way out", `repeat: true`, `transports: [smtp]`, `a rule with transports changes the header and the envelope's sender`},
+		{"no text", `'"A <a@b.example>"'`, `message.size`, `a string is required`},
+		{"transport", `repeat: true`, `transports: [smpt]`, `unknown transport smpt`},
+		{"recipients on their way out", `repeat: true`, `transports: [smtp]`, `can change only headers and the envelope sender`},
 		{"misspelt key", `repeat: true`, `repeats: true`, `repeats`},
 	} {
 		text := example + rewriting

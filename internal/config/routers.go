@@ -96,7 +96,7 @@ func (r *Router) kinds() int {
 func (c *checker) routers() {
 	names := map[string]bool{}
 	if len(c.file.Routers) == 0 {
-		c.faultAt("routers", "no router: no mail can leave", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
+		c.faultAt("routers", "no routers are defined, so no mail can be delivered", "add {name: internet, mx: {}} or {name: smarthost, hosts: [smtp.isp.example:587]}")
 	}
 	for i := range c.file.Routers {
 		r, path := &c.file.Routers[i], "routers["+strconv.Itoa(i)+"]"
@@ -105,7 +105,7 @@ func (c *checker) routers() {
 		c.security(path, r)
 		c.journal(path+".journal", r.Journal, RouterFacts()...)
 		if n := r.kinds(); n > 1 || n == 0 && r.Journal == "" {
-			c.faultAt(path, "a router has one of hosts, mx, accept, redirect and copy, or ways_out", "write hosts: [mail1.example:25], mx: {}, accept: TRANSPORT, redirect: {files: [/etc/aliases]} or copy: EXPRESSION")
+			c.faultAt(path, "a router requires exactly one of hosts, mx, upstreams, accept, redirect and copy", "for example: hosts: [mail1.example:25], or mx: {}")
 		}
 		c.carried(path, r)
 		c.hosts(path, r)
@@ -119,7 +119,7 @@ func (c *checker) routers() {
 // hosts checks what a router says of finding hosts.
 func (c *checker) hosts(path string, r *Router) {
 	if len(r.Fallback) > 0 && len(r.Hosts) == 0 && r.MX == nil {
-		c.faultAt(path+".fallback", "fallback is for routers with hosts or mx", "")
+		c.faultAt(path+".fallback", "fallback applies only to routers with hosts or mx", "")
 	}
 	for j, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		at := path + ".hosts[" + strconv.Itoa(j) + "]"
@@ -136,14 +136,14 @@ func (c *checker) hosts(path string, r *Router) {
 				name = h[:n]
 			}
 			if err := value.CheckHost(name); err != nil {
-				c.faultAt(at, strconv.Quote(h)+" is not a host", err.Error())
+				c.faultAt(at, strconv.Quote(h)+" is not a valid host", err.Error())
 			}
 		}
 	}
 	c.choice(path+".host_find_failed", r.HostFindFailed, "", "fail", "defer", "pass", "decline")
 	c.choice(path+".self", r.Self, "", "fail", "defer", "pass", "decline")
 	if found := len(r.IgnoreTargetHosts) > 0 || r.HostFindFailed != "" || r.Self != "" || r.PassOnTimeout; found && r.MX == nil && len(r.Hosts)+len(r.WaysOut) == 0 {
-		c.faultAt(path, "only hosts and mx find hosts", "leave out ignore_target_hosts, host_find_failed, self and pass_on_timeout")
+		c.faultAt(path, "this router does not look up hosts", "remove ignore_target_hosts, host_find_failed, self and pass_on_timeout")
 	}
 	c.listed(path+".ignore_target_hosts", "net", r.IgnoreTargetHosts, func(n string) bool { return c.file.Nets[n] != nil })
 	if r.MX == nil {
@@ -154,7 +154,7 @@ func (c *checker) hosts(path string, r *Router) {
 	c.listed(path+".mx.mx_fail_domains", "list", r.MX.MXFailDomains, list)
 	c.listed(path+".mx.fail_defer_domains", "list", r.MX.FailDeferDomains, list)
 	if s := r.MX.CheckSRV; s != "" && !value.IsHostName(s) {
-		c.faultAt(path+".mx.check_srv", strconv.Quote(s)+" is not the name of a service", "write smtp")
+		c.faultAt(path+".mx.check_srv", strconv.Quote(s)+" is not a valid SRV service name", "for example: check_srv: smtp")
 	}
 }
 
@@ -162,7 +162,7 @@ func (c *checker) hosts(path string, r *Router) {
 func (c *checker) listed(path, what string, names []string, known func(string) bool) {
 	for j, name := range names {
 		if !known(name) {
-			c.faultAt(path+"["+strconv.Itoa(j)+"]", "there is no "+what+" "+name, "it names one of "+what+"s:")
+			c.faultAt(path+"["+strconv.Itoa(j)+"]", "unknown "+what+" "+name, "use a name defined under "+what+"s")
 		}
 	}
 }
@@ -184,12 +184,12 @@ func (c *checker) redirect(path string, r *Router) {
 		}
 	}
 	if kinds != 1 {
-		c.faultAt(path, "a redirect has either files, lookups or data", "write files: [/etc/aliases], lookups: [NAME], or data: '\"info@new.example\"'")
+		c.faultAt(path, "redirect requires exactly one of files, lookups and data", "for example: files: [/etc/aliases]")
 	}
 	c.listed(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)
 	for j, file := range x.Files {
 		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "paths are relative to the file")
+			c.faultAt(path+".files["+strconv.Itoa(j)+"]", "cannot read "+file, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	if x.Data != "" {
@@ -198,11 +198,11 @@ func (c *checker) redirect(path string, r *Router) {
 	if x.Key != "" {
 		c.text(path+".key", x.Key)
 		if x.Data != "" {
-			c.faultAt(path+".key", "data is not looked up", "a key is for files and lookups")
+			c.faultAt(path+".key", "key cannot be combined with data", "key applies only to files and lookups")
 		}
 	}
 	if d := x.QualifyDomain; d != "" && !value.IsHostName(d) {
-		c.faultAt(path+".qualify_domain", strconv.Quote(d)+" is not a domain", "")
+		c.faultAt(path+".qualify_domain", strconv.Quote(d)+" is not a valid domain", "")
 	}
 	for key, name := range map[string]string{"pipe_transport": x.PipeTransport, "file_transport": x.FileTransport} {
 		if name == "" {
@@ -211,7 +211,7 @@ func (c *checker) redirect(path string, r *Router) {
 		if t, ok := c.file.transport(name); !ok {
 			c.noTransport(path+"."+key, name)
 		} else if t.Hosts() {
-			c.faultAt(path+"."+key, "transport "+name+" needs hosts", "")
+			c.faultAt(path+"."+key, "transport "+name+" requires next-hop hosts and cannot be used here", "")
 		}
 	}
 }
@@ -219,7 +219,7 @@ func (c *checker) redirect(path string, r *Router) {
 // checkHandling checks what a router says of a recipient.
 func (c *checker) checkHandling(path string, r *Router) {
 	if r.Unseen && (r.Redirect != nil || r.Copy != "") {
-		c.faultAt(path+".unseen", "unseen is for routers that deliver", "copy has others get the mail while routing goes on")
+		c.faultAt(path+".unseen", "unseen cannot be combined with redirect or copy", "to send a copy to other addresses and continue routing, use copy without unseen")
 	}
 	if r.ErrorsTo != nil {
 		c.text(path+".errors_to", *r.ErrorsTo)
@@ -238,13 +238,13 @@ func (c *checker) checkHandling(path string, r *Router) {
 				text = strings.TrimPrefix(a, "*")
 			}
 			if text == "" || strings.Contains(text, "*") {
-				c.faultAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is no "+key, "write a text, as owner- or -request, with a * at its outer end for any other: +*")
+				c.faultAt(path+"."+key+"["+strconv.Itoa(j)+"]", strconv.Quote(a)+" is not a valid "+key, "use a string such as owner- or -request; a * wildcard is allowed only at the start of a prefix or the end of a suffix")
 			}
 		}
 	}
 	for key, missing := range map[string]bool{"prefix": r.PrefixOptional && len(r.Prefix) == 0, "suffix": r.SuffixOptional && len(r.Suffix) == 0} {
 		if missing {
-			c.faultAt(path+"."+key+"_optional", "there is no "+key+" that could be left out", "")
+			c.faultAt(path+"."+key+"_optional", key+"_optional requires "+key, "")
 		}
 	}
 }
@@ -260,9 +260,9 @@ func (c *checker) flow(path string, i int, r *Router) {
 		return false
 	}
 	if r.PassRouter != "" && !after(i+1, r.PassRouter) {
-		c.faultAt(path+".pass_router", "there is no later router "+r.PassRouter, "")
+		c.faultAt(path+".pass_router", "pass_router must name a later router, but no later router is named "+r.PassRouter, "")
 	}
 	if r.RedirectRouter != "" && !after(0, r.RedirectRouter) {
-		c.faultAt(path+".redirect_router", "there is no router "+r.RedirectRouter, "")
+		c.faultAt(path+".redirect_router", "unknown router "+r.RedirectRouter, "")
 	}
 }

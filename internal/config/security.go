@@ -14,13 +14,13 @@ func (c *checker) security(path string, r *Router) {
 	c.choice(path+".dane", r.DANE, "", "off", "on", "require")
 	c.choice(path+".mta_sts", r.MTASTS, "", "off", "on")
 	if r.TLS == "off" && (r.DANE == "on" || r.DANE == "require") {
-		c.faultAt(path+".dane", "dane: "+r.DANE+" with tls: off is not possible", "DANE is about TLS: say tls: try")
+		c.faultAt(path+".dane", "dane: "+r.DANE+" cannot be combined with tls: off", "DANE requires TLS, so set tls: try")
 	}
 	if r.TLS == "off" && r.MTASTS == "on" {
-		c.faultAt(path+".mta_sts", "mta_sts: on with tls: off is not possible", "MTA-STS is about TLS: say tls: try")
+		c.faultAt(path+".mta_sts", "mta_sts: on cannot be combined with tls: off", "MTA-STS requires TLS, so set tls: try")
 	}
 	if r.MTASTS == "on" && r.MX == nil {
-		c.faultAt(path+".mta_sts", "mta_sts: on needs mx", "a domain's policy is about its MX hosts; for hosts of your own say tls: verify")
+		c.faultAt(path+".mta_sts", "mta_sts: on applies only to routers with mx", "to verify the certificates of fixed hosts, set tls: verify")
 	}
 }
 
@@ -41,6 +41,6 @@ func (r *Router) UsesMTASTS() bool { return r.MX != nil && r.TLS != "off" && r.M
 // tlsReports checks that there is somebody to ask.
 func (c *checker) tlsReports() {
 	if t := c.file.TLSReports; t.Contact != "" && t.From == (Address{}) {
-		c.faultAt("tls_reports", "tls_reports needs from", "write from: tls-reports@corp.example, an address of a domain that is yours")
+		c.faultAt("tls_reports", "tls_reports.from is missing", "set it to an address in one of your domains, such as tls-reports@corp.example")
 	}
 }

@@ -51,12 +51,12 @@ func (c *checker) sites() {
 			"messages_per_connection": s.MessagesPerConnection, "recipients_per_message": s.RecipientsPerMessage,
 		} {
 			if n < 0 {
-				c.faultAt(path+"."+key, "a limit is a number above 0", "leave it out where there is none")
+				c.faultAt(path+"."+key, "this limit must be at least 1", "remove it for no limit")
 			}
 		}
 		c.replies(path, s.Replies)
 		if s.PerNode > 0 && s.Connections > 0 && s.PerNode > s.Connections {
-			c.faultAt(path+".per_node", "a node cannot have more connections than all nodes together", "per_node: "+strconv.Itoa(s.Connections)+" at most")
+			c.faultAt(path+".per_node", "per_node cannot exceed connections, which is the limit for the whole cluster", "set per_node to at most "+strconv.Itoa(s.Connections))
 		}
 	}
 }
@@ -66,20 +66,20 @@ func (c *checker) replies(path string, list []SiteReply) {
 		r := &list[i]
 		at := path + ".replies[" + strconv.Itoa(i) + "]"
 		if _, err := regexp.Compile(r.Match); err != nil || r.Match == "" {
-			c.faultAt(at+".match", strconv.Quote(r.Match)+" is no pattern of replies", `write a regular expression, as match: "^421 .*too many"`)
+			c.faultAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
 		}
 		c.choice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
 		if r.For <= 0 {
-			c.faultAt(at+".for", "for how long?", "write for: 30m")
+			c.faultAt(at+".for", `the key "for" is missing`, "set it to how long the action lasts, as in for: 30m")
 		}
 		if (r.Do == "connections") != (r.To > 0) {
-			c.faultAt(at+".to", "to goes with do: connections, and is a number above 0", "write do: connections, to: 2")
+			c.faultAt(at+".to", `"do: connections" and a positive "to" must be set together`, "for example: do: connections, to: 2")
 		}
 		if known := slices.ContainsFunc(c.file.Pools, func(p egress.Pool) bool { return p.Name == r.Pool }); (r.Do == "pool") != (r.Pool != "") || r.Pool != "" && !known {
-			c.faultAt(at+".pool", "pool goes with do: pool, and names one of pools:", "write do: pool, pool: NAME")
+			c.faultAt(at+".pool", `"do: pool" and "pool" must be set together, and the pool must be defined under pools`, "for example: do: pool, pool: NAME")
 		}
 		if (r.Do == "slow") != (r.Factor > 0) || r.Factor >= 1 {
-			c.faultAt(at+".factor", "factor goes with do: slow, and lies between 0 and 1", "write do: slow, factor: 0.5")
+			c.faultAt(at+".factor", `"do: slow" and a "factor" between 0 and 1 must be set together`, "for example: do: slow, factor: 0.5")
 		}
 	}
 }

@@ -23,17 +23,17 @@ sites:
 		t.Errorf("%+v", f.Sites)
 	}
 	for bad, want := range map[string]string{
-		"{name: a, connections: -1}":                                          "a limit is a number above 0",
-		"{name: a, connections: 2, per_node: 3}":                              "more connections than all nodes together",
+		"{name: a, connections: -1}":                                          "this limit must be at least 1",
+		"{name: a, connections: 2, per_node: 3}":                              "per_node cannot exceed connections",
 		"{name: a, if: 'sender.domain == \"x\"'}":                             "sender",
-		"{name: a, per: host}":                                                "known here: site, address",
+		"{name: a, per: host}":                                                "expected one of: site, address",
 		"{name: a, conections: 2}":                                            "connections",
 		"{if: 'router == \"x\"', connections: 2}":                             "name",
 		"{name: a}\n  - {name: a}":                                            "a",
-		"{name: a, replies: [{match: x, do: pool, pool: none, for: 1h}]}":     "names one of pools:",
-		"{name: a, replies: [{match: x, do: pool, for: 1h}]}":                 "names one of pools:",
-		"{name: a, replies: [{match: x, do: suspend, pool: spare, for: 1h}]}": "pool goes with do: pool",
-		"{name: a, if: 'site.key', connections: 2}":                           "true or false",
+		"{name: a, replies: [{match: x, do: pool, pool: none, for: 1h}]}":     "must be defined under pools",
+		"{name: a, replies: [{match: x, do: pool, for: 1h}]}":                 "must be defined under pools",
+		"{name: a, replies: [{match: x, do: suspend, pool: spare, for: 1h}]}": "must be set together",
+		"{name: a, if: 'site.key', connections: 2}":                           "a boolean is required",
 	} {
 		_, err := Load(write(t, example+"\nsites:\n  - "+bad+"\n"), "")
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -51,9 +51,9 @@ func TestKnownSitesAndWarmUpAreChecked(t *testing.T) {
 		"known_sites: {use: off}":                          "use all, general or none",
 		"known_sites: {replies: [{name: rat, off: true}]}": "unknown reply rule rat",
 		pool("", ", warm_up: {}"):                          "",
-		pool("", ", warm_up: {growth: 1}"):                 "growth is a factor above 1",
+		pool("", ", warm_up: {growth: 1}"):                 "growth must be greater than 1",
 		pool("", ", warm_up: {until: 50}"):                 "less than until",
-		pool(", warm_up: {}", ", warm_up: {}"):             "all addresses of the pool are new",
+		pool(", warm_up: {}", ", warm_up: {}"):             "every address in the pool has warm_up set",
 	} {
 		if _, err := Load(write(t, example+"\n"+text+"\n"), ""); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)

@@ -12,6 +12,6 @@ func (c *checker) socket() {
 		return
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode().Type() != fs.ModeSocket {
-		c.faultAt("admin.socket", path+" is there, and is no socket", "name another path: commands ask the node there, and it makes the socket itself")
+		c.faultAt("admin.socket", path+" already exists and is not a socket", "choose another path for admin.socket (the node creates the socket itself)")
 	}
 }

@@ -31,7 +31,7 @@ func TestSocketInTheWay(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = Load(write(t, strings.Replace(example, "/run/quorumta/admin.sock", path, 1)), "")
-		if told := strings.Contains(fmt.Sprint(err), "is there, and is no socket"); told == fine {
+		if told := strings.Contains(fmt.Sprint(err), "already exists and is not a socket"); told == fine {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -142,5 +142,5 @@ func unset(what string) (told, hint string) {
 	if m == nil {
 		return what, ""
 	}
-	return "the variable " + m[1] + " is not set", "set it in the node's environment"
+	return "the environment variable " + m[1] + " is not set", "set it in the node's environment"
 }

@@ -87,23 +87,23 @@ func TestFaultsNameTheirFile(t *testing.T) {
 		files   map[string]string
 		want    string
 	}{
-		"a key":             {"a.yaml", map[string]string{"a.yaml": "- name: x\n  iff: true\n  do: accept\n"}, `a.yaml:2:3: unknown key "iff", did you mean if?`},
-		"a value":           {"a.yaml", map[string]string{"a.yaml": "- {name: x, do: accept, reply: no}\n"}, `a.yaml:1:32: "no" does not fit`},
-		"a check":           {"a.yaml", map[string]string{"a.yaml": "\n- {name: x, do: perhaps}\n"}, `a.yaml:2:17: "perhaps" is not possible`},
+		"a key":             {"a.yaml", map[string]string{"a.yaml": "- name: x\n  iff: true\n  do: accept\n"}, `a.yaml:2:3: unknown key "iff"; did you mean if?`},
+		"a value":           {"a.yaml", map[string]string{"a.yaml": "- {name: x, do: accept, reply: no}\n"}, `a.yaml:1:32: "no" is not a valid value`},
+		"a check":           {"a.yaml", map[string]string{"a.yaml": "\n- {name: x, do: perhaps}\n"}, `a.yaml:2:17: "perhaps" is not a valid value`},
 		"a condition":       {"a.yaml", map[string]string{"a.yaml": "- name: x\n  do: accept\n  if: rcpt.domian == \"x\"\n"}, `a.yaml:3:7: unknown name rcpt.domian`},
-		"a name twice":      {"a.yaml", map[string]string{"a.yaml": "- {name: inside, do: accept}\n"}, `a.yaml:1:10: the name inside is used twice`},
-		"no YAML":           {"a.yaml", map[string]string{"a.yaml": "- {name: x\n"}, `a.yaml:1:3: not YAML: the { is not closed`},
-		"no UTF-8":          {"a.yaml", map[string]string{"a.yaml": "# x\n- {name: \xfc}\n"}, `a.yaml:2:1: the line is not UTF-8`},
-		"two documents":     {"a.yaml", map[string]string{"a.yaml": "- {name: x}\n---\n- {name: y}\n"}, `a.yaml:2:1: a second document`},
-		"no list":           {"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"}, `a.yaml:1:1: a list is expected in this file, its rows come into that of `},
+		"a name twice":      {"a.yaml", map[string]string{"a.yaml": "- {name: inside, do: accept}\n"}, `a.yaml:1:10: the name inside is used more than once`},
+		"no YAML":           {"a.yaml", map[string]string{"a.yaml": "- {name: x\n"}, `a.yaml:1:3: invalid YAML: the { is not closed`},
+		"no UTF-8":          {"a.yaml", map[string]string{"a.yaml": "# x\n- {name: \xfc}\n"}, `a.yaml:2:1: the line is not valid UTF-8`},
+		"two documents":     {"a.yaml", map[string]string{"a.yaml": "- {name: x}\n---\n- {name: y}\n"}, `a.yaml:2:1: the file contains more than one YAML document`},
+		"no list":           {"a.yaml", map[string]string{"a.yaml": "name: x\ndo: accept\n"}, `a.yaml:1:1: this included file must contain a list; it is included in the list at `},
 		"no file":           {"a.yaml", nil, `quorumta.yaml:21:17: cannot read `},
-		"a folder":          {"rules", map[string]string{"rules/x": ""}, `it is no file; the name is relative`},
-		"no pattern":        {"'[a'", nil, `quorumta.yaml:21:18: "[a" is no pattern`},
-		"no name":           {"''", nil, `quorumta.yaml:21:18: include names no file`},
+		"a folder":          {"rules", map[string]string{"rules/x": ""}, `not a regular file (relative paths start`},
+		"no pattern":        {"'[a'", nil, `quorumta.yaml:21:18: "[a" is not a valid glob pattern`},
+		"no name":           {"''", nil, `quorumta.yaml:21:18: include has no file name`},
 		"itself":            {"a.yaml", map[string]string{"a.yaml": "- include: ./b.yaml\n", "b.yaml": "\n- include: a.y*l\n"}, `b.yaml:2:12: `},
-		"the first file":    {"quorumta.yaml", nil, `quorumta.yaml includes itself, by `},
-		"too deep":          {"a0", deep(), `a7:1:12: files include each other 8 deep at most`},
-		"more than include": {"a.yaml, name: x", map[string]string{"a.yaml": "[]"}, `quorumta.yaml:21:8: include stands alone in its row`},
+		"the first file":    {"quorumta.yaml", nil, `quorumta.yaml includes itself; the include chain is `},
+		"too deep":          {"a0", deep(), `a7:1:12: too many includes: the limits are 8 levels`},
+		"more than include": {"a.yaml, name: x", map[string]string{"a.yaml": "[]"}, `quorumta.yaml:21:8: include must be the only key in its list entry`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row := "    - {include: " + x.pattern + "}\n"
@@ -133,7 +133,7 @@ func TestSectionsStandOnce(t *testing.T) {
 	if err == nil {
 		t.Fatal("it loads")
 	}
-	for _, want := range []string{"b.more:2:1: log stands in ", "quorumta.yaml:31 too", "b.more:3:1: freeze stands in ", "a.more:1 too", "c.more:1:1: sections are expected in this file"} {
+	for _, want := range []string{"b.more:2:1: log is already defined at ", "quorumta.yaml:31; define", "b.more:3:1: freeze is already defined at ", "a.more:1; define", "c.more:1:1: this included file must contain top-level sections"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nwant %s", err, want)
 		}
@@ -148,7 +148,7 @@ func TestEmptyPatterns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "quorumta.yaml:20: ruels/*.yaml includes nothing: there is no folder ") {
+	if w := f.Warnings(); len(w) != 1 || !strings.Contains(w[0], "quorumta.yaml:20: the include pattern ruels/*.yaml matches no files because the directory ") {
 		t.Error(w)
 	}
 }
@@ -225,25 +225,25 @@ func TestEnvironment(t *testing.T) {
 // fault tells it.
 func TestVariablesStayTexts(t *testing.T) {
 	for name, x := range map[string]struct{ old, text, value, want string }{
-		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the variable NOT_SET is not set, set it in the node's environment, or write ${env.NOT_SET:-…}"},
+		"not set":       {"hostname: relay1.example.com", "hostname: relay-${env.NOT_SET}", "", "quorumta.yaml:2:17: the environment variable NOT_SET is not set; set it in the node's environment, or give a default with ${env.NOT_SET:-DEFAULT}"},
 		"empty":         {"hostname: relay1.example.com", "hostname: ${env.TEST}", "", "quorumta.yaml:2:11: ${env.TEST} is empty: hostname is missing"},
-		"empty size":    {"message: 50MB", `message: "${env.TEST}"`, "", "${env.TEST} is empty, a size is written"},
-		"a size":        {"message: 50MB", `message: "${env.TEST}"`, "5 sesame", `"${env.TEST}" does not fit, a size is written as 512, 50KB`},
-		"a choice":      {"level: debug", `level: "${env.TEST}"`, "loud", `"${env.TEST}" is not possible`},
-		"a net":         {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.1 sesame", `"item 2 of ${env.TEST}" does not fit`},
-		"YAML":          {"[10.0.0.250]", `"${env.TEST}"`, "[10.0.0.1]", `"${env.TEST}" does not fit`},
-		"a tag":         {"level: debug", `level: "${env.TEST}"`, "!!str debug", `"${env.TEST}" is not possible`},
-		"itself":        {"level: debug", `level: "${env.TEST}"`, "${env.TEST}", `is not possible`},
-		"a condition":   {"if: rcpt.domain in lists.ours, do", `if: "${env.TEST}", do`, "true", `quorumta.yaml:22:28: an expression names a variable without ${…}, write env.TEST`},
-		"a constant":    {"if: rcpt.domain in lists.ours, do", `if: 'rcpt.domain == "${env.TEST}"', do`, "true", `quorumta.yaml:22:44: an expression names a variable without ${…}`},
-		"a name":        {"if: rcpt.domain in lists.ours, do", `if: rcpt.domain == env.NOT_SET, do`, "", "quorumta.yaml:22:42: the variable NOT_SET is not set, set it in the node's environment"},
-		"of the shell":  {"hostname: relay1.example.com", "hostname: ${MAIL_NAME}", "", "a variable is written ${env.MAIL_NAME}"},
-		"members":       {"{n1: 10.0.0.1:7900, n2: 10.0.0.2:7900, n3: 10.0.0.3:7900}", `"${env.TEST}"`, "10.0.0.1:7900", "names and values are written NAME=VALUE"},
-		"a section":     {"{history: 7d, free_disk: 5GB}", `"${env.TEST}"`, "{history: 7d}", "keys and values are expected here"},
-		"a command":     {"[/usr/local/bin/archive, --for, \"${rcpt.address}\"]", `"${env.TEST}"`, "/bin/sh -c id", "a list is expected here"},
-		"no UTF-8":      {"level: debug", `level: "${env.TEST}"`, "\xfc", "the variable TEST is not UTF-8"},
-		"quoted":        {"level: debug", `level: "${env.TEST}"`, `se"sa\me`, `"${env.TEST}" is not possible`},
-		"a name's part": {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.0/40", `"${env.TEST}" does not fit`},
+		"empty size":    {"message: 50MB", `message: "${env.TEST}"`, "", "${env.TEST} is empty; expected a size"},
+		"a size":        {"message: 50MB", `message: "${env.TEST}"`, "5 sesame", `"${env.TEST}" is not a valid value; expected a size such as 512, 50KB`},
+		"a choice":      {"level: debug", `level: "${env.TEST}"`, "loud", `"${env.TEST}" is not a valid value`},
+		"a net":         {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.1 sesame", `"item 2 of ${env.TEST}" is not a valid value`},
+		"YAML":          {"[10.0.0.250]", `"${env.TEST}"`, "[10.0.0.1]", `"${env.TEST}" is not a valid value`},
+		"a tag":         {"level: debug", `level: "${env.TEST}"`, "!!str debug", `"${env.TEST}" is not a valid value`},
+		"itself":        {"level: debug", `level: "${env.TEST}"`, "${env.TEST}", `is not a valid value`},
+		"a condition":   {"if: rcpt.domain in lists.ours, do", `if: "${env.TEST}", do`, "true", `quorumta.yaml:22:28: environment variables are written without ${…} inside an expression; write env.TEST`},
+		"a constant":    {"if: rcpt.domain in lists.ours, do", `if: 'rcpt.domain == "${env.TEST}"', do`, "true", `quorumta.yaml:22:44: environment variables are written without ${…}`},
+		"a name":        {"if: rcpt.domain in lists.ours, do", `if: rcpt.domain == env.NOT_SET, do`, "", "quorumta.yaml:22:42: the environment variable NOT_SET is not set; set it in the node's environment"},
+		"of the shell":  {"hostname: relay1.example.com", "hostname: ${MAIL_NAME}", "", "environment variables are written as ${env.MAIL_NAME}"},
+		"members":       {"{n1: 10.0.0.1:7900, n2: 10.0.0.2:7900, n3: 10.0.0.3:7900}", `"${env.TEST}"`, "10.0.0.1:7900", "write NAME=VALUE pairs"},
+		"a section":     {"{history: 7d, free_disk: 5GB}", `"${env.TEST}"`, "{history: 7d}", "expected a mapping"},
+		"a command":     {"[/usr/local/bin/archive, --for, \"${rcpt.address}\"]", `"${env.TEST}"`, "/bin/sh -c id", "expected a list"},
+		"no UTF-8":      {"level: debug", `level: "${env.TEST}"`, "\xfc", "the environment variable TEST is not valid UTF-8"},
+		"quoted":        {"level: debug", `level: "${env.TEST}"`, `se"sa\me`, `"${env.TEST}" is not a valid value`},
+		"a name's part": {"[10.0.0.250]", `"${env.TEST}"`, "10.0.0.0/40", `"${env.TEST}" is not a valid value`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if !strings.Contains(example, x.old) {

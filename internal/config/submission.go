@@ -16,10 +16,10 @@ func (c *checker) submission(path string, s *Submission) {
 		return
 	}
 	if s.From != "" {
-		c.net(path+".from", s.From, "from names one of nets: whose mail is completed")
+		c.net(path+".from", s.From, "set from to the name of a network defined under nets")
 	}
 	if s.Domain != "" && !value.IsHostName(s.Domain) {
-		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a domain", "it is what names without one get")
+		c.faultAt(path+".domain", strconv.Quote(s.Domain)+" is not a valid domain", "set it to the domain to append to unqualified addresses")
 	}
 	c.removed(path+".headers_remove", s.HeadersRemove)
 }
@@ -34,6 +34,6 @@ func (c *checker) removed(path string, names []string) {
 // removedField checks the name of a field that is taken out.
 func (c *checker) removedField(path, name string) {
 	if name == "" || strings.ContainsAny(strings.TrimSuffix(name, "*"), ": \t*/^\\$()[]") {
-		c.faultAt(path, strconv.Quote(name)+" is not the name of a field", "write Name, or Name-* for all that begin so")
+		c.faultAt(path, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 	}
 }

@@ -79,11 +79,11 @@ func (c *checker) transports() {
 		c.name(path, t.Name, names)
 		switch kinds := t.kinds(); {
 		case t.Name == "smtp" && t.SMTP == nil:
-			c.faultAt(path+".name", "smtp is there without being named", "choose another name, or write smtp: {…} for what all mail without a transport of its own leaves by")
+			c.faultAt(path+".name", "the name smtp is reserved for the default SMTP transport", "choose another name, or use smtp: {…} to configure the default transport")
 		case len(kinds) == 0:
-			c.faultAt(path, "the transport does not say how mail goes", "write "+kindsOfTransports)
+			c.faultAt(path, "the transport has no delivery method", "add one of "+kindsOfTransports)
 		case len(kinds) > 1:
-			c.faultAt(path, "a transport is one of "+strings.Join(kinds, ", "), "make a transport of each")
+			c.faultAt(path, "a transport can have only one delivery method, but this one has "+strings.Join(kinds, ", "), "define a separate transport for each")
 		}
 		c.settings(path, t)
 	}
@@ -107,7 +107,7 @@ func (c *checker) settings(path string, t *Transport) {
 		}
 	}
 	if t.LMTP != nil && t.LMTP.Socket != "" && !strings.HasPrefix(t.LMTP.Socket, "/") {
-		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not the path of a socket", "a server at a TCP port is named by a router: hosts: [dovecot.example:24], transport: "+t.Name)
+		c.faultAt(path+".lmtp.socket", strconv.Quote(t.LMTP.Socket)+" is not a Unix socket path", "for LMTP over TCP, remove socket and give the router hosts: [dovecot.example:24], transport: "+t.Name)
 	}
 	if t.Pipe != nil {
 		c.pipe(path+".pipe", t.Pipe)
@@ -123,7 +123,7 @@ func (c *checker) settings(path string, t *Transport) {
 			c.text(path+".maildir.path", m.Path)
 		}
 		if m.QuotaMessages < 0 {
-			c.faultAt(path+".maildir.quota_messages", "fewer than no messages are not possible", "leave it out for no bound")
+			c.faultAt(path+".maildir.quota_messages", "quota_messages cannot be negative", "remove it for no limit")
 		}
 	}
 }
@@ -138,16 +138,16 @@ func (c *checker) http(path string, h *HTTP) {
 	if !strings.HasPrefix(h.URL, "https://") && !strings.HasPrefix(h.URL, "http://") {
 		said := strconv.Quote(h.URL)
 		if strings.ContainsAny(h.URL, "@?") { // a password may be in it
-			said = "this"
+			said = "the value"
 		}
-		c.faultAt(path+".url", said+" is not the URL of a web server", "write https://hooks.example/mail/${rcpt.local}")
+		c.faultAt(path+".url", said+" is not an http:// or https:// URL", "for example: https://hooks.example/mail/${rcpt.local}")
 	}
 	for name := range h.Headers {
 		switch at := path + ".headers." + name; {
 		case !field.MatchString(name):
-			c.faultAt(at, strconv.Quote(name)+" is not the name of a field", "")
+			c.faultAt(at, strconv.Quote(name)+" is not a valid header name", "")
 		case ownFields.MatchString(name):
-			c.faultAt(at, "the transport sets "+name+" itself", "choose another name")
+			c.faultAt(at, "the HTTP header "+name+" is reserved for the transport", "remove it or choose another name")
 		}
 	}
 }
@@ -157,28 +157,28 @@ const mostOutput = 20_000
 
 func (c *checker) pipe(path string, p *Pipe) {
 	if len(p.Command) > 0 && !strings.HasPrefix(p.Command[0], "/") {
-		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not the path of a program", "there is no shell: write the whole path, and each argument by itself")
+		c.faultAt(path+".command[0]", strconv.Quote(p.Command[0])+" is not an absolute path", "no shell is used, so give the program's full path and each argument as a separate list item")
 	}
 	if p.Account != "" {
 		c.text(path+".account", p.Account)
 		if p.User != "" {
-			c.faultAt(path+".account", "account and user exclude each other", "account names a user for each recipient")
+			c.faultAt(path+".account", "account and user cannot both be set", "use user for a fixed system account, or account to select one per recipient")
 		}
 	}
 	if p.Output > mostOutput {
-		c.faultAt(path+".output", "at most 20KB of output are kept", "it stands in the record of every replica")
+		c.faultAt(path+".output", "output must be at most 20KB", "the command's output is stored on every replica")
 	}
 	for i, status := range p.Temporary {
 		if status < 1 || status > 255 {
-			c.faultAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses of failures are 1 to 255", "")
+			c.faultAt(path+".temporary["+strconv.Itoa(i)+"]", "exit statuses in temporary must be between 1 and 255", "")
 		}
 	}
 	if p.Processes < 0 {
-		c.faultAt(path+".processes", "fewer than no processes are not possible", "")
+		c.faultAt(path+".processes", "processes cannot be negative", "")
 	}
 	for name := range p.Environment {
 		if !variable.MatchString(name) {
-			c.faultAt(path+".environment."+name, strconv.Quote(name)+" is not the name of a variable", "letters, digits and _ are")
+			c.faultAt(path+".environment."+name, strconv.Quote(name)+" is not a valid environment variable name", "use only letters, digits and underscores")
 		}
 	}
 }
@@ -206,9 +206,9 @@ func (c *checker) carried(path string, r *Router) {
 		case !ok:
 			c.noTransport(path+".transport", r.Transport)
 		case !t.Hosts():
-			c.faultAt(path+".transport", "transport "+r.Transport+" takes no hosts", "write accept: "+r.Transport+" in their place")
+			c.faultAt(path+".transport", "transport "+r.Transport+" does not deliver to next-hop hosts", "write accept: "+r.Transport+" instead of hosts or mx")
 		case t.LMTP != nil && r.MX != nil:
-			c.faultAt(path+".mx", "MX records lead to servers that speak SMTP", "write hosts: [dovecot.example:24] for LMTP")
+			c.faultAt(path+".mx", "mx cannot be used with an LMTP transport", "name the LMTP server explicitly, as in hosts: [dovecot.example:24]")
 		case t.LMTP != nil:
 			c.notPort25(path, r)
 		}
@@ -222,13 +222,13 @@ func (c *checker) accepted(path string, r *Router) {
 	case !ok:
 		c.noTransport(path+".accept", r.Accept)
 	case t.Hosts():
-		c.faultAt(path+".accept", "transport "+r.Accept+" needs hosts", "write hosts: […], transport: "+r.Accept)
+		c.faultAt(path+".accept", "transport "+r.Accept+" requires next-hop hosts and cannot be used with accept", "write hosts: […], transport: "+r.Accept)
 	}
 	if r.Transport != "" {
-		c.faultAt(path+".transport", "accept names the transport", "leave transport out")
+		c.faultAt(path+".transport", "transport cannot be combined with accept, which already names the transport", "remove transport")
 	}
 	if r.TLS != "" {
-		c.faultAt(path+".tls", "accept leads to no host: tls has no meaning", "leave it out")
+		c.faultAt(path+".tls", "tls has no effect with accept, which does not connect to a next-hop host", "remove it")
 	}
 }
 
@@ -237,7 +237,7 @@ func (c *checker) noTransport(path, name string) {
 	for i := range c.file.Transports {
 		known = append(known, c.file.Transports[i].Name)
 	}
-	c.faultAt(path, "there is no transport "+name, suggest(name, known))
+	c.faultAt(path, "unknown transport "+name, suggest(name, known))
 }
 
 // notPort25: LMTP must not be spoken there (RFC 2033, section 5).
@@ -245,7 +245,7 @@ func (c *checker) notPort25(path string, r *Router) {
 	for j, group := range r.Hosts {
 		for _, h := range group {
 			if _, port, err := net.SplitHostPort(h); err == nil && port == "25" {
-				c.faultAt(path+".hosts["+strconv.Itoa(j)+"]", "port 25 is SMTP's", "LMTP has a port of its own, 24 where none is written (RFC 2033, section 5)")
+				c.faultAt(path+".hosts["+strconv.Itoa(j)+"]", "LMTP must not use port 25 (RFC 2033, section 5)", "use another port, or omit it for the default of 24")
 			}
 		}
 	}

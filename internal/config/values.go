@@ -13,7 +13,7 @@ type Address mail.Address
 func (a *Address) Parse(s string) error {
 	v, err := mail.ParseAddress(s)
 	if err != nil || v.Domain == "" {
-		return fmt.Errorf("%q is not a mail address with a domain", s)
+		return fmt.Errorf("%q is not a valid email address with a domain", s)
 	}
 	*a = Address(v)
 	return nil

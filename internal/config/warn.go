@@ -19,7 +19,7 @@ func (f *File) Warnings() []string {
 		for _, balancers := range f.balancers() {
 			for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 				if name != balancers && !f.onlyIgnored(name) && overlap(f.Nets[name].List, f.Nets[balancers].List) {
-					out = append(out, fmt.Sprintf("%s: listener %d (%s) has no proxy, and nets.%s holds an address of nets.%s: behind a balancer every client would look trusted, set proxy: %s",
+					out = append(out, fmt.Sprintf("%s: listener %d (%s) does not use the PROXY protocol, and nets.%s overlaps nets.%s, so every client that connects through a load balancer would appear trusted; set proxy: %s",
 						f.path, i+1, l.Name, name, balancers, balancers))
 				}
 			}
@@ -42,7 +42,7 @@ func (f *File) oldTLS() (out []string) {
 	for i := range f.Listeners {
 		l := &f.Listeners[i]
 		if weak := FloorOf(l).Weak(); weak != "" {
-			out = append(out, fmt.Sprintf("%s: listener %d (%s) accepts %s: others may read and change what is said there. Keep it for old devices, at an address that nobody else reaches", f.path, i+1, l.Name, weak))
+			out = append(out, fmt.Sprintf("%s: listener %d (%s) accepts %s, which is insecure; use this only for legacy devices, on an address that other clients cannot reach", f.path, i+1, l.Name, weak))
 		}
 	}
 	return out

@@ -31,9 +31,9 @@ func (c *checker) waysOut(path string, r *Router) {
 		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.WayOut(i)
 		switch {
 		case len(way.Hosts) == 0:
-			c.faultAt(at, "hosts is missing", `write {hosts: ["smtp.isp.example:587"], transport: NAME}`)
+			c.faultAt(at, "hosts is missing", `for example: {hosts: ["smtp.isp.example:587"], transport: NAME}`)
 		case slices.ContainsFunc(slices.Concat(way.Hosts...), HasExpression):
-			c.faultAt(at+".hosts", "the hosts of a way out cannot have expressions", "make a router for each case, with if")
+			c.faultAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an if condition for each case")
 		default:
 			c.hosts(at, one)
 		}
@@ -44,7 +44,7 @@ func (c *checker) waysOut(path string, r *Router) {
 			c.security(at, one)
 		}
 		if way.Weight < 0 || way.Weight > mostWeight {
-			c.faultAt(at+".weight", "a weight is from 1 to "+strconv.Itoa(mostWeight), "leave it out for a way that keeps its place in the order")
+			c.faultAt(at+".weight", "weight must be between 1 and "+strconv.Itoa(mostWeight), "remove it to try this upstream in list order")
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 func TestWhatDoesNotGoWithAWitness(t *testing.T) {
 	witness := strings.Replace(example, "cluster:\n", "cluster:\n  witness: true\n", 1)
 	_, err := Load(write(t, witness), "")
-	if err == nil || !strings.Contains(err.Error(), "a witness (cluster.witness) takes no mail and has none to show, write listeners: []") {
+	if err == nil || !strings.Contains(err.Error(), "a witness (cluster.witness) cannot have SMTP listeners, a web UI or an HTTP API; set listeners: []") {
 		t.Errorf("with listeners: %v", err)
 	}
 	from, to := strings.Index(witness, "listeners:\n"), strings.Index(witness, "policy:\n")

@@ -38,8 +38,8 @@ const (
 const mostQuestions = 100
 
 var (
-	errQuestions = fmt.Errorf("it asks for more than %d things that take their time", mostQuestions)
-	errNobody    = errors.New("nobody can be asked for it here")
+	errQuestions = fmt.Errorf("the expression needs more than %d external lookups", mostQuestions)
+	errNobody    = errors.New("this lookup is not available in this context")
 )
 
 // question is what an answer is remembered for: what is asked, of which table or list,

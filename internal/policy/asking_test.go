@@ -203,7 +203,7 @@ func TestWithoutInquiry(t *testing.T) {
 		t.Error(holds, err)
 	}
 	for _, expr := range []string{`rcpt.known`, `dnsbl("x", client.ip) == ""`, `dns.takes_mail("x")`} {
-		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil || !strings.Contains(err.Error(), "nobody can be asked") {
+		if _, err := condition(t, w.env, expr).Eval(w.facts); err == nil || !strings.Contains(err.Error(), "not available in this context") {
 			t.Errorf("%s: %v", expr, err)
 		}
 	}

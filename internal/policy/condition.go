@@ -90,7 +90,7 @@ func (c *Condition) eval(vars cel.Activation) (bool, error) {
 	}
 	result, ok := value.(types.Bool)
 	if !ok {
-		return false, fmt.Errorf("evaluate %q: the result is a %v, not a bool", c.source, value.Type())
+		return false, fmt.Errorf("evaluate %q: the result has type %v, expected a boolean", c.source, value.Type())
 	}
 	return bool(result), nil
 }

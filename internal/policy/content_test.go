@@ -147,42 +147,42 @@ func TestAskedForEachRecipient(t *testing.T) {
 func TestContentMistakes(t *testing.T) {
 	env, _, _ := contentWorld(t)
 	for expr, want := range map[string]string{
-		`parts.exists(p, p.extension == "exe")`: "1:1: parts is not known here; rules under policy.content see it",
-		`filters.spam.score > 5`:                "1:1: filters.spam.score is not known here; rules under policy.content",
-		`message.longest_line > 998`:            "1:1: message.longest_line is not known here; rules under policy.content",
-		`"a" in dkim.domains`:                   "1:8: dkim.domains is not known here",
-		`header["x"] == ""`:                     "1:1: header is not known here; it is read by rules under policy.content",
+		`parts.exists(p, p.extension == "exe")`: "1:1: parts is not available here; only policy.content rules can use it",
+		`filters.spam.score > 5`:                "1:1: filters.spam.score is not available here; only policy.content rules",
+		`message.longest_line > 998`:            "1:1: message.longest_line is not available here; only policy.content rules",
+		`"a" in dkim.domains`:                   "1:8: dkim.domains is not available here",
+		`header["x"] == ""`:                     "1:1: header is not available here; only policy.content rules",
 	} {
 		if _, err := env.Condition(expr); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s at RCPT: %v, want %s", expr, err, want)
 		}
 	}
 	for expr, want := range map[string]string{
-		`spf.result == "fail"`:             "spf.result is known to rules of the policy alone",
-		`rates.accounts.used > 5`:          "rates.accounts.used is known to rules of the policy alone",
-		`policy_service("a:1") == "DEFER"`: "policy_service is known to rules of the policy alone",
+		`spf.result == "fail"`:             "spf.result is available only in policy rules",
+		`rates.accounts.used > 5`:          "rates.accounts.used is available only in policy rules",
+		`policy_service("a:1") == "DEFER"`: "policy_service is available only in policy rules",
 	} {
 		if _, err := env.Condition(expr, "client", "rcpt"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s in a router: %v, want %s", expr, err, want)
 		}
 	}
-	if _, err := env.Condition(`spf.result == "fail"`, "client", "asked"); err == nil || !strings.Contains(err.Error(), "spf.result is not known here; only client") {
+	if _, err := env.Condition(`spf.result == "fail"`, "client", "asked"); err == nil || !strings.Contains(err.Error(), "spf.result is not available here; you can use only client") {
 		t.Errorf("spf.result before there is a sender: %v", err)
 	}
 	for expr, want := range map[string]string{
-		`filters.spam > 5`:                      "1:1: unknown name filters.spam; filters has spam.score, spam.found",
+		`filters.spam > 5`:                      "1:1: unknown name filters.spam; filters has only: spam.score, spam.found",
 		`filters.spm.score > 5`:                 "1:1: unknown name filters.spm.score; did you mean filters.spam.score?",
-		`filters.has-dash.score > 5`:            "1:1: a name with a dash stands in backticks: filters.`has-dash`.score",
-		`rates.accounts > 5`:                    "1:1: unknown name rates.accounts; rates has accounts.used",
-		`parts.extension == "exe"`:              "1:1: unknown name parts.extension; parts is a list: write parts.exists(",
-		`parts.exists(p, p.ext == "exe")`:       "1:18: a part has no ext; name, extension, type and size",
-		`parts.exists(p, p.size > "5")`:         "1:24: > does not fit a number and a text",
-		`parts == "exe"`:                        "1:7: == does not fit a list of parts and a text",
-		`filters.spam.score == 5`:               "1:20: == does not fit a fraction and a number; a score has a point, as 5.0",
-		`rates.accounts.used`:                   "1:1: the result is a number",
-		`policy_service("127.0.0.1:10023")`:     "1:1: the result is a text; true or false is expected; compare it",
-		`policy_service("127.0.0.1") == ""`:     `1:16: a policy service is at "127.0.0.1:10023" or "/run/service.sock", not at "127.0.0.1"`,
-		`policy_service(127.0.0.1:10023) != ""`: `1:16: an address is written`,
+		`filters.has-dash.score > 5`:            "1:1: enclose a name that contains a dash in backticks: filters.`has-dash`.score",
+		`rates.accounts > 5`:                    "1:1: unknown name rates.accounts; rates has only: accounts.used",
+		`parts.extension == "exe"`:              "1:1: unknown name parts.extension; parts is a list: test its items with parts.exists(",
+		`parts.exists(p, p.ext == "exe")`:       "1:18: a MIME part has no field ext; its fields are name, extension, type and size",
+		`parts.exists(p, p.size > "5")`:         `1:24: ">" cannot be applied to an integer and a string`,
+		`parts == "exe"`:                        `1:7: "==" cannot be applied to a list of MIME parts and a string`,
+		`filters.spam.score == 5`:               `1:20: "==" cannot be applied to a floating-point number and an integer; write the number with a decimal point, as in 5.0`,
+		`rates.accounts.used`:                   "1:1: the expression returns an integer",
+		`policy_service("127.0.0.1:10023")`:     "1:1: the expression returns a string, but a boolean is required; add a comparison",
+		`policy_service("127.0.0.1") == ""`:     `1:16: expected a policy service address such as "127.0.0.1:10023" or "/run/service.sock", got "127.0.0.1"`,
+		`policy_service(127.0.0.1:10023) != ""`: `1:16: write an IP address as`,
 	} {
 		if _, err := env.Condition(expr, ContentFacts()...); err == nil || !strings.HasPrefix(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s\n got %v\nwant %s", expr, err, want)

@@ -69,10 +69,10 @@ var reserved = []string{
 // CheckName tells why a name cannot stand after "nets.", "lists." or "lookups.".
 func CheckName(name string) error {
 	if !identifier.MatchString(name) {
-		return fmt.Errorf("%q is no name for conditions: letters, digits, _ and - are expected", name)
+		return fmt.Errorf("%q cannot be used as a name in expressions: use only letters, digits, _ and -", name)
 	}
 	if slices.Contains(reserved, name) {
-		return fmt.Errorf("%q is a word of the condition language; choose another name", name)
+		return fmt.Errorf("%q is a reserved word in expressions; choose another name", name)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func New(n Names) (*Env, error) {
 	})
 	base, err := cel.NewEnv(options...)
 	if err != nil {
-		return nil, fmt.Errorf("set up conditions: %w", err)
+		return nil, fmt.Errorf("initialize the expression language: %w", err)
 	}
 	for _, s := range []struct {
 		into      *scope
@@ -188,7 +188,7 @@ func (e *Env) extend(base *cel.Env, names []string, variables []variable) (scope
 	s.names = append(s.names, "hostname", "zone")
 	var err error
 	if s.env, err = base.Extend(options...); err != nil {
-		return scope{}, fmt.Errorf("set up conditions: %w", err)
+		return scope{}, fmt.Errorf("initialize the expression language: %w", err)
 	}
 	return s, nil
 }

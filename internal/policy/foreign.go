@@ -32,10 +32,10 @@ func ParseAddresses(text string) (list []mail.Address, err error) {
 		}
 		a, err := ParseAddress(one)
 		if err == nil && a.Domain == "" {
-			err = errors.New("it has no domain")
+			err = errors.New("the domain is missing")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%q is no address: %w", Plain(one), err)
+			return nil, fmt.Errorf("%q is not a valid address: %w", Plain(one), err)
 		}
 		list = append(list, a)
 	}

@@ -50,11 +50,11 @@ func TestHeader(t *testing.T) {
 		t.Errorf("without a header: %v, %v", got, err)
 	}
 	for expr, want := range map[string]string{
-		`header["x"] == "y"`: "header is not known here",
+		`header["x"] == "y"`: "header is not available here",
 		`has(header.x)`:      `write "x" in header`,
 	} {
 		groups := []string{"client", "header"}
-		if strings.Contains(want, "known") {
+		if strings.Contains(want, "not available") {
 			groups = nil
 		}
 		if _, err := env.Condition(expr, groups...); err == nil || !strings.Contains(err.Error(), want) {

@@ -32,7 +32,7 @@ type NotKeptError struct {
 }
 
 // Error implements error.
-func (e *NotKeptError) Error() string { return e.What + " is not on record" }
+func (e *NotKeptError) Error() string { return e.What + " was not recorded" }
 
 // NotKept reports whether an error says that the record cannot tell.
 func NotKept(err error) bool {

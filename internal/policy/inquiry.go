@@ -107,7 +107,7 @@ func (i *Inquiry) Asked() []Asked {
 }
 
 // errItself: a router asks whether routers know the recipient that it is asked about.
-var errItself = errors.New("the answer hangs on itself")
+var errItself = errors.New("circular dependency: a router's expression depends on the routing result for the same recipient")
 
 // resolve finds the answer to a question, and remembers it.
 func (i *Inquiry) resolve(q question, a *asking) {

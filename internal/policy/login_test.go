@@ -33,7 +33,7 @@ func TestLoginText(t *testing.T) {
 			t.Errorf("%s: %q, not %q", expr, text, want)
 		}
 	}
-	for expr, want := range map[string]string{"": "", "logni": "login", "sender.local": "login", "login == login": "a text is expected", "client.login": "login"} {
+	for expr, want := range map[string]string{"": "", "logni": "login", "sender.local": "login", "login == login": "a string is required", "client.login": "login"} {
 		if _, err := env.LoginText(expr); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", expr, err)
 		}

@@ -67,4 +67,4 @@ func bindAll[T any](names map[string]*binding[T], to map[string]T) {
 }
 
 // errUnbound is the error for a name that stands for nothing yet.
-func errUnbound(name string) error { return fmt.Errorf("%s has not been read yet", name) }
+func errUnbound(name string) error { return fmt.Errorf("%s has not been loaded yet", name) }

@@ -18,7 +18,7 @@ func TestBoundLater(t *testing.T) {
 	}
 	inside, ours := condition(t, env, `client.ip in nets.office`), condition(t, env, `rcpt.domain in lists.ours`)
 	for _, c := range []*Condition{inside, ours} {
-		if _, err := c.Eval(testFacts()); err == nil || !strings.Contains(err.Error(), "has not been read") {
+		if _, err := c.Eval(testFacts()); err == nil || !strings.Contains(err.Error(), "has not been loaded") {
 			t.Errorf("%s: %v", c, err)
 		}
 	}

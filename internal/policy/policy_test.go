@@ -110,17 +110,17 @@ func TestFaults(t *testing.T) {
 		{`client.pi in nets.trusted`, `1:1: unknown name client.pi; did you mean client.ip?`},
 		{`client.ip in nets.trustet`, `1:14: unknown name nets.trustet; did you mean nets.trusted?`},
 		{"client.tls &&\n  rcpt.dmain in lists.ours", `2:3: unknown name rcpt.dmain; did you mean rcpt.domain?`},
-		{`message.subject == "x"`, `1:1: unknown name message.subject; message has size, recipients`},
+		{`message.subject == "x"`, `1:1: unknown name message.subject; message has only: size, recipients`},
 		{`recipient == "x"`, `1:1: unknown name recipient; did you mean rcpt?`},
-		{`a.b && rcpt.x`, "1:1: unknown name a.b; a text has quotes: \"a.b\"\n" +
-			"1:8: unknown name rcpt.x; rcpt has local, domain, address"},
-		{`sender.domain`, `1:1: the result is a text; true or false is expected`},
-		{`client.ip == "10.0.0.1"`, `1:11: == does not fit an address and a text; write ip("…") around the text`},
-		{`message.size > "x"`, `1:14: > does not fit a number and a text; a number has no quotes`},
-		{`rcpt.domain in nets.trusted`, `1:13: in does not fit a text and a net of nets:; a net holds addresses, as client.ip`},
-		{`client.tls = true`, `1:12: == compares`},
+		{`a.b && rcpt.x`, "1:1: unknown name a.b; if you meant a string, quote it: \"a.b\"\n" +
+			"1:8: unknown name rcpt.x; rcpt has only: local, domain, address"},
+		{`sender.domain`, `1:1: the expression returns a string, but a boolean is required`},
+		{`client.ip == "10.0.0.1"`, `1:11: "==" cannot be applied to an IP address and a string; convert the string with ip("…")`},
+		{`message.size > "x"`, `1:14: ">" cannot be applied to an integer and a string; write the number without quotes`},
+		{`rcpt.domain in nets.trusted`, `1:13: "in" cannot be applied to a string and a named network; a network contains IP addresses, such as client.ip`},
+		{`client.tls = true`, `1:12: use == to test for equality`},
 		{`client.ip in ["10.0.0.1"]`, `write client.ip in nets.NAME`},
-		{`client`, `unknown name client; client has ip, name`},
+		{`client`, `unknown name client; client has only: ip, name`},
 		{`client.ip in`, `1:13: `},
 		{`ip("10.0.0.300") in nets.trusted`, `10.0.0.300`},
 		{`rcpt.domain.matches("(")`, `1:`},
@@ -135,7 +135,7 @@ func TestFaults(t *testing.T) {
 
 func TestAuthorIsKnownOnlyOnTheWayOut(t *testing.T) {
 	env := testEnv(t)
-	if _, err := env.Condition(`from.domain == "x"`); err == nil || !strings.Contains(err.Error(), "when a message goes out") {
+	if _, err := env.Condition(`from.domain == "x"`); err == nil || !strings.Contains(err.Error(), "it comes from the From header") {
 		t.Error(err)
 	}
 	c, err := env.Condition(`message.report || sender.domain == "x" && from.domain in lists.ours`, "sender", "message", "from")
@@ -166,7 +166,7 @@ func TestGroups(t *testing.T) {
 		t.Error(err)
 	}
 	_, err := env.Condition(`client.tls && rcpt.local == "x"`, "sender", "rcpt")
-	if want := "1:1: client.tls is not known here; only sender, rcpt, nets and lists are"; err == nil || err.Error() != want {
+	if want := "1:1: client.tls is not available here; you can use only sender, rcpt, nets and lists"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }

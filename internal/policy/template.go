@@ -49,7 +49,7 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 		t.parts = append(t.parts, p)
 	}
 	if open >= 0 {
-		faults = append(faults, shifted(text[:open], Faults{{1, 1, "a } is missing behind ${"}})...)
+		faults = append(faults, shifted(text[:open], Faults{{1, 1, "${ has no closing }"}})...)
 	}
 	if len(faults) > 0 {
 		return nil, faults
@@ -60,7 +60,7 @@ func (e *Env) Template(text string, groups ...string) (*Template, error) {
 // written compiles an expression whose result can be written out. The error is a Faults.
 func (s scope) written(expr string, groups []string) (texts, error) {
 	if strings.TrimSpace(expr) == "" {
-		return texts{}, Faults{{1, 1, "an expression is expected between ${ and }, as ${rcpt.domain}"}}
+		return texts{}, Faults{{1, 1, "expected an expression between ${ and }, such as ${rcpt.domain}"}}
 	}
 	checked, err := s.check(expr, groups, nil)
 	if err != nil {
@@ -70,7 +70,7 @@ func (s scope) written(expr string, groups []string) (texts, error) {
 	case types.StringKind, types.IntKind, types.UintKind, types.DoubleKind, types.BoolKind, types.DurationKind, types.TimestampKind, types.ListKind, types.DynKind:
 	default:
 		if !t.IsExactType(ext.IPType) {
-			return texts{}, Faults{{1, 1, fmt.Sprintf("a %s cannot stand in a text", cel.FormatCELType(t))}}
+			return texts{}, Faults{{1, 1, fmt.Sprintf("a value of type %s cannot be inserted into a string", cel.FormatCELType(t))}}
 		}
 	}
 	return s.marking(expr, checked)
@@ -199,5 +199,5 @@ func writeOut(value ref.Val) (string, error) {
 	case types.Int, types.Uint, types.Bool:
 		return fmt.Sprint(v.Value()), nil
 	}
-	return "", fmt.Errorf("a %v cannot stand in a text", value.Type())
+	return "", fmt.Errorf("a value of type %v cannot be inserted into a string", value.Type())
 }

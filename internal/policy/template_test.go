@@ -54,11 +54,11 @@ func TestFaultsOfTemplates(t *testing.T) {
 	for text, want := range map[string]string{
 		"a ${client.pi} b":               "1:5: unknown name client.pi; did you mean client.ip?",
 		"ü\n${rcpt} ${rcpt.domian} ${x}": "2:11: unknown name rcpt.domian; did you mean rcpt.domain?\n2:26: unknown name x",
-		"a ${client.ip":                  "1:3: a } is missing behind ${",
-		"a ${}":                          "1:5: an expression is expected",
+		"a ${client.ip":                  "1:3: ${ has no closing }",
+		"a ${}":                          "1:5: expected an expression",
 		"${nets}":                        "1:3: ",
 		"${header}":                      "1:3: ",
-		`${{"a": "b"}}`:                  "1:3: a map(string, string) cannot stand in a text",
+		`${{"a": "b"}}`:                  "1:3: a value of type map(string, string) cannot be inserted into a string",
 	} {
 		if _, err := w.env.Template(text); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: got %v; want %s", text, err, want)

@@ -56,7 +56,7 @@ func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
 // error and groups are those of Condition.
 func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 	if strings.TrimSpace(expr) == "" {
-		return nil, Faults{{Line: 1, Column: 1, What: `an expression for a text is expected; the empty text is ""`}}
+		return nil, Faults{{Line: 1, Column: 1, What: `expected an expression that returns a string; write '""' for an empty string`}}
 	}
 	programs, err := e.conditions.texts(expr, groups)
 	if err != nil {
@@ -71,7 +71,7 @@ func textAdvice(expr string, err error) error {
 	if !ok || strings.ContainsAny(expr, `"'([`) || strings.Contains(faults[len(faults)-1].What, "did you mean") {
 		return err
 	}
-	faults[len(faults)-1].What += `; a constant text has quotes of its own: '"` + expr + `"'`
+	faults[len(faults)-1].What += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`
 	return faults
 }
 
@@ -115,7 +115,7 @@ func evaluate(p *program, source string, vars cel.Activation) (string, error) {
 	}
 	text, ok := value.(types.String)
 	if !ok {
-		return "", fmt.Errorf("evaluate %q: the result is a %v, not a string", source, value.Type())
+		return "", fmt.Errorf("evaluate %q: the result has type %v, expected a string", source, value.Type())
 	}
 	return string(text), nil
 }

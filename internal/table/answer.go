@@ -119,7 +119,7 @@ func (f *faults) in(path string) Faults {
 	all := slices.Clone(f.list)
 	slices.SortStableFunc(all, func(a, b Fault) int { return a.Line - b.Line })
 	if f.more > 0 {
-		all = append(all, Fault{What: fmt.Sprintf("%d more lines are no better", f.more), Refuses: f.refuses})
+		all = append(all, Fault{What: fmt.Sprintf("%d more lines have errors", f.more), Refuses: f.refuses})
 	}
 	for i := range all {
 		all[i].File = path

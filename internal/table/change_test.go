@@ -52,21 +52,21 @@ func TestChanges(t *testing.T) {
 	}
 	expect("renamed", "renamed", "")
 	write(t, dir, "table", "")
-	expect("empty", "renamed", "table: the file has no entry any more, and had 1")
+	expect("empty", "renamed", "table: the file is now empty, but the loaded version has 1")
 	write(t, dir, "table", "# nothing but this\n")
-	expect("comments alone", "renamed", "no entry any more")
+	expect("comments alone", "renamed", "now empty")
 	write(t, dir, "table", "bob x\nann hal")
-	expect("half written", "renamed", "half written")
+	expect("half written", "renamed", "only partly written")
 	write(t, dir, "table", "\"ann x\n\"bob\n")
-	expect("broken", "renamed", "table:2: a closing quote is missing")
+	expect("broken", "renamed", "table:2: the closing quote is missing")
 	write(t, dir, "table", "<!DOCTYPE html>\n<p>ann page</p>\nann page\n")
-	expect("a page", "renamed", "table:1: this is what a web server says")
+	expect("a page", "renamed", "table:1: the file contains a web page")
 	write(t, dir, "table", "404: Not Found\n")
-	expect("a server's error", "renamed", "table:1: this is what a web server says")
+	expect("a server's error", "renamed", "table:1: the file contains a web page")
 	write(t, dir, "table", "ann odd\n\"bob\n")
 	expect("one odd line", "odd", "")
 	write(t, dir, "table", "ann nearly\n"+strings.Repeat("<p>\n", 20))
-	expect("nearly nothing", "odd", "table: nearly nothing of the file can be read: 1 lines, and 20 cannot")
+	expect("nearly nothing", "odd", "table: most of the file is invalid: 1 valid entries and 20 invalid lines")
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestDomains(t *testing.T) {
 	}
 	ask(map[string]string{"ann@far.example": "d", "ann@corp.example": "new", "bob@corp.example": "-"})
 	write(t, dir, "people/corp.example", "")
-	if err := look(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file has no entry any more") {
+	if err := look(d); err == nil || !strings.Contains(err.Error(), "people/corp.example: the file is now empty") {
 		t.Error(err)
 	}
 	if err := os.Remove(filepath.Join(dir, "people/far.example")); err != nil {
@@ -191,7 +191,7 @@ func TestDomains(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "people")); err != nil {
 		t.Fatal(err)
 	}
-	if err := look(d); err == nil || !strings.Contains(err.Error(), "all files are gone") {
+	if err := look(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
 		t.Error(err)
 	}
 	ask(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
@@ -212,7 +212,7 @@ func TestBrokenFileOfADomain(t *testing.T) {
 	if got := says(t, d, "bob@b.example", false); !strings.HasPrefix(got, "error: ") {
 		t.Errorf("in a broken file: %s", got)
 	}
-	if got := d.Skipped().Error(); !strings.Contains(got, "a.example:2: a closing quote") || !strings.Contains(got, "b.example:1: a closing quote") {
+	if got := d.Skipped().Error(); !strings.Contains(got, "a.example:2: the closing quote") || !strings.Contains(got, "b.example:1: the closing quote") {
 		t.Error(got)
 	}
 	write(t, dir, "b.example", "bob y\n")

@@ -60,7 +60,7 @@ func OpenDomains(path string, o Options) (*Domains, error) {
 	o.Locals = true
 	d := &Domains{path: path, o: o, known: map[string]*used{}, broken: map[string]broken{}}
 	if _, err := os.Stat(filepath.Dir(path[:strings.Index(path, Domain)] + "x")); err != nil {
-		return nil, Faults{{File: path, What: "cannot read the files: their directory is missing"}}
+		return nil, Faults{{File: path, What: "cannot read the per-domain files: their directory does not exist"}}
 	}
 	for _, path := range d.files() {
 		_, _ = d.open(path)
@@ -209,7 +209,7 @@ func (d *Domains) keepLocked(path string, f *File) {
 }
 
 func errLost(path string) error {
-	return Fault{File: path, What: "all files are gone: those that were read stay"}
+	return Fault{File: path, What: "all per-domain files have disappeared; the entries already loaded remain in use"}
 }
 
 // Look implements Table. A file that is gone is forgotten, for the domain has no entries

@@ -109,18 +109,18 @@ func parseEntries(text []byte, o Options, wrong, dead *faults) content {
 			continue
 		}
 		if first, twice := e.insert(key, begin, other[:0]); twice && !o.Single {
-			dead.add(lineOf(begin), "%s has an entry in line %d, which counts", shown(raw), lineAt(text, first))
+			dead.add(lineOf(begin), "duplicate key %s is ignored: the entry on line %d takes precedence", shown(raw), lineAt(text, first))
 		}
 	}
 }
 
 var (
-	errKey       = errors.New("a key is missing before the colon")
-	errContinues = errors.New("a line that begins with white space continues an entry, and there is none")
-	errForeign   = errors.New("the key is not UTF-8: save the file as UTF-8")
-	errExcludes  = errors.New("a list of names excludes nobody: write !(… in lists.…) where it is asked")
-	errComma     = errors.New("a text stands behind white space, and not behind a comma")
-	errMarkup    = errors.New("this is HTML, and no key")
+	errKey       = errors.New("the key is missing before the colon")
+	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
+	errForeign   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
+	errExcludes  = errors.New("lists do not support ! exclusions: write !(… in lists.NAME) in the condition instead")
+	errComma     = errors.New("separate the key from its value with whitespace, not a comma")
+	errMarkup    = errors.New("the line contains HTML, not a table entry")
 )
 
 // markup begins a line of HTML: no key has a < before a name without an @ behind it.
@@ -146,9 +146,9 @@ func unfit(key []byte, form Form) error {
 func misplaced(key []byte) string {
 	switch i := bytes.IndexByte(key, '/'); {
 	case i == 0 && bytes.IndexByte(key[1:], '/') > 0:
-		return "this is a pattern, which counts in a table with form: patterns"
+		return "the key looks like a regular expression, which works only in a table with form: patterns"
 	case i > 0 && len(key) > i+1 && len(bytes.Trim(key[i+1:], "0123456789")) == 0 && isAddress(key[:i]):
-		return "this is a network, which counts in a table with form: nets"
+		return "the key looks like a CIDR network, which works only in a table with form: nets"
 	}
 	return ""
 }

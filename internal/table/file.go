@@ -131,11 +131,11 @@ func (f *File) exchange(now *version) error {
 	case err != nil:
 		return err
 	case v.size() == 0 && now.size() > 0:
-		return Fault{File: f.path, What: fmt.Sprintf("the file has no entry any more, and had %d", now.size())}
+		return Fault{File: f.path, What: fmt.Sprintf("the file is now empty, but the loaded version has %d entries", now.size())}
 	case v.unread > v.size() && v.size()*10 < max(v.unread, now.size()):
-		return append(Faults{{File: f.path, What: fmt.Sprintf("nearly nothing of the file can be read: %d lines, and %d cannot; it had %d entries", v.size(), v.unread, now.size())}}, v.skipped...)
+		return append(Faults{{File: f.path, What: fmt.Sprintf("most of the file is invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", v.size(), v.unread, now.size())}}, v.skipped...)
 	case now.ended && !v.ended:
-		return Fault{File: f.path, What: "the last line has no end, as if the file were half written"}
+		return Fault{File: f.path, What: "the last line has no newline, so the file may be only partly written"}
 	}
 	f.now.Store(v)
 	f.refused = stamp{}
@@ -143,7 +143,7 @@ func (f *File) exchange(now *version) error {
 }
 
 // errChanging: the file was changed while it was read.
-var errChanging = errors.New("the file is being written: try again")
+var errChanging = errors.New("the file changed while it was being read: try again")
 
 // read reads the file.
 func (f *File) read() (*version, error) {
@@ -180,7 +180,7 @@ func (f *File) read() (*version, error) {
 // noTable tells why a whole file cannot be a table, whatever single lines look like.
 func noTable(text []byte) (no Faults) {
 	if textfile.Page(text) {
-		return Faults{{Line: 1, What: "this is what a web server says in the place of the file: see what fetches it"}}
+		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
 		for _, x := range textfile.Foreign(text, "") {
@@ -196,7 +196,7 @@ func (f *File) stat() (stamp, error) {
 	case err != nil:
 		return stamp{}, f.cannot(err)
 	case !info.Mode().IsRegular():
-		return stamp{}, Fault{File: f.path, What: "this is not a file"}
+		return stamp{}, Fault{File: f.path, What: "not a regular file"}
 	case info.Size() > largest:
 		return stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", largest)}
 	}

@@ -69,7 +69,7 @@ func absent(err error) bool {
 		errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.EINVAL)
 }
 
-var errNoFile = errors.New("not a file")
+var errNoFile = errors.New("not a regular file")
 
 // first is the first line of a file, or the name of a directory.
 func (f *Folder) first(name string) (string, error) {

@@ -23,7 +23,7 @@ func (l *Later) Lookup(q Question) (Answer, bool, error) {
 	if f := l.file.Load(); f != nil {
 		return f.Lookup(q)
 	}
-	return Answer{}, false, Fault{File: l.path, What: "the file is not there yet"}
+	return Answer{}, false, Fault{File: l.path, What: "the file does not exist yet"}
 }
 
 // Look implements Table.

@@ -68,7 +68,7 @@ func blank(l []byte) bool {
 	return len(l) == 0 || l[0] == '#'
 }
 
-var errQuote = errors.New("a closing quote is missing")
+var errQuote = errors.New("the closing quote is missing")
 
 // cut tells the key of an entry from its text. tag is one that keys begin with here.
 func cut(entry []byte, tag string) (key, text []byte, err error) {

@@ -79,7 +79,7 @@ func (n *nets) hidden(dead *faults) {
 	}
 	n.each(func(at int, p netip.Prefix) {
 		if first, ok := n.find(p.Addr(), p.Bits()); ok && first < at {
-			dead.add(lineAt(n.text, at), "%s is within %s in line %d, which counts: put it above that", n.word(at), n.word(first), lineAt(n.text, first))
+			dead.add(lineAt(n.text, at), "%s never matches because it is contained in %s on line %d: move it above that line", n.word(at), n.word(first), lineAt(n.text, first))
 		}
 	})
 }
@@ -159,9 +159,9 @@ func network(text string) (netip.Prefix, error) {
 		}
 		switch {
 		case p.Addr().Is4In6() && p.Bits() <= 32: // a tool has made the address longer, and not the length
-			return p, fmt.Errorf("%s has an IPv4 address and the length of an IPv4 network: write %s/%d", text, p.Addr().Unmap(), p.Bits())
+			return p, fmt.Errorf("%s is an IPv4-mapped IPv6 address with an IPv4 prefix length: write %s/%d", text, p.Addr().Unmap(), p.Bits())
 		case p != p.Masked():
-			return p, fmt.Errorf("%s has bits beyond its length: write %s, or %s/%d", text, p.Masked(), p.Addr(), p.Addr().BitLen())
+			return p, fmt.Errorf("%s has host bits set: use %s for the network or %s/%d for the single address", text, p.Masked(), p.Addr(), p.Addr().BitLen())
 		}
 		return p, nil
 	}
@@ -178,7 +178,7 @@ func network(text string) (netip.Prefix, error) {
 			return netip.PrefixFrom(a, 8*parts), nil
 		}
 	}
-	return netip.Prefix{}, fmt.Errorf("%s is no network: 192.0.2.0/24, 2001:db8::/32 or an address is expected", strconv.Quote(text))
+	return netip.Prefix{}, fmt.Errorf("%s is not a valid network: expected an IP address or a network such as 192.0.2.0/24 or 2001:db8::/32", strconv.Quote(text))
 }
 
 // within fits addresses of a network.

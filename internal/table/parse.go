@@ -57,7 +57,7 @@ func Pairs(text string, o Options) (Table, error) {
 		n++
 		cut := strings.IndexAny(word, "=:")
 		if cut <= 0 { // it may be a secret, and is not shown
-			wrong.add(0, "word %d is no pair: key=text is expected", n)
+			wrong.add(0, "item %d is not a key=value pair", n)
 			continue
 		}
 		b.WriteString(quoted(word[:cut]) + " " + word[cut+1:] + "\n")

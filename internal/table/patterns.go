@@ -44,7 +44,7 @@ func compile(source, flags string) (matcher, error) {
 			begin = !begin
 		case 'E', 'X': // as it is here anyway
 		default:
-			return nil, fmt.Errorf("the flag %c is not known here: i, m, s, U, A and E are", f)
+			return nil, fmt.Errorf("unsupported pattern flag %c: the supported flags are i, m, s, U, A and E", f)
 		}
 	}
 	set := ""
@@ -67,9 +67,9 @@ func compile(source, flags string) (matcher, error) {
 	if !errors.As(err, &wrong) {
 		return pattern{re}, err
 	}
-	what := fmt.Sprintf("the pattern cannot be read: %s: %s", wrong.Code, wrong.Expr)
+	what := fmt.Sprintf("invalid regular expression: %s: %s", wrong.Code, wrong.Expr)
 	if strings.HasPrefix(wrong.Expr, "(?") || wrong.Code == syntax.ErrInvalidEscape {
-		what += "; what looks ahead or behind, or refers back, cannot be had: write a line of its own above this one, or if /…/ and endif around it"
+		what += "; lookahead, lookbehind and backreferences are not supported: add a separate rule above this one, or enclose it in if /…/ and endif"
 	}
 	return nil, errors.New(what)
 }

@@ -98,8 +98,8 @@ func parseRules(text []byte, single bool, wrong *faults, compile func(pattern, f
 }
 
 var (
-	errEndif = errors.New("endif without an if")
-	errIf    = errors.New("the if has no endif, and holds for all that follows")
+	errEndif = errors.New("endif has no matching if")
+	errIf    = errors.New("if has no matching endif, so it applies to the rest of the file")
 )
 
 // nothing fits no key.
@@ -130,7 +130,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 	}
 	switch {
 	case r.end > 0 && text != "":
-		return r, errors.New("behind the pattern of an if stands nothing: the lines up to endif begin without white space")
+		return r, errors.New("unexpected text after the pattern of an if: do not indent the lines between if and endif")
 	case r.end > 0:
 		return r, nil
 	}
@@ -146,7 +146,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 // delimiters.
 func cutPattern(l string) (pattern, flags, text string, err error) {
 	if l == "" {
-		return "", "", "", errors.New("a pattern is missing")
+		return "", "", "", errors.New("the pattern is missing")
 	}
 	c := l[0]
 	if c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == ':' || c == '[' {
@@ -167,7 +167,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 		}
 	}
 	if c != '/' && c != '!' {
-		return "", "", "", errors.New("a pattern stands between slashes: /pattern/ text")
+		return "", "", "", errors.New("enclose the pattern in slashes: /pattern/ value")
 	}
 	return "", "", "", fmt.Errorf("the pattern has no closing %c", c)
 }
@@ -194,11 +194,11 @@ func pieces(text string, groups int, not bool) (all []piece, err error) {
 		group, err := strconv.Atoi(name)
 		switch {
 		case err != nil || group < 1:
-			return nil, errors.New("behind a $ in the text stands the number of a group, $1 or ${1}; write $$ for the sign itself")
+			return nil, errors.New("$ in the result must be followed by a group number, as in $1 or ${1}; write $$ for a literal dollar sign")
 		case not:
-			return nil, errors.New("what does not fit a pattern has no groups: $" + name + " has no meaning here")
+			return nil, errors.New("a negated pattern captures no groups, so $" + name + " cannot be used")
 		case group > groups:
-			return nil, fmt.Errorf("$%s has no meaning here: the pattern has %d groups", name, groups)
+			return nil, fmt.Errorf("$%s refers to a group that does not exist: the pattern has %d groups", name, groups)
 		}
 		all = append(all, piece{text: plain}, piece{group: group})
 		plain = ""

@@ -123,7 +123,7 @@ func TestForms(t *testing.T) {
 	if a.Line != 18 || a.Key != "alone" || a.File != table.path {
 		t.Errorf("%+v", a)
 	}
-	if dead := table.Dead().Error(); !strings.Contains(dead, "table:20: twice has an entry in line 19, which counts") {
+	if dead := table.Dead().Error(); !strings.Contains(dead, "table:20: duplicate key twice is ignored: the entry on line 19 takes precedence") {
 		t.Error(dead)
 	}
 }
@@ -138,7 +138,7 @@ func TestNets(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	if dead := table.Dead().Error(); !strings.HasSuffix(dead, "table:8: 10.1.2.0/24 is within 10.1 in line 4, which counts: put it above that") {
+	if dead := table.Dead().Error(); !strings.HasSuffix(dead, "table:8: 10.1.2.0/24 never matches because it is contained in 10.1 on line 4: move it above that line") {
 		t.Error(dead)
 	}
 	table = open(t, "if 10.0.0.0/8\n!10.1.0.0/16 other\n10.1.2.0/24 inner\nendif\n", Options{Form: Nets})
@@ -183,25 +183,25 @@ func TestMistakes(t *testing.T) {
 		text, want string
 		o          Options
 	}{
-		"white space first":     {"  ann x\n", "table:1: a line that begins with white space continues an entry", Options{}},
-		"an open quote":         {"a b\n\"ann x\n", "table:2: a closing quote is missing", Options{}},
-		"no key":                {"a b\n: x\n", "table:2: a key is missing", Options{}},
-		"a database":            {"a b\n\x00\x00c d\n", "table:2: the line has zero bytes", Options{}},
-		"an old code page":      {"m\xfcller x\n", "table:1: the key is not UTF-8: save", Options{}},
-		"an interval":           {"10.0.0.1-10.0.0.9 x\n", "table:1: \"10.0.0.1-10.0.0.9\" is no network", Options{Form: Nets}},
+		"white space first":     {"  ann x\n", "table:1: the line starts with whitespace", Options{}},
+		"an open quote":         {"a b\n\"ann x\n", "table:2: the closing quote is missing", Options{}},
+		"no key":                {"a b\n: x\n", "table:2: the key is missing", Options{}},
+		"a database":            {"a b\n\x00\x00c d\n", "table:2: the line contains NUL bytes", Options{}},
+		"an old code page":      {"m\xfcller x\n", "table:1: the key is not valid UTF-8: save", Options{}},
+		"an interval":           {"10.0.0.1-10.0.0.9 x\n", `table:1: "10.0.0.1-10.0.0.9" is not a valid network`, Options{Form: Nets}},
 		"a mapped network":      {"::ffff:10.0.0.0/8 x\n", "write 10.0.0.0/8", Options{Form: Nets}},
-		"bits beyond":           {"10.0.0.1/8 x\n", "table:1: 10.0.0.1/8 has bits beyond its length: write 10.0.0.0/8", Options{Form: Nets}},
-		"no network":            {"corp.example x\n", `table:1: "corp.example" is no network`, Options{Form: Nets}},
+		"bits beyond":           {"10.0.0.1/8 x\n", "table:1: 10.0.0.1/8 has host bits set: use 10.0.0.0/8", Options{Form: Nets}},
+		"no network":            {"corp.example x\n", `table:1: "corp.example" is not a valid network`, Options{Form: Nets}},
 		"an open pattern":       {"/^ann REJECT\n", "table:1: the pattern has no closing /", Options{Form: Patterns}},
-		"looks ahead":           {"/^(?!ann)/ REJECT\n", "table:1: the pattern cannot be read: invalid or unsupported Perl syntax: (?!; what looks ahead", Options{Form: Patterns}},
-		"refers back":           {`/^(a)\1/ REJECT` + "\n", `what looks ahead or behind, or refers back, cannot be had`, Options{Form: Patterns}},
-		"a group too many":      {"/^(a)/ $2\n", "table:1: $2 has no meaning here: the pattern has 1 groups", Options{Form: Patterns}},
-		"a name for a group":    {"/^(a)/ $name\n", "write $$ for the sign itself", Options{Form: Patterns}},
-		"groups of what is not": {"!/^(a)/ $1\n", "what does not fit a pattern has no groups", Options{Form: Patterns}},
-		"an unknown flag":       {"/a/q x\n", "the flag q is not known here", Options{Form: Patterns}},
-		"no endif":              {"a\nif /a/\n/b/ x\n", "table:2: the if has no endif", Options{Form: Patterns}},
-		"no if":                 {"/b/ x\nendif\n", "table:2: endif without an if", Options{Form: Patterns}},
-		"indented":              {"if /a/\n  /b/ x\nendif\n", "the lines up to endif begin without white space", Options{Form: Patterns}},
+		"looks ahead":           {"/^(?!ann)/ REJECT\n", "table:1: invalid regular expression: invalid or unsupported Perl syntax: (?!; lookahead", Options{Form: Patterns}},
+		"refers back":           {`/^(a)\1/ REJECT` + "\n", `lookahead, lookbehind and backreferences are not supported`, Options{Form: Patterns}},
+		"a group too many":      {"/^(a)/ $2\n", "table:1: $2 refers to a group that does not exist: the pattern has 1 groups", Options{Form: Patterns}},
+		"a name for a group":    {"/^(a)/ $name\n", "write $$ for a literal dollar sign", Options{Form: Patterns}},
+		"groups of what is not": {"!/^(a)/ $1\n", "a negated pattern captures no groups", Options{Form: Patterns}},
+		"an unknown flag":       {"/a/q x\n", "unsupported pattern flag q", Options{Form: Patterns}},
+		"no endif":              {"a\nif /a/\n/b/ x\n", "table:2: if has no matching endif", Options{Form: Patterns}},
+		"no if":                 {"/b/ x\nendif\n", "table:2: endif has no matching if", Options{Form: Patterns}},
+		"indented":              {"if /a/\n  /b/ x\nendif\n", "do not indent the lines between if and endif", Options{Form: Patterns}},
 	} {
 		f, err := Open(write(t, t.TempDir(), "table", x.text), x.o)
 		if err == nil {
@@ -305,7 +305,7 @@ endif
 
 func TestPairs(t *testing.T) {
 	_, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y :=z", Options{})
-	if err == nil || strings.Contains(err.Error(), "password") || !strings.Contains(err.Error(), "word 4 is no pair") {
+	if err == nil || strings.Contains(err.Error(), "password") || !strings.Contains(err.Error(), "item 4 is not a key=value pair") {
 		t.Error(err)
 	}
 	table, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y", Options{})

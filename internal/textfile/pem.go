@@ -47,9 +47,9 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 		return pair, fmt.Errorf("%s: %w", keyFile, why)
 	}
 	if n := place(cert, key); n > 1 {
-		return pair, fmt.Errorf("%s: the certificate of the key %s is number %d in it: it must be the first, and behind it those that signed it", certFile, keyFile, n)
+		return pair, fmt.Errorf("%s: the certificate for the key %s is at position %d in the file: put it first, followed by the intermediate certificates", certFile, keyFile, n)
 	}
-	return pair, fmt.Errorf("%s and %s are no pair: %w", certFile, keyFile, err)
+	return pair, fmt.Errorf("cannot use the certificate %s with the key %s: %w", certFile, keyFile, err)
 }
 
 // Roots reads certificates that others are verified with.
@@ -63,7 +63,7 @@ func Roots(path string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s: no certificate in it can be read", path)
+		return nil, fmt.Errorf("%s: the file contains no valid certificate", path)
 	}
 	return pool, nil
 }
@@ -97,36 +97,36 @@ func place(cert, key []byte) int {
 
 // noCertificate tells why a text has no certificate; nil if it has one.
 func noCertificate(text []byte) error {
-	why := "it has no certificate in PEM"
+	why := "the file contains no PEM certificate"
 	for _, b := range blocks(text) {
 		switch {
 		case b.Type == "CERTIFICATE":
 			return nil
 		case strings.HasSuffix(b.Type, "PRIVATE KEY"):
-			why = "it has a key and no certificate: are cert and key the wrong way round?"
+			why = "the file contains a private key but no certificate: check whether cert and key are swapped"
 		case strings.HasSuffix(b.Type, "CERTIFICATE REQUEST"):
-			why = "it has a request for a certificate: the certificate is what the authority sent back"
+			why = "the file contains a certificate signing request: use the certificate that the CA issued for it"
 		case b.Type == "PKCS7":
-			why = "it is PKCS #7: openssl pkcs7 -print_certs -in FILE -out FILE.pem takes the certificates out"
+			why = "the file is in PKCS #7 format: extract the certificates with openssl pkcs7 -print_certs -in FILE -out FILE.pem"
 		}
 	}
 	if _, err := x509.ParseCertificate(text); err == nil {
-		why = "it is DER: openssl x509 -inform der -in FILE -out FILE.pem makes PEM of it"
+		why = "the file is in DER format: convert it with openssl x509 -inform der -in FILE -out FILE.pem"
 	}
 	return missing(text, why)
 }
 
 // noKey tells why a text has no private key that can be used; nil if it has one.
 func noKey(text []byte) error {
-	why := "it has no private key in PEM"
+	why := "the file contains no PEM private key"
 	for _, b := range blocks(text) {
 		switch {
 		case b.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(b.Headers["Proc-Type"], "ENCRYPTED"):
-			return errors.New("the key has a passphrase, which nobody types here: openssl pkey -in FILE -out FILE.key takes it away")
+			return errors.New("the private key is encrypted, which is not supported: remove the passphrase with openssl pkey -in FILE -out FILE.key")
 		case strings.HasSuffix(b.Type, "PRIVATE KEY"):
 			return nil
 		case b.Type == "CERTIFICATE":
-			why = "it has a certificate and no key: are cert and key the wrong way round?"
+			why = "the file contains a certificate but no private key: check whether cert and key are swapped"
 		}
 	}
 	return missing(text, why)
@@ -137,9 +137,9 @@ func missing(text []byte, why string) error {
 	switch {
 	case strings.Contains(why, ":"):
 	case bytes.Contains(text, []byte("-----BEGIN ")):
-		why += ": a BEGIN line has no END line, or what is between them is damaged"
+		why += ": a BEGIN line has no matching END line, or the data between them is corrupt"
 	case len(text) > 0 && text[0] == 0x30 && len(Foreign(text, "")) > 0: // ASN.1
-		why += ": a .p12 or .pfx is taken apart by openssl pkcs12 -nodes -in FILE -out FILE.pem, a key in DER by openssl pkey -inform der"
+		why += ": convert a .p12 or .pfx file with openssl pkcs12 -nodes -in FILE -out FILE.pem, or a DER key with openssl pkey -inform der"
 	}
 	return errors.New(why)
 }

@@ -55,14 +55,14 @@ func TestKeyPair(t *testing.T) {
 		"joined without an end": {strings.TrimSpace(mine.cert) + other.cert, mine.key, 2, ""},
 		"Windows' line ends":    {strings.ReplaceAll(mine.cert, "\n", "\r\n"), mine.key, 1, ""},
 		"notes in a code page":  {"Aussteller: B\xfcro\n" + mine.cert, mine.key, 1, ""},
-		"the wrong order":       {other.cert + mine.cert, mine.key, 0, cert + ": the certificate of the key " + key + " is number 2 in it: it must be the first"},
-		"another key":           {mine.cert, other.key, 0, cert + " and " + key + " are no pair"},
-		"the wrong way round":   {mine.key, mine.cert, 0, cert + ": it has a key and no certificate: are cert and key the wrong way round?"},
-		"twice the certificate": {mine.cert, mine.cert, 0, key + ": it has a certificate and no key"},
-		"a passphrase":          {mine.cert, locked, 0, key + ": the key has a passphrase"},
-		"DER":                   {mine.der, mine.key, 0, cert + ": it is DER: openssl x509 -inform der"},
-		"an empty file":         {"", mine.key, 0, cert + ": it has no certificate in PEM"},
-		"cut off":               {mine.cert[:200], mine.key, 0, "a BEGIN line has no END line"},
+		"the wrong order":       {other.cert + mine.cert, mine.key, 0, cert + ": the certificate for the key " + key + " is at position 2 in the file: put it first"},
+		"another key":           {mine.cert, other.key, 0, "cannot use the certificate " + cert + " with the key " + key},
+		"the wrong way round":   {mine.key, mine.cert, 0, cert + ": the file contains a private key but no certificate: check whether cert and key are swapped"},
+		"twice the certificate": {mine.cert, mine.cert, 0, key + ": the file contains a certificate but no private key"},
+		"a passphrase":          {mine.cert, locked, 0, key + ": the private key is encrypted"},
+		"DER":                   {mine.der, mine.key, 0, cert + ": the file is in DER format: convert it with openssl x509 -inform der"},
+		"an empty file":         {"", mine.key, 0, cert + ": the file contains no PEM certificate"},
+		"cut off":               {mine.cert[:200], mine.key, 0, "a BEGIN line has no matching END line"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for path, text := range map[string]string{cert: x.cert, key: x.key} {
@@ -87,7 +87,7 @@ func TestRoots(t *testing.T) {
 	one, two := newPair(t, "one"), newPair(t, "two")
 	for text, fault := range map[string]string{
 		"\uFEFF" + strings.TrimSpace(one.cert) + "\uFEFF" + two.cert: "",
-		one.key: "it has a key and no certificate",
+		one.key: "the file contains a private key but no certificate",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

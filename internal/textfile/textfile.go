@@ -147,8 +147,8 @@ func (f Fault) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
 
 // What is said of foreign bytes. It quotes none of them, for they may be secret.
 const (
-	notUTF8 = "the line is not UTF-8: save the file as UTF-8"
-	zeros   = "the line has zero bytes, as in UTF-16 without a byte-order mark: save the file as UTF-8"
+	notUTF8 = "the line is not valid UTF-8: save the file as UTF-8"
+	zeros   = "the line contains NUL bytes, which suggests UTF-16 without a byte-order mark: save the file as UTF-8"
 )
 
 // mostFaults is how many lines are told one by one.
@@ -178,7 +178,7 @@ func Foreign(text []byte, comment string) []Fault {
 		}
 	}
 	if more > 0 {
-		faults = append(faults, Fault{number, fmt.Sprintf("%d more lines up to here are no better", more)})
+		faults = append(faults, Fault{number, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
 	}
 	return faults
 }

@@ -32,7 +32,7 @@ func Guarded(l smtp.Logins, t *rates.Table, g *guesses.Table, name func(context.
 }
 
 // errBarred: too many logins have failed, so that no more are tried.
-var errBarred = errors.New("too many logins have failed")
+var errBarred = errors.New("too many failed login attempts")
 
 // Check implements smtp.Logins.
 func (g *Guard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
@@ -42,7 +42,7 @@ func (g *Guard) Check(ctx context.Context, logins []string, name, password strin
 		err = errBarred
 	}
 	if err != nil {
-		g.log.WarnContext(ctx, "login not tried", "client", client.String(), "login", name, "error", err)
+		g.log.WarnContext(ctx, "login attempt blocked", "client", client.String(), "login", name, "error", err)
 		return "", err
 	}
 	who, err := g.Logins.Check(ctx, logins, name, password)
@@ -93,7 +93,7 @@ func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right
 		return
 	}
 	if err := g.rates.Note(ctx, rates.FailedLogins, 1, g.facts(ctx, client, name)); err != nil {
-		g.log.ErrorContext(ctx, "a failed login is not counted", "client", client.String(), "login", name, "error", err)
+		g.log.ErrorContext(ctx, "failed to count a failed login for rate limiting", "client", client.String(), "login", name, "error", err)
 	}
 }
 

@@ -23,7 +23,7 @@ const saved = time.Minute
 // What cannot be read or written is forgotten, and the log says so.
 func (s Shared) Run(ctx context.Context) error {
 	if err := s.read(); err != nil {
-		s.log.Warn("what was counted before the start is forgotten", "error", err)
+		s.log.Warn("failed to load saved rate limit counters; starting from zero", "error", err)
 	}
 	done := make(chan struct{})
 	go func() {
@@ -65,6 +65,6 @@ func (s Shared) write() {
 		err = durable.Replace(filepath.Join(s.dir, kept), b.Bytes())
 	}
 	if err != nil {
-		s.log.Warn("what was counted is not written down, and forgotten with a restart", "error", err)
+		s.log.Warn("failed to save rate limit counters; they will be lost on restart", "error", err)
 	}
 }

@@ -18,7 +18,7 @@ func Outcomes(f *config.File, by Shared) (func(ctx context.Context, facts *polic
 	}
 	return func(ctx context.Context, facts *policy.Facts, failed bool) {
 		if err := t.Outcome(ctx, failed, facts); err != nil {
-			by.log.WarnContext(ctx, "an outcome is not counted", "login", facts.Login, "sender", facts.Sender.String(), "error", err)
+			by.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", facts.Login, "sender", facts.Sender.String(), "error", err)
 		}
 	}, nil
 }

@@ -367,15 +367,15 @@ func TestRatesWrittenWrongly(t *testing.T) {
 	dir := t.TempDir()
 	load(t, dir, "")
 	for text, want := range map[string]string{
-		`{name: a}`:                                                 "the rate has no limit",
-		`{name: a, messages: 100}`:                                  "a limit is written as 100/1h",
-		`{name: a, messages: 100/90d}`:                              "for a time of 1s to 31d",
-		`{name: a, messages: many/1h}`:                              "a number is expected",
+		`{name: a}`:                                                 "the rate limit does not limit anything",
+		`{name: a, messages: 100}`:                                  "use the form COUNT/PERIOD",
+		`{name: a, messages: 100/90d}`:                              "the period must be between 1s and 31d",
+		`{name: a, messages: many/1h}`:                              "expected a number",
 		`{name: a, per: client.lgoin, messages: 1/1h}`:              "client.lgoin",
-		`{name: a, per: client.login, connections: 1/1h}`:           "nobody has logged in yet",
+		`{name: a, per: client.login, connections: 1/1h}`:           "clients connect before they authenticate",
 		`{name: a, per: rcpt.domain, messages: 1/1h}`:               "rcpt",
-		`{name: a, connections: 1/1h, do: hold}`:                    `"hold" is not possible`,
-		`{name: a, messages: 1/1h, do: hold, reply: "450 4.7.1 x"}`: "a reply is for rates",
+		`{name: a, connections: 1/1h, do: hold}`:                    `"hold" is not a valid value`,
+		`{name: a, messages: 1/1h, do: hold, reply: "450 4.7.1 x"}`: "reply applies only to rate limits",
 	} {
 		path := filepath.Join(dir, "quorumta.yaml")
 		good, err := os.ReadFile(path)

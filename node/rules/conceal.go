@@ -48,7 +48,7 @@ func shownKeys() map[string]string {
 func Conceal(text []byte) ([]byte, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return nil, fmt.Errorf("read the configuration: %w", err)
+		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	if len(doc.Content) == 0 {
 		return nil, nil // there are comments alone

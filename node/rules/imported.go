@@ -9,7 +9,7 @@ import (
 )
 
 // notTaken finds what an import writes in the place of a router that it cannot say.
-var notTaken = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (is not taken over|are there) yet`)
+var notTaken = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
 // Imported names what an import has left to the operator: rules and routers that have mail wait, and
 // tables that are not there yet: file:line:column: what.
@@ -19,18 +19,18 @@ func Imported(f *config.File) (out []string) {
 	}
 	for i := range f.Policy.RCPT {
 		if r := &f.Policy.RCPT[i]; r.Do == "defer" && r.Reply.Text == "Try again later" {
-			warn(fmt.Sprintf("policy.rcpt[%d]", i), "the rule %s stands for a refusal that the import could not say: mail that it is about waits until it is written or taken out", r.Name)
+			warn(fmt.Sprintf("policy.rcpt[%d]", i), "rule %s is a placeholder for a restriction that the import could not convert; matching mail is deferred until you rewrite or remove the rule", r.Name)
 		}
 	}
 	for i := range f.Routers {
 		if r := &f.Routers[i]; r.Redirect != nil && notTaken.MatchString(r.Redirect.Data) {
-			warn(fmt.Sprintf("routers[%d]", i), "the router %s stands for one that the import could not say: its mail waits until it is written", r.Name)
+			warn(fmt.Sprintf("routers[%d]", i), "router %s is a placeholder for a router that the import could not convert; matching mail is deferred until you rewrite it", r.Name)
 		}
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; l.Optional {
 			if _, err := os.Stat(l.File); err != nil {
-				warn(fmt.Sprintf("lookups[%d]", i), "%s is not there: mail that needs the lookup %s waits until it is", l.File, l.Name)
+				warn(fmt.Sprintf("lookups[%d]", i), "%s does not exist; mail that needs lookup %s is deferred until the file is created", l.File, l.Name)
 			}
 		}
 	}

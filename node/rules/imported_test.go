@@ -24,6 +24,7 @@ policy:
     - {name: own, if: rcpt.domain == "a.example", do: defer, reply: 451 4.7.1 Not today}
 routers:
   - {name: users, if: rcpt.domain == "a.example", redirect: {data: '":defer: 451 4.3.5 users is not taken over yet"'}}
+  - {name: new, if: rcpt.domain == "b.example", redirect: {data: '":defer: 451 4.3.5 new has not been migrated yet"'}}
   - {name: internet, hosts: [10.0.0.1]}
 `
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
@@ -39,7 +40,7 @@ routers:
 		t.Fatal(err)
 	}
 	got := Imported(f)
-	if len(got) != 3 || !strings.Contains(got[0], "the rule odd") || !strings.Contains(got[1], "the router users") || !strings.Contains(got[2], "the lookup people") {
+	if len(got) != 4 || !strings.Contains(got[0], "rule odd") || !strings.Contains(got[1], "router users") || !strings.Contains(got[2], "router new") || !strings.Contains(got[3], "lookup people") {
 		t.Errorf("%q", got)
 	}
 }

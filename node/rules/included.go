@@ -32,7 +32,7 @@ func Included(f *config.File) []string {
 			case err != nil || seen[path]:
 				continue
 			case len(bytes.TrimSpace(text)) == 0:
-				out = append(out, path+" has no entry: nobody has an alias")
+				out = append(out, path+" is empty, so it defines no aliases")
 			}
 			seen[path] = true
 			table, _ := aliases.ParseTable(string(text))

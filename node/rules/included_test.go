@@ -24,7 +24,7 @@ func TestIncludedFilesAreReadOver(t *testing.T) {
 	f := load(t, dir, "")
 	f.Routers[0].Redirect = &config.Redirect{Files: []string{dir + "/aliases", dir + "/empty"}}
 	told := strings.Join(Included(f), "\n")
-	for _, want := range []string{dir + "/staff:2: the line is not UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty has no entry"} {
+	for _, want := range []string{dir + "/staff:2: the line is not valid UTF-8", dir + "/aliases:3: ", "/gone", dir + "/empty is empty"} {
 		if !strings.Contains(told, want) {
 			t.Errorf("%s is not told:\n%s", want, told)
 		}

@@ -221,7 +221,7 @@ func checker(f *config.File, path string, line []string) (login.BackEnd, error) 
 		return nil, f.Fault("user", err.Error())
 	}
 	if who.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root: write user: NAME for the whole node")
+		return nil, f.Fault(path, "the command would run as root; set the top-level key user to an unprivileged account")
 	}
 	return login.NewCommand(line, func(cmd *exec.Cmd) error { return who.Start(cmd, false) }), nil
 }

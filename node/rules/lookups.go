@@ -53,11 +53,11 @@ func (x *directory) close() {
 // NewDirectories makes a set without tables.
 func NewDirectories(meter metric.Meter) (*Directories, error) {
 	questions, err := meter.Int64Counter("quorumta_lookup_questions",
-		metric.WithDescription("Questions to databases and directories: kept, found, none, error, resting; by lookup, result"))
+		metric.WithDescription("SQL and LDAP lookups. The result is kept (cache hit), found, none (not found), error or resting (backing off after failures); by lookup, result"))
 	stale, more := meter.Int64Gauge("quorumta_table_stale",
-		metric.WithDescription("1 for a table whose file has changed and cannot be taken: the old one stays; by table"))
+		metric.WithDescription("1 if a table's file has changed but could not be loaded, so the previous version is still in use; by table"))
 	opens, third := meter.Int64Gauge("quorumta_table_refusals_skipped",
-		metric.WithDescription("1 for a table with lines that cannot be read, and seem to refuse or exclude somebody; by table"))
+		metric.WithDescription("1 if a table has invalid lines that appear to be reject or exclusion entries; by table"))
 	return &Directories{questions: questions, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
 }
 
@@ -203,7 +203,7 @@ func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory,
 	if path != "" {
 		text, err := textfile.Read(path)
 		if err != nil {
-			return x, fmt.Errorf("read its secret: %w", err)
+			return x, fmt.Errorf("read credentials file: %w", err)
 		}
 		x.secret = strings.TrimRight(string(text), "\r\n")
 	}

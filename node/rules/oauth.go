@@ -68,7 +68,7 @@ func EndingClients(f *config.File, now time.Time) (lines []string) {
 			return // Later has it
 		}
 		if end := x.CertificateEnd(); end.After(now) && end.Sub(now) < certificateNotice {
-			lines = append(lines, f.Fault(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+": upload a new one to the provider").Error())
+			lines = append(lines, f.Fault(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())
 		}
 	})
 	return lines
@@ -81,7 +81,7 @@ func usable(c oauth.Client, now time.Time) error {
 		return err
 	}
 	if end := x.CertificateEnd(); !end.IsZero() && now.After(end) {
-		return fmt.Errorf("%s: the certificate expired on %s: upload a new one to the provider", c.CertFile, end.Format(time.DateOnly))
+		return fmt.Errorf("%s: the certificate expired on %s; upload a new one to the OAuth provider", c.CertFile, end.Format(time.DateOnly))
 	}
 	return nil
 }

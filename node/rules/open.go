@@ -52,7 +52,7 @@ func Open(f *config.File, rcpt []decide.Rule) []string {
 		})
 		d, err := decide.Decide(rcpt, facts, nil)
 		if err == nil && (d.Do == policy.Accept || d.Do == policy.Hold) {
-			found = append(found, fmt.Sprintf("%s: anybody may send to anybody at listener %s, by policy rule %s: an open relay, which others will soon use and block", f.Path(), l.Name, d.Rule))
+			found = append(found, fmt.Sprintf("%s: listener %s is an open relay: policy rule %s lets any client send to any recipient; restrict the rule to trusted networks or authenticated users", f.Path(), l.Name, d.Rule))
 		}
 	}
 	return found

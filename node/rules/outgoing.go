@@ -25,7 +25,7 @@ import (
 // changed and cannot be used.
 func Keys(log *slog.Logger) *outgoing.Keys {
 	return keyfile.New(dkim.ParseKey, time.Now, func(path string, err error) {
-		log.Error("the key is not taken: the old one stays", "file", path, "error", err)
+		log.Error("failed to reload signing key; still using the previous key", "file", path, "error", err)
 	})
 }
 

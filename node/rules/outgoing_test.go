@@ -71,7 +71,7 @@ func TestSecrets(t *testing.T) {
 		t.Errorf("%+v %+v", r.SRS, r.BATV)
 	}
 	for change, want := range map[string]string{
-		"secret: none": "6:36: read the key", "secret: open": "chmod 600", "secret: empty": "there is no secret in it", "keys: {3: open}": "chmod 600",
+		"secret: none": "6:36: read the key", "secret: open": "chmod 600", "secret: empty": "the file contains no secret", "keys: {3: open}": "chmod 600",
 	} {
 		key, _, _ := strings.Cut(change, ":")
 		_, after, _ := strings.Cut(text, key+":")

@@ -79,11 +79,11 @@ func lines(f *config.File, path string) ([][]byte, error) {
 			}
 		}
 		if len(list) == 0 {
-			return nil, errors.New("there is no secret in it")
+			return nil, errors.New("the file contains no secret")
 		}
 		return list, nil
 	}
 	return keyfile.New(parse, time.Now, func(path string, err error) {
-		slog.Error("the secret is not taken", "file", path, "error", err)
+		slog.Error("failed to reload SRS or BATV secret", "file", path, "error", err)
 	}).Get(path)
 }

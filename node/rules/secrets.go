@@ -34,7 +34,7 @@ func Secrets(f *config.File) []string {
 	}
 	for i, l := range f.Lookups {
 		if l.SQL != nil && hasPassword(l.SQL.DSN) {
-			s.found(fmt.Sprintf("lookups[%d].sql.dsn", i), "a password", ", or name a file of that mode by dsn_file")
+			s.found(fmt.Sprintf("lookups[%d].sql.dsn", i), "a password", " or move the password to a file named by dsn_file")
 		}
 	}
 	for i, t := range f.Transports {
@@ -72,14 +72,14 @@ func (s *secrets) found(path, what, beside string) {
 	if !open {
 		return
 	}
-	s.out = append(s.out, s.f.Fault(path, fmt.Sprintf("%s stands here, and every user of this machine may read the file (mode %o): chmod 640 it%s", what, mode, beside)).Error())
+	s.out = append(s.out, s.f.Fault(path, fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640%s", what, mode, beside)).Error())
 }
 
 // logins finds passwords that stand there as they are.
 func (s *secrets) logins(path string, all keys.Logins) {
 	for i, l := range all {
 		if l.Password != "" && !strings.Contains(l.Password, "${") {
-			s.found(fmt.Sprintf("%s[%d].password", path, i), "a password", ", or name a file of that mode by password_file")
+			s.found(fmt.Sprintf("%s[%d].password", path, i), "a password", " or move the password to a file named by password_file")
 		}
 	}
 }

@@ -19,14 +19,14 @@ routers: [{name: out, hosts: [smtp.example:25]}]
 `
 	for part, want := range map[string]string{
 		`lookups: [{name: a, sql: {driver: postgres, dsn: "postgres://mail:hush@db/mail", query: "select 1 where $1 = ''", args: [key]}}]`:    ":6:",
-		`lookups: [{name: a, sql: {driver: postgres, dsn: "host=db user=mail password=hush", query: "select 1 where $1 = ''", args: [key]}}]`: "a password stands here",
+		`lookups: [{name: a, sql: {driver: postgres, dsn: "host=db user=mail password=hush", query: "select 1 where $1 = ''", args: [key]}}]`: "contains a password here",
 		`lookups: [{name: a, sql: {driver: postgres, dsn: "postgres://mail@db:5432/mail", query: "select 1 where $1 = ''", args: [key]}}]`:    "",
-		`transports: [{name: w, http: {url: "https://hook.example/?token=hush"}}]`:                                                            "a secret stands here",
-		`transports: [{name: w, http: {url: "https://hook.example:8443/in", headers: {Authorization: "Bearer hush", X-Site: a}}}]`:            "a secret stands here",
+		`transports: [{name: w, http: {url: "https://hook.example/?token=hush"}}]`:                                                            "contains a secret here",
+		`transports: [{name: w, http: {url: "https://hook.example:8443/in", headers: {Authorization: "Bearer hush", X-Site: a}}}]`:            "contains a secret here",
 		`transports: [{name: w, http: {url: "https://hook.example:8443/in", headers: {X-Site: a}}}]`:                                          "",
-		`transports: [{name: s, smtp: {auth: {user: me, password: hush}}}]`:                                                                   "a password stands here",
+		`transports: [{name: s, smtp: {auth: {user: me, password: hush}}}]`:                                                                   "contains a password here",
 		`transports: [{name: s, smtp: {auth: [{user: me, password: "${vars.password}"}]}}]`:                                                   "",
-		`transports: [{name: p, pipe: {command: [/bin/true], environment: {API_KEY: hush, LANG: C}}}]`:                                        "a secret stands here",
+		`transports: [{name: p, pipe: {command: [/bin/true], environment: {API_KEY: hush, LANG: C}}}]`:                                        "contains a secret here",
 	} {
 		dir := t.TempDir()
 		for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {

@@ -11,7 +11,7 @@ import (
 // for all others.
 func Shut(f *config.File) string {
 	if len(f.Routers) == 0 {
-		return "there is no router, so that all mail would fail"
+		return "no routers are defined, so all mail would bounce"
 	}
 	accepted := func(rows []config.Rule) (open bool, by string) {
 		for i := range rows {
@@ -30,16 +30,16 @@ func Shut(f *config.File) string {
 		return false, ""
 	}
 	if open, by := accepted(f.Policy.RCPT); by != "" {
-		return "policy.rcpt accepts no recipient, by its rule " + by
+		return "policy.rcpt accepts no recipients because of rule " + by
 	} else if !open {
-		return "no rule of policy.rcpt accepts a recipient"
+		return "no rule in policy.rcpt accepts any recipient"
 	}
 	for _, stage := range []struct {
 		name string
 		rows []config.Rule
 	}{{"policy.connect", f.Policy.Connect}, {"policy.content", f.Policy.Content}} {
 		if _, by := accepted(stage.rows); by != "" && !slices.ContainsFunc(stage.rows, func(r config.Rule) bool { return r.Name == by && r.Do == "hold" }) {
-			return stage.name + " accepts no mail, by its rule " + by
+			return stage.name + " accepts no mail because of rule " + by
 		}
 	}
 	return ""

@@ -46,7 +46,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 			}
 			holds, err := all[i].condition.Eval(facts)
 			if err != nil {
-				log.Error("the condition of a site rule cannot be told: the rule holds", "rule", all[i].rule.Name, "site", p.Key, "error", err)
+				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", p.Key, "error", err)
 			}
 			if holds || err != nil {
 				*found = &all[i].rule

@@ -70,7 +70,7 @@ func ledInside(f *config.File) []string {
 			}
 		}
 		if len(open) > 0 {
-			what := fmt.Sprintf("router %s goes to %s addresses where a stranger's DNS names them: ignore_target_hosts names a net with those that it must not reach",
+			what := fmt.Sprintf("router %s will connect to %s addresses if a recipient domain's DNS records point there; define a network with these addresses and list it in ignore_target_hosts",
 				r.Name, strings.Join(open, ", "))
 			out = append(out, f.Fault(fmt.Sprintf("routers[%d]", i), what).Error())
 		}

@@ -19,17 +19,17 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: ca.pem, cert: n1.pem, key: 
 	const nets = `nets: {all: [127.0.0.0/8, "::1", 169.254.0.0/16, "fe80::/10", 10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, "fc00::/7"], four: [127.0.0.0/8, 169.254.0.0/16], near: [127.0.0.0/8, "::1", 169.254.0.0/16, "fe80::/10"]}
 `
 	for router, want := range map[string]string{
-		"mx: {}":                                                                      "goes to loopback, link-local, private addresses",
+		"mx: {}":                                                                      "will connect to loopback, link-local, private addresses",
 		"mx: {}, ignore_target_hosts: [all]":                                          "",
 		"mx: {}, ignore_target_hosts: [near]":                                         "", // private ones are wanted
-		"mx: {}, ignore_target_hosts: [four]":                                         "goes to loopback, link-local addresses",
+		"mx: {}, ignore_target_hosts: [four]":                                         "will connect to loopback, link-local addresses",
 		"mx: {}, if: 'rcpt.domain == \"in.corp\"'":                                    "",
-		"mx: {}, if: 'rcpt.domain != \"in.corp\"'":                                    "goes to loopback",
-		"mx: {}, if: '!(rcpt.domain in lists.l)'":                                     "goes to loopback",
+		"mx: {}, if: 'rcpt.domain != \"in.corp\"'":                                    "will connect to loopback",
+		"mx: {}, if: '!(rcpt.domain in lists.l)'":                                     "will connect to loopback",
 		"hosts: [127.0.0.1]":                                                          "",
-		`hosts: ["${rcpt.domain}/mx"]`:                                                "goes to loopback, link-local, private addresses",
+		`hosts: ["${rcpt.domain}/mx"]`:                                                "will connect to loopback, link-local, private addresses",
 		`hosts: ["mx.${rcpt.domain}"], ignore_target_hosts: [all]`:                    "",
-		`hosts: [a.example], fallback: ["[${lookups.t.find(rcpt)}${sender.domain}]"]`: "goes to loopback",
+		`hosts: [a.example], fallback: ["[${lookups.t.find(rcpt)}${sender.domain}]"]`: "will connect to loopback",
 		`hosts: ["${lookups.t.find(rcpt.domain)}"]`:                                   "",
 	} {
 		dir := t.TempDir()

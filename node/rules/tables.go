@@ -183,7 +183,7 @@ func Dead(f *config.File) []string {
 			out = append(out, x.Error())
 		}
 		if file.Size() == 0 {
-			out = append(out, file.Path()+": the table has no entry")
+			out = append(out, file.Path()+": the table has no entries")
 		}
 	}
 	for i := range f.Lookups {
@@ -251,12 +251,12 @@ func (d *Directories) look(ctx context.Context, w watched, last *lastSeen, log *
 		defer func() { d.changes.note(time.Now()) }() // reading takes a while
 	}
 	if err := w.table.Look(); err != nil {
-		log.ErrorContext(ctx, "a table has changed and is not taken: the old one stays until SIGHUP", "table", w.name, "error", err)
+		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed or SIGHUP forces a reload", "table", w.name, "error", err)
 		last.stale = true
 		d.changes.refused.Store(w.name, true)
 		d.stale.Record(ctx, 1, name)
 	} else if last.stale && w.table.Fresh() {
-		log.InfoContext(ctx, "the table is taken again as its file has it", "table", w.name)
+		log.InfoContext(ctx, "table reloaded and up to date again", "table", w.name)
 		last.stale = false
 		d.changes.refused.Delete(w.name)
 		d.stale.Record(ctx, 0, name)
@@ -277,11 +277,11 @@ func (d *Directories) tellSkipped(ctx context.Context, w watched, last *lastSeen
 	opens := slices.ContainsFunc(skipped, func(f table.Fault) bool { return f.Refuses })
 	switch last.skipped = skipped; {
 	case len(skipped) == 0:
-		log.InfoContext(ctx, "all lines of the table can be read again", "table", w.name)
+		log.InfoContext(ctx, "table has no more invalid lines", "table", w.name)
 	case opens:
-		log.ErrorContext(ctx, "lines of a table are skipped, and some seem to refuse or exclude somebody, who gets in now", "table", w.name, "error", skipped)
+		log.ErrorContext(ctx, "skipped invalid table lines that appear to be reject or exclusion entries; mail they should block may be accepted", "table", w.name, "error", skipped)
 	default:
-		log.WarnContext(ctx, "lines of a table are skipped: all others count", "table", w.name, "error", skipped)
+		log.WarnContext(ctx, "skipped invalid table lines; the remaining entries are in use", "table", w.name, "error", skipped)
 	}
 	value := int64(0)
 	if opens {

@@ -84,7 +84,7 @@ func TestTablesOfFiles(t *testing.T) {
 	if !errors.As(err, &faults) || len(faults) != 2 {
 		t.Fatalf("%v", err)
 	}
-	for _, want := range []string{"shapes:1:1: the pattern cannot be read", `nets:1:1: "corp.example" is no network`} {
+	for _, want := range []string{"shapes:1:1: invalid regular expression", `nets:1:1: "corp.example" is not a valid network`} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("%v\nwant %s", err, want)
 		}
@@ -158,10 +158,10 @@ func TestWatch(t *testing.T) {
 		file, text string
 		want       []string
 	}{
-		{"virtual", "", []string{"the old one stays until SIGHUP", "table=lookups.virtual", "no entry any more"}},
-		{"nets", "10.0.0.0/8\n192.0.2.1/24\n", []string{"level=WARN", "table=nets.office", "nets:2: 192.0.2.1/24 has bits beyond its length"}},
-		{"nets", "10.0.0.0/8\n!192.0.2.1/24\n", []string{"level=ERROR", "who gets in now", "nets:2: 192.0.2.1/24 has bits"}},
-		{"nets", "10.0.0.0/8\n", []string{"level=INFO", "all lines of the table can be read again"}},
+		{"virtual", "", []string{"using the previous version until the file is fixed", "table=lookups.virtual", "now empty"}},
+		{"nets", "10.0.0.0/8\n192.0.2.1/24\n", []string{"level=WARN", "table=nets.office", "nets:2: 192.0.2.1/24 has host bits set"}},
+		{"nets", "10.0.0.0/8\n!192.0.2.1/24\n", []string{"level=ERROR", "mail they should block may be accepted", "nets:2: 192.0.2.1/24 has host bits set"}},
+		{"nets", "10.0.0.0/8\n", []string{"level=INFO", "table has no more invalid lines"}},
 	} {
 		loaded(t, dir, map[string]string{x.file: x.text})
 		select {

@@ -226,7 +226,7 @@ func command(f *config.File, path string, p *config.Pipe) (transport.Opener, err
 		return nil, f.Fault(path+".user", err.Error())
 	}
 	if o.Owner.UID() == 0 {
-		return nil, f.Fault(path, "the command would run as root: write user: NAME here, or for the whole node")
+		return nil, f.Fault(path, "the command would run as root; set user to an unprivileged account, either in this transport or at the top level")
 	}
 	return pipe.New(o), nil
 }

@@ -22,8 +22,8 @@ func TestTransports(t *testing.T) {
 `)
 	_, err := Transports(f)
 	for line, want := range map[int]string{
-		8: `user "nobody-of-that-name" does not exist`, 9: "the command would run as root", 10: "unknown name rcpt.user", 11: "a } is missing",
-		12: "unknown name rcpt.user", 13: "has no certificate in PEM",
+		8: `user "nobody-of-that-name" does not exist`, 9: "the command would run as root", 10: "unknown name rcpt.user", 11: "has no closing }",
+		12: "unknown name rcpt.user", 13: "contains no PEM certificate",
 	} {
 		if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("quorumta.yaml:%d:", line)) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d: %s: not in\n%v", line, want, err)

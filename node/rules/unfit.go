@@ -46,9 +46,9 @@ func unfit(file *table.File, row config.Login) (out []string) {
 		what := ""
 		switch _, err := hash.Parse(text, row.Plain); {
 		case errors.Is(err, hash.ErrPlain):
-			what = "the password is in clear text: write its hash, as openssl passwd -6 makes it, or plain: true at the login " + row.Name
+			what = "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
 		case errors.Is(err, hash.ErrUnknown), errors.Is(err, hash.ErrCostly):
-			what = err.Error() + ": nobody can log in with it at " + row.Name
+			what = err.Error() + "; this user cannot log in through authentication backend " + row.Name
 		default:
 			return true
 		}
@@ -60,7 +60,7 @@ func unfit(file *table.File, row config.Login) (out []string) {
 		return true
 	})
 	if more > 0 {
-		out = append(out, fmt.Sprintf("%s: %d more lines are no better", file.Path(), more))
+		out = append(out, fmt.Sprintf("%s: %d more lines have errors", file.Path(), more))
 	}
 	return out
 }

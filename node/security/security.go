@@ -38,7 +38,7 @@ func New(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*Security, error
 	s := &Security{queue: q, log: log, reports: tlsrpt.NewReporter()}
 	var err error
 	if s.sessions, err = meter.Int64Counter("quorumta_delivery_tls_sessions_total",
-		metric.WithDescription("Sessions with MX hosts; ok, or a result type of RFC 8460; by policy, result")); err != nil {
+		metric.WithDescription("Outbound sessions with MX hosts. The result is ok or a TLS failure type from RFC 8460; by policy, result")); err != nil {
 		return nil, err
 	}
 	s.sts = mtasts.New(mtasts.Options{TXT: s.texts, Dial: s.dial, Shared: policies{q}, Log: log})

@@ -66,7 +66,7 @@ func (inside) Addr() net.Addr { return &net.UnixAddr{Name: Inside, Net: "unix"} 
 // local makes a Unix socket, in place of one that a dead process has left.
 func local(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("make the folder of the socket: %w", err)
+		return nil, fmt.Errorf("create socket directory: %w", err)
 	}
 	if err := admin.ClearSocket(path, "socket"); err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func local(path string, mode fs.FileMode) (net.Listener, error) {
 		return nil, err
 	}
 	if err := os.Chmod(path, mode); err != nil {
-		return nil, errors.Join(fmt.Errorf("say who may use the socket: %w", err), l.Close())
+		return nil, errors.Join(fmt.Errorf("set socket permissions: %w", err), l.Close())
 	}
 	return l, nil
 }
@@ -88,7 +88,7 @@ const firstFD = 3
 func inherited(name string) (net.Listener, error) {
 	count, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
 	if err != nil || os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
-		return nil, fmt.Errorf("systemd has opened nothing for this process: start the socket's unit, with FileDescriptorName=%s, before the node's", name)
+		return nil, fmt.Errorf("systemd passed no sockets to this process; start a socket unit with FileDescriptorName=%s before the service", name)
 	}
 	names := strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
 	found := 0
@@ -97,18 +97,18 @@ func inherited(name string) (net.Listener, error) {
 		switch {
 		case names[i] != name:
 		case found != 0:
-			return nil, fmt.Errorf("systemd has opened several sockets named %s: give each a unit with a FileDescriptorName= of its own", name)
+			return nil, fmt.Errorf("systemd passed several sockets named %s; give each its own socket unit with a unique FileDescriptorName=", name)
 		default:
 			found = firstFD + i
 		}
 	}
 	if found == 0 {
-		return nil, fmt.Errorf("systemd has opened no socket named %s, but %s: FileDescriptorName= in the socket's unit gives the name", name, strings.Join(names, ", "))
+		return nil, fmt.Errorf("systemd passed no socket named %s (found: %s); check FileDescriptorName= in the socket unit", name, strings.Join(names, ", "))
 	}
 	file := os.NewFile(uintptr(found), name)
 	l, err := net.FileListener(file)
 	if err != nil {
-		return nil, fmt.Errorf("listen on systemd's socket %s: %w", name, err)
+		return nil, fmt.Errorf("listen on systemd socket %s: %w", name, err)
 	}
 	return l, file.Close()
 }

@@ -77,12 +77,12 @@ func TestSystemdsSockets(t *testing.T) {
 		cmd.ExtraFiles = []*os.File{file, file}
 		return cmd
 	}
-	for names, want := range map[string]string{"a:b": "no socket named smtp, but a, b", "smtp:smtp": "several sockets named smtp"} {
+	for names, want := range map[string]string{"a:b": "no socket named smtp (found: a, b)", "smtp:smtp": "several sockets named smtp"} {
 		if out, err := child("smtp", names).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 			t.Errorf("%s: %v, %s", names, err, out)
 		}
 	}
-	if _, err := Opener(&config.File{})("systemd:smtp"); err == nil || !strings.Contains(err.Error(), "systemd has opened nothing") {
+	if _, err := Opener(&config.File{})("systemd:smtp"); err == nil || !strings.Contains(err.Error(), "systemd passed no sockets") {
 		t.Errorf("without systemd: %v", err)
 	}
 	cmd := child("smtp", "other:smtp")

@@ -219,11 +219,11 @@ func secured(o Options) (*tls.Config, error) {
 	case o.File.View.TLS == "off":
 		return nil, nil
 	case o.Shown == nil:
-		return nil, o.File.Fault("web", "there is no certificate to show")
+		return nil, o.File.Fault("web", "the web UI has no TLS certificate")
 	}
 	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // until the cluster has exchanged it
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA for the view: %w", err)
+		return nil, fmt.Errorf("load cluster CA for the web UI: %w", err)
 	}
 	base := o.Shown.Clone()
 	base.ClientAuth, base.ClientCAs = tls.VerifyClientCertIfGiven, first
@@ -274,7 +274,7 @@ func openID(f *config.View) (*access.OpenID, error) {
 	if f.OpenID.SecretFile != "" {
 		text, err := textfile.Read(f.OpenID.SecretFile)
 		if err != nil {
-			return nil, fmt.Errorf("read the secret for the provider: %w", err)
+			return nil, fmt.Errorf("read OpenID client secret: %w", err)
 		}
 		p.Secret = strings.TrimSpace(string(text))
 	}
@@ -282,7 +282,7 @@ func openID(f *config.View) (*access.OpenID, error) {
 	if f.OpenID.CA != "" {
 		roots, err := textfile.Roots(f.OpenID.CA)
 		if err != nil {
-			return nil, fmt.Errorf("read the provider's CA: %w", err)
+			return nil, fmt.Errorf("load CA certificates for the OpenID provider: %w", err)
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 	}

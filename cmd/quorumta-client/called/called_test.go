@@ -132,10 +132,10 @@ func TestNoNode(t *testing.T) {
 func TestConfig(t *testing.T) {
 	h := newHost(t)
 	for text, want := range map[string]string{
-		"node: x\n":                         `client.yaml:1:1: unknown key "node", valid keys: nodes, domain, drop, queue, admin, tls, ca`,
-		"nodes: x\n":                        "client.yaml:1:8: a list is expected here",
+		"node: x\n":                         `client.yaml:1:1: unknown key "node"; valid keys: nodes, domain, drop, queue, admin, tls, ca`,
+		"nodes: x\n":                        "client.yaml:1:8: expected a list",
 		"nodes: [x\n":                       "invalid YAML",
-		"drop: x\ntls: may\n":               "client.yaml:2:6: may is not a valid TLS mode, use off, try, require or verify",
+		"drop: x\ntls: may\n":               "client.yaml:2:6: may is not a valid TLS mode; use off, try, require or verify",
 		"domain: \"a b\"\n":                 "client.yaml:1:10: a b is not a valid domain name",
 		"tls: verify\nca: x\nnodes: [n1]\n": "no such file",
 	} {

@@ -9,7 +9,7 @@ import (
 )
 
 // TestFilesOfOtherEncodings: a byte-order mark does not hide the first entry, and a
-// line that is not UTF-8 is told, for it matches nobody.
+// line that is not valid UTF-8 is told, for it matches nobody.
 func TestFilesOfOtherEncodings(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "aliases")
 	if err := os.WriteFile(path, []byte("\uFEFFinfo: anna\n# B\xfcro\nm\xfcller: bert\nsales: carl\n"), 0o600); err != nil {
@@ -26,7 +26,7 @@ func TestFilesOfOtherEncodings(t *testing.T) {
 			t.Errorf("%s: %+v, %v, %v", key, e, ok, err)
 		}
 	}
-	if len(told) != 1 || told[0] != "3: the line is not UTF-8: save the file as UTF-8" {
+	if len(told) != 1 || told[0] != "3: the line is not valid UTF-8: save the file as UTF-8" {
 		t.Errorf("told: %q", told)
 	}
 }

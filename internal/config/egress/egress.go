@@ -163,7 +163,7 @@ func (s *SMTP) Check(c Checker) {
 	for i := range s.Auth {
 		s.Auth[i].check(c, "auth["+strconv.Itoa(i)+"]", s.TLS.Cert != "")
 		if s.Auth[i].OAuth != nil && slices.ContainsFunc(s.Auth, func(l Login) bool { return l.PerHost }) {
-			c.Fault("auth["+strconv.Itoa(i)+"]", "per_host and oauth exclude each other", "give each provider a transport of its own, and name them in ways_out")
+			c.Fault("auth["+strconv.Itoa(i)+"]", "per_host and oauth cannot be used in the same transport", "define a separate transport for each provider and list them in the router's upstreams")
 		}
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
@@ -172,7 +172,7 @@ func (s *SMTP) Check(c Checker) {
 		}
 	}
 	if s.Source != "" && s.Pool != "" {
-		c.Fault("source", "source and pool exclude each other", "a pool has the addresses")
+		c.Fault("source", "source and pool cannot both be set", "remove source to use the pool's addresses")
 	}
 	c.Choice("ip", s.IP, "", "any", "4", "6", "prefer4", "prefer6")
 	c.Choice("eight_bit", s.EightBit, "", "convert", "try", "leave", "refuse")
@@ -184,7 +184,7 @@ func (s *SMTP) Check(c Checker) {
 	s.Proxy.check(c)
 	for path, n := range map[string]int{"connection_max_messages": s.Messages, "max_rcpt": s.Recipients} {
 		if n < 0 {
-			c.Fault(path, path+" is at least 1", "leave it out for the usual limit")
+			c.Fault(path, path+" must be at least 1", "remove it to use the default limit")
 		}
 	}
 }
@@ -212,11 +212,11 @@ func (l *Login) check(c Checker, path string, certificate bool) {
 	}
 	switch {
 	case secrets > 1:
-		c.Fault(path, "a login has a password or a token", "keep only one of password, password_file, token_file and oauth")
+		c.Fault(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
 	case secrets == 0 && !(external && certificate):
-		c.Fault(path, "a login needs password_file or token_file", "or oauth: {…}; or password: a text, or an expression as ${lookups.secrets.get(vars.user)}; or tls: {cert: …, key: …} beside it and mechanisms: [EXTERNAL]")
+		c.Fault(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
 	case l.User == "" && !external:
-		c.Fault(path, "user is missing", "who logs in?")
+		c.Fault(path, "user is missing", "set it to the user name for SMTP AUTH")
 	}
 	secret(c, path+".password_file", l.PasswordFile)
 	secret(c, path+".token_file", l.TokenFile)
@@ -234,15 +234,15 @@ func secret(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "paths are relative to the file")
+		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	case textfile.Shared(info):
-		c.Fault(path, fmt.Sprintf("%s may be read by others (mode %o)", name, info.Mode().Perm()), "chmod 600 it")
+		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }
 
 func (t *TLS) check(c Checker) {
 	if (t.Cert == "") != (t.Key == "") {
-		c.Fault("tls", "a client certificate needs cert and key", "")
+		c.Fault("tls", "a client certificate requires both cert and key", "")
 	}
 	secret(c, "tls.key", t.Key)
 	for path, name := range map[string]string{"tls.cert": t.Cert, "tls.ca": t.CA} {
@@ -250,7 +250,7 @@ func (t *TLS) check(c Checker) {
 			continue
 		}
 		if _, err := os.Stat(name); err != nil {
-			c.Fault(path, "cannot read "+name, "paths are relative to the file")
+			c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	t.CheckFloor(c)
@@ -273,7 +273,7 @@ func (t *TLS) checkFloor(c Checker, more []*tls.CipherSuite, versions ...string)
 		c.Choice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
 	}
 	if t.Min == "1.3" && len(t.Ciphers) > 0 {
-		c.Fault("tls.ciphers", "the suites of TLS 1.3 cannot be chosen", "they are all good: leave ciphers out")
+		c.Fault("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove ciphers, or set min to 1.2")
 	}
 }
 
@@ -326,36 +326,36 @@ func (t *TLS) Version() uint16 {
 
 func (s *Socks) check(c Checker, path string) {
 	if _, err := netip.ParseAddrPort(s.Address); err != nil {
-		c.Fault(path+".address", strconv.Quote(s.Address)+" is not an address and port", "write 10.0.0.1:1080; a name would have to be looked up")
+		c.Fault(path+".address", strconv.Quote(s.Address)+" is not a valid IP address and port", "use the form 10.0.0.1:1080 (host names are not supported)")
 	}
 	if (s.User == "") != (s.PasswordFile == "") {
-		c.Fault(path, "a login needs user and password_file", "")
+		c.Fault(path, "SOCKS authentication requires both user and password_file", "")
 	}
 	if s.Weight < 0 {
-		c.Fault(path+".weight", "a weight is at least 1", "")
+		c.Fault(path+".weight", "weight must be at least 1", "")
 	}
 	secret(c, path+".password_file", s.PasswordFile)
 }
 
 func (p *Proxy) check(c Checker) {
 	if p.Version < 0 || p.Version > 2 {
-		c.Fault("proxy.version", "there are versions 1 and 2", "")
+		c.Fault("proxy.version", "the PROXY protocol version must be 1 or 2", "")
 	}
 	if p.Server == "" {
 		return
 	}
 	if _, err := netip.ParseAddrPort(p.Server); err != nil {
-		c.Fault("proxy.server", strconv.Quote(p.Server)+" is not an address and port", "write 10.0.0.1:2525")
+		c.Fault("proxy.server", strconv.Quote(p.Server)+" is not a valid IP address and port", "use the form 10.0.0.1:2525")
 	}
 	if p.Version == 0 {
-		c.Fault("proxy", "version is missing", "write version: 2")
+		c.Fault("proxy", "the PROXY protocol version is missing", "add version: 1 or version: 2")
 	}
 }
 
 // Check finds what the shape of a pool does not tell.
 func (p *Pool) Check(c Checker) {
 	if len(p.Addresses) == 0 {
-		c.Fault("", "a pool has addresses", "write addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
+		c.Fault("", "the pool has no addresses", "for example: addresses: [{name: a, source: [192.0.2.10], helo: a.example}]")
 	}
 	seen := map[string]bool{}
 	for i := range p.Addresses {
@@ -363,9 +363,9 @@ func (p *Pool) Check(c Checker) {
 		path := "addresses[" + strconv.Itoa(i) + "]"
 		switch {
 		case a.Name == "":
-			c.Fault(path, "name is missing", "it stands in the names of sites")
+			c.Fault(path, "name is missing", "give each address in the pool a unique name")
 		case seen[a.Name]:
-			c.Fault(path+".name", "the name "+a.Name+" is used twice", "")
+			c.Fault(path+".name", "the name "+a.Name+" is used more than once in this list", "")
 		}
 		seen[a.Name] = true
 		a.check(c, path)
@@ -380,19 +380,19 @@ func (a *Address) check(c Checker, path string) {
 		addr, err := netip.ParseAddr(text)
 		switch {
 		case err != nil:
-			c.Fault(at, strconv.Quote(text)+" is not an address", "")
+			c.Fault(at, strconv.Quote(text)+" is not a valid IP address", "")
 		case families[addr.Unmap().Is4()]:
-			c.Fault(at, "a second address of the same family", "make an address of the pool of each")
+			c.Fault(at, "source can contain only one IPv4 and one IPv6 address", "add a separate pool entry for each additional address")
 		}
 		families[addr.Unmap().Is4()] = true
 	}
 	if len(a.Source) == 0 {
-		c.Fault(path, "source is missing", "write source: [192.0.2.10]")
+		c.Fault(path, "source is missing", "for example: source: [192.0.2.10]")
 	}
 	if a.Weight < 0 {
-		c.Fault(path+".weight", "a weight is at least 1", "")
+		c.Fault(path+".weight", "weight must be at least 1", "")
 	}
 	if a.Helo != "" && (strings.ContainsFunc(a.Helo, func(r rune) bool { return r <= ' ' || r >= 0x7f }) || len(a.Helo) > 253) {
-		c.Fault(path+".helo", strconv.Quote(a.Helo)+" is not a host name", "")
+		c.Fault(path+".helo", strconv.Quote(a.Helo)+" is not a valid host name", "")
 	}
 }

@@ -29,14 +29,14 @@ func (p *Pool) checkWarmUp(c Checker) {
 		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", a.WarmUp.Filled()
 		switch fresh++; {
 		case w.FirstDay < 1 || w.FirstDay >= w.Until:
-			c.Fault(path+".first_day", "first_day is at least 1, and less than until", "write first_day: 50, until: 100000")
+			c.Fault(path+".first_day", "first_day must be at least 1 and less than until", "for example: first_day: 50, until: 100000")
 		case w.Until > mostUntil:
-			c.Fault(path+".until", "until is "+strconv.Itoa(mostUntil)+" at most", "")
+			c.Fault(path+".until", "until must be at most "+strconv.Itoa(mostUntil), "")
 		case !(w.Growth > 1 && w.Growth <= 10):
-			c.Fault(path+".growth", "growth is a factor above 1, and 10 at most", "write growth: 1.5")
+			c.Fault(path+".growth", "growth must be greater than 1 and at most 10", "for example: growth: 1.5")
 		case fresh == len(p.Addresses):
-			c.Fault(path, "all addresses of the pool are new: none can send the rest of the mail",
-				"add an older address, or bound a single one by a rule in sites with per: address")
+			c.Fault(path, "every address in the pool has warm_up set, so none can send the mail that exceeds the warm-up limits",
+				"add an established address, or replace warm_up with a sites rule that has per: address")
 		}
 	}
 }

@@ -17,11 +17,11 @@ type Fault struct {
 	Hint string
 }
 
-// String is file:line:column: what, hint.
+// String is file:line:column: what; hint.
 func (f Fault) String() string {
 	s := fmt.Sprintf("%s:%d:%d: %s", f.File, f.Line, f.Column, f.What)
 	if f.Hint != "" {
-		s += ", " + f.Hint
+		s += "; " + f.Hint
 	}
 	return s
 }

@@ -114,11 +114,11 @@ func (l *Lookup) Check(c Checker) {
 	}
 	switch {
 	case kinds != 1:
-		c.Fault("", "a lookup has one of file, folder, pairs, sql and ldap", `write file: PATH, sql: {driver: postgres, dsn_file: …, query: …}, or ldap: {servers: [ldaps://…], base: …, filter: "(mail=%s)", attributes: […]}`)
+		c.Fault("", "a lookup requires exactly one of file, folder, pairs, sql and ldap", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
 	case l.Local():
 		l.checkTable(c)
 	case l.File+l.Form+l.Tag != "" || l.Subdomains:
-		c.Fault("", "form, tag and subdomains are for files", "")
+		c.Fault("", "form, tag and subdomains do not apply to sql and ldap lookups", "")
 	case l.SQL != nil:
 		l.SQL.check(c)
 	default:
@@ -128,27 +128,27 @@ func (l *Lookup) Check(c Checker) {
 		c.Choice(fmt.Sprintf("find[%d]", i), form, Forms...)
 	}
 	if len(l.Find) > 0 && (l.Form != "" || l.Folder != "" || l.Subdomains) {
-		c.Fault("find", "find is for tables of keys, and says itself whether domains stand for those below them", "leave out form, folder or subdomains")
+		c.Fault("find", "find cannot be combined with form, folder or subdomains", "remove find or the conflicting key (to match subdomains, add parents to find)")
 	}
 	if time.Duration(l.Timeout) > time.Minute {
-		c.Fault("timeout", "a question takes a minute at most", "mail that waits for it is in the way of other mail")
+		c.Fault("timeout", "timeout must be at most 1m", "slow lookups hold up other mail")
 	}
 	if l.Connections < 0 {
-		c.Fault("connections", "it is a number above 0", "")
+		c.Fault("connections", "connections must be at least 1", "")
 	}
 }
 
 func (s *SQL) check(c Checker) {
 	c.Choice("sql.driver", s.Driver, "postgres", "mysql", "sqlite")
 	if (s.DSN == "") == (s.DSNFile == "") {
-		c.Fault("sql", "where the database is stands in dsn or in dsn_file", "a password belongs into a file: dsn_file")
+		c.Fault("sql", "sql requires exactly one of dsn and dsn_file", "use dsn_file if the connection string contains a password")
 	}
 	secret(c, "sql.dsn_file", s.DSNFile)
 	if s.Query == "" {
-		c.Fault("sql.query", "query is missing", "query: select goto from alias where address = $1 (? with mysql and sqlite)")
+		c.Fault("sql.query", "query is missing", "for example: select goto from alias where address = $1 (use ? instead of $1 for mysql and sqlite)")
 	}
 	if strings.Contains(s.Query, "%s") || strings.Contains(s.Query, "%u") {
-		c.Fault("sql.query", "the key is a parameter", "write $1 with postgres, ? with mysql and sqlite, without quotes; for parts of it args: [local, domain]")
+		c.Fault("sql.query", "the query must use SQL parameters instead of %s or %u", "write $1 (postgres) or ? (mysql, sqlite) without quotes, and use args: [local, domain] to pass parts of the key")
 	}
 	for i, name := range s.Args {
 		c.Choice("sql.args["+strconv.Itoa(i)+"]", name, "key", "local", "domain")
@@ -157,33 +157,33 @@ func (s *SQL) check(c Checker) {
 
 func (l *LDAP) check(c Checker) {
 	if len(l.Servers) == 0 {
-		c.Fault("ldap.servers", "servers is missing", "servers: [ldaps://ldap.corp.example]")
+		c.Fault("ldap.servers", "servers is missing", "for example: servers: [ldaps://ldap.corp.example]")
 	}
 	for i, s := range l.Servers {
 		scheme, ok := schemeOf(s)
 		if !ok {
-			c.Fault("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is no server", "write ldap://HOST, ldaps://HOST:636 or, for a socket, ldapi://%2Frun%2Fslapd%2Fldapi")
+			c.Fault("ldap.servers["+strconv.Itoa(i)+"]", strconv.Quote(s)+" is not a valid LDAP URL", "use ldap://HOST, ldaps://HOST:636 or, for a Unix socket, ldapi://%2Frun%2Fslapd%2Fldapi")
 			continue
 		}
 		if l.StartTLS && scheme != "ldap" {
-			c.Fault("ldap.starttls", "starttls is for ldap:// servers", "")
+			c.Fault("ldap.starttls", "starttls applies only to ldap:// servers", "")
 		}
 	}
 	if (l.BindDN == "") != (l.PasswordFile == "") {
-		c.Fault("ldap", "who asks has bind_dn and password_file", "")
+		c.Fault("ldap", "bind_dn and password_file must be set together", "")
 	}
 	secret(c, "ldap.password_file", l.PasswordFile)
 	if l.CA != "" {
 		if _, err := os.Stat(l.CA); err != nil {
-			c.Fault("ldap.ca", "cannot read "+l.CA, "paths are relative to the file")
+			c.Fault("ldap.ca", "cannot read "+l.CA, "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	}
 	c.Choice("ldap.scope", l.Scope, "", "base", "one", "sub")
 	if !strings.Contains(l.Filter, "%") {
-		c.Fault("ldap.filter", "the filter does not ask for the key", `filter: "(mail=%s)"; %u is its local-part, %d its domain`)
+		c.Fault("ldap.filter", "the LDAP filter has no placeholder for the lookup key", `use %s (the whole key), %u (its local part) or %d (its domain), as in filter: "(mail=%s)"`)
 	}
 	if len(l.Attributes) == 0 {
-		c.Fault("ldap.attributes", "attributes is missing", "attributes: [mailForwardingAddress]")
+		c.Fault("ldap.attributes", "attributes is missing", "list the attributes to return, as in attributes: [mailForwardingAddress]")
 	}
 }
 
@@ -209,8 +209,8 @@ func secret(c Checker, path, name string) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "paths are relative to the file")
+		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	case textfile.Shared(info):
-		c.Fault(path, fmt.Sprintf("%s may be read by others (mode %o)", name, info.Mode().Perm()), "chmod 600 it")
+		c.Fault(path, fmt.Sprintf("%s is accessible to other users (mode %o)", name, info.Mode().Perm()), "restrict it with chmod 600")
 	}
 }

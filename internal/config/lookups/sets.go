@@ -35,7 +35,7 @@ func CheckSet(c Checker, file string, listed bool) {
 		return
 	}
 	if file == "" {
-		c.Fault("", "a list or a file is expected", "write [a, b], or {file: PATH} for the first word of each line of a file")
+		c.Fault("", "expected a list or a file", "write [a, b], or {file: PATH} to read the first word of each line of a file")
 		return
 	}
 	readable(c, "file", file)
@@ -68,16 +68,16 @@ func readable(c Checker, path, name string) {
 	kind := typed.FindStringSubmatch(name)
 	switch {
 	case err != nil && kind != nil && forms[kind[1]] != "":
-		c.Fault(path, kind[1]+": is not said here", "write file: "+kind[2]+", form: "+forms[kind[1]])
+		c.Fault(path, "the table type prefix "+kind[1]+": is not supported", "write file: "+kind[2]+", form: "+forms[kind[1]])
 	case err != nil && kind != nil:
-		c.Fault(path, kind[1]+": is not said here", "write file: "+kind[2]+", the text of which the others are made")
+		c.Fault(path, "the table type prefix "+kind[1]+": is not supported", "write file: "+kind[2]+" (the source text file, not the compiled database)")
 	case err != nil && strings.Contains(name, "${"):
-		c.Fault(path, "cannot read "+name, "a path knows ${domain} alone, which is the domain of the key")
+		c.Fault(path, "cannot read "+name, "the only variable allowed in this path is ${domain}")
 	case err != nil:
-		c.Fault(path, "cannot read "+name, "paths are relative to the file")
+		c.Fault(path, "cannot read "+name, "check that it exists (relative paths start at the main configuration file's directory)")
 	case !info.Mode().IsRegular():
-		c.Fault(path, name+" is no file", "")
+		c.Fault(path, name+" is not a regular file", "")
 	case built.MatchString(name) && binary(name):
-		c.Fault(path, name+" is made of a text by postmap, makemap or newaliases", "name that text: it is read as it is, and again when it changes")
+		c.Fault(path, name+" is a compiled database from postmap, makemap or newaliases", "use the source text file instead, which is read directly and reloaded when it changes")
 	}
 }

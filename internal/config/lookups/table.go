@@ -25,26 +25,26 @@ func (l *Lookup) checkTable(c Checker) {
 	}
 	c.Choice("form", l.Form, "", "nets", "patterns")
 	if l.File == "" && l.Form != "" {
-		c.Fault("form", "form says how a file is written", "")
+		c.Fault("form", "form applies only to lookups that use file", "")
 	}
 	if plain := l.Folder == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
-		c.Fault("", "tag and subdomains are for tables of keys", "leave them out, or leave form out")
+		c.Fault("", "tag and subdomains cannot be combined with form or folder", "they apply only to key-value tables")
 	}
 	if l.Optional && (l.File == "" || l.PerDomain()) {
-		c.Fault("optional", "optional is for a file", "")
+		c.Fault("optional", "optional applies only to lookups that use a single file", "")
 	}
 	if l.Tag != "" && !strings.HasSuffix(l.Tag, ":") {
-		c.Fault("tag", "a tag ends with a colon", `write tag: "`+l.Tag+`:"`)
+		c.Fault("tag", "tag must end with a colon", `write tag: "`+l.Tag+`:"`)
 	}
 	switch {
 	case l.Folder != "":
 		if info, err := os.Stat(l.Folder); err != nil || !info.IsDir() {
-			c.Fault("folder", "cannot read "+l.Folder+": it is no folder", "paths are relative to the file")
+			c.Fault("folder", "cannot read "+l.Folder+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.PerDomain():
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domain)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			c.Fault("file", "cannot read "+dir+": it is no folder", "paths are relative to the file")
+			c.Fault("file", "cannot read "+dir+": it is missing or not a directory", "check that it exists (relative paths start at the main configuration file's directory)")
 		}
 	case l.File != "" && !l.Optional:
 		readable(c, "file", l.File)

@@ -43,7 +43,7 @@ type Part struct {
 func Read(path string) (node, shared Part, err error) {
 	text, err := textfile.Read(path)
 	if err != nil {
-		return node, shared, fmt.Errorf("read the configuration: %w", err)
+		return node, shared, fmt.Errorf("read configuration: %w", err)
 	}
 	return parts(path, text)
 }
@@ -64,7 +64,7 @@ func parts(path string, text []byte) (node, shared Part, err error) {
 		return node, shared, d.Faults.Sorted()
 	}
 	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
-		return node, shared, errors.New("read the configuration: it has no keys")
+		return node, shared, errors.New("read configuration: the file contains no settings")
 	}
 	if node, err = encode(d, pick(tree.Root, true), nil); err != nil {
 		return node, shared, err
@@ -107,7 +107,7 @@ func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err erro
 	}
 	var again yaml.Node
 	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
-		return p, fmt.Errorf("write the shared configuration: it cannot be read again: %w", err)
+		return p, fmt.Errorf("encode shared configuration: the result is not valid YAML: %w", err)
 	}
 	p.trace(d, n, again.Content[0])
 	return p, nil
@@ -118,7 +118,7 @@ func marshal(n *yaml.Node) ([]byte, error) {
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
 	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
-		return nil, fmt.Errorf("write the shared configuration: %w", err)
+		return nil, fmt.Errorf("encode shared configuration: %w", err)
 	}
 	return out.Bytes(), nil
 }

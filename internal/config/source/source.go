@@ -91,7 +91,7 @@ func (r *reader) document(f *file, text []byte) *yaml.Node {
 	if err := decoder.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
 		m := strict.FindMistake(text, err)
 		m.File = top
-		r.Fault(m.Position, "not YAML: "+m.What, m.Hint)
+		r.Fault(m.Position, "invalid YAML: "+m.What, m.Hint)
 		return nil
 	}
 	if len(doc.Content) == 0 {
@@ -100,7 +100,7 @@ func (r *reader) document(f *file, text []byte) *yaml.Node {
 	root := doc.Content[0]
 	if err := decoder.Decode(&second); err == nil {
 		r.of(&second, top)
-		r.Fault(r.At(&second), "a second document", "one file holds one configuration")
+		r.Fault(r.At(&second), "the file contains more than one YAML document", "remove the --- separator")
 	}
 	r.of(root, top)
 	r.lists(root, f)
@@ -138,7 +138,7 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 			r.lists(row, f)
 			continue
 		case len(row.Content) > 2:
-			r.Fault(r.At(row.Content[at]), "include stands alone in its row", "the rows of those files come in its place")
+			r.Fault(r.At(row.Content[at]), "include must be the only key in its list entry", "the entries of the included files replace this entry")
 			row.Content = slices.Delete(row.Content, at, at+2)
 			continue
 		}
@@ -148,7 +148,7 @@ func (r *reader) lists(n *yaml.Node, f *file) {
 			case other.Kind == yaml.SequenceNode:
 				rows = append(rows, other.Content...)
 			case other.Tag != "!!null":
-				r.Fault(r.At(other), "a list is expected in this file", `its rows come into that of `+r.place(row)+`: begin each with "- "`)
+				r.Fault(r.At(other), "this included file must contain a list", "it is included in the list at "+r.place(row)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, rows...)
@@ -170,14 +170,14 @@ func (r *reader) sections(root *yaml.Node, f *file) {
 	for _, other := range r.included(patterns, f) {
 		if other.Kind != yaml.MappingNode {
 			if other.Tag != "!!null" {
-				r.Fault(r.At(other), "sections are expected in this file", "they come to those of "+r.place(patterns)+`; rows of a list are included there, by "- include: …"`)
+				r.Fault(r.At(other), "this included file must contain top-level sections", "it is included at the top level at "+r.place(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
 		for i := 0; i+1 < len(other.Content); i += 2 {
 			name := other.Content[i]
 			if have := find(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
-				r.Fault(r.At(name), name.Value+" stands in "+r.place(root.Content[have])+" too", "a section is in one file; rows of its lists may be in others, by \"- include: …\"")
+				r.Fault(r.At(name), name.Value+" is already defined at "+r.place(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, other.Content[i+1])
@@ -225,25 +225,25 @@ func (r *reader) other(by *yaml.Node, f *file) *yaml.Node {
 	deep := 0
 	for x := f.above; x != nil; x = x.above {
 		if x.real == f.real {
-			r.Fault(r.At(by), f.path+" includes itself", "by "+chain(f))
+			r.Fault(r.At(by), f.path+" includes itself", "the include chain is "+chain(f))
 			return nil
 		}
 		deep++
 	}
 	if deep > mostDeep || len(r.tree.Files) >= mostFiles {
-		r.Fault(r.At(by), fmt.Sprintf("files include each other %d deep at most, and are %d at most", mostDeep, mostFiles), "")
+		r.Fault(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", mostDeep, mostFiles), "")
 		return nil
 	}
 	info, err := os.Stat(f.path)
 	if err == nil && !info.Mode().IsRegular() {
-		err = errors.New("it is no file")
+		err = errors.New("not a regular file")
 	}
 	var text []byte
 	if err == nil {
 		text, err = textfile.Read(f.path)
 	}
 	if err != nil {
-		r.Fault(r.At(by), "cannot read "+f.path, reason(err)+"; the name is relative to the file in which it stands")
+		r.Fault(r.At(by), "cannot read "+f.path, reason(err)+" (relative paths start at the including file's directory)")
 		return nil
 	}
 	return r.document(f, text)
@@ -275,7 +275,7 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 		return nil
 	}
 	if pattern == "" {
-		r.Fault(r.At(n), "include names no file", "write include: rules/*.yaml")
+		r.Fault(r.At(n), "include has no file name", "for example: include: rules/*.yaml")
 		return nil
 	}
 	dir := filepath.Dir(f.path)
@@ -290,7 +290,7 @@ func (r *reader) named(n *yaml.Node, f *file) []string {
 	}
 	found, err := filepath.Glob(pattern)
 	if err != nil {
-		r.Fault(r.At(n), strconv.Quote(n.Value)+" is no pattern", "* stands for any text in a name, ? for one character, [ab] for one of those")
+		r.Fault(r.At(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
 		return nil
 	}
 	hidden := strings.HasPrefix(filepath.Base(pattern), ".")
@@ -313,9 +313,9 @@ func (r *reader) none(n *yaml.Node, folder string) {
 	switch {
 	case err == nil || strings.ContainsAny(folder, "*?["):
 	case errors.Is(err, os.ErrNotExist):
-		r.tree.Idle = append(r.tree.Idle, fmt.Sprintf("%s: %s includes nothing: there is no folder %s", r.place(n), n.Value, folder))
+		r.tree.Idle = append(r.tree.Idle, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.place(n), n.Value, folder))
 	default:
-		r.Fault(r.At(n), "cannot read the folder "+folder, reason(err))
+		r.Fault(r.At(n), "cannot read the directory "+folder, reason(err))
 	}
 }
 

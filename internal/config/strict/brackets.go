@@ -63,12 +63,12 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 			m, wrong = f.unclosed()
 			return m, wrong, i
 		}
-		m, wrong = found(f.line, i, "the text goes on behind its quotes or brackets", "put all of it into quotes: '…'")
+		m, wrong = found(f.line, i, "unexpected text after a closing quote or bracket", "enclose the whole value in single quotes")
 		return m, wrong, i
 	case (c == '"' || c == '\'') && begins:
 		line, end := f.closing(f.line, i)
 		if line != f.line {
-			m, wrong = found(f.line, i, "the text has no closing quote in its line", "")
+			m, wrong = found(f.line, i, "the closing quote is missing on this line", "")
 			return m, wrong, i
 		}
 		f.last = ')'
@@ -76,7 +76,7 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	case (c == '[' || c == '{') && begins:
 		f.open = append(f.open, bracket{sign: c, line: f.line, index: i})
 	case (c == '[' || c == '{') && inside:
-		m, wrong = found(f.line, i, "a text with "+string(c)+" in it stands in quotes within "+pairs[f.top().sign], "write '…' around the whole text")
+		m, wrong = found(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
 		return m, wrong, i
 	case (c == ']' || c == '}') && inside:
 		if !strings.HasSuffix(pairs[f.top().sign], string(c)) {
@@ -88,14 +88,14 @@ func (f *flow) read(text string, i int) (m Mistake, wrong bool, next int) {
 	case c == ',' && inside:
 		f.top().colon = false
 	case c == '!' && begins && inside && !strings.HasPrefix(text[i:], "!!"):
-		m, wrong = found(f.line, i, "a text that begins with ! stands in quotes", "write '…' around the whole text")
+		m, wrong = found(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
 		return m, wrong, i
 	case c == ':' && inside && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		m, wrong = found(f.line, i, "a text that ends with a colon stands in quotes within "+pairs[f.top().sign], "write '…' around the whole text")
+		m, wrong = found(f.line, i, "a value that ends with a colon must be quoted inside "+pairs[f.top().sign], "enclose the whole value in single quotes")
 		return m, wrong, i
 	case c == ':' && inside && (i+1 == len(text) || text[i+1] == ' '):
 		if f.top().colon {
-			m, wrong = found(f.line, i, `a second ": " in one entry`, "a comma is missing before it, or the text belongs in quotes: '…'")
+			m, wrong = found(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
 			return m, wrong, i
 		}
 		f.top().colon = true

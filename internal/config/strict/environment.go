@@ -128,15 +128,15 @@ func (e *Environment) standsFor(form Form, m []string) (text, why, hint string) 
 	value, set := e.value(name)
 	switch {
 	case form == Expression:
-		return "", "an expression names a variable without ${…}", "write env." + name + ", with no quotes around it"
+		return "", "environment variables are written without ${…} inside an expression", "write env." + name + " without quotes"
 	case value == "" && otherwise && form == Template:
 		return "${" + strconv.Quote(m[3]) + "}", "", ""
 	case value == "" && otherwise:
 		return m[3], "", ""
 	case !set:
-		return "", "the variable " + name + " is not set", "set it in the node's environment, or write ${env." + name + ":-…} with what is to stand for it"
+		return "", "the environment variable " + name + " is not set", "set it in the node's environment, or give a default with ${env." + name + ":-DEFAULT}"
 	case !utf8.ValidString(value) || strings.ContainsRune(value, 0):
-		return "", "the variable " + name + " is not UTF-8", ""
+		return "", "the environment variable " + name + " is not valid UTF-8", ""
 	case form == Template:
 		return "${env." + name + "}", "", ""
 	}
@@ -176,7 +176,7 @@ func (d *Decoder) spread(n *yaml.Node, v reflect.Value, path string) *yaml.Node 
 		if list.Kind == yaml.MappingNode {
 			name, value, ok := strings.Cut(item, "=")
 			if !ok {
-				d.Fault(d.At(n), strconv.Quote(item)+" does not fit", "names and values are written NAME=VALUE, with a blank or a comma between them")
+				d.Fault(d.At(n), strconv.Quote(item)+" is not a valid value", "write NAME=VALUE pairs separated by spaces or commas")
 				d.Environment.missing[d.At(n)] = true
 				return list
 			}

@@ -27,7 +27,7 @@ func FindMistake(text []byte, err error) Mistake {
 	if m := yamlAnchor.FindStringSubmatch(err.Error()); m != nil {
 		before, _, _ := bytes.Cut(text, []byte("*"+m[1]))
 		line := bytes.Count(before, []byte("\n")) + 1
-		return Mistake{Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')}, "*" + m[1] + " refers to nothing", quoteIt}
+		return Mistake{Position{Line: line, Column: len(before) - bytes.LastIndexByte(before, '\n')}, "*" + m[1] + " is read as a reference to an undefined YAML anchor", quoteIt}
 	}
 	s := source{lines: strings.Split(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")}
 	what := strings.TrimPrefix(err.Error(), "yaml: ")
@@ -46,7 +46,7 @@ func FindMistake(text []byte, err error) Mistake {
 }
 
 // quoteIt is what helps most.
-const quoteIt = `a text that begins with one of * & ! % @ [ { or holds ": " stands in quotes`
+const quoteIt = `quote any value that contains ": " or starts with one of * & ! % @ [ {`
 
 // The texts of the library's errors: with a line, and those about a reference.
 var (
@@ -82,7 +82,7 @@ func found(line, index int, what, hint string) (Mistake, bool) {
 func (s *source) tab(string) (Mistake, bool) {
 	line := s.lines[s.at]
 	if i := strings.IndexByte(line, '\t'); i >= 0 && strings.TrimSpace(line[:i]) == "" {
-		return found(s.at, i, "a tab, where YAML wants spaces", "indent the line with spaces")
+		return found(s.at, i, "the line is indented with a tab", "use spaces instead")
 	}
 	return Mistake{}, false
 }
@@ -99,7 +99,7 @@ func (s *source) character(what string) (Mistake, bool) {
 	if m == nil {
 		return Mistake{}, false
 	}
-	return found(s.at, m[2], "a text that begins with "+s.lines[s.at][m[2]:m[3]]+" stands in quotes", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
+	return found(s.at, m[2], "a value that starts with "+s.lines[s.at][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
 }
 
 // escape finds a backslash that means nothing between double quotes.
@@ -112,7 +112,7 @@ func (s *source) escape(what string) (Mistake, bool) {
 			continue
 		}
 		if i++; !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
-			return found(s.at, i-1, `\`+line[i:i+1]+" means nothing between double quotes", `write the text in single quotes, '…', or \\ for a backslash`)
+			return found(s.at, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
 		}
 	}
 	return Mistake{}, false
@@ -128,16 +128,16 @@ func (s *source) quotes(string) (Mistake, bool) {
 		open := begin[1] - 1
 		end, index := s.closing(n, open)
 		if end < 0 {
-			return found(n, open, "the text has no closing quote", "")
+			return found(n, open, "the closing quote is missing", "")
 		}
 		rest := strings.TrimSpace(s.lines[end][index+1:])
 		switch {
 		case rest == "" || strings.HasPrefix(rest, "#") || strings.HasPrefix(rest, ":"):
 			n = end
 		case end > n:
-			return found(n, open, "the text has no closing quote in its line", "")
+			return found(n, open, "the closing quote is missing on this line", "")
 		default:
-			return found(n, index+1, "the text goes on behind its quotes", "put all of it into quotes, of the kind that it does not have: '…' or \"…\"")
+			return found(n, index+1, "unexpected text after the closing quote", `enclose the whole value in a kind of quote that it does not contain: '…' or "…"`)
 		}
 	}
 	return Mistake{}, false
@@ -173,7 +173,7 @@ func (s *source) colon(what string) (Mistake, bool) {
 	here := value.FindStringSubmatch(s.lines[s.at])
 	if here != nil && here[3] != "" && here[3][0] != '"' && here[3][0] != '\'' {
 		if i := strings.Index(here[3], ": "); i >= 0 {
-			return found(s.at, strings.LastIndex(s.lines[s.at], here[3]), `the text has ": " in it, which makes a key of what is before it`, "put the text in quotes: '…'")
+			return found(s.at, strings.LastIndex(s.lines[s.at], here[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
 		}
 	}
 	before := s.before(s.at)
@@ -186,11 +186,11 @@ func (s *source) colon(what string) (Mistake, bool) {
 	text := strings.TrimLeft(s.lines[before], " -")
 	switch has := value.MatchString(s.lines[before]); {
 	case has && s.column(s.at) > s.column(before):
-		return found(s.at, s.column(s.at)-1, "the line is indented more than the one before it, which has a value", "keys that belong together begin in one column, here "+strconv.Itoa(s.column(before)))
+		return found(s.at, s.column(s.at)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.column(before)))
 	case !has && strings.Contains(text, ":\u00A0"):
-		return found(before, strings.Index(s.lines[before], ":")+1, "a no-break space, where YAML wants a plain one", "type it anew: it comes from web pages and word processors")
+		return found(before, strings.Index(s.lines[before], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
 	case !has && strings.Contains(text, ":"):
-		return found(before, strings.Index(s.lines[before], ":"), "a space is missing behind the colon", "write key: value")
+		return found(before, strings.Index(s.lines[before], ":"), "a space is missing after the colon", "write key: value")
 	case !has:
 		return found(before, len(s.lines[before])-len(text), "a colon is missing", "write key: value")
 	}
@@ -246,8 +246,8 @@ func (s *source) indentation(what string) (Mistake, bool) {
 	case len(columns) == 0:
 		return Mistake{}, false
 	case inList && s.dash(s.at) == 0:
-		return found(s.at, here-1, `the line begins where the list above it has its "- "`, "keys that belong together begin in one column, here "+columns[0])
+		return found(s.at, here-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
 	}
-	return found(s.at, here-1, fmt.Sprintf("the line begins in column %d, as no other does that it could belong to", here),
-		"keys that belong together begin in one column, here "+strings.Join(columns, " or "))
+	return found(s.at, here-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", here),
+		"align it with the other keys of its section, at column "+strings.Join(columns, " or "))
 }

@@ -86,7 +86,7 @@ func (d *Decoder) Fault(p Position, what, hint string) {
 	}
 	what, hint = d.Environment.empty(p, d.Environment.conceal(p, what)), d.Environment.conceal(p, hint)
 	if m := shellVariable.FindStringSubmatch(what); m != nil {
-		hint = "a variable is written ${env." + m[1] + "}"
+		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
 	f := fault.Fault{File: p.File, Line: p.Line, Column: p.Column, What: what, Hint: hint}
 	if f.File == "" {
@@ -144,7 +144,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	}
 	if w, ok := v.Addr().Interface().(written); ok && n.Kind != yaml.MappingNode {
 		if list := reflect.ValueOf(w.Written()).Elem(); list.Kind() == reflect.Slice && n.Kind == yaml.ScalarNode && !null(n) && !reference.MatchString(n.Value) {
-			d.unread(path, "a list is expected here", "write ["+n.Value+"], or {"+keys(v)[0]+": "+n.Value+"}")
+			d.unread(path, "expected a list", "write ["+n.Value+"], or {"+keys(v)[0]+": "+n.Value+"}")
 			return
 		}
 		d.Decode(n, reflect.ValueOf(w.Written()).Elem(), path)
@@ -156,7 +156,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 		d.Decode(n, v.Elem(), path)
 	case reflect.Struct:
 		if n.Kind == yaml.SequenceNode {
-			d.unread(path, "keys and values are expected here, not a list", "known here: "+strings.Join(keys(v), ", "))
+			d.unread(path, "expected a mapping (key: value), not a list", "expected one of: "+strings.Join(keys(v), ", "))
 			return
 		}
 		d.mapping(n, path, func(key, value *yaml.Node) {
@@ -233,11 +233,11 @@ func (d *Decoder) mapping(n *yaml.Node, path string, f func(key, value *yaml.Nod
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		hint := "write key: value, one a line, or {key: value, …}"
+		hint := "write one key: value pair per line, or {key: value, …}"
 		if key := path[strings.LastIndexByte(path, '.')+1:]; n.Value == "true" || n.Value == "yes" || n.Value == "on" {
-			hint = "write " + key + ": {} where nothing else is to be said"
+			hint = "write " + key + ": {} to enable it with default settings"
 		}
-		d.unread(path, "keys and values are expected here", hint)
+		d.unread(path, "expected a mapping (key: value)", hint)
 		return
 	}
 	seen := map[string]*yaml.Node{}
@@ -260,11 +260,11 @@ func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	if n.Kind != yaml.SequenceNode {
-		hint := "write [a, b] or one \"- \" line each"
+		hint := `write [a, b], or one entry per line starting with "- "`
 		if n.Kind == yaml.ScalarNode && !strings.ContainsAny(n.Value, " ,:{}[]$") {
 			hint = "write [" + n.Value + "]"
 		}
-		d.unread(path, "a list is expected here", hint)
+		d.unread(path, "expected a list", hint)
 		return
 	}
 	for i, value := range n.Content {
@@ -277,7 +277,7 @@ func (d *Decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 // groups reads texts and lists of texts.
 func (d *Decoder) groups(n *yaml.Node, path string) [][]string {
 	if n.Kind != yaml.SequenceNode {
-		d.unread(path, "a list of hosts is expected here", "write hosts: [mail1.example:25, mail2.example:25]")
+		d.unread(path, "expected a list of hosts", "for example: hosts: [mail1.example:25, mail2.example:25]")
 		return nil
 	}
 	var out [][]string
@@ -302,7 +302,7 @@ func (d *Decoder) scalar(n *yaml.Node, s scalar, path string) {
 		return
 	}
 	if err := s.Parse(text); err != nil {
-		d.unread(path, strconv.Quote(text)+" does not fit", err.Error())
+		d.unread(path, strconv.Quote(text)+" is not a valid value", err.Error())
 	}
 }
 
@@ -313,7 +313,7 @@ func (d *Decoder) integer(n *yaml.Node, v reflect.Value, path string) {
 	}
 	i, err := strconv.Atoi(text)
 	if err != nil {
-		d.unread(path, strconv.Quote(text)+" is not a number", "")
+		d.unread(path, strconv.Quote(text)+" is not a valid number", "")
 		return
 	}
 	v.SetInt(int64(i))
@@ -326,7 +326,7 @@ func (d *Decoder) fraction(n *yaml.Node, v reflect.Value, path string) {
 	}
 	f, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(f) || math.IsInf(f, 0) {
-		d.unread(path, strconv.Quote(text)+" is not a number", "")
+		d.unread(path, strconv.Quote(text)+" is not a valid number", "")
 		return
 	}
 	v.SetFloat(f)
@@ -342,7 +342,7 @@ func (d *Decoder) boolean(n *yaml.Node, v reflect.Value, path string) {
 		if meant, ok := words[strings.ToLower(text)]; ok {
 			hint = "write " + meant
 		}
-		d.unread(path, strconv.Quote(text)+" is neither true nor false", hint)
+		d.unread(path, strconv.Quote(text)+" is not a valid boolean", hint)
 		return
 	}
 	v.SetBool(text == "true")
@@ -356,17 +356,17 @@ var words = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "f
 func (d *Decoder) Text(n *yaml.Node, path string) (string, bool) {
 	switch {
 	case null(n):
-		d.unread(path, "a value is missing", "")
+		d.unread(path, "the value is missing", "")
 	case n.Kind == yaml.ScalarNode && strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!"):
-		d.unread(path, "a text that begins with ! stands in quotes", "write '"+n.Tag+"…': YAML takes the word behind the ! for something else")
+		d.unread(path, "a value that starts with ! must be quoted", "write '"+n.Tag+"…', because YAML reads an unquoted ! as a tag")
 	case n.Kind == yaml.ScalarNode && n.Anchor == "":
 		return d.filled(n, path)
 	case n.Kind == yaml.MappingNode:
-		d.unread(path, "one value is expected here, not keys and values", "YAML reads a text with \": \" or a leading { as keys: put it in quotes")
+		d.unread(path, "expected a single value, not a mapping", `quote the value if it contains ": " or starts with {`)
 	case n.Kind == yaml.SequenceNode:
-		d.unread(path, "one value is expected here, not a list", "YAML reads a text with a leading [ as a list: put it in quotes")
+		d.unread(path, "expected a single value, not a list", "quote the value if it starts with [")
 	default:
-		d.unread(path, "a plain value is expected here", "YAML reads a text with a leading * or & as a reference: put it in quotes")
+		d.unread(path, "YAML anchors and aliases are not supported", "quote the value if it starts with * or &")
 	}
 	return "", false
 }

@@ -59,25 +59,25 @@ var whole = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z0-9]
 // Check tells fault what is wrong.
 func (a *ACME) Check(fault func(key, what, hint string)) {
 	if u, err := url.Parse(a.Directory); err != nil || u.Scheme != "https" || u.Host == "" {
-		fault("directory", "acme needs the directory of a CA, an https URL", "Let's Encrypt's is https://acme-v02.api.letsencrypt.org/directory")
+		fault("directory", "acme.directory must be the HTTPS URL of an ACME directory", "for Let's Encrypt, use https://acme-v02.api.letsencrypt.org/directory")
 	}
 	if a.Terms != "accepted" {
-		fault("terms", "a CA wants its terms accepted", "read them, and write terms: accepted")
+		fault("terms", "the CA's terms of service have not been accepted", "read them, then set terms: accepted")
 	}
 	if a.Account != nil && (a.Account.ID == "" || a.Account.KeyFile == "") {
-		fault("account", "an account needs id and key_file", "the CA gives both")
+		fault("account", "acme.account requires both id and key_file", "use the external account binding credentials issued by the CA")
 	}
 	if len(a.Certificates) == 0 {
-		fault("certificates", "acme has no certificates", "write certificates: [{name: mx, names: [mx1.corp.example]}]")
+		fault("certificates", "acme.certificates is missing", "for example: certificates: [{name: mx, names: [mx1.corp.example]}]")
 	}
 	for i, x := range a.Certificates {
 		path := "certificates[" + strconv.Itoa(i) + "]"
 		if len(x.Names) == 0 {
-			fault(path, "a certificate needs the names that it is for", "write names: [mx1.corp.example]")
+			fault(path, "the certificate has no host names", "for example: names: [mx1.corp.example]")
 		}
 		for j, name := range x.Names {
 			if !whole.MatchString(name) || len(name) > 253 {
-				fault(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is no name that a CA can reach", "write a whole host name in small letters; one with * cannot be proven by http-01 and tls-alpn-01")
+				fault(path+".names["+strconv.Itoa(j)+"]", strconv.Quote(name)+" is not a valid name for an ACME certificate", "use a fully qualified host name in lowercase (wildcards are not supported)")
 			}
 		}
 	}
@@ -106,5 +106,5 @@ func (a *ACME) Unanswered(at Challenges) string {
 	if a == nil || at != (Challenges{}) {
 		return ""
 	}
-	return `this node does not answer the CA of acme, which fails where one of the names leads here: write tls: {acme: {http: ":80"}}`
+	return `acme is configured, but this node does not answer ACME challenges, so validation fails for names that resolve to it; add tls: {acme: {http: ":80"}}`
 }

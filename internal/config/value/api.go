@@ -59,26 +59,26 @@ type Checker interface {
 func (a *API) Check(c Checker, certified bool) {
 	if a.Listen == "" {
 		if *a != (API{}) {
-			c.Fault("", "nobody can come in: api.listen is missing", "write listen: \":8443\", or leave api out")
+			c.Fault("", "api.listen is missing", `add listen: ":8443", or remove the api section`)
 		}
 		return
 	}
 	if _, _, err := net.SplitHostPort(a.Listen); err != nil && !strings.HasPrefix(a.Listen, "systemd:") {
-		c.Fault("listen", a.Listen+" is not host:port", "write \":8443\" for all addresses of the machine")
+		c.Fault("listen", a.Listen+" is not a valid host:port address", `for example, ":8443" listens on all addresses`)
 	}
 	mode := a.Listener().Security()
 	c.Choice("tls.mode", mode, "implicit", "off")
 	if mode == "implicit" && !certified {
-		c.Fault("", "the port for applications needs a certificate", "add tls: {cert: …, key: …} to the file, name one of certificates, or write api.tls: off where a proxy in front of it has one")
+		c.Fault("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set api.tls: off behind a proxy that terminates TLS")
 	}
 	if a.Keys == "" {
-		c.Fault("", "nobody has a key: api.keys is missing", "quorumta api key NAME prints a key, and a line for the file")
+		c.Fault("", "api.keys is missing", "set it to the API key file, which you can create with quorumta api key NAME --add FILE")
 	} else if _, err := os.Stat(a.Keys); err != nil {
-		c.Fault("keys", "cannot read "+a.Keys, "quorumta api key NAME --add FILE makes it")
+		c.Fault("keys", "cannot read "+a.Keys, "create it with quorumta api key NAME --add FILE")
 	}
 	if a.Webhooks.CA != "" {
 		if _, err := textfile.Roots(a.Webhooks.CA); err != nil {
-			c.Fault("webhooks.ca", err.Error(), "it has the certificates of those who sign your servers', in PEM")
+			c.Fault("webhooks.ca", err.Error(), "webhooks.ca must be a PEM file with the CA certificates that sign your webhook servers' certificates")
 		}
 	}
 }

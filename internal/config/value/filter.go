@@ -73,8 +73,8 @@ var rspamdURL = regexp.MustCompile(`^https?://[^/?#@]+/?$`)
 func (f *Filter) Fault() (key, what, hint string) {
 	kind := f.Kind()
 	if kind == "" {
-		return "", "a filter has one of rspamd, spamd, clamd and milter",
-			`write rspamd: "http://127.0.0.1:11333", spamd: "127.0.0.1:783", clamd: /run/clamav/clamd.ctl or milter: "127.0.0.1:8891"`
+		return "", "a filter requires exactly one of rspamd, spamd, clamd and milter",
+			`for example: rspamd: "http://127.0.0.1:11333", or milter: "127.0.0.1:8891"`
 	}
 	for _, s := range f.Servers() {
 		form, at, _ := strings.Cut(s, ":")
@@ -83,18 +83,18 @@ func (f *Filter) Fault() (key, what, hint string) {
 			if port, host, ok := strings.Cut(at, "@"); ok {
 				at = net.JoinHostPort(host, port)
 			}
-			return "." + kind, s + " is how Postfix and Sendmail write it", "write " + at
+			return "." + kind, s + " uses Postfix or Sendmail socket syntax, which is not supported", "write " + at
 		case kind == "rspamd" && !rspamdURL.MatchString(s):
-			return ".rspamd", strconv.Quote(s) + " is no address of rspamd's", `write "http://127.0.0.1:11333", without a path`
+			return ".rspamd", strconv.Quote(s) + " is not a valid rspamd URL", `use a URL without a path, such as "http://127.0.0.1:11333"`
 		case kind == "rspamd" && strings.HasPrefix(s, "https:") != strings.HasPrefix(f.Rspamd[0], "https:"):
-			return ".rspamd", "some servers are asked by TLS, and others not", "write https:// for all, or for none"
+			return ".rspamd", "the rspamd URLs mix http:// and https://", "use the same scheme for all of them"
 		}
 	}
 	if len(f.Servers()) == 0 && kind == "rspamd" {
-		return ".rspamd", "a server is missing", `write "http://127.0.0.1:11333"`
+		return ".rspamd", "the rspamd URL is missing", `for example: "http://127.0.0.1:11333"`
 	}
 	if time.Duration(f.Timeout) > mostFilterTime {
-		return ".timeout", "a filter has five minutes at most", "a client gives up after ten"
+		return ".timeout", "a filter's timeout must be at most 5m", "SMTP clients give up after waiting 10 minutes"
 	}
 	return "", "", ""
 }

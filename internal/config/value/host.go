@@ -22,7 +22,7 @@ func CheckHost(s string) error {
 	}
 	if h, port, err := net.SplitHostPort(s); err == nil {
 		if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
-			return errors.New("the port is not between 1 and 65535")
+			return errors.New("the port must be between 1 and 65535")
 		}
 		host = h
 	}
@@ -30,7 +30,7 @@ func CheckHost(s string) error {
 		return nil
 	}
 	if !IsHostName(strings.TrimSuffix(host, ".")) {
-		return errors.New("write name, name:port, address or [address]:port")
+		return errors.New("use HOST, HOST:PORT, an IP address or [IPv6]:PORT")
 	}
 	return nil
 }

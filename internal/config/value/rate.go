@@ -13,14 +13,14 @@ import (
 // Reply is an SMTP reply written as "550 5.7.1 text".
 type Reply mail.Reply
 
-var errReply = errors.New("a reply is written as 550 5.7.1 text, with 4 or 5 as its first digit")
+var errReply = errors.New("use a 4xx or 5xx code, an enhanced status code and a text, as in 550 5.7.1 Access denied")
 
 // Parse reads code, enhanced code and text of a refusal.
 func (r *Reply) Parse(s string) error {
 	fields := strings.SplitN(s, " ", 3)
 	code, err := strconv.Atoi(fields[0])
 	if err == nil && len(fields) == 3 && len(fields[1]) > 0 && strings.Count(fields[1], ".") == 2 && (code/100 == 4 || code/100 == 5) && fields[1][:1] != fields[0][:1] {
-		return fmt.Errorf("both codes begin with one digit: write %d %d%s", code, code/100, s[5:])
+		return fmt.Errorf("the reply code and the enhanced status code must start with the same digit, as in %d %d%s", code, code/100, s[5:])
 	}
 	if err != nil || len(fields) < 3 || (code/100 != 4 && code/100 != 5) || strings.Count(fields[1], ".") != 2 || fields[1][:1] != fields[0][:1] {
 		return errReply
@@ -93,7 +93,7 @@ func (l Limit) Parse(text string) (b Bound, err error) {
 	}
 	b.Most, err = strconv.ParseInt(text, 10, 32)
 	if err != nil || b.Most < 0 {
-		return Bound{}, fmt.Errorf("%q: connections are written as 5, so many at once, or as 60/1m", text)
+		return Bound{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
 	}
 	return b, nil
 }
@@ -118,7 +118,7 @@ func parseShare(text string) (b Bound, err error) {
 }
 
 func errShare(text string) error {
-	return fmt.Errorf("%q: failures are written as 30%% of 50/1h: the share that may fail, once there are so many within the time", text)
+	return fmt.Errorf("invalid failure limit %q: use the form 30%% of 50/1h (allowed share of failures, minimum number of recipients, period)", text)
 }
 
 // ParseRate reads "100/1h", how much may come within a time; of bytes it may be "50MB/1d". Of
@@ -127,20 +127,20 @@ func ParseRate(text string) (most int64, per time.Duration, err error) {
 	number, window, ok := strings.Cut(text, "/")
 	number, window = strings.TrimSpace(number), strings.TrimSpace(window)
 	if !ok {
-		return 0, 0, fmt.Errorf("%q: a limit is written as 100/1h", text)
+		return 0, 0, fmt.Errorf("invalid rate limit %q: use the form COUNT/PERIOD, such as 100/1h", text)
 	}
 	if window != "" && window[0] >= 'a' && window[0] <= 'z' { // 100/h
 		window = "1" + window
 	}
 	if per, err = ParseDuration(window); err != nil || per < time.Second || per > longestRate {
-		return 0, 0, fmt.Errorf("%q: a limit is written as 100/1h, for a time of 1s to 31d", text)
+		return 0, 0, fmt.Errorf("invalid rate limit %q: the period must be between 1s and 31d, as in 100/1h", text)
 	}
 	if number == "unlimited" {
 		return -1, per, nil
 	}
 	size, err := ParseSize(number)
 	if err != nil || number == "" {
-		return 0, 0, fmt.Errorf("%q: a number is expected before the stroke, or unlimited", text)
+		return 0, 0, fmt.Errorf(`invalid rate limit %q: expected a number or "unlimited" before the slash`, text)
 	}
 	return int64(size), per, nil
 }

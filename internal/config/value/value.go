@@ -21,9 +21,9 @@ type Size int64
 type Prefix netip.Prefix
 
 var (
-	errDuration = errors.New("a duration is written as 90s, 15m, 4h or 7d")
-	errSize     = errors.New("a size is written as 512, 50KB, 50MB or 5GB")
-	errPrefix   = errors.New("a network is written as 10.20.0.0/16 or \"2001:db8::/32\", an address without the slash")
+	errDuration = errors.New("expected a duration such as 90s, 15m, 4h or 7d")
+	errSize     = errors.New("expected a size such as 512, 50KB, 50MB or 5GB")
+	errPrefix   = errors.New(`expected an IP address or a network such as 10.20.0.0/16 or "2001:db8::/32"`)
 )
 
 // Parse reads a number and a unit; units may follow each other (1h30m).
@@ -102,7 +102,7 @@ func (p *Prefix) Parse(s string) error {
 		return errPrefix
 	}
 	if v != v.Masked() {
-		return fmt.Errorf("%s has bits beyond its length: %s is meant, or %s/%d", s, v.Masked(), v.Addr(), v.Addr().BitLen())
+		return fmt.Errorf("%s has host bits set: use %s for the network or %s/%d for the single address", s, v.Masked(), v.Addr(), v.Addr().BitLen())
 	}
 	*p = Prefix(v)
 	return nil

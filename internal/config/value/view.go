@@ -62,32 +62,32 @@ func (v *View) Files() map[string]*string {
 // Check tells fault what is wrong; certified: there is a certificate to show.
 func (v *View) Check(fault func(key, what, hint string), certified bool) {
 	if v.TLS != "" && v.TLS != "on" && v.TLS != "off" {
-		fault("tls", strconv.Quote(v.TLS)+" is not possible", "write on or off")
+		fault("tls", strconv.Quote(v.TLS)+" is not a valid value", "use on or off")
 	}
 	switch {
 	case v.Listen == "":
 		return
 	case v.TLS == "off" && !local(v.Listen):
-		fault("tls", "the view is served without TLS on a loopback address alone", "passwords would be read on their way: write listen: 127.0.0.1:PORT, or leave tls out")
+		fault("tls", "the web UI allows tls: off only on a loopback address, to protect passwords", "set listen: 127.0.0.1:PORT, or remove tls: off")
 	case v.TLS != "off" && !certified:
-		fault("listen", "the view has no certificate to show", "write tls: {cert: …, key: …}, or view: {tls: off} on a loopback address")
+		fault("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set tls: off in this section")
 	}
 	if u, err := url.Parse(v.URL); v.URL != "" && (!isPage(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {
-		fault("url", strconv.Quote(v.URL)+" is not where a browser finds the view", "write https://mail.example:8443, without a path: the view needs a host name or a port of its own")
+		fault("url", strconv.Quote(v.URL)+" is not a valid URL for the web UI", "use a URL without a path, such as https://mail.example:8443 (the web UI needs its own host name or port)")
 	}
 	if o := v.OpenID; o != nil {
 		if !isPage(o.Issuer) {
-			fault("openid.issuer", "the issuer is the address of a provider", "write issuer: https://accounts.example")
+			fault("openid.issuer", "issuer must be the URL of the OpenID provider", "for example: issuer: https://accounts.example")
 		}
 		if o.ClientID == "" {
-			fault("openid.client_id", "client_id is missing", "the provider gives it when the view is registered there")
+			fault("openid.client_id", "client_id is missing", "set it to the client ID under which the web UI is registered with the provider")
 		}
 		if v.URL == "" {
-			fault("url", "the provider has to know where it sends people back", "write url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back there")
+			fault("url", "OpenID Connect requires the url of the web UI", "set url: https://mail.example:8443, and register https://mail.example:8443/login/openid/back as the redirect URI with the provider")
 		}
 	}
 	if r := v.Roles; (v.Passwords != "" || v.Logins != nil || v.OpenID != nil) && len(r.Look)+len(r.Operate)+len(r.Administer) == 0 {
-		fault("roles", "nobody has a role: whoever logs in would see nothing", `write roles: {look: ["*"], operate: [lena]}`)
+		fault("roles", "no web UI roles are assigned, so users who log in would have no access", `for example: roles: {viewer: ["*"], operator: [lena]}`)
 	}
 }
 

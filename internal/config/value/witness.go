@@ -6,11 +6,11 @@ func (c Cluster) Unfit(listeners, view, api bool) map[string]string {
 	paths := map[string]string{}
 	for path, has := range map[string]bool{"listeners": listeners, "web.listen": view, "api.listen": api} {
 		if c.Witness && has {
-			paths[path] = "leave that to the other members"
+			paths[path] = "remove this section from the witness"
 		}
 	}
 	if _, has := paths["listeners"]; has {
-		paths["listeners"] = "write listeners: []"
+		paths["listeners"] = "set listeners: []"
 	}
 	return paths
 }

@@ -9,7 +9,7 @@ import (
 var zone = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,31}$`)
 
 // ZoneForm says how the name of a zone is written.
-const ZoneForm = "write up to 32 letters, digits, - and _, like fra or dc-2"
+const ZoneForm = "use up to 32 letters, digits, - and _, as in fra or dc-2"
 
 // IsZone reports whether a text can be the name of a zone.
 func IsZone(s string) bool { return zone.MatchString(s) }
@@ -17,10 +17,10 @@ func IsZone(s string) bool { return zone.MatchString(s) }
 // CheckZone checks what is said of zones.
 func (c *Cluster) CheckZone(k Checker) {
 	if c.Zone != "" && !IsZone(c.Zone) {
-		k.Fault("zone", strconv.Quote(c.Zone)+" is not the name of a zone", ZoneForm)
+		k.Fault("zone", strconv.Quote(c.Zone)+" is not a valid zone name", ZoneForm)
 	}
 	k.Choice("acknowledge", c.Acknowledge, "majority", "zones")
 	if c.AcrossZones() && c.Zone == "" {
-		k.Fault("acknowledge", "cluster.acknowledge: zones needs cluster.zone", "write where each node is, like zone: fra")
+		k.Fault("acknowledge", "cluster.acknowledge: zones requires cluster.zone", "set the zone of each node, as in zone: fra")
 	}
 }

@@ -81,7 +81,7 @@ func Parse(text string) (a Action, err error) {
 	if other := others[word]; other != nil {
 		var a Action // on the heap, where the result would be for every text
 		if other(&a, rest); rest == "" && a.Do == "" && a.Note == "" && word != "info" && word != "warn" {
-			return Action{}, fmt.Errorf("%q says nothing: %s", text, usage[word])
+			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, usage[word])
 		}
 		return a, nil
 	}
@@ -99,13 +99,13 @@ func Parse(text string) (a Action, err error) {
 		}
 		return Action{Do: do, Reply: reply}, nil
 	}
-	return a, fmt.Errorf("%q is no verdict: REJECT, DEFER, DISCARD, HOLD, RELAY, OK, DUNNO, another action of access(5) or a reply as 550 5.7.1 text is expected", text)
+	return a, fmt.Errorf("%q is not a valid action: expected REJECT, DEFER, DISCARD, HOLD, RELAY, OK, DUNNO, another access(5) action or a reply such as 550 5.7.1 text", text)
 }
 
 // usage is what stands behind words that say nothing alone.
 var usage = map[string]string{
-	"prepend": "PREPEND Name: value is expected", "redirect": "REDIRECT ann@corp.example is expected",
-	"bcc": "BCC ann@corp.example is expected", "filter": "FILTER smtp:[127.0.0.1]:10025 is expected",
+	"prepend": "expected PREPEND Name: value", "redirect": "expected REDIRECT ann@corp.example",
+	"bcc": "expected BCC ann@corp.example", "filter": "expected FILTER smtp:[127.0.0.1]:10025",
 }
 
 // classes are the first digits of the codes of refusals.

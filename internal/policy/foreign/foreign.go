@@ -146,7 +146,7 @@ func unquote(s string) string {
 }
 
 // ErrPath is the error for what cannot be a part of a path.
-var ErrPath = errors.New("what comes from the message cannot be the name of a file")
+var ErrPath = errors.New("a value taken from the message is not safe to use as a file name")
 
 // Path reads a marked text as a path: what is marked never leads from one folder
 // into another.

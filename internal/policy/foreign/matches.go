@@ -106,7 +106,7 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 			}
 		}
 		if last = m[1]; b.Len() > mostText {
-			return "", fmt.Errorf("%s makes a text of more than %d octets", MatchesReplaced, mostText)
+			return "", fmt.Errorf("the result of %s is longer than %d bytes", MatchesReplaced, mostText)
 		}
 	}
 	return b.String() + text[at[last]:], nil

@@ -34,19 +34,19 @@ func Name(path, known, roots []string, alone bool) string {
 	case nearest != "":
 		return "; did you mean " + nearest + "?"
 	case len(path) > 1 && (group == "parts" || group == "fields"):
-		return "; " + group + " is a list: write " + group + ".exists(x, CONDITION), with x for each of them"
+		return "; " + group + " is a list: test its items with " + group + ".exists(x, CONDITION)"
 	case group == "env":
-		return "; the environment has no such variable"
+		return "; this environment variable is not set"
 	case len(members) > 0:
-		return "; " + group + " has " + strings.Join(members, ", ")
+		return "; " + group + " has only: " + strings.Join(members, ", ")
 	case slices.Contains([]string{"nets", "lists", "lookups", "filters", "rates"}, group):
-		return "; the configuration names no " + group
+		return "; the configuration defines no " + group
 	case len(path) > 1:
-		return fmt.Sprintf("; a text has quotes: %q", strings.Join(path, "."))
+		return fmt.Sprintf("; if you meant a string, quote it: %q", strings.Join(path, "."))
 	case alone:
-		return "; known are " + strings.Join(roots, ", ")
+		return "; available names: " + strings.Join(roots, ", ")
 	}
-	return fmt.Sprintf("; known are %s; a text has quotes: %q", strings.Join(roots, ", "), name)
+	return fmt.Sprintf("; available names: %s; if you meant a string, quote it: %q", strings.Join(roots, ", "), name)
 }
 
 // grouped is a name that stands without its group, as office for nets.office, or whose
@@ -74,7 +74,7 @@ func Dash(path, known []string) string {
 	if len(path) == 2 {
 		for _, k := range known {
 			if strings.HasPrefix(k, path[0]+"."+path[1]+"-") {
-				return "a name with a dash stands in backticks: " + path[0] + "." + Written(k[len(path[0])+1:])
+				return "enclose a name that contains a dash in backticks: " + path[0] + "." + Written(k[len(path[0])+1:])
 			}
 		}
 	}
@@ -86,15 +86,15 @@ func Call(path []string, function string, arguments int, known []string) string 
 	name := strings.Join(append(slices.Clone(path), Written(function)), ".")
 	switch {
 	case path[0] == "dns":
-		return "there is no " + name + "; dns.takes_mail(DOMAIN) is what can be asked"
+		return "unknown function " + name + "; the only dns function is dns.takes_mail(DOMAIN)"
 	case len(path) == 1 && path[0] == "lookups":
-		return "a table is asked by " + name + ".find(KEY)"
+		return "to query a table, write " + name + ".find(KEY)"
 	case len(path) == 1 && (path[0] == "nets" || path[0] == "lists"):
-		return "what is in " + name + " is asked by ONE in " + name
+		return "to test membership in " + name + ", write VALUE in " + name
 	case len(path) == 2 && path[0] == "lookups" && function != "find" && function != "get":
-		return "a table has no " + function + "; find(KEY) tries all that a key stands for, get(KEY) the key alone"
+		return "tables have no function " + function + "; use find(KEY) to include fallback keys such as the domain, or get(KEY) for an exact match"
 	case arguments == 0 && slices.Contains(known, name):
-		return name + " stands without ()"
+		return name + " is a variable, not a function: remove the ()"
 	}
 	return ""
 }

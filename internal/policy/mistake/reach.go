@@ -67,7 +67,7 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 	case ast.IdentKind, ast.SelectKind:
 		path, root := selection(e)
 		if e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() && len(w.Content) > 0 && slices.Equal(path[:len(path)-1], []string{"header"}) {
-			w.fault(root, fmt.Sprintf("a field that is not there is \"\": write %q in header", path[1]))
+			w.fault(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
 			return
 		}
 		if root == nil {
@@ -84,7 +84,7 @@ func (w *nameWalk) walk(e ast.Expr, local []string) {
 var asked = []string{"rcpt.known", "rcpt.refusal", "rcpt.verified", "sender.known", "sender.verified", "spf.result"}
 
 // onlyPolicy is said of what other expressions than rules of the policy cannot ask.
-const onlyPolicy = " is known to rules of the policy alone"
+const onlyPolicy = " is available only in policy rules"
 
 // call looks at the function and its target; done where its arguments do not matter.
 func (w *nameWalk) call(e ast.Expr, local []string) (done bool) {
@@ -135,7 +135,7 @@ func misplaced(args []ast.Expr) string {
 	if !ok || len(servers) > 0 && !slices.ContainsFunc(servers, func(s string) bool { return !server.MatchString(s) }) {
 		return ""
 	}
-	return fmt.Sprintf(`a policy service is at "127.0.0.1:10023" or "/run/service.sock", not at %q`, string(text))
+	return fmt.Sprintf(`expected a policy service address such as "127.0.0.1:10023" or "/run/service.sock", got %q`, string(text))
 }
 
 // unasked reports whether what takes its time cannot be asked.
@@ -171,13 +171,13 @@ func (w *nameWalk) check(root ast.Expr, path []string) {
 	case known && (slices.Contains(asked, name) || group == "rates") && w.unasked():
 		what = name + onlyPolicy
 	case known && group == "from" && w.outOfReach(name):
-		what = fmt.Sprintf("%s is not known here; it is read from the header when a message goes out", name)
+		what = fmt.Sprintf("%s is not available here; it comes from the From header, which only policy.content, dkim and arc rules can read", name)
 	case known && group == "header" && w.outOfReach(name):
-		what = "header is not known here; it is read by rules under policy.content, where routers ask for it, and for reports"
+		what = "header is not available here; only policy.content rules and the conditions of routers, priorities and dsn can use it"
 	case known && w.beforeContent(name):
-		what = name + " is not known here; rules under policy.content see it, once the content is here"
+		what = name + " is not available here; only policy.content rules can use it, after the message content is received"
 	case known && w.outOfReach(name):
-		what = fmt.Sprintf("%s is not known here; only %s, nets and lists are", name, strings.Join(w.known(), ", "))
+		what = fmt.Sprintf("%s is not available here; you can use only %s, nets and lists", name, strings.Join(w.known(), ", "))
 	case known || w.typeName(group):
 		return
 	default:

@@ -24,7 +24,7 @@ func Syntax(expr string, line, column int) Mistake {
 		at := r.open[len(r.open)-1]
 		return r.fault(at, "the "+expr[at:at+1]+" is not closed")
 	case strings.TrimSpace(expr[r.failed:]) == "":
-		return r.fault(r.failed, "the expression ends too early: something is missing behind its last word")
+		return r.fault(r.failed, "the expression is incomplete: something is missing at the end")
 	}
 	word := token.FindString(expr[r.failed:])
 	return r.fault(r.failed, word+" is not expected here")
@@ -62,9 +62,9 @@ func (r *reader) read(m []int) string {
 	case group(1) != "":
 		return badEscape(group(1))
 	case group(2) != "":
-		return `an address is written ip("` + group(2) + `"), and nets are best named under nets: and asked by client.ip in nets.NAME`
+		return `write an IP address as ip("` + group(2) + `"), or define a network under nets and test it with client.ip in nets.NAME`
 	case group(3) != "" && r.failed > m[0] && r.failed < m[1]:
-		return "a number has no separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
+		return "numbers cannot contain separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
 	case group(5) != "":
 		if what := unit(group(4), group(5)); what != "" {
 			return what
@@ -82,17 +82,17 @@ func (r *reader) read(m []int) string {
 
 // signs are operators of other languages.
 var signs = map[string]string{
-	"=": "== compares", "===": "== compares", "!==": "!= means not equal", "<>": "!= means not equal",
-	"=~": matching, "~": matching, "!~": matching, "&": "&& means and", "|": "|| means or", "=>": ">= means at least", "=<": "<= means at most",
+	"=": "use == to test for equality", "===": "use == to test for equality", "!==": `use != for "not equal"`, "<>": `use != for "not equal"`,
+	"=~": matching, "~": matching, "!~": matching, "&": `use && for "and"`, "|": `use || for "or"`, "=>": `use >= for "at least"`, "=<": `use <= for "at most"`,
 }
 
-const matching = `a pattern is asked for by TEXT.matches("…")`
+const matching = `use TEXT.matches("…") to match a regular expression`
 
 // words are those that mean something between two values, in other languages.
 var words = map[string]string{
-	"and": "&& means and", "or": "|| means or", "xor": "!= is true where one of two conditions holds", "is": "== compares", "eq": "== compares", "ne": "!= means not equal",
+	"and": `use && for "and"`, "or": `use || for "or"`, "xor": `use != between two conditions for "exclusive or"`, "is": "use == to test for equality", "eq": "use == to test for equality", "ne": `use != for "not equal"`,
 	"like": matching, "matches": matching, "regex": matching, "contains": `write TEXT.contains("…")`, "startswith": `write TEXT.startsWith("…")`, "endswith": `write TEXT.endsWith("…")`,
-	"if": "a condition stands without if", "then": "a choice is written CONDITION ? ONE : OTHER", "else": "a choice is written CONDITION ? ONE : OTHER",
+	"if": `write the condition without the word "if"`, "then": "write a conditional value as CONDITION ? A : B", "else": "write a conditional value as CONDITION ? A : B",
 }
 
 // word is what is wrong with a word, which ends at an index.
@@ -100,7 +100,7 @@ func (r *reader) word(word, before string, end int) string {
 	low := strings.ToLower(word)
 	if before == "." {
 		if low == "in" {
-			return "in has no dot: write ONE in OTHERS"
+			return `"in" is an operator, not a method: write VALUE in LIST`
 		}
 		return ""
 	}
@@ -108,14 +108,14 @@ func (r *reader) word(word, before string, end int) string {
 		return words[low]
 	}
 	if next := strings.Fields(r.expr[end:]); len(next) > 0 && strings.EqualFold(next[0], "in") {
-		return "not in is written !(ONE in OTHERS)"
+		return `write "not in" as !(VALUE in LIST)`
 	}
 	return notIs
 }
 
-const plainQuotes = `a text stands in plain quotes: "…" or '…'`
+const plainQuotes = `use straight quotes around strings: "…" or '…'`
 
-const notIs = "! means not: write !(CONDITION)"
+const notIs = `use ! for "not", as in !(CONDITION)`
 
 // sign is what is wrong with a sign at an index.
 func (r *reader) sign(sign string, at int, before string) string {
@@ -125,24 +125,24 @@ func (r *reader) sign(sign string, at int, before string) string {
 		r.listed = before == "in" && sign != "["
 	case ")", "]", "}":
 		if len(r.open) == 0 || strings.IndexByte("([{", r.expr[r.open[len(r.open)-1]]) != strings.Index(")]}", sign) {
-			return "the " + sign + " closes nothing that is open here"
+			return "the " + sign + " has no matching opening bracket"
 		}
 		r.open, r.listed = r.open[:len(r.open)-1], false
 	case ",":
 		if r.listed {
-			return `a list is written ["…", "…"]`
+			return `write a list with square brackets: ["…", "…"]`
 		}
 	case `"`, "'":
-		return "the text has no closing quote"
+		return "the closing quote is missing"
 	case "“", "”", "„", "‘", "’", "«", "»", "`":
 		return plainQuotes
 	case "$":
 		if strings.HasPrefix(r.expr[at:], "${") {
-			return "an expression has no ${ } around it: write " + strings.TrimSpace(strings.SplitN(r.expr[at+2:], "}", 2)[0])
+			return "do not use ${…} inside an expression: write " + strings.TrimSpace(strings.SplitN(r.expr[at+2:], "}", 2)[0])
 		}
-		return sign + " means nothing here: leave it out"
+		return sign + " is not valid here: remove it"
 	case "@", "#", ";", `\`:
-		return sign + " means nothing here: leave it out"
+		return sign + " is not valid here: remove it"
 	}
 	return ""
 }
@@ -162,13 +162,13 @@ func unit(number, unit string) string {
 		for range power + 1 {
 			n *= thousand
 		}
-		return fmt.Sprintf("a number has no unit: write %.0f", n)
+		return fmt.Sprintf("numbers cannot have a size unit: write %.0f", n)
 	}
 	if hours := days[low]; hours > 0 {
-		return fmt.Sprintf(`a time is written duration("%gh")`, n*hours)
+		return fmt.Sprintf(`write a duration as duration("%gh")`, n*hours)
 	}
 	if unit := times[low]; unit != "" {
-		return fmt.Sprintf(`a time is written duration("%g%s")`, n, unit)
+		return fmt.Sprintf(`write a duration as duration("%g%s")`, n, unit)
 	}
 	return ""
 }
@@ -192,7 +192,7 @@ func badEscape(text string) string {
 			continue
 		}
 		if i++; !strings.ContainsRune("abfnrtv\\?\"'`xXuU01234567", rune(text[i])) {
-			return `\` + text[i:i+1] + " means nothing in a text: write r" + text
+			return `\` + text[i:i+1] + " is not a valid escape sequence: use the raw string r" + text
 		}
 	}
 	return ""

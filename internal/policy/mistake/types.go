@@ -2,6 +2,7 @@ package mistake
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -14,19 +15,19 @@ var (
 
 // kinds are the types in the manual's words, the longest names first.
 var kinds = strings.NewReplacer(
-	"list(parts.Part)", "a list of parts", "parts.Part", "a part", "list(string)", "a list of texts", "map(string, string)", "a table", "google.protobuf.Duration", "a time", "google.protobuf.Timestamp", "a date",
-	"net.IP", "an address", "net.CIDR", "a net", "duration", "a time", "timestamp", "a date", "string", "a text", "int", "a number", "uint", "a number",
-	"double", "a fraction", "bool", "true or false", "names", "a list of lists:", "null", "null", "net", "a net of nets:", "lookup", "a table of lookups:", ", ", " and ",
+	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings", "map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
+	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp", "a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
+	"double", "a floating-point number", "bool", "a boolean", "names", "a named list", "null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
 )
 
 // Result says what is wrong with an expression that gives something else than is wanted.
 func Result(is, wanted string) string {
-	what := "the result is " + kinds.Replace(is) + "; " + kinds.Replace(wanted) + " is expected"
+	what := "the expression returns " + kinds.Replace(is) + ", but " + kinds.Replace(wanted) + " is required"
 	switch {
 	case is == "lookup":
-		return "the result is a table; " + kinds.Replace(wanted) + " is expected; a table is asked by lookups.NAME.find(KEY)"
+		return "the expression returns a lookup table, but " + kinds.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
 	case is == "string" && wanted == "bool":
-		return what + `; compare it, as in … != ""`
+		return what + `; add a comparison, as in … != ""`
 	}
 	return what
 }
@@ -42,12 +43,12 @@ func Types(what string) string {
 			return "write dns.takes_mail(DOMAIN)"
 		}
 		if m[2] != "" {
-			return "there is no function " + m[1] + "; did you mean " + m[2] + "?"
+			return "unknown function " + m[1] + "; did you mean " + m[2] + "?"
 		}
-		return "there is no function " + m[1]
+		return "unknown function " + m[1]
 	}
 	if field, ok := strings.CutPrefix(what, "undefined field "); ok {
-		return "a part has no " + strings.Trim(field, "'") + "; name, extension, type and size are what it has"
+		return "a MIME part has no field " + strings.Trim(field, "'") + "; its fields are name, extension, type and size"
 	}
 	if why, ok := strings.CutPrefix(what, "error parsing regexp: "); ok {
 		return pattern(why)
@@ -62,56 +63,56 @@ func Types(what string) string {
 	}
 	target, arguments, method := strings.Cut(m[2], ".(")
 	if !method {
-		return name + " does not fit " + kinds.Replace(strings.Trim(m[2], "()")) + advice(what)
+		return strconv.Quote(name) + " cannot be applied to " + kinds.Replace(strings.Trim(m[2], "()")) + advice(what)
 	}
 	arguments = strings.TrimSuffix(arguments, ")")
 	if arguments == "" {
-		return name + " does not fit " + kinds.Replace(target) + " with nothing between its brackets"
+		return name + "() cannot be called on " + kinds.Replace(target) + " without arguments"
 	}
-	return name + " does not fit " + kinds.Replace(target) + " with " + kinds.Replace(arguments) + " between its brackets" + advice(what)
+	return name + "() cannot be called on " + kinds.Replace(target) + " with " + kinds.Replace(arguments) + advice(what)
 }
 
 // pattern says why a regular expression cannot be had.
 func pattern(why string) string {
 	if _, sign, ok := strings.Cut(why, "`(?"); ok {
-		return "a pattern has no (?" + strings.Trim(sign, "`") + ": what looks ahead or behind is asked by a condition of its own, as !TEXT.matches(\"…\")"
+		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
 	}
-	return "the pattern cannot be read: " + why + "; a sign that stands for itself has a backslash before it, in r\"…\""
+	return "invalid regular expression: " + why + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
 }
 
 // advice answers the mistakes about types that people make most.
 func advice(what string) string {
 	switch {
 	case strings.Contains(what, "'dnsbl'"):
-		return `; write dnsbl("ZONE", client.ip), or a domain in its place`
+		return `; write dnsbl("ZONE", client.ip) or dnsbl("ZONE", DOMAIN)`
 	case strings.Contains(what, "'@in' applied to '(net.IP, string)'"):
-		return `; write cidr("…").containsIP(client.ip), or name the net under nets: and write client.ip in nets.NAME`
+		return `; write cidr("…").containsIP(client.ip), or define the network under nets and write client.ip in nets.NAME`
 	case strings.Contains(what, "(net.IP, string)") || strings.Contains(what, "(string, net.IP)"):
-		return `; write ip("…") around the text`
+		return `; convert the string with ip("…")`
 	case strings.Contains(what, "'@in' applied to '(net.IP, list(string))'"):
-		return "; give the nets a name under nets: and write client.ip in nets.NAME"
+		return "; define the networks under nets and write client.ip in nets.NAME"
 	case strings.Contains(what, "'@in' applied to '(net.IP, net.CIDR)'"):
 		return `; write cidr("…").containsIP(client.ip)`
 	case strings.Contains(what, "'@in' applied to '(string, net)'"):
-		return "; a net holds addresses, as client.ip"
+		return "; a network contains IP addresses, such as client.ip"
 	case strings.Contains(what, "'@in' applied to '(net.IP, names)'"):
-		return "; a list holds texts, as rcpt.domain"
+		return "; a list contains strings, such as rcpt.domain"
 	case strings.Contains(what, "'@in' applied to '(string, string)'"):
-		return `; write OTHER.contains(ONE), or a list: ["…", "…"]`
+		return `; write TEXT.contains(PART), or use a list: ["…", "…"]`
 	case strings.Contains(what, "'!_' applied to '(string)'"):
-		return "; write ONE != OTHER, or !(ONE == OTHER)"
+		return "; write A != B or !(A == B)"
 	case strings.Contains(what, "(string, lookup)") || strings.Contains(what, "(lookup, string)"):
-		return "; a table is asked by lookups.NAME.find(KEY)"
+		return "; query the table with lookups.NAME.find(KEY)"
 	case strings.Contains(what, "lookup.("):
-		return "; an address, a text or a list of texts is looked for, and a second text stands for nothing"
+		return "; the key must be an IP address, a string or a list of strings, and the optional default must be a string"
 	case strings.Contains(what, "(duration, int)") || strings.Contains(what, "(duration, string)"):
-		return `; a time is written duration("3h")`
+		return `; write a duration as duration("3h")`
 	case strings.Contains(what, "(double, int)") || strings.Contains(what, "(int, double)"):
-		return "; a score has a point, as 5.0"
+		return "; write the number with a decimal point, as in 5.0"
 	case strings.Contains(what, "(int, string)"):
-		return "; a number has no quotes"
+		return "; write the number without quotes"
 	case strings.Contains(what, "(string, null)"):
-		return `; what is not there is ""`
+		return `; a missing value is "", not null`
 	}
 	return ""
 }

@@ -237,7 +237,7 @@ func overTexts(v ref.Val, f func(string) string) ref.Val {
 	case types.String:
 		return types.String(f(string(v)))
 	case traits.Mapper:
-		return types.NewErr("a map of facts cannot be a part of a text")
+		return types.NewErr("a map cannot be used as part of a string")
 	case traits.Lister:
 		var list []ref.Val
 		for it := v.Iterator(); it.HasNext() == types.True; {

@@ -108,7 +108,7 @@ func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
 // Where new mail has to be in two zones, a node that does not say where it is does not start: it
 // would say 250 to mail that is in one.
 func TestANewcomerAcknowledgesAsTheOthers(t *testing.T) {
-	for zone, want := range map[string]string{"ber": "", "": "cluster.acknowledge: zones needs cluster.zone"} {
+	for zone, want := range map[string]string{"ber": "", "": "cluster.acknowledge: zones requires cluster.zone"} {
 		p := plan(t)
 		if err := Write(p); err != nil {
 			t.Fatal(err)

@@ -86,7 +86,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (a *answers) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c, ok := a.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
 	if !ok {
-		return nil, errors.New("no challenge for this name")
+		return nil, errors.New("no pending ACME challenge for this name")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(c.Key)
 	return &tls.Certificate{Certificate: [][]byte{c.Certificate}, PrivateKey: key}, err
@@ -122,7 +122,7 @@ func listen(address string, log *slog.Logger) net.Listener {
 	}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
-		log.Error("this node does not answer the CA that signs certificates", "error", fmt.Errorf("listen: %w", err))
+		log.Error("cannot listen for ACME challenges", "error", fmt.Errorf("listen: %w", err))
 		return nil
 	}
 	return clients.Listen(l, clients.Options{Name: "acme", Most: mostCallers, Guard: clients.Guard{Log: log}})

@@ -140,7 +140,7 @@ func (k *Keeper) begin(x value.Issued) (*held, error) {
 		}
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		k.o.Log.Warn("the copy of a certificate cannot be read: the cluster has it", "name", x.Name, "error", err)
+		k.o.Log.Warn("failed to read the local copy of an ACME certificate; using the cluster's copy instead", "name", x.Name, "error", err)
 	}
 	pair, err := unsigned(x.Names, time.Now())
 	return &held{pair: pair}, err
@@ -242,7 +242,7 @@ func (k *Keeper) look(ctx context.Context, wanted *config.ACME) {
 	}
 	for _, x := range wanted.Certificates {
 		if err := k.learn(ctx, x.Name); err != nil {
-			k.o.Log.Warn("a certificate that another node has ordered is not here yet", "name", x.Name, "error", err)
+			k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
 			continue
 		}
 		if k.o.Node.Leader(0) == k.o.Node.Name() && k.due(x, time.Now()) {
@@ -281,7 +281,7 @@ func (k *Keeper) learn(ctx context.Context, name string) error {
 	h := k.held[name]
 	h.pair, h.number, h.names, h.failed, h.tries, h.next = &pair, x.Number, x.Label, nil, 0, time.Time{}
 	k.mu.Unlock()
-	k.o.Log.Info("certificate taken", "name", name, "expires", pair.Leaf.NotAfter)
+	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
 	path := k.copyOf(name)
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.Replace(path, text))
 }
@@ -331,7 +331,7 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	h.failed, h.tries, h.next = err, tries+1, now.Add(pause)
 	h.barred, h.barredBy = now.Add(later(err, now)), wanted.Directory
 	k.mu.Unlock()
-	k.o.Log.Error("the CA signs no certificate: mail goes on with the old one, and it is asked again", "name", x.Name, "after", pause.String(), "error", err)
+	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", x.Name, "after", pause.String(), "error", err)
 }
 
 // pauseOf is how long nothing is ordered after so many failures: not before the CA wants to be asked,
@@ -383,7 +383,7 @@ func (k *Keeper) publish(ctx context.Context, c challenge) error {
 		if x.Alive && x.Name != k.o.Node.Name() {
 			telling.Go(func() {
 				if err := jsoncall.Call(k.o.Node.Call).Do(ctx, x.Name, methodAnswer, c, &struct{}{}); err != nil {
-					k.o.Log.Warn("a node does not answer the CA", "member", x.Name, "error", err)
+					k.o.Log.Warn("failed to send an ACME challenge to a cluster member", "member", x.Name, "error", err)
 				}
 			})
 		}
@@ -412,11 +412,11 @@ func (k *Keeper) account(ctx context.Context) (*ecdsa.PrivateKey, error) {
 	}
 	block, _ := pem.Decode(text)
 	if block == nil {
-		return nil, errors.New("the key of the account at the CA cannot be read")
+		return nil, errors.New("the ACME account key is not valid PEM")
 	}
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if own, ok := key.(*ecdsa.PrivateKey); ok {
 		return own, nil
 	}
-	return nil, errors.Join(errors.New("the key of the account at the CA is of another kind"), err)
+	return nil, errors.Join(errors.New("the ACME account key is not a valid ECDSA key"), err)
 }

@@ -31,7 +31,7 @@ type laterError struct{ after time.Duration }
 
 // Error implements error.
 func (e laterError) Error() string {
-	return "the CA says to come again after " + e.after.Round(time.Second).String()
+	return "the ACME server asked to retry after " + e.after.Round(time.Second).String()
 }
 
 // retryAfter is when a CA says to come again; 0 where it does not.

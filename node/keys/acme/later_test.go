@@ -73,7 +73,7 @@ func TestCASaysToComeAgain(t *testing.T) {
 		{"/directory", http.StatusServiceUnavailable, `{}`, "503"},
 		{"/account", http.StatusServiceUnavailable, `{"detail": "maintenance"}`, "maintenance"},
 		{"/order", http.StatusTooManyRequests, limited, "too many certificates"}, {"/order", http.StatusForbidden, limited, "too many certificates"},
-		{"/authorization", 0, "", "come again after 1h0m0s"}, {"/challenge", 0, "", "come again after 1h0m0s"},
+		{"/authorization", 0, "", "retry after 1h0m0s"}, {"/challenge", 0, "", "retry after 1h0m0s"},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		client := busyCA(t, x.at, x.status, "3600", x.body)

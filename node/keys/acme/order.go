@@ -72,13 +72,13 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 		}
 		key, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(strings.TrimSpace(string(text)), "="))
 		if err != nil {
-			return fmt.Errorf("%s holds no key in base64url: %w", a.Account.KeyFile, err)
+			return fmt.Errorf("%s does not contain a base64url-encoded key: %w", a.Account.KeyFile, err)
 		}
 		account.ExternalAccountBinding = &acme.ExternalAccountBinding{KID: a.Account.ID, Key: key}
 	}
 	_, err := client.Register(ctx, account, acme.AcceptTOS)
 	if err != nil && !errors.Is(err, acme.ErrAccountAlreadyExists) {
-		return fmt.Errorf("make an account at the CA: %w", err)
+		return fmt.Errorf("register ACME account: %w", err)
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 func (o *order) certificate(ctx context.Context, names []string) ([]byte, error) {
 	placed, err := o.client.AuthorizeOrder(ctx, acme.DomainIDs(names...))
 	if err != nil {
-		return nil, fmt.Errorf("order a certificate: %w", err)
+		return nil, fmt.Errorf("create ACME order: %w", err)
 	}
 	for _, url := range placed.AuthzURLs {
 		if err := o.prove(ctx, url); err != nil {
@@ -96,7 +96,7 @@ func (o *order) certificate(ctx context.Context, names []string) ([]byte, error)
 	}
 	ready, err := o.client.WaitOrder(ctx, placed.URI)
 	if err != nil {
-		return nil, fmt.Errorf("the order of a certificate: %w", err)
+		return nil, fmt.Errorf("wait for ACME order: %w", err)
 	}
 	key, err := authority.NewKey()
 	if err != nil {
@@ -108,7 +108,7 @@ func (o *order) certificate(ctx context.Context, names []string) ([]byte, error)
 	}
 	chain, _, err := o.client.CreateOrderCert(ctx, ready.FinalizeURL, request, true)
 	if err != nil {
-		return nil, fmt.Errorf("have a certificate signed: %w", err)
+		return nil, fmt.Errorf("finalize ACME order: %w", err)
 	}
 	text, err := authority.KeyPEM(key)
 	for _, der := range chain {
@@ -121,7 +121,7 @@ func (o *order) certificate(ctx context.Context, names []string) ([]byte, error)
 func (o *order) prove(ctx context.Context, url string) error {
 	z, err := o.client.GetAuthorization(ctx, url)
 	if err != nil {
-		return fmt.Errorf("ask what the CA wants to see: %w", err)
+		return fmt.Errorf("fetch ACME authorization: %w", err)
 	}
 	if z.Status == acme.StatusValid {
 		return nil
@@ -129,7 +129,7 @@ func (o *order) prove(ctx context.Context, url string) error {
 	name := z.Identifier.Value
 	i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == o.kind })
 	if i < 0 {
-		return fmt.Errorf("the CA offers no %s for %s", o.kind, name)
+		return fmt.Errorf("the ACME server offers no %s challenge for %s", o.kind, name)
 	}
 	c, err := o.challengeFor(name, z.Challenges[i].Token)
 	if err != nil {
@@ -142,7 +142,7 @@ func (o *order) prove(ctx context.Context, url string) error {
 		_, err = o.client.WaitAuthorization(ctx, z.URI)
 	}
 	if err != nil {
-		return fmt.Errorf("prove to the CA by %s that %s leads here: %w", o.kind, name, err)
+		return fmt.Errorf("complete %s challenge for %s: %w", o.kind, name, err)
 	}
 	return nil
 }

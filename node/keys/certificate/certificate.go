@@ -78,7 +78,7 @@ func (c *Certificate) read() *tls.Certificate {
 		}
 	}
 	if err != nil {
-		c.log.Error("certificate not reloaded: the old one stays", "file", c.certFile, "error", err)
+		c.log.Error("failed to reload certificate; still using the previous one", "file", c.certFile, "error", err)
 	}
 	return c.pair
 }
@@ -87,7 +87,7 @@ func (c *Certificate) stat() (stamp [2]time.Time, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
 		info, err := os.Stat(name)
 		if err != nil {
-			return stamp, fmt.Errorf("read a certificate: %w", err)
+			return stamp, fmt.Errorf("load certificate: %w", err)
 		}
 		stamp[i] = info.ModTime()
 	}
@@ -97,7 +97,7 @@ func (c *Certificate) stat() (stamp [2]time.Time, err error) {
 func (c *Certificate) loadLocked(stamp [2]time.Time) error {
 	pair, err := textfile.KeyPair(c.certFile, c.keyFile)
 	if err != nil {
-		return fmt.Errorf("read a certificate: %w", err)
+		return fmt.Errorf("load certificate: %w", err)
 	}
 	c.pair, c.stamp, c.checked = &pair, stamp, time.Now()
 	return nil
@@ -121,7 +121,7 @@ func (c *Certificate) server() *tls.Config {
 func (c *Certificate) Mutual(caFile string) (*tls.Config, error) {
 	pool, err := textfile.Roots(caFile)
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's CA: %w", err)
+		return nil, fmt.Errorf("load cluster CA: %w", err)
 	}
 	config := c.server()
 	config.MinVersion = tls.VersionTLS13

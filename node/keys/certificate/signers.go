@@ -50,14 +50,14 @@ func (s *signers) now() *x509.CertPool {
 		text, err = textfile.ReadPEM(s.file)
 	}
 	if err != nil {
-		s.log.Error("the file with those who sign clients' certificates cannot be read: they stay as they were", "file", s.file, "error", err)
+		s.log.Error("failed to reload the client CA file; still using the previous CAs", "file", s.file, "error", err)
 		return s.pool
 	}
 	s.pool, s.stamp = x509.NewCertPool(), info.ModTime()
 	if s.pool.AppendCertsFromPEM(text) {
-		s.log.Info("those who sign clients' certificates are read again", "file", s.file)
+		s.log.Info("client CA file reloaded", "file", s.file)
 	} else {
-		s.log.Error("no certificate can be read of those who sign clients': no client is known by its own", "file", s.file)
+		s.log.Error("the client CA file contains no valid certificate; no client certificate can be verified", "file", s.file)
 	}
 	return s.pool
 }

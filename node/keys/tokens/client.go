@@ -89,7 +89,7 @@ func (c *client) run(ctx context.Context) {
 		}
 		c.update(func(s *status) {
 			if err != nil && s.trouble == nil && ctx.Err() == nil && !errors.Is(err, control.ErrFounding) {
-				c.o.Log.Warn("an OAuth token is not renewed for now", "token", c.name, "error", err)
+				c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
 			}
 			s.trouble = err
 		})
@@ -219,7 +219,7 @@ func (c *client) request(ctx context.Context, credentials *oauth.Credentials) re
 		r.Pause = max(r.Pause, failure.RetryAfter)
 	}
 	r.Error, r.FailedAt, r.Failures, r.Turn = err.Error(), c.o.Name, r.Failures+1, turn{}
-	c.o.Log.Error("an OAuth token is not renewed: the old one is used until it expires, then mail waits",
+	c.o.Log.Error("failed to renew OAuth token; mail will be deferred once the current token expires",
 		"token", c.name, "expires", r.Expires, "again_after", r.Pause.String(), "error", err)
 	return r
 }

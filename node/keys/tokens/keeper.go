@@ -62,9 +62,9 @@ func New(o Options) (*Keeper, error) {
 	var errs [4]error
 	var left, failing metric.Int64ObservableGauge
 	k.requests, errs[0] = o.Meter.Int64Counter("quorumta_delivery_oauth_requests",
-		metric.WithDescription("Requests of this node at token servers: granted, failed; by token, result"))
+		metric.WithDescription("OAuth token requests made by this node. The result is granted or failed; by token, result"))
 	left, errs[1] = o.Meter.Int64ObservableGauge("quorumta_delivery_oauth_token_expiry", metric.WithUnit("s"),
-		metric.WithDescription("Time until an OAuth token expires; 0 without one; by token"))
+		metric.WithDescription("Time until an OAuth token expires, or 0 if there is no token; by token"))
 	failing, errs[2] = o.Meter.Int64ObservableGauge("quorumta_delivery_oauth_failing",
 		metric.WithDescription("1 while an OAuth token cannot be renewed; by token"))
 	_, errs[3] = o.Meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
@@ -131,7 +131,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	c := k.all()[name]
 	if c == nil {
-		return "", errors.New("it is not in the configuration any more")
+		return "", errors.New("the OAuth credentials have been removed from the configuration")
 	}
 	s := c.await(ctx, func(s *status) bool {
 		// Close to its end a token may be over by another clock, and the next one is on its way.
@@ -144,7 +144,7 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
-	return "", fmt.Errorf("none has come within %v", mostWait)
+	return "", fmt.Errorf("no token was obtained within %v", mostWait)
 }
 
 // Replace implements site.Tokens.

@@ -71,7 +71,7 @@ func openStore(o *Options, name string) *store {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		o.Log.Warn("a refresh token that the cluster may lack cannot be read", "file", s.path(), "error", err)
+		o.Log.Warn("failed to read a locally saved OAuth refresh token that may not be replicated yet", "file", s.path(), "error", err)
 	}
 	return s
 }
@@ -98,7 +98,7 @@ func (s *store) read(ctx context.Context) error {
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return fmt.Errorf("read the token from the cluster: %w", err)
+		return fmt.Errorf("read OAuth token from the cluster: %w", err)
 	}
 	s.kept, s.number, s.seen = r, item.Number, time.Now()
 	return nil
@@ -112,7 +112,7 @@ func (s *store) write(ctx context.Context, r record) error {
 		err = s.o.Cluster.Keep(ctx, cluster.Item{Name: itemPrefix + s.name, By: s.o.Name}, text, s.number, 1)
 	}
 	if err != nil {
-		return fmt.Errorf("have the cluster keep the token: %w", err)
+		return fmt.Errorf("store OAuth token in the cluster: %w", err)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func (s *store) hold(r record) {
 		err = errors.Join(os.MkdirAll(s.o.Dir, 0o700), durable.Replace(s.path(), text))
 	}
 	if err != nil {
-		s.o.Log.Warn("a new refresh token is in memory alone until the cluster has it", "error", err)
+		s.o.Log.Warn("failed to save a new OAuth refresh token to disk; it exists only in memory until it is replicated", "error", err)
 	}
 }
 
@@ -143,7 +143,7 @@ func (s *store) save(ctx context.Context) error {
 	}
 	s.unsaved = nil
 	if err := os.Remove(s.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.o.Log.Warn("a file with tokens that nobody needs stays", "error", err)
+		s.o.Log.Warn("failed to remove an obsolete OAuth token file", "error", err)
 	}
 	return nil
 }
