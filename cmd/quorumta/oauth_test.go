@@ -112,7 +112,7 @@ func TestProvidersRecipe(t *testing.T) {
 		{command: "systemctl restart quorumta"}, // no connection is left that has logged in
 		{command: "echo hello | sendmail ann@else.example"},
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.gmail.com'", prints: []string{"1"}},
-		{command: "quorumta test address ann@else.example | grep -A1 'another way'", prints: []string{"alternative upstream:", "→ delivered by transport google…"}},
+		{command: "quorumta test address ann@else.example | grep -A1 'alternative upstream'", prints: []string{"alternative upstream:", "→ delivered by transport google…"}},
 	}})
 }
 
