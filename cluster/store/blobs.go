@@ -47,9 +47,19 @@ func (b *blobRewrites) garbageRatio() float64 {
 
 func (b *blobRewrites) inRound() bool { return b.written.Load() < b.roundEnd.Load() }
 
-// count records a finished rewrite.
+// count records a finished rewrite. One that freed nothing stops rewriting until the next
+// pass, because Pebble would repeat it at once. That happens after a failure, and for a
+// virtual table, whose share of a blob file Pebble only estimates.
 func (b *blobRewrites) count(i pebble.BlobFileRewriteInfo) {
 	b.written.Add(max(int64(i.Output.Size), 64<<10)) // a tiny file still costs its syncs
+	if i.Err != nil || i.Output.ValueSize >= i.Input.ValueSize {
+		b.stop()
+	}
+}
+
+func (b *blobRewrites) stop() {
+	b.roundEnd.Store(0)
+	b.throttled.Store(false)
 }
 
 // begin starts a round, unless one is running or the budget is used up. A round ends after
@@ -72,8 +82,7 @@ func (b *blobRewrites) begin(db *pebble.DB) {
 func (b *blobRewrites) finish(ctx context.Context, db *pebble.DB) bool {
 	for deadline := time.Now().Add(rewriteWait); ; time.Sleep(rewriteWait / 25) {
 		if m := db.Metrics().BlobFiles; m.ReferencedValueSize >= m.ValueSize {
-			b.roundEnd.Store(0)
-			b.throttled.Store(false)
+			b.stop()
 			return true
 		}
 		if !b.inRound() || ctx.Err() != nil || time.Now().After(deadline) {

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
@@ -17,16 +18,12 @@ import (
 
 // ContentPrefix is the first byte of the state keys that hold message content. The values
 // of these keys are erased from disk soon after their deletion; other rows are left to
-// Pebble's own compactions. No such key may be another one followed by touchPadding zeros.
+// Pebble's own compactions.
 const ContentPrefix = 'c'
 
-const (
-	// touchPadding is the number of zero bytes that turn a key into an unused neighbor.
-	touchPadding = 32
-	// eraseSpace is the free space, in bytes, below which the Pebbles are left alone. Pebble
-	// cannot recover from a failure to switch to a new WAL.
-	eraseSpace = 4 << 20
-)
+// eraseSpace is the free space, in bytes, below which the Pebbles are left alone. Pebble
+// cannot recover from a failure to switch to a new WAL.
+const eraseSpace = 4 << 20
 
 // erasure is the state of the erase passes.
 type erasure struct {
@@ -117,6 +114,11 @@ func (e *erasure) awaitWAL() {
 // if it found none. A deleted value stays in a table only as long as its tombstone exists,
 // so a range is clean when none of its tables has a tombstone.
 func (s *Store) purge(ctx context.Context, db *pebble.DB, ranges []pebble.KeyRange, blobs *blobRewrites, flush func() error) (clean bool, err error) {
+	remains, err := virtualRanges(db)
+	if err != nil {
+		return false, err
+	}
+	ranges = slices.Concat(ranges, remains)
 	for _, keys := range ranges {
 		if err := s.touchBottomLevel(db, keys); err != nil {
 			return false, err
@@ -152,7 +154,7 @@ func (s *Store) touchBottomLevel(db *pebble.DB, keys pebble.KeyRange) error {
 	}
 	for _, table := range levels[len(levels)-1] {
 		key := slices.MaxFunc([][]byte{keys.Start, table.Smallest.UserKey}, bytes.Compare)
-		key = slices.Concat(key, make([]byte, touchPadding))
+		key = slices.Concat(key, make([]byte, 8), []byte(rand.Text())) // sorts before the next real key
 		if err := s.commits("mark table for compaction", func() error { return db.Delete(key, pebble.NoSync) }); err != nil {
 			return err
 		}
@@ -161,16 +163,33 @@ func (s *Store) touchBottomLevel(db *pebble.DB, keys pebble.KeyRange) error {
 }
 
 // tablesWithTombstones returns, by level, the tables in the range that may hold deleted
-// values. This includes tables whose statistics are not loaded yet, and virtual tables,
-// whose files still contain a dropped shard.
+// values. This includes virtual tables, and tables whose statistics are not loaded yet.
 func tablesWithTombstones(db *pebble.DB, keys pebble.KeyRange) ([][]pebble.SSTableInfo, error) {
 	levels, err := db.SSTables(pebble.WithKeyRangeFilter(keys.Start, keys.End))
 	for i := range levels {
 		levels[i] = slices.DeleteFunc(levels[i], func(t pebble.SSTableInfo) bool {
-			return t.TableStats.NumEntries > 0 && t.TableStats.NumDeletions == 0 && !t.Virtual
+			return t.TableStats.NumEntries > 0 && t.TableStats.NumDeletions == 0 && !isRemnant(t)
 		})
 	}
 	return levels, err
+}
+
+// virtualRanges returns the key ranges of the tables that isRemnant selects.
+func virtualRanges(db *pebble.DB) (ranges []pebble.KeyRange, err error) {
+	levels, err := db.SSTables()
+	for _, t := range slices.Concat(levels...) {
+		if isRemnant(t) {
+			ranges = append(ranges, pebble.KeyRange{Start: t.Smallest.UserKey, End: t.Largest.UserKey})
+		}
+	}
+	return ranges, err
+}
+
+// isRemnant reports whether the table is what Drop has left of a larger one, whose file still
+// contains the dropped shard. A table with a single key has no inside to touch, and is left
+// to Pebble.
+func isRemnant(t pebble.SSTableInfo) bool {
+	return t.Virtual && !bytes.Equal(t.Smallest.UserKey, t.Largest.UserKey)
 }
 
 // contentKeys returns the range of a shard's content in the state's Pebble.

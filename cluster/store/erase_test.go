@@ -280,3 +280,35 @@ func TestABusyStoreIsReclaimed(t *testing.T) {
 		idle.checkLive(idle.state)
 	})
 }
+
+// Dropping a shard leaves virtual tables, whose files still contain it. They are rewritten
+// once, and the store then comes to rest.
+func TestADroppedShardLeavesEveryFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem()
+		s := open(t, fs)
+		defer shut(t, s)
+		kept, dropped := openMailShard(t, s, 1), openMailShard(t, s, 2)
+		var markers [][]byte
+		for range 20 {
+			kept.accept(2_000)
+			for _, size := range []int{500, 500, 2_000} {
+				markers = append(markers, dropped.live[dropped.accept(size)][:markerLength])
+			}
+		}
+		if err := errors.Join(s.log.Compact(t.Context(), []byte{0}, []byte{1}, false), s.FlushState(), s.Drop(2)); err != nil {
+			t.Fatal(err)
+		}
+		if ranges, err := virtualRanges(s.log); err != nil || len(ranges) == 0 {
+			t.Fatalf("the log has no virtual table: %v", err)
+		}
+		reclaimFor(s, time.Minute, func() {})
+		if found, _ := filesWith(t, fs, "data", markers...); len(found) > 0 || !s.erasure.complete {
+			t.Errorf("the dropped shard is in %v; complete: %v", found, s.erasure.complete)
+		}
+		if written := s.erasure.logBlobs.written.Load(); written > 1<<20 {
+			t.Errorf("%d bytes were rewritten for 40 kB of entries", written)
+		}
+		kept.checkLive(kept.state)
+	})
+}
