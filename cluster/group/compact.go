@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,8 +24,13 @@ const (
 	transferGap = 30 * time.Second
 )
 
-// lags are the replicas that are behind this one.
-type lags map[raft.ServerID]lag
+// progress is what CompactLog has observed of the other replicas.
+type progress struct {
+	lags map[raft.ServerID]lag // replicas that are behind this one; owned by CompactLog
+	// confirmed is an index that all replicas have applied. A replica reports less for a
+	// while after a restart, but still has those entries in its log.
+	confirmed atomic.Uint64
+}
 
 // lag is the applied index of a replica, and when it was last seen to make progress.
 type lag struct {
@@ -61,7 +67,7 @@ func (g *Group) CompactLog() {
 func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 	own, _ := g.o.State.Applied()
 	now, transferred := time.Now(), g.chunks.pins.LastTransfer(g.o.Shard)
-	needed, behind := own, lags{}
+	needed, slowest, behind := own, own, map[raft.ServerID]lag{}
 	for _, s := range replicas {
 		if s.ID == g.o.Self {
 			continue
@@ -77,13 +83,14 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		if transferred.After(l.since) {
 			l.since = transferred
 		}
-		behind[s.ID] = l
+		behind[s.ID], slowest = l, min(slowest, applied)
 		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
 		if g.witness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
 			needed = min(needed, applied)
 		}
 	}
 	g.lags = behind
+	g.confirmed.Store(max(g.confirmed.Load(), slowest))
 	return needed
 }
 

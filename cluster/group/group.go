@@ -126,7 +126,7 @@ type Group struct {
 	fetcher *fetch.Fetcher  // what is fetched from them
 	told    told            // of a witness, by its replica's loop
 	times
-	lags lags // owned by the caller of CompactLog
+	progress
 
 	mu      sync.Mutex    // guards the rest
 	current *replica      // nil while closed

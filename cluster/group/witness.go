@@ -127,7 +127,7 @@ func (r *replica) lacking() (ids []raft.ServerID) {
 	}
 	first, _ := r.g.o.Entries.FirstIndex()
 	for _, id := range r.voters() {
-		if applied, known := r.g.o.Applied(id); id != r.g.o.Self && known && applied < first && first > 1 {
+		if applied, known := r.g.o.Applied(id); id != r.g.o.Self && known && applied < first && first > max(r.g.confirmed.Load(), 1) {
 			ids = append(ids, id)
 		}
 	}
