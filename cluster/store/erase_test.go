@@ -296,7 +296,7 @@ func TestADroppedShardLeavesEveryFile(t *testing.T) {
 				markers = append(markers, dropped.live[dropped.accept(size)][:markerLength])
 			}
 		}
-		if err := errors.Join(s.log.Compact(t.Context(), []byte{0}, []byte{1}, false), s.FlushState(), s.Drop(2)); err != nil {
+		if err := errors.Join(s.log.Compact(t.Context(), []byte{0}, []byte{1}, false), s.FlushState(), s.Drop(2), s.log.Flush()); err != nil {
 			t.Fatal(err)
 		}
 		if ranges, err := virtualRanges(s.log); err != nil || len(ranges) == 0 {
