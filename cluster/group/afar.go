@@ -48,7 +48,7 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 		case progress.Have(term, index, followers):
 			return true, nil
 		case !r.leads(term):
-			return false, fmt.Errorf("%w: the office is over", ErrUnknownOutcome)
+			return false, fmt.Errorf("%w: this node is no longer the leader", ErrUnknownOutcome)
 		case !progress.Keep(term, index, followers, time.Now(), g.patienceAfar()):
 			return false, nil
 		}

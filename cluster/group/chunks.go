@@ -43,7 +43,7 @@ func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, 
 	}
 	if m.Header.Applied < index {
 		s.pins.Release(s.shard, m.ID)
-		return nil, 0, fmt.Errorf("the state of shard %d has applied %d, which is behind its label %d", s.shard, m.Header.Applied, index)
+		return nil, 0, fmt.Errorf("the state of shard %d has applied %d, which is behind its snapshot at %d", s.shard, m.Header.Applied, index)
 	}
 	encoded, err := m.Encode()
 	return encoded, m.Size(), err
@@ -85,10 +85,10 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	}
 	taker, ok := sink.(snapshot.Taker)
 	if !ok {
-		return fmt.Errorf("the sink %T takes no snapshot that was fetched", sink)
+		return fmt.Errorf("snapshot sink %T does not support downloaded snapshots", sink)
 	}
 	if err := s.state.Foreign(m.Header); err != nil {
-		return fmt.Errorf("take a snapshot that was fetched: %w", err)
+		return fmt.Errorf("install the downloaded snapshot: %w", err)
 	}
 	return taker.Take(snapshot.Header{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())
 }

@@ -93,7 +93,7 @@ func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		i := slices.IndexFunc(servers, is(id))
 		if i < 0 {
-			return nil, fmt.Errorf("%w: %s has no replica of shard %d yet; add it without a vote first", ErrRefused, id, g.o.Shard)
+			return nil, fmt.Errorf("%w: %s has no replica of shard %d yet; add it as a non-voter first", ErrRefused, id, g.o.Shard)
 		}
 		servers[i].Suffrage = raft.Voter
 		return servers, nil
@@ -107,7 +107,7 @@ func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 func (g *Group) RemoveServer(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		if id == g.o.Self {
-			return nil, fmt.Errorf("%w: %s leads shard %d; transfer the lead first", ErrRefused, id, g.o.Shard)
+			return nil, fmt.Errorf("%w: %s leads shard %d; transfer leadership first", ErrRefused, id, g.o.Shard)
 		}
 		return slices.DeleteFunc(servers, is(id)), nil
 	}, func(r *raft.Raft, base uint64) raft.Future {
@@ -132,14 +132,14 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	}
 	servers, base, settled := g.Configuration()
 	if !settled {
-		return fmt.Errorf("%w: a change of shard %d's configuration is under way", ErrNotLeader, g.o.Shard)
+		return fmt.Errorf("%w: a change of shard %d's configuration is in progress", ErrNotLeader, g.o.Shard)
 	}
 	target, err := next(slices.Clone(servers))
 	if err != nil || slices.Equal(target, servers) {
 		return err
 	}
 	if !r.change.begin(r, target) {
-		return fmt.Errorf("%w: a change of shard %d's configuration is under way", ErrNotLeader, g.o.Shard)
+		return fmt.Errorf("%w: a change of shard %d's configuration is in progress", ErrNotLeader, g.o.Shard)
 	}
 	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", names(servers), "to", names(target))
 	_, err = r.awaitThen(ctx, func() { r.change.end(r) }, func() raft.Future { return make(r.raft, base) })

@@ -190,7 +190,7 @@ func (g *Group) Run(ctx context.Context) {
 			g.rest(ctx, again)
 			continue
 		}
-		g.o.Log.Warn("the shard's replica is reopened", "shard", g.o.Shard, "reason", reopen.why)
+		g.o.Log.Warn("reopening the shard's replica", "shard", g.o.Shard, "reason", reopen.why)
 		g.metrics.reopened()
 		select {
 		case <-time.After(reopenPause):

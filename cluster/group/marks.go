@@ -17,7 +17,7 @@ import (
 )
 
 // errNothing: a witness was asked for a state, and has none. Another replica has it.
-var errNothing = errors.New("a witness has no state to send: a replica that has the mail must come back")
+var errNothing = errors.New("a witness cannot send a snapshot; bring back an up-to-date replica")
 
 const (
 	// headMost is more than the longest header of a stream, bytes.

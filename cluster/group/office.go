@@ -41,7 +41,7 @@ func (r *replica) keepOffice(ctx context.Context) {
 			} else if b.err == nil {
 				r.enter(b.term)
 			} else if r.raft.State() == raft.Leader && ctx.Err() == nil {
-				r.g.o.Log.Info("the office cannot be entered yet", "shard", r.g.o.Shard, "err", b.err)
+				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)
 				reached = r.reach(ctx)
 			}
 		case term := <-r.resigned:
@@ -150,7 +150,7 @@ func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 		return ErrNotLeader
 	}
 	if !slices.Contains(r.voters(), to) {
-		return fmt.Errorf("%w: %s has no vote in shard %d, so the lead cannot go there", ErrRefused, to, g.o.Shard)
+		return fmt.Errorf("%w: %s is not a voter in shard %d, so it cannot become the leader", ErrRefused, to, g.o.Shard)
 	}
 	r.moves.Begin(lastAnswers)
 	_, err = r.await(ctx, func() raft.Future {
@@ -158,7 +158,7 @@ func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 	})
 	r.transferred(err)
 	if r.lease.Over(term) && r.leads(term) {
-		r.askReopen("the lead was offered to " + string(to) + ", which did not take it")
+		r.askReopen("leadership was offered to " + string(to) + ", which did not take it")
 	}
 	if err != nil {
 		return fmt.Errorf("transfer shard %d to %s: %w", g.o.Shard, to, err)
@@ -181,6 +181,6 @@ func (r *replica) transferred(err error) {
 // and is not ours, never ends (#696).
 func (r *replica) stuck(err error) {
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.moves.None(r.patience()+transport.Timeout) {
-		r.askReopen("Raft says that a transfer is under way, and none is")
+		r.askReopen("Raft reports a leadership transfer that this node did not start")
 	}
 }

@@ -50,7 +50,7 @@ func (g *Group) logSlowOpening() (done func()) {
 	label, _ := g.o.Snapshots.Label()
 	last, _ := g.o.Entries.Tail()
 	slow := time.AfterFunc(slowOpening, func() {
-		g.o.Log.Warn("a replica is still reading its log, and takes no part before its end: leave the node running",
+		g.o.Log.Warn("a replica is still reading its log and is unavailable until it finishes; leave the node running",
 			"shard", g.o.Shard, "entries", last-min(label, last))
 	})
 	return func() {
@@ -72,11 +72,11 @@ func (g *Group) prepare() (blank bool, err error) {
 	last, lastTerm := log.Tail()
 	blank = g.blank()
 	if blank && (g.o.Joining == nil || !g.o.Joining()) {
-		return false, fmt.Errorf("neither log nor snapshot is there: %w", errRejoin)
+		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
 	have := journal.Position{Term: lastTerm, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})
 	if mark := journal.MarkOf(g.o.Mark); have.Compare(mark) < 0 {
-		return false, fmt.Errorf("the log ends at entry %d of term %d, and entry %d of term %d was synced: %w",
+		return false, fmt.Errorf("the log ends at entry %d of term %d, but entry %d of term %d was synced: %w",
 			have.Index, have.Term, mark.Index, mark.Term, errRejoin)
 	}
 	// The state may be ahead of the log: a received snapshot can be newer than
@@ -116,7 +116,7 @@ func (g *Group) restoreReceived() error {
 	id, index, _, ok := g.o.Snapshots.Received()
 	if !ok {
 		if g.o.State.Restoring() {
-			return fmt.Errorf("a restore was cut off and its snapshot is gone: %w", errRejoin)
+			return fmt.Errorf("a restore was interrupted and its snapshot is missing: %w", errRejoin)
 		}
 		return nil
 	}

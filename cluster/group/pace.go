@@ -65,7 +65,7 @@ func (r *replica) keepPatience(ctx context.Context) {
 		before := pace.Now()
 		distance, known := r.distance()
 		if known && pace.Next(time.Now(), distance) != before {
-			r.g.o.Log.Info("the heartbeat time-out follows the round trip", "shard", r.g.o.Shard, "round_trip", distance, "from", before, "to", pace.Now())
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", distance, "from", before, "to", pace.Now())
 		}
 		r.asks.Want(term, pace.Now())
 		for _, id := range r.voters() {

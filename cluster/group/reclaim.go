@@ -30,5 +30,5 @@ func (r *replica) reclaim(ctx context.Context, term uint64) {
 	}
 	r.trans.Resign(term)
 	err := r.trans.Campaign(ctx, term)
-	r.g.o.Log.Info("the lead was lost though the others still followed: this node stands for election", "shard", r.g.o.Shard, "term", term, "err", err)
+	r.g.o.Log.Info("lost leadership although a majority still follows this node; starting an election", "shard", r.g.o.Shard, "term", term, "err", err)
 }

@@ -73,7 +73,7 @@ func (r *replica) resign(ctx context.Context, term uint64) bool {
 	}
 	to, err := r.passOn(ctx, term, able)
 	r.g.metrics.resigned()
-	r.g.o.Log.Warn("the disk hangs; the office is offered to another", "shard", r.g.o.Shard, "term", term, "age", r.g.DiskAge(), "to", to, "err", err)
+	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.DiskAge(), "to", to, "err", err)
 	return true
 }
 

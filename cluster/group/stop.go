@@ -22,7 +22,7 @@ func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []b
 
 // rest keeps the replica closed until Resume or the end of ctx.
 func (g *Group) rest(ctx context.Context, why error) {
-	g.o.Log.Error("the shard's replica stops", "shard", g.o.Shard, "err", why)
+	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", why)
 	g.mu.Lock()
 	g.stopped = why
 	g.mu.Unlock()
@@ -32,7 +32,7 @@ func (g *Group) rest(ctx context.Context, why error) {
 	}
 	select {
 	case <-g.wake:
-		g.o.Log.Info("the shard's replica resumes", "shard", g.o.Shard)
+		g.o.Log.Info("resuming the shard's replica", "shard", g.o.Shard)
 		g.fsm.Mend()
 		g.mu.Lock()
 		g.stopped = nil

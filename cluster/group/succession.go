@@ -124,7 +124,7 @@ func (r *replica) successors(ctx context.Context, term uint64, voters []raft.Ser
 // passOn offers the lead to one after the other until one stands for election, and returns
 // which. This node's lease of the term has ended before.
 func (r *replica) passOn(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
-	errs := []error{errors.New("nobody takes the lead")}
+	errs := []error{errors.New("no replica accepted leadership")}
 	for _, s := range to {
 		within, cancel := context.WithTimeout(ctx, successionTime)
 		_, err := r.agent.Call(within, string(s.id), successionRequest(offerLead, term))

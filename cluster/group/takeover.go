@@ -86,7 +86,7 @@ func (r *replica) takeOver(ctx context.Context, leader raft.ServerID) bool {
 		if time.Since(r.raft.LastContact()) < transport.LeaseOf(r.g.promise.Kept()) || (o.best && r.waiting(ctx, leader, o.agreeing)) {
 			continue
 		}
-		r.g.o.Log.Info("the leader is dead; electing", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
+		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
 		if o.best && r.g.witness() {
 			r.trans.Stand()
 		}

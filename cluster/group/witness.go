@@ -55,9 +55,9 @@ func (r *replica) handOver(ctx context.Context, term uint64) {
 			r.moves.Begin(0) // a witness proposes nothing
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
 			r.moves.End()
-			r.g.o.Log.Info("the witness hands the lead over", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
+			r.g.o.Log.Info("the witness is transferring leadership", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
 			if jammed.by(err, r.patience()+2*transport.Timeout) {
-				r.askReopen("Raft says that a transfer is under way, and it does not end")
+				r.askReopen("a leadership transfer is stuck in Raft")
 			}
 		}
 		select {
@@ -150,7 +150,7 @@ func (r *replica) watchWitness() {
 	lacking := r.lacking()
 	r.g.metrics.lacking.Record(context.Background(), int64(len(lacking)), r.g.metrics.shard)
 	if len(lacking) > 0 && !slices.Equal(lacking, t.lacking) {
-		log.Warn("this witness has cut its log at cluster.log_keep, and replicas lack what is gone: bring them back while another one is there that has the mail", "lacking", lacking)
+		log.Warn("this witness has compacted its log at cluster.log_keep, past entries that some replicas are missing; bring them back while an up-to-date replica is running", "lacking", lacking)
 	}
 	t.lacking = lacking
 	switch {
@@ -160,7 +160,7 @@ func (r *replica) watchWitness() {
 		t.since = time.Now()
 	case !t.stuck && time.Since(t.since) > witnessPatience:
 		t.stuck = true
-		log.Warn("this witness has the newest log, and no replica can take the lead from it: bring back one that has the mail", "lacking", lacking)
+		log.Warn("this witness has the newest log, and no replica can take over as leader; bring back an up-to-date replica", "lacking", lacking)
 	}
 }
 

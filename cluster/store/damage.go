@@ -17,7 +17,7 @@ import (
 // was synced is missing from it. Nothing of this replica can be relied on: take it
 // out of the shard's configuration, Drop it, and have it made anew from the
 // others. The node's other shards are not concerned.
-var ErrDamaged = errors.New("this replica is damaged and must be made anew from the others")
+var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from the other replicas")
 
 // ErrForgotten is ErrDamaged where the log has lost a term or a vote that was
 // synced, so that the replica could vote twice.
@@ -50,7 +50,7 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 	err = s.named(what, err)
 	if damaged(err) {
 		if e := s.noteDamage(shard, err); e != nil {
-			s.o.Log.Warn("what was found damaged could not be noted", "shard", shard, "err", e)
+			s.o.Log.Warn("failed to record the damage for the next start", "shard", shard, "err", e)
 		}
 	}
 	return s.fail(err)
@@ -67,13 +67,13 @@ func (s *Store) failBackground(what string, err error) {
 		return
 	}
 	if s.notes().exist() {
-		s.o.Log.Error("a file is damaged, as was noted before", "err", err)
+		s.o.Log.Error("a compaction read a file that is already known to be damaged", "err", err)
 		return
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && len(info.Bounds.Start) >= rows.PrefixLen && len(info.Bounds.End.Key) >= rows.PrefixLen {
 		if shard := rows.ShardOf(info.Bounds.Start); rows.ShardOf(info.Bounds.End.Key) == shard {
 			if text, ok := s.mended.Load(shard); ok && strings.Contains(text.(string), info.Path) {
-				s.o.Log.Info("a file was damaged that went with its shard", "shard", shard, "err", err)
+				s.o.Log.Info("a damaged file was removed together with its shard", "shard", shard, "err", err)
 				return
 			}
 			_ = s.failRead(what, shard, err)
@@ -81,7 +81,7 @@ func (s *Store) failBackground(what string, err error) {
 		}
 	}
 	if e := s.notes().write(unknown, err.Error()); e != nil {
-		s.o.Log.Warn("what was found damaged could not be noted", "err", e)
+		s.o.Log.Warn("failed to record the damage for the next start", "err", e)
 	}
 	_ = s.fail(err)
 }
@@ -94,7 +94,7 @@ func (s *Store) inspect() error {
 	if !ok {
 		return nil
 	}
-	s.o.Log.Warn("looking for the shard that is damaged", "found", text)
+	s.o.Log.Warn("reading all shards to find the damaged one", "found", text)
 	found := false
 	for shard := range 1 << 16 {
 		err := s.verify(uint16(shard))
@@ -104,7 +104,7 @@ func (s *Store) inspect() error {
 		found = found || err != nil
 	}
 	if !found {
-		s.o.Log.Error("a file is damaged in what no shard reads; let the node rejoin as new when it suits", "found", text)
+		s.o.Log.Error("a file is damaged in a part that no shard uses; let the node rejoin as new when convenient", "found", text)
 		return nil
 	}
 	return s.notes().remove(unknown)

@@ -92,6 +92,6 @@ func (s *Store) excise(what string, db *pebble.DB, shard uint16) {
 	from, to := rows.Span(shard)
 	err := db.Excise(context.Background(), pebble.KeyRange{Start: from, End: to})
 	if err != nil {
-		s.o.Log.Warn("a dropped shard is left to the compactions", "store", what, "shard", shard, "err", err)
+		s.o.Log.Warn("failed to remove the files of a dropped shard; later compactions will free the space", "store", what, "shard", shard, "err", err)
 	}
 }

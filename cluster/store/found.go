@@ -13,11 +13,11 @@ import (
 
 // ErrNotEmpty: the shard has a log or a snapshot already. A backup is restored
 // into new data directories, before their first start.
-var ErrNotEmpty = errors.New("the shard holds data already; restore into an empty data directory")
+var ErrNotEmpty = errors.New("the shard already has data; restore into an empty data directory")
 
 // ErrUnfounded: Found was cut off in this shard. Restore the backup again, into an
 // empty data directory.
-var ErrUnfounded = errors.New("a backup was restored into the shard in part only; restore it again into an empty data directory")
+var ErrUnfounded = errors.New("a backup was only partly restored into the shard; restore it again into an empty data directory")
 
 // Founding says how a shard of a new cluster begins; every field is needed.
 type Founding struct {

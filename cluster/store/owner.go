@@ -28,7 +28,7 @@ func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 	if !has {
 		return nil
 	}
-	log.Warn("the data directory is in use: wait for the process to end", "dir", dir, "owner", owner, "at_most", ownerPatience)
+	log.Warn("the data directory is in use; wait for the other process to exit", "dir", dir, "owner", owner, "at_most", ownerPatience)
 	ctx, cancel := context.WithTimeout(ctx, ownerPatience)
 	defer cancel()
 	tick := time.NewTicker(ownerPause)
@@ -48,7 +48,7 @@ func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 // inUse is the error of a directory that another process has.
 func inUse(dir string) error {
 	owner, _ := ownerOf(dir)
-	return fmt.Errorf("%s is in use: another quorumta runs on it (%s); stop that first", dir, owner)
+	return fmt.Errorf("%s is in use: another quorumta process is running on it (%s); stop that process first", dir, owner)
 }
 
 // ownerOf is the process that has locked the Pebble of the logs.

@@ -81,7 +81,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 }
 
 // ErrNoFlush says that a store was given up while it was opened. It keeps its lock until the process ends.
-var ErrNoFlush = errors.New("the newest entries of the log cannot be written to a table")
+var ErrNoFlush = errors.New("failed to flush the newest log entries to a table")
 
 // openOrGiveUp is pebble.Open, which waits for a flush and repeats it for ever where it fails. That
 // cannot be called off: so the goroutine of the flush is ended, and the one that waits is left behind.

@@ -64,7 +64,7 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 // Foreign fails with ErrForeign if the stream is not of this shard.
 func (st *State) Foreign(h stream.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
-		return fmt.Errorf("a stream of shard %d, cluster %q for shard %d, cluster %q: %w", h.Shard, h.Cluster, st.shard, cluster, ErrForeign)
+		return fmt.Errorf("the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q: %w", h.Shard, h.Cluster, st.shard, cluster, ErrForeign)
 	}
 	return nil
 }

@@ -343,7 +343,7 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 		return nil, err
 	}
 	if has, want := l.Ballots(), m.Ballots(); has < want {
-		return nil, fmt.Errorf("shard %d: %d terms and votes were written, and %d are in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
+		return nil, fmt.Errorf("shard %d: %d terms and votes were written, but only %d are in %s: %w", shard, want, has, s.path("log"), ErrForgotten)
 	}
 	l.CountBallots(m.CountBallots)
 	if expected {

@@ -76,7 +76,7 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
 				if errors.Is(err, syscall.ENOSPC) { // Pebble tries again, and the disk's alarm tells
-					s.o.Log.Debug("a table finds no room", "store", what, "err", err)
+					s.o.Log.Debug("not enough disk space to write a table; retrying", "store", what, "err", err)
 					return
 				}
 				failed(err)
@@ -88,7 +88,7 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 			},
 			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 				s.stalls.Add(1)
-				s.o.Log.Warn("writes wait for the disk", "store", what, "reason", i.Reason)
+				s.o.Log.Warn("writes are stalled until the disk catches up", "store", what, "reason", i.Reason)
 			},
 		},
 	}

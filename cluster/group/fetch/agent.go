@@ -184,7 +184,7 @@ func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, m
 			a.o.Log.Info("the snapshot has been fetched", "shard", a.o.Shard, "by", peer, "chunks", at.Have)
 			return nil
 		case pause == firstPoll:
-			a.o.Log.Info("a follower fetches a snapshot", "shard", a.o.Shard, "follower", peer)
+			a.o.Log.Info("a follower is fetching a snapshot", "shard", a.o.Shard, "follower", peer)
 		}
 		select {
 		case <-time.After(pause):
@@ -193,9 +193,9 @@ func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, m
 		}
 		switch {
 		case !a.o.Leads(args.Term):
-			return errors.New("this node leads no longer")
+			return errors.New("this node is no longer the leader")
 		case !a.o.Member(peer):
-			return fmt.Errorf("%s is no member any more", peer)
+			return fmt.Errorf("%s is no longer a member", peer)
 		}
 	}
 }

@@ -47,7 +47,7 @@ const (
 )
 
 // ErrDamaged: a chunk is not what its manifest says.
-var ErrDamaged = errors.New("damaged on the way")
+var ErrDamaged = errors.New("damaged in transit")
 
 // IsManifest reports whether what begins with b, 4 bytes at least, is one.
 func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }
@@ -130,7 +130,7 @@ func (f *Fetcher) serve(request []byte, call calls, start func(func(context.Cont
 	case kind == askChunk && len(body) == 20:
 		return f.chunks.Chunk([16]byte(body[:16]), int(binary.BigEndian.Uint32(body[16:])))
 	}
-	return nil, fmt.Errorf("a request of kind %q is not known", request[0])
+	return nil, fmt.Errorf("unknown request type %q", request[0])
 }
 
 // fetch begins to fetch, or goes on, and says how far it is. Two leaders, or two

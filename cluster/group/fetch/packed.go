@@ -35,7 +35,7 @@ func (a *Agent) askBack(ctx context.Context, peer string, request []byte) ([]byt
 		return nil, err
 	}
 	if len(answer) < 4 || binary.BigEndian.Uint32(answer) > mostUnpacked {
-		return nil, fmt.Errorf("%w: no chunk comes", ErrDamaged)
+		return nil, fmt.Errorf("%w: the response contains no valid chunk", ErrDamaged)
 	}
 	size, chunk := int(binary.BigEndian.Uint32(answer)), answer[4:]
 	if size == 0 {

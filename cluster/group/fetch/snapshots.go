@@ -121,7 +121,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 	// Only what was received has data. This is Raft's main loop: no append comes
 	// in between.
 	if s.agent.o.Outdated(s.index, s.term) {
-		return 0, fmt.Errorf("the snapshot at entry %d of term %d is of no use: this replica has more, or no disk for it", s.index, s.term)
+		return 0, fmt.Errorf("the snapshot at entry %d of term %d was rejected: this replica is further ahead, or its disk is too full", s.index, s.term)
 	}
 	s.head = append(s.head, b...)
 	switch {

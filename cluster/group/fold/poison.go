@@ -18,7 +18,7 @@ func (f *FSM) poisoned(l *raft.Log, panicked any) error {
 	}
 	var err error
 	if e.Place, err = f.o.Poison(f.o.Shard, l.Index, l.Data); err != nil {
-		f.log.Error("the entry cannot be kept", "entry", l.Index, "err", err)
+		f.log.Error("failed to save the poison entry", "entry", l.Index, "err", err)
 	}
 	return e
 }
@@ -28,7 +28,7 @@ func (f *FSM) apply(u *store.Update, e Entry) []Result {
 	if f.o.Skip == nil || !f.o.Skip(e.Index) {
 		return f.o.Machine.Apply(u, u, e)
 	}
-	f.log.Warn("an entry is skipped", "entry", e.Index, "bytes", len(e.Data))
+	f.log.Warn("skipping a log entry", "entry", e.Index, "bytes", len(e.Data))
 	f.o.Skipped()
 	if s, ok := f.o.Machine.(Skipper); ok {
 		return s.Skipped(u, u, e)

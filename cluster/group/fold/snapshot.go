@@ -31,7 +31,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	// Its data is of no use any more, and as large as the state.
 	if labels, err := f.o.Snapshots.List(); err == nil && len(labels) > 0 {
 		if err := f.o.Snapshots.Restored(labels[0].ID); err != nil {
-			f.log.Warn("the data of a restored snapshot stays until the next start", "err", err)
+			f.log.Warn("failed to remove a restored snapshot; it will be removed at the next start", "err", err)
 		}
 	}
 	return nil

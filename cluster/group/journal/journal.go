@@ -94,7 +94,7 @@ var _ raft.MonotonicLogStore = (*Journal)(nil)
 
 // ErrRests: the replica takes nothing of a leader until its disk has room. It is behind
 // then, as if it were down, and catches up.
-var ErrRests = errors.New("the disk is nearly full: nothing is taken that the other replicas can keep")
+var ErrRests = errors.New("the disk is nearly full: this replica accepts no entries while the others have a quorum")
 
 // StoreLog implements raft.LogStore.
 func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }

@@ -31,7 +31,7 @@ const (
 const key = "Patience"
 
 // ErrLate: a newer request was heard of, or another term.
-var ErrLate = errors.New("the request for patience is of a term that is over, or an earlier one")
+var ErrLate = errors.New("the request to change the heartbeat timeout is outdated")
 
 // request is what a leader asks.
 type request struct {
@@ -76,7 +76,7 @@ func Open(store Store, least time.Duration) (*Promise, error) {
 	p := &Promise{store: store, least: least, turn: make(chan struct{}, 1)}
 	kept, err := store.GetUint64([]byte(key))
 	if err != nil && err.Error() != "not found" { // as Raft tells it
-		return nil, fmt.Errorf("read what was promised to a leader: %w", err)
+		return nil, fmt.Errorf("read the stored heartbeat timeout: %w", err)
 	}
 	p.kept.Store(max(int64(kept), int64(least)))
 	return p, nil

@@ -51,7 +51,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	}
 	v := binary.BigEndian.Uint16(fixed[4:])
 	if v != plainVersion && v != keptVersion {
-		return nil, fmt.Errorf("the backup has version %d; a newer program wrote it, and restores it", v)
+		return nil, fmt.Errorf("the backup has version %d; restore it with the newer version of quorumta that wrote it", v)
 	}
 	b, err := in.checked(fixed, int(binary.BigEndian.Uint16(fixed[headerFixed-2:])))
 	if err != nil {
@@ -99,7 +99,7 @@ func (in *Reader) checked(before []byte, n int) ([]byte, error) {
 		return nil, err
 	}
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
-		return nil, errors.New("a wrong checksum")
+		return nil, errors.New("checksum mismatch")
 	}
 	return b[:n], nil
 }

@@ -80,11 +80,11 @@ type Writer struct {
 func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	out := &Writer{w: throttle.NewWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
 	if len(o.Cluster) > math.MaxUint16 {
-		out.err = fmt.Errorf("write backup: a cluster id of %d bytes", len(o.Cluster))
+		out.err = fmt.Errorf("write backup: invalid cluster ID length %d", len(o.Cluster))
 		return out
 	}
 	if len(o.Kept) > mostKept {
-		out.err = fmt.Errorf("write backup: %d bytes are kept beside the shards, at most %d fit", len(o.Kept), mostKept)
+		out.err = fmt.Errorf("write backup: the metadata has %d bytes, and the limit is %d", len(o.Kept), mostKept)
 		return out
 	}
 	version := uint16(plainVersion)
@@ -143,9 +143,9 @@ func (w *Writer) add(source Source) (Section, error) {
 	case n != size:
 		return section, fmt.Errorf("its stream has %d bytes instead of %d", n, size)
 	case section.Cluster != w.cluster:
-		return section, fmt.Errorf("its state is of cluster %q, and the backup of %q", section.Cluster, w.cluster)
+		return section, fmt.Errorf("its state belongs to cluster %q, but the backup to %q", section.Cluster, w.cluster)
 	case has(w.sections, section.Shard):
-		return section, errors.New("it is in the backup already")
+		return section, errors.New("it is already in the backup")
 	}
 	section.Size = size
 	return section, nil

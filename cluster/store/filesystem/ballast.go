@@ -54,12 +54,12 @@ func OpenBallast(o BallastOptions) (*Ballast, error) {
 		return b, nil
 	}
 	if !b.roomy() {
-		o.Log.Warn("the disk is too full to keep a ballast: make room", "path", o.Path, "ballast", o.Bytes)
+		o.Log.Warn("the disk is too full to create the ballast file; free some space", "path", o.Path, "ballast", o.Bytes)
 		b.lacking.Store(true)
 		return b, b.remove()
 	}
 	if err := b.fill(); err != nil {
-		o.Log.Warn("no ballast can be kept", "err", err)
+		o.Log.Warn("failed to create the ballast file; continuing without it", "err", err)
 		return b, b.remove()
 	}
 	return b, nil
@@ -136,7 +136,7 @@ func (b *Ballast) drop() {
 	b.lacking.Store(true)
 	err := b.remove()
 	if told := b.toldAt.Load(); err != nil || now-told > int64(tellAgain) && b.toldAt.CompareAndSwap(told, now) {
-		b.o.Log.Error("the disk is full: make room; until then this node takes and leads nothing, and waits when what it had kept for this is used up",
+		b.o.Log.Error("the disk is full: this node accepts no mail and leads no shard, and its writes will block once the ballast is used up; free some space",
 			"dir", b.o.FS.PathDir(b.o.Path), "err", err)
 	}
 }

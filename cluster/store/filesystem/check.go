@@ -78,9 +78,9 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	case err != nil:
 		return err
 	case m.good == 0:
-		return fmt.Errorf("%s has no beginning: %w", path, ErrDamaged)
+		return fmt.Errorf("%s has no valid first record: %w", path, ErrDamaged)
 	case number == synced.Number && m.good < synced.Bytes:
-		return fmt.Errorf("%s is good for %d bytes, and %d were synced: %w", path, m.good, synced.Bytes, ErrDamaged)
+		return fmt.Errorf("%s has %d valid bytes, but %d were synced: %w", path, m.good, synced.Bytes, ErrDamaged)
 	}
 	// What is torn behind that was being written when the node ended: nobody has
 	// acted on it.
@@ -112,7 +112,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		case f.damaged:
 			return fmt.Errorf("%s from byte %d on: %w", path, f.good, ErrDamaged)
 		case f.good > 0 && open != "":
-			return fmt.Errorf("%s was closed and has no end: %w", open, ErrDamaged)
+			return fmt.Errorf("%s was closed but has no trailer: %w", open, ErrDamaged)
 		case !f.closed:
 			open = path
 		}

@@ -75,7 +75,7 @@ func (r *reserve) fill() {
 	}
 	if r.lacks {
 		r.lacks = false
-		r.log.Info("the storage can open files again")
+		r.log.Info("file descriptors are available again")
 	}
 }
 
@@ -85,7 +85,7 @@ func (r *reserve) give() bool {
 	defer r.mu.Unlock()
 	if !r.lacks {
 		r.lacks = true
-		r.log.Warn("no more files may be open: the storage takes those that are kept for it, and waits for others; raise LimitNOFILE in the node's unit, or ulimit -n")
+		r.log.Warn("out of file descriptors: storage is using its reserve and will then wait; raise LimitNOFILE in the node's unit, or ulimit -n")
 	}
 	last := len(r.kept) - 1
 	if last < 0 {

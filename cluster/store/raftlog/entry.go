@@ -106,11 +106,11 @@ func decode(b []byte, index uint64, l *raft.Log) error {
 		return fmt.Errorf("%w: entry %d has %d bytes", ErrDecode, index, len(b))
 	}
 	if b[0] != inline && b[0] != apart {
-		return fmt.Errorf("%w: entry %d has version %d; a newer program wrote it", ErrDecode, index, b[0])
+		return fmt.Errorf("%w: entry %d has version %d, which requires a newer version of quorumta", ErrDecode, index, b[0])
 	}
 	ext, n := binary.Uvarint(b[fixed:])
 	if n <= 0 || ext > uint64(len(b)-fixed-n) {
-		return fmt.Errorf("%w: entry %d is cut short", ErrDecode, index)
+		return fmt.Errorf("%w: entry %d is truncated", ErrDecode, index)
 	}
 	rest := append([]byte(nil), b[fixed+n:]...)
 	*l = raft.Log{

@@ -227,7 +227,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 		if !l.holds(index) { // deleted meanwhile
 			return raft.ErrLogNotFound
 		}
-		return l.o.Fail(fmt.Errorf("shard %d: %w: entry %d is missing from its middle", l.shard, ErrDamaged, index))
+		return l.o.Fail(fmt.Errorf("shard %d: %w: entry %d is missing from the middle of the log", l.shard, ErrDamaged, index))
 	}
 	if err == nil {
 		decoded := decode(v, index, log)

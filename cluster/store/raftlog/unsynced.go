@@ -16,7 +16,7 @@ import (
 const unsyncedLimit = 256 << 10
 
 // ErrStopped: nobody waits any more.
-var ErrStopped = errors.New("the wait for the log was stopped")
+var ErrStopped = errors.New("the wait for the log sync was canceled")
 
 // StoreSoon stores entries, which can be read when it returns. They are synced when
 // done is called, from another goroutine; where that fails it never is, and nothing

@@ -84,7 +84,7 @@ func (h Head) encode() []byte {
 func decodeHead(b []byte) (Head, error) {
 	switch {
 	case len(b) > 0 && b[0] != headVersion:
-		return Head{}, fmt.Errorf("the state has version %d, and this program reads version %d: start the program that wrote it", b[0], headVersion)
+		return Head{}, fmt.Errorf("the state has version %d, but this binary reads version %d; start the version that wrote it", b[0], headVersion)
 	case len(b) < headFixed:
 		return Head{}, fmt.Errorf("head of %d bytes cannot be decoded", len(b))
 	}

@@ -121,7 +121,7 @@ func each(list []byte, f func(key []byte) error) error {
 	for len(list) > 0 {
 		n, size := binary.Uvarint(list)
 		if size <= 0 || n > uint64(len(list)-size) {
-			return fmt.Errorf("%w: a list of those that refer to it", ErrDamaged)
+			return fmt.Errorf("%w: invalid list of references", ErrDamaged)
 		}
 		end := size + int(n)
 		if err := f(list[size:end]); err != nil {

@@ -102,7 +102,7 @@ func (d *dir) read(id string) (*Label, error) {
 	}
 	hex, _, _ := strings.Cut(id, "-")
 	if l.Seq, err = strconv.ParseUint(hex, 16, 64); err != nil || l.ID() != id {
-		return nil, fmt.Errorf("%w: it is not that of the name", ErrDamaged)
+		return nil, fmt.Errorf("%w: its content does not match its file name", ErrDamaged)
 	}
 	return l, nil
 }

@@ -31,7 +31,7 @@ type Label struct {
 
 // ErrDamaged: the newest label cannot be read, so that nobody knows what the state
 // must have. Let the replica be made anew.
-var ErrDamaged = errors.New("the snapshot's label is damaged")
+var ErrDamaged = errors.New("the snapshot metadata is damaged")
 
 // Kind is what a snapshot consists of.
 type Kind byte
@@ -88,12 +88,12 @@ func decode(b []byte) (l *Label, err error) {
 	case n < labelFixed || string(b[:4]) != labelMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
 		return nil, ErrDamaged
 	case binary.BigEndian.Uint16(b[4:]) != labelVersion || Kind(b[6]) != Marker && Kind(b[6]) != Received:
-		return nil, errors.New("the label is of a newer program")
+		return nil, errors.New("the snapshot metadata requires a newer version of quorumta")
 	}
 	// Bytes with a good checksum are what raft encoded, but it panics on others.
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("the label has no configuration: %v", r)
+			err = fmt.Errorf("the snapshot metadata has no valid Raft configuration: %v", r)
 		}
 	}()
 	l = &Label{

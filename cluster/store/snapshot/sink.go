@@ -55,10 +55,10 @@ func (s *sink) Write(b []byte) (int, error) {
 // Take implements Taker.
 func (s *sink) Take(h Header, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
-		return errors.New("a snapshot is either written or fetched, once")
+		return errors.New("the snapshot already has data, or the download is empty")
 	}
 	if n := s.snapshots.dir.Fetched(); n != size {
-		return fmt.Errorf("what was fetched has %d bytes instead of %d", n, size)
+		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)
 	}
 	s.header, s.fetched = h, size
 	return nil
@@ -91,7 +91,7 @@ func (s *sink) Close() error {
 func (s *sink) closeMarker() error {
 	state := s.snapshots.o.State
 	if durable := state.Durable(); state.Restoring() || durable < s.label.Index {
-		return fmt.Errorf("shard %d: a marker at %d, but the state is durable up to %d only", s.snapshots.o.Shard, s.label.Index, durable)
+		return fmt.Errorf("shard %d: cannot take a snapshot at entry %d: the state is durable only up to %d", s.snapshots.o.Shard, s.label.Index, durable)
 	}
 	s.label.Lineage = state.Lineage()
 	return s.snapshots.keep(s.label)

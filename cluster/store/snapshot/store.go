@@ -14,9 +14,9 @@ import (
 var (
 	// ErrLineage: the state and its snapshot come from different histories of
 	// the shard. Remove the replica's data and let it rejoin as new.
-	ErrLineage = errors.New("the state is of another lineage than its snapshot; let the replica rejoin as new")
+	ErrLineage = errors.New("the state and its snapshot come from different backups; let the replica rejoin as new")
 	// ErrBehind: a received stream has applied less than its label says.
-	ErrBehind = errors.New("the stream is behind its label")
+	ErrBehind = errors.New("the snapshot data is older than its metadata")
 )
 
 // State is the state that snapshots are of, as the store's State has it.
@@ -127,7 +127,7 @@ func (s *Store) pending(l *Label) bool {
 // stream is verified while it is written.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
-		return nil, fmt.Errorf("snapshot version %d is not known", version)
+		return nil, fmt.Errorf("unsupported snapshot version %d", version)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -174,7 +174,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, fmt.Errorf("open snapshot: %w", err)
 	}
 	if now.Applied < l.Index {
-		err := fmt.Errorf("the state of shard %d has applied %d, which is behind its marker %d", s.o.Shard, now.Applied, l.Index)
+		err := fmt.Errorf("the state of shard %d has applied %d, which is behind its snapshot at %d", s.o.Shard, now.Applied, l.Index)
 		return nil, nil, errors.Join(err, now.Close())
 	}
 	meta.Size = now.Size
@@ -215,7 +215,7 @@ func (s *Store) Restored(id string) error {
 	case l.Kind == Marker:
 		return nil
 	case s.pending(l) || s.o.State.Durable() < l.Index:
-		return fmt.Errorf("shard %d: snapshot %s is not in the state", s.o.Shard, id)
+		return fmt.Errorf("shard %d: snapshot %s has not been restored", s.o.Shard, id)
 	}
 	m := *l
 	m.Kind, m.Size = Marker, 0
@@ -249,7 +249,7 @@ func (s *Store) keepLocked(l *Label) error {
 		return s.o.Fail(err)
 	}
 	if left != nil {
-		s.o.Log.Warn("an old snapshot was left until the next start", "shard", s.o.Shard, "err", left)
+		s.o.Log.Warn("failed to remove an old snapshot; it will be removed at the next start", "shard", s.o.Shard, "err", left)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ type Header struct {
 // Encode is the header as a stream begins with it.
 func (h Header) Encode() ([]byte, error) {
 	if len(h.Cluster) > math.MaxUint16 {
-		return nil, fmt.Errorf("a cluster id of %d bytes", len(h.Cluster))
+		return nil, fmt.Errorf("invalid cluster ID length %d", len(h.Cluster))
 	}
 	b := append(make([]byte, 0, headerFixed+len(h.Cluster)+sumSize), magic...)
 	b = binary.BigEndian.AppendUint16(b, version)
@@ -166,7 +166,7 @@ func (w *Writer) write(b []byte) {
 // kept.
 func (w *Writer) Pair(key, value []byte) error {
 	if w.err == nil && pairSize(len(key), len(value)) > frameMax-frameFull {
-		w.err = fmt.Errorf("key %q has a value of %d bytes, more than a stream carries", key, len(value))
+		w.err = fmt.Errorf("key %q has a value of %d bytes, which exceeds the limit of a snapshot stream", key, len(value))
 	}
 	if w.err != nil {
 		return w.err

@@ -87,7 +87,7 @@ func (c *cutter) again(view View, i int) ([]byte, error) {
 		_, _ = b.Write(c.tail) // has room
 	}
 	if sha256.Sum256(b.Bytes()) != chunk.Digest {
-		return nil, fmt.Errorf("chunk %d of a pinned view is not what it was; its files may be damaged", i)
+		return nil, fmt.Errorf("snapshot chunk %d has changed since it was first read; the state's files may be damaged", i)
 	}
 	return b.Bytes(), nil
 }

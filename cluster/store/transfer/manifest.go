@@ -80,7 +80,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(m.Chunks) > (ManifestMost-fixed-len(header)-8)/chunkHead {
-		return nil, fmt.Errorf("a state of %d chunks is more than a manifest holds", len(m.Chunks))
+		return nil, fmt.Errorf("the state has %d chunks, which exceeds the limit of a manifest", len(m.Chunks))
 	}
 	b := binary.BigEndian.AppendUint16([]byte(magic), version)
 	b = append(b, m.ID[:]...)
@@ -107,13 +107,13 @@ func Decode(b []byte) (*Manifest, error) {
 	case binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
 		return nil, fmt.Errorf("%w: the manifest has a wrong checksum", ErrBad)
 	case binary.BigEndian.Uint16(b[4:]) != version:
-		return nil, fmt.Errorf("%w: the manifest is of a newer program", ErrBad)
+		return nil, fmt.Errorf("%w: the manifest requires a newer version of quorumta", ErrBad)
 	}
 	m := &Manifest{ID: ID(b[6:22])}
 	rest := b[fixed:n]
 	length := int(binary.BigEndian.Uint32(b[22:]))
 	if length > len(rest)-4 {
-		return nil, fmt.Errorf("%w: the manifest is cut short", ErrBad)
+		return nil, fmt.Errorf("%w: the manifest is truncated", ErrBad)
 	}
 	var err error
 	if m.Header, err = stream.NewReader(bytes.NewReader(rest[:length])).Header(); err != nil {

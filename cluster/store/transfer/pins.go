@@ -16,7 +16,7 @@ import (
 
 // ErrReleased: the view is not pinned any more, by time, or because a newer one
 // has taken its place. Ask for a manifest again.
-var ErrReleased = errors.New("the snapshot is not held any more; begin again")
+var ErrReleased = errors.New("the snapshot has been released; restart the transfer")
 
 const (
 	// Idle is how long a view stays pinned when nobody asks for a chunk.
