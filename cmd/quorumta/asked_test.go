@@ -61,7 +61,7 @@ func TestSiteNobodyKnows(t *testing.T) {
 	t.Parallel()
 	c := startedIn(t, proc.Options{Nodes: 1}, func(*testing.T, string) {})
 	config := c.Nodes[0].Config
-	refused(t, 1, "sends nothing to nobody.example", "site", "show", "nobody.example", "--config", config)
+	refused(t, 1, "no deliveries, suspensions or throttling for nobody.example", "site", "show", "nobody.example", "--config", config)
 	waitFor(t, "the order to be taken", func(context.Context) bool {
 		_, _, status := command(t, "site", "suspend", "known.example", "--domain", "--why", "a test", "--config", config)
 		return status == 0

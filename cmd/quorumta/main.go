@@ -36,7 +36,7 @@ type cli struct {
 	Record  messages.Record     `embed:"" group:"Diagnostic commands:"`
 	Test    testCmd             `cmd:"" group:"Diagnostic commands:" help:"Test routing, policy and lookups without sending mail."`
 	Web     viewCmd             `cmd:"" group:"Diagnostic commands:" help:"Print a login link for the web UI."`
-	View    viewCmd             `cmd:"" hidden:"" help:"Alias of quorumta web."`
+	View    viewCmd             `cmd:"" group:"Diagnostic commands:" hidden:"" help:"Alias of quorumta web."`
 	Cluster clustering.Commands `cmd:"" group:"Cluster commands:" help:"Manage nodes, configuration, certificates and backups."`
 	Recover recoverCmd          `cmd:"" group:"Cluster commands:" help:"Rebuild a cluster from one node after permanent loss of quorum."`
 	About   about               `embed:""`

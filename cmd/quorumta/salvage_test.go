@@ -117,7 +117,7 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 		unsettle(t, n.Config, i)
 		refused(t, 1, "run quorumta cluster restore again", "serve", "--config", n.Config)
 		refused(t, 1, "run quorumta cluster restore again", "recover", "--config", n.Config)
-		refused(t, 1, "restore that one again", "cluster", "restore", later, "--config", n.Config)
+		refused(t, 1, "run the restore again with that backup", "cluster", "restore", later, "--config", n.Config)
 		must(t, "cluster", "restore", file, "--config", n.Config)
 		refused(t, 1, "before its first start", "cluster", "restore", file, "--config", n.Config)
 	}

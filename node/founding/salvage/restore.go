@@ -58,7 +58,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		return nil, err
 	}
 	defer func() { _ = in.Close() }()
-	told("reading the backup over")
+	told("verifying the backup")
 	head, sections, err := backup.Verify(in)
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		return putInPlace(f, cutOff, head, told)
 	}
 	if len(sections) == 0 {
-		return nil, errors.New("the backup has no shards")
+		return nil, errors.New("the backup contains no shards, so there is nothing to restore")
 	}
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		return nil, err
 	}
 	if head.Kept != "" {
-		told("configurations and certificates that the cluster kept come back when there is a leader")
+		told("the cluster's stored configurations and certificates will be restored once a leader has been elected")
 	}
 	if err := r.finish(m, head.Kept, report{Restored: out}); err != nil {
 		return nil, err
@@ -110,10 +110,10 @@ func putInPlace(f *config.File, r report, head backup.Header, told func(string))
 	case out == nil:
 		return nil, Check(f.Data)
 	case out.From != head.Cluster || !out.Made.Equal(head.Made):
-		return nil, fmt.Errorf("a restore was cut off at its very end, of the backup of cluster %s made %s, and this is another: restore that one again, it goes on where it was",
+		return nil, fmt.Errorf("an earlier restore of a different backup (cluster %s, created %s) was interrupted in its final step; run the restore again with that backup to finish it",
 			out.From, out.Made.Format(time.RFC3339))
 	}
-	told("an earlier restore was cut off at its very end: going on with it")
+	told("resuming an earlier restore that was interrupted in its final step")
 	return r.Restored, place(f)
 }
 
@@ -136,14 +136,14 @@ func blank(f *config.File) (setup.FirstStart, error) {
 	case first.Cluster == "" && alone(f): // it needs nobody who remembers its name
 		first = setup.FirstStart{Cluster: rand.Text(), Node: f.Node, Incarnations: map[string]string{f.Node: setup.NewIncarnation()}}
 	case first.Cluster == "":
-		return first, fmt.Errorf("%s is not there: a backup is restored into a new cluster, on every node before its first start. "+
-			"Write one with quorumta init", filepath.Join(dir, setup.FirstStartFile))
+		return first, fmt.Errorf("%s is missing: a backup can be restored only into a new cluster, on every node before its first start. "+
+			"Create the cluster with quorumta init", filepath.Join(dir, setup.FirstStartFile))
 	case first.Joining:
-		return first, errors.New("this node joins a running cluster, which has its queue: a backup is restored into a new cluster")
+		return first, errors.New("cannot restore onto a node that is joining a running cluster; create a new cluster with quorumta init and restore into that")
 	}
 	for _, name := range []string{"id", "log", "state"} {
 		if _, err := os.Lstat(filepath.Join(f.Data, name)); err == nil {
-			return first, fmt.Errorf("%s holds data already: a backup is restored into an empty data directory", f.Data)
+			return first, fmt.Errorf("%s already contains data; a backup can be restored only into an empty data directory", f.Data)
 		}
 	}
 	return first, nil
@@ -204,7 +204,7 @@ func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Secti
 		}
 	}
 	if _, err := in.Next(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("the backup has changed while it was restored: %w", err)
+		return fmt.Errorf("the backup file changed during the restore: %w", err)
 	}
 	return nil
 }
