@@ -303,7 +303,7 @@ func TestExchangeOfTheAuthorityUnderLoad(t *testing.T) {
 	admin := adminAddress(t, first.Config)
 	old, fresh := filepath.Join(filepath.Dir(filepath.Dir(first.Config)), "admin"), filepath.Join(t.TempDir(), "new")
 	refused(t, 2, "--dir", "cluster", "certificate", "exchange", "--admin", admin, "--credentials", old)
-	must(t, "cluster", "token", "--role", "look", "--name", "eve", "--dir", filepath.Join(t.TempDir(), "eve"), "--config", first.Config)
+	must(t, "cluster", "token", "--role", "viewer", "--name", "eve", "--dir", filepath.Join(t.TempDir(), "eve"), "--config", first.Config)
 	must(t, "cluster", "certificate", "renew", "--admin", admin, "--credentials", old) // it changes the files of the configuration
 	// Mostly in the same second as the exchange begins.
 	must(t, "cluster", "certificate", "issue", "otto", "--role", "look", "--dir", filepath.Join(t.TempDir(), "otto"), "--config", first.Config)

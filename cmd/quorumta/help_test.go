@@ -49,13 +49,14 @@ func TestAliases(t *testing.T) {
 	}
 	for _, role := range []string{"viewer", "operator", "admin", "look", "operate", "administer"} {
 		parse("cluster certificate issue ann --dir d --role " + role)
+		parse("cluster token --name ann --role " + role)
 	}
 }
 
 func TestHelpFitsOnAScreen(t *testing.T) {
 	t.Parallel()
 	out, _, status := runLine(t, "help")
-	if lines := strings.Count(out, "\n"); status != console.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") {
+	if lines := strings.Count(out, "\n"); status != console.ExitOK || lines > 50 || !strings.Contains(out, "Cluster commands:") || strings.Contains(out, "\nCommands:") {
 		t.Errorf("status %d, %d lines:\n%s", status, lines, out)
 	}
 }

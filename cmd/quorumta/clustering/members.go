@@ -13,10 +13,10 @@ import (
 
 type tokenCmd struct {
 	console.Target
-	For  string `help:"How long it is good for: 90s, 15m, 4h, 7d." default:"24h"`
-	Role string `help:"look, operate or administer: a token for the admin port, and none to join." enum:"look,operate,administer," default:""`
-	Name string `help:"With --role: whose token it is, for the record."`
-	Dir  string `help:"With --role: folder to write, for --credentials."`
+	For  string `help:"Validity period of the token, such as 15m, 4h or 7d." default:"24h" placeholder:"DURATION"`
+	Role string `help:"Create an access token for the admin port with this role: viewer, operator or admin. Default: create a join token." enum:"viewer,operator,admin,look,operate,administer," default:""`
+	Name string `help:"With --role: name of the token's owner, as it will appear in the audit log."`
+	Dir  string `help:"With --role: write the token to this new directory, for use with --credentials. Default: print the token."`
 }
 
 // Run draws a token and prints it.
@@ -26,14 +26,14 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 		return console.UsageError{Text: "--for " + c.For + ": " + err.Error()}
 	}
 	if life < time.Second {
-		return console.UsageError{Text: "--for " + c.For + ": a token is good for a second at least"}
+		return console.UsageError{Text: "--for " + c.For + ": the validity period must be at least 1s"}
 	}
 	if c.Role != "" || c.Name != "" || c.Dir != "" {
 		return c.access(ctx, s, life)
 	}
 	draw := func(client *api.Client, ctx context.Context) (*api.Token, error) { return client.Token(ctx, life) }
 	return console.Query(ctx, &c.Target, s, draw, func(t *api.Token) error {
-		fmt.Fprintf(s.Err, "good once, until %s; on the new machine: quorumta init --join HOST:PORT --token TOKEN --dir DIR\n", t.Expires.Format(time.RFC3339))
+		fmt.Fprintf(s.Err, "this token can be used once, until %s; on the new machine, run quorumta init --join HOST:PORT --token TOKEN --dir DIR\n", t.Expires.Format(time.RFC3339))
 		_, err := fmt.Fprintln(s.Out, t.Token)
 		return err
 	})
@@ -42,7 +42,7 @@ func (c *tokenCmd) Run(ctx context.Context, s console.Streams) error {
 // access draws a token for the admin port, and prints it or writes it into a folder.
 func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Duration) error {
 	if c.Role == "" || c.Name == "" {
-		return console.UsageError{Text: "--role and --name go together: what the token lets its owner do, and who that is"}
+		return console.UsageError{Text: "an access token needs both --role and --name; omit --role, --name and --dir to create a join token"}
 	}
 	if c.Dir != "" {
 		if _, _, err := newKey(c.Dir); err != nil {
@@ -50,7 +50,7 @@ func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Dura
 		}
 	}
 	draw := func(client *api.Client, ctx context.Context) (*api.Access, error) {
-		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: c.Role, LifeSeconds: api.Life(life), By: console.Whoami()})
+		a, err := client.Grant(ctx, api.AccessRequest{Name: c.Name, Role: api.StoredRole(c.Role), LifeSeconds: api.Life(life), By: console.Whoami()})
 		if err != nil || c.Dir == "" {
 			return a, err
 		}
@@ -58,10 +58,10 @@ func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Dura
 	}
 	return console.Query(ctx, &c.Target, s, draw, func(a *api.Access) error {
 		if c.Dir != "" {
-			_, err := fmt.Fprintf(s.Out, "%s may %s until %s: quorumta … --admin HOST:PORT --credentials %s\n", a.Name, a.Role, a.Expires.Format(time.RFC3339), c.Dir)
+			_, err := fmt.Fprintf(s.Out, "%s has the %s role until %s; add these flags to commands: --admin HOST:PORT --credentials %s\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.RFC3339), c.Dir)
 			return err
 		}
-		fmt.Fprintf(s.Err, "%s may %s until %s, with the header Authorization: Bearer TOKEN\n", a.Name, a.Role, a.Expires.Format(time.RFC3339))
+		fmt.Fprintf(s.Err, "%s has the %s role until %s; send the token in the HTTP header Authorization: Bearer TOKEN\n", a.Name, api.RoleName(a.Role), a.Expires.Format(time.RFC3339))
 		_, err := fmt.Fprintln(s.Out, a.Token)
 		return err
 	})
@@ -69,9 +69,9 @@ func (c *tokenCmd) access(ctx context.Context, s console.Streams, life time.Dura
 
 type removeCmd struct {
 	console.Target
-	Node  string        `arg:"" help:"Name of the node."`
-	Force bool          `help:"Even where no majority of the others is alive."`
-	Wait  time.Duration `help:"How long to wait for the node to have left; 0 returns at once." default:"10m"`
+	Node  string        `arg:"" help:"Name of the node to remove."`
+	Force bool          `help:"Remove the node even if too few of the remaining nodes are running to form a quorum."`
+	Wait  time.Duration `help:"Maximum time to wait for the removal to finish; 0 returns immediately." default:"10m"`
 }
 
 // maxSilence is how long "cluster remove" keeps polling a node that does not respond.
@@ -111,9 +111,9 @@ func (c *removeCmd) Run(ctx context.Context, s console.Streams) error {
 		case <-tick.C:
 		case <-waiting.Done():
 			if err != nil && status == nil {
-				return fmt.Errorf("%s is leaving, and the node that was asked does not answer any more; ask another one: quorumta cluster status: %w", c.Node, err)
+				return fmt.Errorf("the removal of %s has started, but the node that this command was querying stopped responding; run quorumta cluster status on another node to check progress: %w", c.Node, err)
 			}
-			return fmt.Errorf("%s has not left after %v; it goes on: quorumta cluster status shows which replicas it still has", c.Node, c.Wait)
+			return fmt.Errorf("%s has not left after %v; the removal continues, and quorumta cluster status shows which replicas the node still holds", c.Node, c.Wait)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (c *removeCmd) print(s console.Streams, gone bool) error {
 	word := "is leaving"
 	if gone {
 		word = "has left"
-		fmt.Fprintf(s.Err, "if it had the CA's key (cluster.tls.ca_key) and its disk is not destroyed: quorumta cluster certificate exchange\n")
+		fmt.Fprintf(s.Err, "if the node held the CA's private key (cluster.tls.ca_key), destroy its disk or run quorumta cluster certificate rotate\n")
 	}
 	_, err := fmt.Fprintln(s.Out, c.Node, word)
 	return err
@@ -149,21 +149,21 @@ func member(status *api.Status, name string) bool {
 
 type shardsCmd struct {
 	target
-	Count int `arg:"" help:"How many; 0 means one per member."`
+	Count int `arg:"" help:"Number of shards; 0 means one per node."`
 }
 
 // Run sets the number of shards.
 func (c *shardsCmd) Run(ctx context.Context, s console.Streams) error {
 	if c.Count < 0 || c.Count > 4095 {
-		return console.UsageError{Text: fmt.Sprintf("%d shards: 0 to 4095 are possible", c.Count)}
+		return console.UsageError{Text: fmt.Sprintf("cannot use %d shards; the number must be between 0 and 4095", c.Count)}
 	}
-	return c.do(ctx, s, api.Done{Count: c.Count}, "new shards open, or surplus ones retire and go when they are empty: quorumta cluster status",
+	return c.do(ctx, s, api.Done{Count: c.Count}, "shard count set; new shards will be created, and surplus shards removed once they are empty (see quorumta cluster status)",
 		func(client *api.Client, ctx context.Context) error { return client.SetShards(ctx, c.Count) })
 }
 
 type upgradeCmd struct {
-	Status upgradeStatusCmd `cmd:"" help:"The members' programs, and what they can write."`
-	Finish upgradeFinishCmd `cmd:"" help:"Let events be written that only the new program knows: no way back from then on."`
+	Status upgradeStatusCmd `cmd:"" help:"Show each node's software version and the storage format version that it supports."`
+	Finish upgradeFinishCmd `cmd:"" help:"Finalize the upgrade and enable the new storage format. You cannot downgrade afterward."`
 }
 
 type upgradeStatusCmd struct {
@@ -177,16 +177,16 @@ func (c *upgradeStatusCmd) Run(ctx context.Context, s console.Streams) error {
 
 func tellUpgrade(s console.Streams, u *api.Upgrade) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tVERSION\tLEVEL")
+	fmt.Fprintln(w, "NODE\tVERSION\tFORMAT")
 	for _, r := range u.Members {
 		fmt.Fprintf(w, "%s\t%s\t%d\n", r.Node, r.Version, r.Level)
 	}
-	fmt.Fprintf(w, "\nwritten now: level %d; all members know level %d\n", u.Level, u.Ready)
+	fmt.Fprintf(w, "\nthe cluster is using format version %d; all nodes support version %d\n", u.Level, u.Ready)
 	switch {
 	case u.Ready < u.Newest:
-		fmt.Fprintf(w, "some members know level %d: upgrade the others, then quorumta cluster upgrade finish\n", u.Newest)
+		fmt.Fprintf(w, "some nodes support format version %d; upgrade the others, then run quorumta cluster upgrade finish\n", u.Newest)
 	case u.Level < u.Ready:
-		fmt.Fprintln(w, "ready for quorumta cluster upgrade finish; until then every member can go back to the old program")
+		fmt.Fprintln(w, "ready for quorumta cluster upgrade finish; until you run it, any node can still be downgraded")
 	default:
 		fmt.Fprintln(w, "nothing to finish")
 	}
@@ -200,9 +200,9 @@ type upgradeFinishCmd struct {
 // Run finishes the upgrade.
 func (c *upgradeFinishCmd) Run(ctx context.Context, s console.Streams) error {
 	return console.Query(ctx, &c.Target, s, (*api.Client).FinishUpgrade, func(u *api.Upgrade) error {
-		_, err := fmt.Fprintf(s.Out, "level %d is written from now on\n", u.Level)
+		_, err := fmt.Fprintf(s.Out, "the cluster now uses format version %d\n", u.Level)
 		if err == nil && u.Ready < u.Newest {
-			fmt.Fprintf(s.Err, "some members know level %d, others do not: upgrade those and finish again\n", u.Newest)
+			fmt.Fprintf(s.Err, "only some nodes support format version %d; upgrade the others and run this command again\n", u.Newest)
 		}
 		return err
 	})
@@ -210,14 +210,14 @@ func (c *upgradeFinishCmd) Run(ctx context.Context, s console.Streams) error {
 
 type skipCmd struct {
 	target
-	Shard uint16 `arg:"" help:"Number of the shard."`
-	Index uint64 `arg:"" help:"Index of the entry, as the log of the stopped replica names it."`
-	Force bool   `help:"Even if no replica that answers has stopped at this entry. What an entry says that could be folded is lost then."`
+	Shard uint16 `arg:"" help:"Shard number, as shown by \"cluster status\"."`
+	Index uint64 `arg:"" help:"Index of the Raft log entry, as reported in the log of the node whose replica stopped."`
+	Force bool   `help:"Skip the entry even if no reachable replica has stopped at it. If the entry is valid, its changes are lost."`
 }
 
 // Run leaves the entry out.
 func (c *skipCmd) Run(ctx context.Context, s console.Streams) error {
-	done := fmt.Sprintf("entry %d of shard %d is left out; what it was about is held: quorumta queue list --state held", c.Index, c.Shard)
+	done := fmt.Sprintf("skipped entry %d of shard %d; the affected messages are on hold (see quorumta queue list --state held)", c.Index, c.Shard)
 	return c.do(ctx, s, api.Done{}, done, func(client *api.Client, ctx context.Context) error {
 		return client.Skip(ctx, c.Shard, c.Index, c.Force)
 	})

@@ -24,41 +24,41 @@ import (
 
 // Command is "init".
 type Command struct {
-	Dir        string   `help:"Folder to write; each node gets one below it. Without it, and where the package is installed: this machine's own node, in /etc/quorumta."`
-	Nodes      int      `help:"Number of nodes on one host." default:"3"`
-	Host       string   `help:"That host's address; 127.0.0.1 by default. With --join: this node's, by default the one that reaches the cluster."`
-	Port       int      `help:"Base port: nodes speak on PORT+i, take mail on PORT+100+i, are steered on PORT+200+i. With --join: the node speaks on PORT." default:"7900"`
-	Node       []string `help:"NAME=ADDRESS, once per node: one node per host, all on the same ports. ADDRESS may be a name with a domain." placeholder:"NAME=ADDRESS"`
-	Zone       []string `help:"ZONE where the nodes are, like a building, or NAME=ZONE for one of them: replicas are spread over zones." placeholder:"ZONE"`
-	Smarthost  string   `help:"HOST:PORT that takes all mail; without it, MX records decide."`
-	Trust      []string `help:"CIDR network that may relay." placeholder:"CIDR"`
-	Domain     string   `help:"Domain of the nodes' host names." default:"localdomain"`
-	Postmaster string   `help:"ADDRESS that gets the mail of the machines' accounts, as from cron. Without it they have mailboxes in /var/mail, where the package is installed; with --dir only for one node without a smart host." placeholder:"ADDRESS"`
-	Signed     bool     `help:"Have Let's Encrypt sign the certificate for clients, by port 80 of each node's host name. You accept its terms." name:"letsencrypt"`
-	Force      bool     `help:"Write an even number of nodes."`
+	Dir        string   `help:"Output directory, which gets one subdirectory per node. Default: set up this machine's node in /etc/quorumta, which requires the installed package."`
+	Nodes      int      `help:"Number of nodes to generate for a single host. To use one host per node, use --node instead." default:"3"`
+	Host       string   `help:"Address of this host. Default: 127.0.0.1, or with --join the local address that is used to reach the cluster."`
+	Port       int      `help:"Cluster port, for traffic between nodes. With --nodes, node i uses PORT+i, plus PORT+100+i for SMTP and PORT+200+i as its admin port." default:"7900" placeholder:"PORT"`
+	Node       []string `help:"Add a node with this name at this IP address or fully qualified host name. Repeat the flag for each node." placeholder:"NAME=ADDRESS"`
+	Zone       []string `help:"Availability zone of all nodes (ZONE) or of one node (NAME=ZONE). Replicas are spread across zones. Can be repeated." placeholder:"ZONE"`
+	Smarthost  string   `help:"Relay all outbound mail through this smarthost, like Postfix's relayhost. Default: deliver to MX hosts." placeholder:"HOST:PORT"`
+	Trust      []string `help:"Allow clients in this network to relay, like Postfix's mynetworks. Can be repeated." placeholder:"CIDR"`
+	Domain     string   `help:"Domain to append to each node's name to form its host name." default:"localdomain"`
+	Postmaster string   `help:"Forward mail for local accounts, such as cron output for root, to this address. Default: deliver it to /var/mail, if the package is installed and this is a single node (with --dir, one without a smarthost)." placeholder:"ADDRESS"`
+	Signed     bool     `help:"Obtain the SMTP server's TLS certificate from Let's Encrypt, and accept their terms of service. Port 80 must be reachable at each node's host name." name:"letsencrypt"`
+	Force      bool     `help:"Allow an even number of nodes."`
 	Joining
-	JSON bool `help:"With --join: print the stable form." name:"json"`
+	JSON bool `help:"With --join: print the output as JSON." name:"json"`
 }
 
 // Joining are the flags of "init" for a node that joins a running cluster.
 type Joining struct {
-	Join    string `help:"HOST:PORT between nodes of a running cluster's member: write one node that joins it." placeholder:"HOST:PORT"`
-	Token   string `help:"What \"quorumta cluster token\" printed, for --join." placeholder:"TOKEN"`
-	Name    string `help:"Name of the node that joins; without it, the cluster chooses."`
-	Witness bool   `help:"With --join: the node votes and has no mail, so that two places bear the loss of either."`
+	Join    string `help:"Set up one node that joins a running cluster, by contacting the cluster port of any member. Requires --token." placeholder:"HOST:PORT"`
+	Token   string `help:"With --join: the join token printed by \"quorumta cluster token\"." placeholder:"TOKEN"`
+	Name    string `help:"With --join: name of the new node. Default: a name chosen by the cluster."`
+	Witness bool   `help:"With --join: join as a witness, which counts toward quorum but holds no queue and never delivers mail. Its disk still stores recent log entries, including message content."`
 }
 
 // Run writes the cluster and says what to do next.
 func (c *Command) Run(ctx context.Context, s console.Streams) error {
 	switch {
 	case c.Witness && c.Join == "" && c.Token == "":
-		return console.UsageError{Text: "--witness is for a node that joins a running cluster: --join HOST:PORT --token TOKEN"}
+		return console.UsageError{Text: "--witness is for a node that joins a running cluster; add --join HOST:PORT and --token TOKEN"}
 	case c.Postmaster != "" && !plainAddress(c.Postmaster):
-		return console.UsageError{Text: fmt.Sprintf("--postmaster %s: an address is expected, like ops@corp.example", c.Postmaster)}
+		return console.UsageError{Text: fmt.Sprintf("--postmaster %s: not a valid email address; use a form such as ops@corp.example", c.Postmaster)}
 	case c.Dir == "":
 		return c.machine(ctx, s)
 	case c.Postmaster != "" && c.Join != "":
-		return console.UsageError{Text: "--postmaster is for a new cluster: a node that joins gets the routers of the others"}
+		return console.UsageError{Text: "--postmaster cannot be combined with --join, because a joining node uses the cluster's existing routers"}
 	case c.Join != "" || c.Token != "":
 		return c.join(ctx, s)
 	}
@@ -67,7 +67,7 @@ func (c *Command) Run(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if len(nodes)%2 == 0 && !c.Force {
-		return console.UsageError{Text: fmt.Sprintf("%d nodes stop when half of them are lost, as %d do: choose an odd number, or say --force", len(nodes), len(nodes)-1)}
+		return console.UsageError{Text: fmt.Sprintf("%d nodes tolerate no more failures than %d; choose an odd number of nodes, or use --force", len(nodes), len(nodes)-1)}
 	}
 	if err := placeInZones(nodes, c.Zone); err != nil {
 		return err
@@ -105,20 +105,20 @@ func plainAddress(text string) bool {
 func bears(nodes, lost int) string {
 	switch {
 	case nodes == 1:
-		return "one node: while it is down no mail is taken or delivered"
+		return "1 node: no mail is accepted or delivered while it is down"
 	case lost == 0:
-		return fmt.Sprintf("%d nodes: mail stops while one is down", nodes)
+		return fmt.Sprintf("%d nodes: mail stops if any one of them is down", nodes)
 	case lost == 1:
-		return fmt.Sprintf("%d nodes: mail goes on while any one of them is down", nodes)
+		return fmt.Sprintf("%d nodes: mail keeps flowing if any one of them is down", nodes)
 	}
-	return fmt.Sprintf("%d nodes: mail goes on while any %d of them are down", nodes, lost)
+	return fmt.Sprintf("%d nodes: mail keeps flowing if any %d of them are down", nodes, lost)
 }
 
 // known refuses to have names signed that no CA can look up.
 func (c *Command) known(names []string) error {
 	for _, name := range names {
 		if c.Signed && (strings.HasSuffix(name, ".localdomain") || strings.HasSuffix(name, ".local")) {
-			return console.UsageError{Text: fmt.Sprintf("--letsencrypt: %s is no name on the internet: say --domain", name)}
+			return console.UsageError{Text: fmt.Sprintf("--letsencrypt needs a public host name, which %s is not; set your domain with --domain", name)}
 		}
 	}
 	return nil
@@ -129,7 +129,7 @@ func (c *Command) trusted() (all []netip.Prefix, err error) {
 	for _, t := range c.Trust {
 		prefix, err := netip.ParsePrefix(t)
 		if err != nil {
-			return nil, console.UsageError{Text: fmt.Sprintf("--trust %s: a network is written as 10.20.0.0/16", t)}
+			return nil, console.UsageError{Text: fmt.Sprintf("--trust %s: not a valid network; use CIDR notation, such as 10.20.0.0/16", t)}
 		}
 		all = append(all, prefix)
 	}
@@ -143,7 +143,7 @@ func (c *Command) plan() ([]setup.Node, error) {
 			return nil, console.UsageError{Text: "--nodes must be between 1 and 99"}
 		}
 		if c.Port < 1 || c.Port+300+c.Nodes > 65535 {
-			return nil, console.UsageError{Text: "--port must leave room for PORT+300+NODES"}
+			return nil, console.UsageError{Text: "--port is out of range: it must be at least 1, and PORT + 300 + the number of nodes must not exceed 65535"}
 		}
 		return setup.OnOneHost(c.Nodes, cmp.Or(c.Host, "127.0.0.1"), c.Port), nil
 	}
@@ -152,13 +152,13 @@ func (c *Command) plan() ([]setup.Node, error) {
 	for _, n := range c.Node {
 		name, host, ok := strings.Cut(n, "=")
 		if !ok || name == "" || strings.ContainsAny(name, "/. ") {
-			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: NAME=ADDRESS is expected, NAME without dots", n)}
+			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: expected NAME=ADDRESS, where NAME contains no dots, slashes or spaces", n)}
 		}
 		if _, err := netip.ParseAddr(host); err != nil && !hostName.MatchString(host) {
-			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: %q is not an IP address, and no name with a domain", n, host)}
+			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: %q is not an IP address or a fully qualified host name", n, host)}
 		}
 		if slices.Contains(names, name) {
-			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: the name is used twice", n)}
+			return nil, console.UsageError{Text: fmt.Sprintf("--node %s: this name is already used by another --node", n)}
 		}
 		hosts[name] = host
 		names = append(names, name)
@@ -175,10 +175,10 @@ const joinBound = 30 * time.Second
 // join has a running cluster admit one node, and writes it.
 func (c *Command) join(ctx context.Context, s console.Streams) error {
 	if c.Join == "" || c.Token == "" {
-		return console.UsageError{Text: "--join and --token go together: quorumta cluster token, on a member, prints a token"}
+		return console.UsageError{Text: "--join and --token must be used together; to get a token, run quorumta cluster token on a member of the cluster"}
 	}
 	if _, _, err := net.SplitHostPort(c.Join); err != nil {
-		return console.UsageError{Text: fmt.Sprintf("--join %s: HOST:PORT is expected, the cluster port of a member", c.Join)}
+		return console.UsageError{Text: fmt.Sprintf("--join %s: expected HOST:PORT, the cluster port of an existing member", c.Join)}
 	}
 	t, err := token.Parse(c.Token)
 	if err != nil {

@@ -44,11 +44,14 @@ func aliases() string {
 // machine writes the node of a machine on which the package is installed, and starts it where
 // systemd runs the machine.
 func (c *Command) machine(ctx context.Context, s console.Streams) error {
-	if !installed() || len(c.Node) > 0 {
-		return console.UsageError{Text: "--dir is needed: without it, init writes this machine's own node, where the package has made the user " + account}
+	if len(c.Node) > 0 {
+		return console.UsageError{Text: "--node requires --dir, the directory to write the files for each node to"}
+	}
+	if !installed() {
+		return console.UsageError{Text: "--dir is required because the package is not installed: this machine has no user named " + account}
 	}
 	if os.Geteuid() != 0 {
-		return console.UsageError{Text: "only root can write this machine's own node; --dir writes one elsewhere"}
+		return console.UsageError{Text: "setting up this machine's node in /etc/quorumta requires root; use sudo, or use --dir to write the files elsewhere"}
 	}
 	if c.Join != "" || c.Token != "" {
 		return c.join(ctx, s)
@@ -62,7 +65,7 @@ func (c *Command) machine(ctx context.Context, s console.Streams) error {
 		return err
 	}
 	if err := handBelongings(m); err != nil {
-		return fmt.Errorf("give %s what init has written: %w", account, err)
+		return fmt.Errorf("cannot make user %s the owner of the generated files: %w", account, err)
 	}
 	return begin(ctx, s, config)
 }
@@ -70,15 +73,15 @@ func (c *Command) machine(ctx context.Context, s console.Streams) error {
 // begin starts the machine's node, where systemd runs the machine.
 func begin(ctx context.Context, s console.Streams, config string) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
-		_, err = fmt.Fprintf(s.Out, "%s is written. To run the node: quorumta serve\n", config)
+		_, err = fmt.Fprintf(s.Out, "wrote %s; start the node with quorumta serve\n", config)
 		return err
 	}
 	if out, err := exec.CommandContext(ctx, "systemctl", "enable", "--now", "quorumta.service").CombinedOutput(); err != nil {
-		return fmt.Errorf("%s is written, but the node does not start: %w: %s (journalctl -u quorumta)", config, err, mail.Printable(strings.TrimSpace(string(out))))
+		return fmt.Errorf("wrote %s, but the node failed to start: %w: %s (see journalctl -u quorumta)", config, err, mail.Printable(strings.TrimSpace(string(out))))
 	}
 	// What waits on this host is the node's to send. The service sees that it is not needed.
 	_ = exec.CommandContext(ctx, "systemctl", "try-restart", "quorumta-client.service").Run()
-	_, err := fmt.Fprintf(s.Out, "%s is written, and the node runs: quorumta cluster status\n", config)
+	_, err := fmt.Fprintf(s.Out, "wrote %s and started the node; check it with quorumta cluster status\n", config)
 	return err
 }
 
@@ -112,7 +115,7 @@ func joinHere(ctx context.Context, n setup.Newcomer) (*setup.Admission, error) {
 	for _, f := range files {
 		names = append(names, f.Name())
 		if err := os.Rename(filepath.Join(written, f.Name()), filepath.Join(settingsDir, f.Name())); err != nil {
-			return nil, fmt.Errorf("the cluster has admitted %s, whose files are in %s: %w", a.Node, written, err)
+			return nil, fmt.Errorf("%s has joined the cluster, but its files could not be moved from %s to /etc/quorumta: %w", a.Node, written, err)
 		}
 	}
 	a.Config = filepath.Join(settingsDir, "quorumta.yaml")

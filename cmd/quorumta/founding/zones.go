@@ -18,10 +18,10 @@ func placeInZones(nodes []setup.Node, zones []string) error {
 			name, zone = "", z
 		}
 		if !value.IsZone(zone) {
-			return console.UsageError{Text: fmt.Sprintf("--zone %s: %q is not the name of a zone: %s", z, zone, value.ZoneForm)}
+			return console.UsageError{Text: fmt.Sprintf("--zone %s: %q is not a valid zone name: %s", z, zone, value.ZoneForm)}
 		}
 		if one && !slices.ContainsFunc(nodes, func(n setup.Node) bool { return n.Name == name }) {
-			return console.UsageError{Text: fmt.Sprintf("--zone %s: there is no node %s", z, name)}
+			return console.UsageError{Text: fmt.Sprintf("--zone %s: there is no node %s in this cluster", z, name)}
 		}
 		for i := range nodes {
 			if !one || nodes[i].Name == name {
@@ -36,7 +36,7 @@ func placeInZones(nodes []setup.Node, zones []string) error {
 func onlyZone(zones []string) (string, error) {
 	node := []setup.Node{{}}
 	if len(zones) > 1 {
-		return "", console.UsageError{Text: "--zone: one node is in one zone"}
+		return "", console.UsageError{Text: "--zone can be given only once when setting up a single node"}
 	}
 	err := placeInZones(node, zones)
 	return node[0].Zone, err

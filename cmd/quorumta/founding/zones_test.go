@@ -15,8 +15,8 @@ func TestZonesOfNodes(t *testing.T) {
 		{"fra n3=ber", "fra,fra,ber", ""},
 		{"n1=fra n2=ber n3=w", "fra,ber,w", ""},
 		{"n4=fra", "", "there is no node n4"},
-		{"n1=", "", `"" is not the name of a zone`},
-		{"main/street", "", "not the name of a zone"},
+		{"n1=", "", `"" is not a valid zone name`},
+		{"main/street", "", "not a valid zone name"},
 	} {
 		nodes := setup.OnOneHost(3, "127.0.0.1", 7900)
 		err := placeInZones(nodes, strings.Fields(c.zones))
