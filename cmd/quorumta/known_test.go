@@ -108,7 +108,7 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 		shows(n, `"suspend":true`, `"scale":0.5`, "known:gmail-address-rate")
 	}
 	giveEach(t, c.Nodes, 7)
-	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages per minute, 50 messages per connection)", "suspended by an operator")
+	shows(c.Nodes[0], "rule known:gmail (10 connections, 600 messages per minute, 50 messages per connection)", ", suspended")
 	if n := host.count("127.0.0.1"); n > 10 {
 		t.Errorf("22 messages were offered %d times", n)
 	}
@@ -194,7 +194,7 @@ func TestSiteKnown(t *testing.T) {
 	if again := must(t, "site", "known", "--config", config); again != table {
 		t.Errorf("printed again:\n%s", again)
 	}
-	if out := must(t, "site", "known", "421 4.7.0 [TSS04] deferred", "--host", "mta5.am0.yahoodns.net", "--config", config); !strings.Contains(out, "do pause") {
+	if out := must(t, "site", "known", "421 4.7.0 [TSS04] deferred", "--host", "mta5.am0.yahoodns.net", "--config", config); !strings.Contains(out, "action pause") {
 		t.Error(out)
 	}
 	for reply, want := range map[string]int{"550 no": 1, "no": 2} {

@@ -103,7 +103,7 @@ func status(x api.Site) string {
 		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**x.Share)
 	}
 	if x.Ordered {
-		text += ", suspended by an operator"
+		text += ", suspended"
 	}
 	if x.Suspended != nil {
 		text += ", backing off" + until(x.Suspended)
