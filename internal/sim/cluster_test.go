@@ -49,6 +49,9 @@ type Cluster struct {
 
 	// graves are the processes that are dead already and run on unheard.
 	graves sync.WaitGroup
+
+	// checkUsage makes conclude check disk usage, which sends more mail and may stop a node.
+	checkUsage bool
 }
 
 // machine is one machine: what survives its process, and that.

@@ -140,6 +140,20 @@ var mutations = []mutation{
 		run: "^TestStatesSurvivePowerLoss$",
 	},
 	{
+		name: "an idle shard pins the content files of the others",
+		plant: []edit{{
+			"cluster/group/compact.go",
+			"applied > label && !r.pending() {",
+			"applied > label+1<<60 && !r.pending() {",
+		}, {
+			"cluster/store/large.go",
+			"		case !moveEntries:\n",
+			"		case !moveEntries || file > 0:\n",
+		}},
+		run:  "^TestSchedules$",
+		args: []string{"-seeds", "1", "-lasting", "10s"},
+	},
+	{
 		name: "claim without the term check",
 		plant: []edit{{
 			"queue/state/fold.go",

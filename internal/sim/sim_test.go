@@ -75,6 +75,7 @@ func play(t *testing.T, seed uint64, log *diary) {
 	runLoad(t, l, seed, log, func(c *Cluster, k *sink, _ *load) {
 		c.net.Lengthen(distances(seed))
 		s.play(c, k)
+		c.checkUsage = true
 	})
 }
 
@@ -172,5 +173,6 @@ func conclude(t *testing.T, c *Cluster, k *sink, letters []*letter) (v verdict) 
 		fates[l.fate]++
 	}
 	t.Logf("%d letters: %v; %d second copies, %d doubts; empty after %s", len(letters), fates, v.copies, len(v.doubts), time.Since(began).Round(time.Second))
+	c.checkDiskUsage()
 	return v
 }
