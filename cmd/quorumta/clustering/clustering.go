@@ -87,7 +87,9 @@ func tellStatus(s console.Streams, status *api.Status) error {
 	tellZones(w, status)
 	tellDifferences(w, status)
 	idle := leaderless(status.Shards)
-	if status.Control.Leader == "" {
+	// A node that is waiting to bootstrap or join knows no shards, so none of them is idle.
+	waiting := len(status.Shards) == 0 && status.Control.Leader == ""
+	if status.Control.Leader == "" && !waiting {
 		flows := "mail is still flowing"
 		if len(idle) > 0 {
 			flows = "this does not itself stop mail"
@@ -98,7 +100,7 @@ func tellStatus(s console.Streams, status *api.Status) error {
 		return err
 	}
 	tellAlarms(s.Out, status.Alarms)
-	if len(idle) == 0 {
+	if len(idle) == 0 && !waiting {
 		return nil
 	}
 	shards := strings.Trim(fmt.Sprint(idle), "[]")
