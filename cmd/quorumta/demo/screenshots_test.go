@@ -48,6 +48,14 @@ func TestScreenshots(t *testing.T) {
 	b.screenshot(filepath.Join(dir, "web-message.png"))
 
 	b.reloadUntil(s.URL(s.alive())+"/", "is refusing connections", scene.Full, "median latency")
+	// The statistics are cached. Wait for their next update, so that they agree with the queue size.
+	var asOf string
+	b.do(chromedp.Evaluate(`document.body.innerText.match(/Data as of [\d:]+/)[0]`, &asOf))
+	for deadline := time.Now().Add(patience); b.says(asOf); time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the overview still shows %q", asOf)
+		}
+	}
 	b.screenshot(filepath.Join(dir, "web-overview.png"))
 }
 
