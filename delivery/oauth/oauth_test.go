@@ -168,9 +168,9 @@ func TestWrongResponses(t *testing.T) {
 		refresh string
 	}{
 		"refusal":     {fault: reply(401, `{"error":"invalid_client","error_description":"AADSTS7000222: s3cret and r3fresh\r\nare \u001bexpired"}`), want: "replied 401 invalid_client AADSTS7000222: … and … are expired"},
-		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replies 400 üü"},
-		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replies 429", after: 90 * time.Second},
-		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replies 503", after: mostRetryAfter},
+		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replied 400 üü"},
+		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replied 429", after: 90 * time.Second},
+		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replied 503", after: mostRetryAfter},
 		"redirect":    {fault: reply(307, "", "Location", "https://else.example/"), want: "replies 307"},
 		"a page":      {fault: reply(200, "<html>s3cret</html>"), want: "contains no token"},
 		"empty":       {fault: reply(200, "{}"), want: "contains no token"},

@@ -285,7 +285,7 @@ func TestFailedLoginsBar(t *testing.T) {
 		t.Error(out)
 	}
 	guesser.Addr = netip.MustParseAddr("2001:db8::2") // another address of the same network
-	if out := r.says(guesser, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many failed logins") {
+	if out := r.says(guesser, "EHLO x"); !strings.HasPrefix(out, "< 421 4.7.1 Too many failed login attempts") {
 		t.Error(out)
 	}
 	if out := r.says(other, "EHLO x", auth("right")); !strings.Contains(out, "< 235 ") {
