@@ -29,7 +29,8 @@ func (n *node) wireCluster() error {
 	if err := salvage.Check(f.Data); err != nil {
 		return err
 	}
-	first, err := setup.LoadFirstStart(f)
+	firstDir := setup.FirstStartDir(f)
+	first, err := setup.LoadFirstStart(f, firstDir)
 	if err != nil {
 		return err
 	}
@@ -71,10 +72,15 @@ func (n *node) wireCluster() error {
 	if err := errors.Join(n.offerAuthority(own), salvage.Tidy(f.Data), setup.KeepOwner(f.Data, n.ca)); err != nil {
 		return err
 	}
-	if first.Cluster != "" {
-		return setup.KeepFirstStart(filepath.Dir(f.Path()), f.Data)
+	if first.Cluster == "" {
+		return nil
 	}
-	return nil
+	err = setup.KeepFirstStart(firstDir, f.Data)
+	if err != nil && firstDir != filepath.Dir(f.Path()) { // a key directory may be read-only
+		n.log.Warn("cannot remove the first-start file; if this node loses its data, it will start with an empty queue", "error", err)
+		return nil
+	}
+	return err
 }
 
 // firstStartOptions converts the first-start file. It returns nil if the node has none.

@@ -10,8 +10,8 @@
 #   RELAY_SIZE      maximum message size (default 20MB)
 # Mount /etc/quorumta as a volume.
 #
-# To generate the keys and prepare the first start, run:
-# quorumta init --dir /etc/quorumta --nodes 1 && quorumta cluster bootstrap && chown -R quorumta: /etc/quorumta
+# To generate the keys, run:
+# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}

@@ -3,8 +3,8 @@
 # outbound relay and the tables: "ours" (relay domains), "servers" (internal
 # networks), "clients" and "senders" (access tables), and "routes" (next hops).
 #
-# To generate the keys and prepare the first start, run:
-# quorumta init --dir /etc/quorumta --nodes 1 && quorumta cluster bootstrap && chown -R quorumta: /etc/quorumta
+# To generate the keys, run:
+# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}

@@ -2,8 +2,8 @@
 # and edit the domain names below. Changes to a table take effect immediately,
 # without makemap.
 #
-# To generate the keys and prepare the first start, run:
-# quorumta init --dir /etc/quorumta --nodes 1 && quorumta cluster bootstrap && chown -R quorumta: /etc/quorumta
+# To generate the keys, run:
+# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}

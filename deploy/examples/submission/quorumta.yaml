@@ -3,8 +3,8 @@
 # tables: "logins" holds password hashes (mode 0600), and "senders" lists the users
 # who may send from each address.
 #
-# To generate the keys and prepare the first start, run:
-# quorumta init --dir /etc/quorumta --nodes 1 && quorumta cluster bootstrap && chown -R quorumta: /etc/quorumta
+# To generate the keys, run:
+# quorumta init --dir /etc/quorumta --nodes 1 && chown -R quorumta: /etc/quorumta
 node: n1
 user: quorumta
 cluster: {members: {n1: "127.0.0.1:7901"}, tls: {ca: n1/ca.pem, cert: n1/n1.pem, key: n1/n1.key}}

@@ -74,11 +74,25 @@ func ReadFirstStart(dir, node string) (FirstStart, error) {
 	return first, nil
 }
 
-// LoadFirstStart returns the file beside the configuration, or else the copy in the data directory,
+// FirstStartDir returns the directory in which the node's first-start file is expected: that of the
+// configuration. A single node with a hand-written configuration may keep it where init wrote it,
+// beside its certificate.
+func FirstStartDir(f *config.File) string {
+	dir, keys := filepath.Dir(f.Path()), filepath.Dir(f.Cluster.TLS.Cert)
+	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil || dataOf(f) != "" {
+		return dir
+	}
+	if first, err := ReadFirstStart(keys, f.Node); err == nil && !first.Joining && len(first.Incarnations) == 1 {
+		return keys
+	}
+	return dir
+}
+
+// LoadFirstStart returns the file in dir, or else the copy in the data directory,
 // which a node needs if it is restarted before it has become a member. The copy's cluster ID is
 // omitted: the data directory has its own, which differs after a restore.
-func LoadFirstStart(f *config.File) (FirstStart, error) {
-	first, err := ReadFirstStart(filepath.Dir(f.Path()), f.Node)
+func LoadFirstStart(f *config.File, dir string) (FirstStart, error) {
+	first, err := ReadFirstStart(dir, f.Node)
 	if err != nil || first.Cluster != "" {
 		return first, err
 	}
