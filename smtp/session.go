@@ -254,7 +254,7 @@ func (s *session) notReturned(to mail.Address, err error) error {
 
 // facts are what the policy may know of a recipient.
 func (s *session) facts(rcpt mail.Address) *policy.Facts {
-	return &policy.Facts{
+	f := &policy.Facts{
 		ClientIP:   s.visit.addr,
 		ClientName: s.client.Name,
 		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.visit.vars, Inquiry: s.tx.inquiry, Connection: s.connection},
@@ -267,6 +267,8 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 		Size:       s.tx.announced,
 		Recipients: s.tx.recorded.before + len(s.tx.envelope.Recipients),
 	}
+	f.Resubmitted = s.visit.app != nil && s.visit.app.Resubmitted
+	return f
 }
 
 // addRule notes the name of a rule that accepted, once.

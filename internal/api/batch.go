@@ -5,11 +5,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"html"
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
@@ -19,147 +17,151 @@ import (
 )
 
 const (
-	// mostInBatch bounds the recipients of a batch, and longestBatch all its messages together, in octets.
-	mostInBatch  = 1000
-	longestBatch = 1 << 30
+	// maxBatchBytes limits the total size of a batch's messages. maxBatchHeaderBytes limits the part
+	// of it that is headers, which cost much more to check and to write.
+	maxBatchBytes       = 1 << 30
+	maxBatchHeaderBytes = 32 << 20
+	// headerOverhead is roughly what an attachment, a header or an address adds to that, in bytes.
+	headerOverhead = 200
 	// batchAtOnce is how many messages of a batch are handed in at a time, and batchMemory how many
 	// octets they may have together: one goes in any case.
 	batchAtOnce = 16
 	batchMemory = 4 << 20
 )
 
-// placeholder finds where a value of the recipient goes.
-var placeholder = regexp.MustCompile(`\{\{ *([A-Za-z0-9_.-]{1,100}) *\}\}`)
-
-// template is a text in which values of a recipient go: its even pieces are text, its odd ones names.
-type template []string
-
-func parseTemplate(text string) (t template) {
-	from := 0
-	for _, m := range placeholder.FindAllStringSubmatchIndex(text, -1) {
-		t, from = append(t, text[from:m[0]], text[m[2]:m[3]]), m[1]
-	}
-	return append(t, text[from:])
-}
-
-// filling is the texts of one recipient while they are made. It keeps the first error.
-type filling struct {
-	values map[string]string
-	// room is how many octets they may still have.
-	room int64
-	err  error
-}
-
-// fill makes the text of a field. Values pass through escape.
-func (f *filling) fill(field string, t template, escape func(string) string) string {
-	var b strings.Builder
-	for i := 0; i < len(t) && f.err == nil; i++ {
-		piece := t[i]
-		if i%2 == 1 {
-			value, ok := f.values[piece]
-			if !ok {
-				f.err = fmt.Errorf("values: %s is missing, which %s has as {{%s}}", piece, field, piece)
-			}
-			piece = escape(value)
-		}
-		if f.room -= int64(len(piece)) + 1; f.room < 0 {
-			f.err = errors.New("values: with them the message is longer than the relay takes")
-		}
-		b.WriteString(piece)
-	}
-	return b.String()
-}
-
-func unchanged(text string) string { return text }
-
-// mailing is a batch whose texts are read.
+// mailing is a batch whose templates have been parsed and whose messages are all valid.
 type mailing struct {
 	*Batch
-	subject, text, html template
-	headers             map[string]template
-	// longest is how long the texts of a message may be, in octets.
-	longest int64
+	subject, text, html *template
+	headers             map[string]*template
+	// largest is the approximate size of the largest message, in bytes.
+	largest int64
 }
 
-func newMailing(q *Batch, longest int64) *mailing {
+// newMailing checks a batch before anything is sent. Sizes are computed before a template is
+// expanded, so the cost of rejecting a batch is proportional to the request. maxSize limits a message.
+func newMailing(q *Batch, hostname string, maxSize int64, now time.Time) (*mailing, error) {
+	switch {
+	case len(q.Recipients) == 0:
+		return nil, invalid("recipients: a batch needs 1 to %d recipients", maxObjects)
+	case len(q.Key) > longestKey:
+		return nil, errKeyTooLong(q.Key)
+	case len(q.Headers) > mostFields:
+		return nil, errTooMany("headers", len(q.Headers), mostFields)
+	}
+	budget := maxPlaceholders
 	m := &mailing{
-		Batch: q, subject: parseTemplate(q.Subject), text: parseTemplate(q.Text), html: parseTemplate(q.HTML),
-		headers: map[string]template{}, longest: longest,
+		Batch: q, headers: map[string]*template{},
+		subject: parseTemplate("subject", q.Subject, &budget), text: parseTemplate("text", q.Text, &budget), html: parseTemplate("html", q.HTML, &budget),
 	}
+	m.html.html = true
 	for name, text := range q.Headers {
-		m.headers[name] = parseTemplate(text)
+		m.headers[name] = parseTemplate(fmt.Sprintf("headers.%.100s", name), text, &budget)
 	}
-	return m
+	if budget < 0 {
+		return nil, invalid("subject, text, html and headers contain more than %d placeholders; use fewer", maxPlaceholders)
+	}
+	if err := m.checkSizes(maxSize); err != nil {
+		return nil, err
+	}
+	return m, m.checkMessages(hostname, now)
 }
 
-// message is that of the i-th recipient, and size about how long it is, in octets.
-func (m *mailing) message(i int) (q *Send, size int64, err error) {
-	r := &m.Recipients[i]
-	who, err := person(fmt.Sprintf("recipients[%d].to", i), r.To)
-	if err != nil {
-		return nil, 0, err
+// checkSizes checks that no value is missing and that the messages are within the size limits.
+func (m *mailing) checkSizes(maxSize int64) error {
+	sharedHeader, attached := int64(len(m.From)+headerOverhead*(len(m.ReplyTo)+len(m.Attachments))), int64(0)
+	for _, address := range m.ReplyTo {
+		sharedHeader += int64(len(address))
 	}
-	f := filling{values: r.Values, room: m.longest}
-	q = &Send{
-		From: m.From, To: []string{r.To}, ReplyTo: m.ReplyTo, Attachments: m.Attachments, SendAt: m.SendAt,
-		Subject: f.fill("subject", m.subject, unchanged), Text: f.fill("text", m.text, unchanged), HTML: f.fill("html", m.html, html.EscapeString),
-		Headers: map[string]string{}, Tags: map[string]string{},
+	for i := range m.Attachments {
+		a := &m.Attachments[i]
+		sharedHeader, attached = sharedHeader+int64(len(a.Name)+len(a.Type)+len(a.ContentID)), attached+int64(len(a.Data))
 	}
+	templates := []*template{m.subject, m.text, m.html}
 	for _, name := range slices.Sorted(maps.Keys(m.headers)) {
-		q.Headers[name] = f.fill("headers."+mail.Printable(name), m.headers[name], unchanged)
+		sharedHeader, templates = sharedHeader+int64(len(name)), append(templates, m.headers[name])
 	}
-	if f.err != nil {
-		return nil, 0, invalid("recipients[%d].%w", i, f.err)
+	var total, totalHeader int64
+	for i := range m.Recipients {
+		header, body := sharedHeader, attached
+		for _, t := range templates {
+			size, err := t.size(m.Recipients[i].Values)
+			if err != nil {
+				return invalid("recipients[%d].%w", i, err)
+			}
+			if t == m.text || t == m.html {
+				body += size
+			} else {
+				header += size
+			}
+		}
+		m.largest, total, totalHeader = max(m.largest, header+body), total+header+body, totalHeader+header
+		switch {
+		case header+body > maxSize:
+			return invalid("recipients[%d].values: with these values the message exceeds the size limit", i)
+		case total > maxBatchBytes:
+			return invalid("recipients: the first %d messages total more than %d bytes; send smaller batches", i+1, maxBatchBytes)
+		case totalHeader > maxBatchHeaderBytes:
+			return invalid("recipients: the headers of the first %d messages total more than %d bytes; send smaller batches", i+1, maxBatchHeaderBytes)
+		}
 	}
-	maps.Copy(q.Tags, m.Tags)
-	maps.Copy(q.Tags, r.Tags)
-	if m.Key != "" { // by the address, so that the order of recipients may change
-		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+who.Address.String())))
-	}
-	size = m.longest - f.room + int64(len(m.From))
-	for _, text := range m.ReplyTo {
-		size += int64(len(text))
-	}
-	for k := range m.Attachments {
-		size += int64(len(m.Attachments[k].Data)) + int64(len(m.Attachments[k].Name)) + attachmentHeader
-	}
-	return q, size, nil
+	return nil
 }
 
-// attachmentHeader is about how long the header of an attachment is, in octets.
-const attachmentHeader = 200
-
-// check finds the mistakes of a batch before anything is sent, and returns the size of its longest message.
-func (m *mailing) check(hostname string) (longest int64, err error) {
-	if n := len(m.Recipients); n == 0 || n > mostInBatch {
-		return 0, invalid("recipients: there are %d; 1 to %d are possible", n, mostInBatch)
-	}
-	if len(m.Key) > longestKey {
-		return 0, invalid("key: %d octets are too long, at most %d", len(m.Key), longestKey)
-	}
-	seen, all := map[mail.Address]bool{}, int64(0)
+// checkMessages validates the message of each recipient, without expanding the bodies.
+func (m *mailing) checkMessages(hostname string, now time.Time) error {
+	seen := map[mail.Address]bool{}
 	for i := range m.Recipients {
-		q, size, err := m.message(i)
+		r := &m.Recipients[i]
+		who, err := person(fmt.Sprintf("recipients[%d].to", i), r.To)
 		if err != nil {
-			return 0, err
+			return err
 		}
-		if longest, all = max(longest, size), all+size; all > longestBatch {
-			return 0, invalid("recipients: the first %d messages have more than %d octets together: send smaller batches", i+1, longestBatch)
+		if seen[who.Address] {
+			return invalid("recipients[%d].to: an earlier recipient has the same address", i)
 		}
-		q.Key = "" // it is right, and costs time
-		p, _, err := q.letter(hostname)
-		if err == nil {
+		seen[who.Address] = true
+		q := m.withoutBodies(r)
+		if size, _ := m.text.size(r.Values); size > 0 { // validation asks only whether a body is empty
+			q.Text = m.Text
+		}
+		if size, _ := m.html.size(r.Values); size > 0 {
+			q.HTML = m.HTML
+		}
+		if _, _, err = q.letter(hostname, now); err == nil {
 			err = q.describe(&Client{})
 		}
 		if err != nil {
-			return 0, invalid("%s (for recipients[%d])", failureOf(err).Message, i)
+			return invalid("%s (for recipients[%d])", failureOf(err).Message, i)
 		}
-		if seen[p.to[0].Address] {
-			return 0, invalid("recipients[%d].to: an earlier recipient has the same address", i)
-		}
-		seen[p.to[0].Address] = true
 	}
-	return longest, nil
+	return nil
+}
+
+// withoutBodies returns a recipient's message without its text, HTML and idempotency key.
+func (m *mailing) withoutBodies(r *BatchRecipient) *Send {
+	q := &Send{
+		From: m.From, To: []string{r.To}, ReplyTo: m.ReplyTo, Attachments: m.Attachments, SendAt: m.SendAt,
+		Subject: m.subject.expand(r.Values), Headers: map[string]string{}, Tags: map[string]string{},
+	}
+	for name, t := range m.headers {
+		q.Headers[name] = t.expand(r.Values)
+	}
+	maps.Copy(q.Tags, m.Tags)
+	maps.Copy(q.Tags, r.Tags)
+	return q
+}
+
+// message returns the message of the i-th recipient.
+func (m *mailing) message(i int) *Send {
+	r := &m.Recipients[i]
+	q := m.withoutBodies(r)
+	q.Text, q.HTML = m.text.expand(r.Values), m.html.expand(r.Values)
+	if m.Key != "" { // by the address, so that the order of recipients may change
+		who, _ := person("", r.To) // checked with the whole batch
+		q.Key = fmt.Sprintf("batch %x", sha256.Sum256([]byte(m.Key+"\x00"+who.Address.String())))
+	}
+	return q
 }
 
 // CheckBatch reads a request of MessageSendBatch and finds its mistakes, as a server does whose messages
@@ -169,20 +171,28 @@ func CheckBatch(text []byte, hostname string, longest int64) error {
 	if r.ReadJSON(text); r.err != nil {
 		return r.err
 	}
-	_, err := newMailing(&r.q, longest).check(hostname)
+	_, err := newMailing(&r.q, hostname, longest, time.Now())
 	return err
 }
 
 // sendBatch answers MessageSendBatch.
 func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
-	m := newMailing(q, s.size.Load().room.most)
-	longest, err := m.check(s.o.Hostname)
+	room := s.size.Load().room
+	m, err := newMailing(q, s.o.Hostname, room.most, s.now())
 	if err != nil {
 		return nil, err
 	}
+	parallel := min(max(batchMemory/m.largest, 1), batchAtOnce, int64(len(q.Recipients)))
+	if who := callerOf(ctx); m.largest > small { // templates can make large messages of a small request
+		release, err := room.reserve(ctx, who.application, min(parallel*m.largest, room.most)-who.reserved)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
 	sent := &BatchSent{Results: make([]BatchResult, len(q.Recipients))}
 	var group errgroup.Group
-	group.SetLimit(int(min(max(batchMemory/longest, 1), batchAtOnce)))
+	group.SetLimit(int(parallel))
 	for i := range q.Recipients {
 		group.Go(func() error {
 			sent.Results[i] = s.sendOne(ctx, m, i)
@@ -204,15 +214,13 @@ func (s *Server) sendOne(ctx context.Context, m *mailing, i int) BatchResult {
 	var sent *Sent
 	var err error
 	if broken := faults.Try(s.o.Log, "a message of a batch", func() {
-		var q *Send
-		switch q, _, err = m.message(i); {
-		case err != nil:
+		switch {
 		case ctx.Err() != nil:
 			err = ctx.Err()
 		case !callerOf(ctx).counts():
 			err = unknownKey()
 		default:
-			sent, err = s.send(ctx, q)
+			sent, err = s.send(ctx, m.message(i))
 		}
 	}); broken != nil {
 		err = broken

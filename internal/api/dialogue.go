@@ -21,7 +21,7 @@ type parcel struct {
 	from mail.Address
 	// to are the recipients, named for errors as the application has them: "to[1]".
 	to      []recipient
-	content []byte
+	content [][]byte // in pieces
 	utf8    bool
 	// release is when it is to be sent; zero: at once.
 	release time.Time
@@ -130,7 +130,11 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	if _, err := d.exchange("", 2, "EHLO %s", name); err != nil {
 		return "", err
 	}
-	parameters := fmt.Sprintf(" SIZE=%d", len(p.content))
+	size := 0
+	for _, piece := range p.content {
+		size += len(piece)
+	}
+	parameters := fmt.Sprintf(" SIZE=%d", size)
 	if p.utf8 {
 		parameters += " SMTPUTF8"
 	}
@@ -149,8 +153,10 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 		return "", err
 	}
 	w := d.DotWriter()
-	if _, err := w.Write(p.content); err != nil {
-		return "", fmt.Errorf("speak with the relay: %w", err)
+	for _, piece := range p.content {
+		if _, err := w.Write(piece); err != nil {
+			return "", fmt.Errorf("speak with the relay: %w", err)
+		}
 	}
 	if err := w.Close(); err != nil {
 		return "", fmt.Errorf("speak with the relay: %w", err)

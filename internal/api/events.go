@@ -170,7 +170,7 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 		shown.History = append(shown.History, described("", r, history, to)...)
 	}
 	if open != nil {
-		shown.Message = admin.Message(open, time.Now())
+		shown.Message = admin.Message(open, s.now())
 	} else {
 		shown.Message = ended(shown.History)
 	}

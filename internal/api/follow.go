@@ -117,7 +117,11 @@ func (f *follower) read(ctx context.Context) bool {
 		return false
 	}
 	from := maps.Clone(f.at)
-	told, err := f.told(ctx, f.application, f.at, f.since, 100)
+	since := f.since
+	if since.After(f.s.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
+		since = time.Time{}
+	}
+	told, err := f.told(ctx, f.application, f.at, since, 100)
 	if errors.Is(err, queue.ErrForgotten) {
 		f.s.o.Log.WarnContext(ctx, "events are left out: they were forgotten before they could be posted", "application", f.application, "webhook", f.name, "error", err)
 		return true
@@ -126,7 +130,7 @@ func (f *follower) read(ctx context.Context) bool {
 		return false
 	}
 	for _, t := range told {
-		if t.Event().At.Before(f.since) {
+		if t.Event().At.Before(since) {
 			continue
 		}
 		id := t.Event().ID
@@ -253,7 +257,7 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 			why = "complaint: " + e.FeedbackType
 		}
 		n := queue.Note{Why: strings.ToValidUTF8(why[:min(len(why), longestWhy)], ""), Until: t.Event().At.Add(s.o.Suppress)}
-		if !n.Until.After(time.Now()) {
+		if !n.Until.After(s.now()) {
 			continue
 		}
 		_, err = s.suppress(ctx, t.Application(), a, n, e.EventID)

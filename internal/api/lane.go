@@ -112,7 +112,7 @@ func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer st
 			l.events = l.events[1:]
 			continue
 		}
-		if t.History != nil && time.Since(t.Event().At) > f.s.o.History {
+		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History {
 			f.s.o.Log.WarnContext(ctx, "event given up: nobody has taken it for as long as history is kept", about...)
 			l.events = l.events[1:]
 			continue

@@ -135,7 +135,7 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 	if err != nil {
 		return "", err
 	}
-	now := time.Now()
+	now := p.s.now()
 	at := strconv.FormatInt(now.Unix(), 10)
 	r.Header = http.Header{
 		"Content-Type": {"application/json"}, "User-Agent": {"quorumta"},

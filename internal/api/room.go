@@ -96,22 +96,42 @@ func (m *room) enter(r *http.Request, application string) (leave func(), err err
 		return leave, err
 	}
 	r.Body = io.NopCloser(body.Reader())
-	size := came
+	r.ContentLength = came
+	release, err := m.reserve(r.Context(), application, m.reservation(r))
+	if err == nil {
+		undo = append(undo, release)
+	}
+	return leave, err
+}
+
+// reservation returns the memory that enter reserves for a request, in bytes.
+func (m *room) reservation(r *http.Request) int64 {
+	size := r.ContentLength
 	if packed(r) {
-		size = min(came*mostPacked, m.most)
+		size = min(size*mostPacked, m.most)
 	}
 	if size <= small {
-		return leave, nil
+		return 0
 	}
-	waiting, cancel := context.WithTimeout(r.Context(), roomTime)
+	return size
+}
+
+// reserve waits until the application can use size more bytes of memory.
+func (m *room) reserve(ctx context.Context, application string, size int64) (release func(), err error) {
+	if size <= 0 {
+		return func() {}, nil
+	}
+	s, leave := m.of(application)
+	ctx, cancel := context.WithTimeout(ctx, roomTime)
 	defer cancel()
-	for _, one := range []*semaphore.Weighted{s.memory, m.all} {
-		if one.Acquire(waiting, size) != nil {
-			return leave, connect.NewError(connect.CodeResourceExhausted, errBusy)
+	if s.memory.Acquire(ctx, size) == nil {
+		if m.all.Acquire(ctx, size) == nil {
+			return func() { m.all.Release(size); s.memory.Release(size); leave() }, nil
 		}
-		undo = append(undo, func() { one.Release(size) })
+		s.memory.Release(size)
 	}
-	return leave, nil
+	leave()
+	return nil, connect.NewError(connect.CodeResourceExhausted, errBusy)
 }
 
 func packed(r *http.Request) bool {

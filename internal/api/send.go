@@ -1,13 +1,11 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	netmail "net/mail"
 	"slices"
@@ -30,6 +28,8 @@ const (
 	mostFields = 50
 	// longestHeader is how long a header the relay takes, octets.
 	longestHeader = 1 << 20
+	// maxAddressBytes limits an address together with its display name.
+	maxAddressBytes = 4096
 )
 
 // LongestWait is how far away the time may be at which a message is to be sent.
@@ -38,17 +38,22 @@ const LongestWait = 30 * 24 * time.Hour
 // errSuppressed is the beginning of the error about a message that nobody gets.
 var errSuppressed = errors.New("all recipients are suppressed")
 
-// send answers MessageSend.
+// send answers MessageSend. Size limits are checked first, then the idempotency key, and rate
+// limits last, in the SMTP session.
 func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
 	if err := s.o.Queue.MayEditHeader(); err != nil {
-		return nil, fault(connect.CodeUnavailable, "no message of an application is taken before all nodes are known to be new enough: %w", err)
+		return nil, fault(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
 	}
 	who := callerOf(ctx)
+	p, err := q.parcel(s.o.Hostname, s.size.Load().room.most, s.now())
+	if err != nil {
+		return nil, err
+	}
 	c := Client{Addr: who.addr, Application: event.Application{Name: who.application, Known: s.o.History}}
 	if err := q.describe(&c); err != nil {
 		return nil, err
 	}
-	p, err := q.parcel(s.o.Hostname)
+	original, err := s.findOriginal(ctx, &c)
 	if err != nil {
 		return nil, err
 	}
@@ -60,58 +65,42 @@ func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
 		}
 		return none
 	})
-	if len(p.to) > 0 {
-		sent.ID, err = s.handIn(c, p)
-		sent.Repeated = c.Fingerprint.Repeated()
-	} else if sent.ID, err = s.earlier(ctx, &c); sent.ID == "" && err == nil {
+	if len(p.to) == 0 && original == nil {
 		return nil, fault(connect.CodeFailedPrecondition, "%w: %s", errSuppressed, strings.Join(sent.Suppressed, ", "))
-	} else {
-		sent.Repeated = true
 	}
-	if err != nil || !sent.Repeated {
+	if len(p.to) == 0 {
+		sent.ID = original.ID
+		sent.repeat(original)
+		return sent, nil
+	}
+	// A repeated request still goes through the log. The original may be about to be withdrawn
+	// because its client got an error, and only the log can decide between the two (PROTOCOL 36).
+	c.Resubmitted = original != nil
+	if sent.ID, err = s.handIn(c, p); err != nil || !c.Fingerprint.Repeated() {
 		return sent, err
 	}
-	return sent, s.same(ctx, &c, sent)
+	if original == nil || original.ID != sent.ID { // a concurrent request came first
+		original, err = s.compare(ctx, &c, sent.ID)
+	}
+	sent.repeat(original)
+	return sent, err
 }
 
-// earlier is the message that has the key already; "" if there is none.
-func (s *Server) earlier(ctx context.Context, c *Client) (mail.MessageID, error) {
-	if c.Fingerprint == nil {
-		return "", nil
-	}
-	return s.o.Queue.Find(ctx, c.Fingerprint)
+func errKeyTooLong(key string) error {
+	return invalid("key: too long (%d bytes); the limit is %d", len(key), longestKey)
 }
 
-// same compares a message with the one that was here under its key, and has the answer be that of
-// the first time.
-func (s *Server) same(ctx context.Context, c *Client, sent *Sent) error {
-	_, history, err := s.o.Queue.Show(ctx, sent.ID)
-	if err != nil {
-		return err
-	}
-	if len(history) == 0 {
-		return nil // it ended long ago, and nobody can compare
-	}
-	first, ok := history[0].Event.(*event.Accepted)
-	if !ok {
-		return nil
-	}
-	if first.Application.Said != c.Said {
-		return fault(connect.CodeAlreadyExists, "another message was sent with this key: %s", sent.ID)
-	}
-	sent.Suppressed = slices.DeleteFunc(sent.Suppressed, func(address string) bool {
-		return slices.ContainsFunc(first.Envelope.Recipients, func(r mail.Recipient) bool { return r.Address.String() == address })
-	})
-	return nil
+func errTooMany(field string, count, limit int) error {
+	return invalid("%s: too many entries (%d); the limit is %d", field, count, limit)
 }
 
 // describe says what goes on record of the application's words, and by what the message is known.
 func (q *Send) describe(c *Client) error {
 	if len(q.Key) > longestKey {
-		return invalid("key: %d octets are too long, at most %d", len(q.Key), longestKey)
+		return errKeyTooLong(q.Key)
 	}
 	if len(q.Tags) > mostTags {
-		return invalid("tags: there are %d, at most %d", len(q.Tags), mostTags)
+		return errTooMany("tags", len(q.Tags), mostTags)
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Tags)) {
 		if name == "" || len(name)+len(q.Tags[name]) > longestTag {
@@ -122,38 +111,61 @@ func (q *Send) describe(c *Client) error {
 	if q.Key == "" {
 		return nil
 	}
-	said := *q
-	said.Key = ""
-	text, err := json.Marshal(said)
-	if err != nil {
+	var err error
+	if c.Said, err = q.contentHash(); err != nil {
 		return invalid("%v", err)
 	}
-	sum := sha256.Sum256(text)
-	c.Said = event.Key(sum[:])
 	c.Fingerprint = queue.NamedFingerprint("application "+c.Name, q.Key)
 	return nil
 }
 
-// parcel makes the message.
-func (q *Send) parcel(hostname string) (*parcel, error) {
-	p, l, err := q.letter(hostname)
+// parcel makes the message. It stops as soon as that exceeds maxSize bytes.
+func (q *Send) parcel(hostname string, maxSize int64, now time.Time) (*parcel, error) {
+	p, l, err := q.letter(hostname, now)
 	if err != nil || len(q.Raw) > 0 {
 		return p, err
 	}
-	var b bytes.Buffer
-	err = l.Write(&b)
-	p.content = b.Bytes()
+	b := limitedBuffer{limit: maxSize}
+	if err = l.Write(&b); b.exceeded {
+		return nil, invalid("the encoded message exceeds the size limit; send a smaller message")
+	}
+	p.content = b.pieces
 	return p, err
 }
 
+// limitedBuffer collects up to limit bytes. It keeps them in pieces, so that growing copies nothing.
+type limitedBuffer struct {
+	pieces   [][]byte
+	limit    int64
+	exceeded bool
+}
+
+// Write implements io.Writer.
+func (b *limitedBuffer) Write(data []byte) (int, error) {
+	if b.limit -= int64(len(data)); b.limit < 0 {
+		b.exceeded = true
+		return 0, io.ErrShortBuffer
+	}
+	last := len(b.pieces) - 1
+	if last < 0 || len(b.pieces[last])+len(data) > cap(b.pieces[last]) {
+		size := 2048 << min(len(b.pieces), 7)
+		b.pieces, last = append(b.pieces, make([]byte, 0, max(size, len(data)))), last+1
+	}
+	b.pieces[last] = append(b.pieces[last], data...)
+	return len(data), nil
+}
+
 // letter checks the message, and makes all of it but the content that is written of the letter.
-func (q *Send) letter(hostname string) (*parcel, *letter.Letter, error) {
+func (q *Send) letter(hostname string, now time.Time) (*parcel, *letter.Letter, error) {
+	if n := q.inHeader(); n > longestHeader && len(q.Raw) == 0 {
+		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, longestHeader)
+	}
 	from, err := person("from", q.From)
 	if err != nil {
 		return nil, nil, err
 	}
 	l := &letter.Letter{
-		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: time.Now(), From: from.shown,
+		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.shown,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
 	p, known := &parcel{from: from.Address}, map[mail.Address]bool{}
@@ -187,7 +199,7 @@ func (q *Send) letter(hostname string) (*parcel, *letter.Letter, error) {
 	}
 	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !ascii(l.ReplyTo)
 	if len(q.Raw) > 0 {
-		p.content = q.Raw
+		p.content = [][]byte{q.Raw}
 		return p, l, q.rawAlone()
 	}
 	return p, l, q.fill(l)
@@ -218,9 +230,6 @@ func (q *Send) inHeader() int {
 
 // fill puts files and further fields into the letter.
 func (q *Send) fill(l *letter.Letter) error {
-	if n := q.inHeader(); n > longestHeader {
-		return invalid("headers: recipients, subject and fields have %d octets, at most %d are possible", n, longestHeader)
-	}
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid("text: the message is empty: give text, html, attachments or raw")
 	}
@@ -240,7 +249,7 @@ func (q *Send) fill(l *letter.Letter) error {
 		l.Attachments = append(l.Attachments, a)
 	}
 	if len(q.Headers) > mostFields {
-		return invalid("headers: there are %d, at most %d", len(q.Headers), mostFields)
+		return errTooMany("headers", len(q.Headers), mostFields)
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Headers)) {
 		f := letter.Field{Name: name, Value: q.Headers[name]}
@@ -283,6 +292,9 @@ type someone struct {
 func person(path, text string) (someone, error) {
 	if strings.TrimSpace(text) == "" {
 		return someone{}, invalid("%s: an address is missing", path)
+	}
+	if len(text) > maxAddressBytes {
+		return someone{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
 	}
 	shown, err := netmail.ParseAddress(text)
 	if err != nil {

@@ -3,6 +3,7 @@ package api
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // A header that the relay does not take is not written: folding that of a request that is full of it
@@ -14,7 +15,7 @@ func TestAHeaderHasALimit(t *testing.T) {
 		"to": {Cc: strings.Fields(strings.Repeat("a@x.example ", longestHeader/len("a@x.example")+1))},
 	} {
 		q.From, q.To, q.Text = "shop@x.example", []string{"lena@x.example"}, "Thank you."
-		if _, err := q.parcel("x.example"); err == nil || !strings.Contains(err.Error(), "octets") {
+		if _, err := q.parcel("x.example", 1<<30, time.Now()); err == nil || !strings.Contains(err.Error(), "bytes") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}

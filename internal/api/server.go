@@ -31,6 +31,8 @@ import (
 // functions are called from many goroutines.
 type Options struct {
 	Queue *queue.Queue
+	// Now returns the cluster's wall-clock time; nil means time.Now.
+	Now func() time.Time
 	// Application is whose key it is; "" if it is nobody's.
 	Application func(key string) string
 	// Enter counts a request of a client until leave is called: of an address, and then of an
@@ -69,6 +71,8 @@ type Client struct {
 	event.Application
 	// Fingerprint is that of the application's key for the message; nil where it has given none.
 	Fingerprint *queue.Fingerprint
+	// Resubmitted says that a message with this key was accepted before, so rate limits do not apply.
+	Resubmitted bool
 }
 
 // size is room for messages up to a length, and the methods that take them.
@@ -114,6 +118,13 @@ func New(o Options) (*Server, error) {
 func (s *Server) SetMaxMessage(octets int64) {
 	most := octets/3*4 + 1<<20
 	s.size.Store(&size{newRoom(s.o.Spool, most), s.methods(most)})
+}
+
+func (s *Server) now() time.Time {
+	if s.o.Now == nil {
+		return time.Now()
+	}
+	return s.o.Now()
 }
 
 // Close answers all who wait for events: the node ends.
@@ -228,6 +239,8 @@ func invalid(format string, args ...any) error {
 type caller struct {
 	application string
 	addr        netip.Addr
+	// reserved is the memory that was reserved for the request, in bytes.
+	reserved int64
 	// counts reports whether the key still does.
 	counts func() bool
 }
@@ -291,6 +304,7 @@ func (s *Server) known(next http.Handler) http.Handler {
 			s.refuse(w, r, err, rest)
 			return
 		}
+		who.reserved = room.reservation(r)
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 	})
 }

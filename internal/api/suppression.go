@@ -79,7 +79,7 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 	}
 	var until time.Time
 	if q.Until != nil {
-		if until = q.Until.Time; !until.After(time.Now()) {
+		if until = q.Until.Time; !until.After(s.now()) {
 			return nil, invalid("until: this time is over")
 		}
 	}
@@ -100,7 +100,7 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 	if err := s.o.Queue.NoteBy(ctx, n); err != nil {
 		return nil, err
 	}
-	n.At = time.Now()
+	n.At = s.now()
 	out := suppressionOf(n)
 	return &out, nil
 }

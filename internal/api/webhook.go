@@ -97,7 +97,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 		return nil, err
 	}
 	application := callerOf(ctx).application
-	now := time.Now().UTC().Truncate(time.Millisecond)
+	now := s.now().UTC().Truncate(time.Millisecond)
 	h, known := s.hook(application, q.Name)
 	if !known && len(s.o.Queue.Notes(webhooks+application+"/")) >= mostWebhooks {
 		return nil, fault(connect.CodeResourceExhausted, "there are %d webhooks: end one", mostWebhooks)
@@ -201,7 +201,7 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 	if !ok {
 		return nil, noHook(q.Name)
 	}
-	if q.Since.IsZero() || q.Since.After(time.Now()) {
+	if q.Since.IsZero() || q.Since.After(s.now()) {
 		return nil, invalid("since: write a time that is over, as 2026-12-21T12:00:00Z")
 	}
 	// The same time again is another order, too.

@@ -49,6 +49,9 @@ type Fields struct {
 	Logins []string
 	// Connection is what policy services are told beside what conditions see.
 	Connection func() Connection
+	// Resubmitted says that the message was accepted before under its idempotency key. Rate limits
+	// counted it then, and ignore it now.
+	Resubmitted bool
 	// Hosts are the names of those that the mail goes to, for transports alone: site.hosts.
 	Hosts []string
 	// Vars are the texts that rules have set, which may be marked: vars.NAME.

@@ -117,6 +117,12 @@ type house struct {
 // inHouse runs a cluster; more is what its section api says beside the usual.
 func inHouse(t *testing.T, nodes int, more string) *house {
 	t.Helper()
+	return inHouseWith(t, nodes, more, "")
+}
+
+// inHouseWith is inHouse with further sections in the configuration.
+func inHouseWith(t *testing.T, nodes int, more, sections string) *house {
+	t.Helper()
 	h := &house{t: t, keys: map[string]string{}}
 	file := filepath.Join(t.TempDir(), "keys")
 	for _, name := range []string{"shop", "crm"} {
@@ -133,7 +139,7 @@ func inHouse(t *testing.T, nodes int, more string) *house {
 			address := proc.Spare(config)
 			h.urls = append(h.urls, "http://"+address)
 			config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1s"), 1)
-			return fmt.Appendf(config, "api: {listen: %q, tls: off, keys: %s%s}\n", address, file, more)
+			return fmt.Appendf(config, "api: {listen: %q, tls: off, keys: %s%s}\n%s", address, file, more, sections)
 		},
 	})
 	if err != nil {

@@ -25,7 +25,7 @@ func TestBatchesAndLaterMail(t *testing.T) {
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"max@y.example"}`)
 	for change, words := range map[[2]string]string{
 		{`"name":"Max"`, `"nam":"Max"`}: "recipients[1].values: name is missing", {"max@", "ann@"}: "recipients[1].to: an earlier",
-		{"max@y.example", "max"}: "recipients[1].to: no domain", {"iVBORw==", "-"}: `attachments[0].data: base64`,
+		{"max@y.example", "max"}: "recipients[1].to: no domain", {"iVBORw==", "-"}: `attachments[0].data: expected base64`,
 	} {
 		h.refused("shop", "MessageSendBatch", strings.Replace(batch, change[0], change[1], 1), http.StatusBadRequest, words)
 	}
@@ -66,4 +66,41 @@ func (h *house) sendsLater() {
 	if h.with("never") != 0 {
 		h.t.Error("what was cancelled has arrived")
 	}
+}
+
+// A repeated request is not counted again, so a batch that a rate limit cut short completes.
+func TestRateLimitsIgnoreRepeatedRequests(t *testing.T) {
+	h := inHouseWith(t, 1, "", `rates:
+  - {name: shop, if: client.login == "shop", per: client.login, messages: 4/2s}
+  - {name: crm, if: client.login == "crm", per: client.login, messages: 2/1h, recipients: 2/1h}
+`)
+	single := func(key, text string) string {
+		return fmt.Sprintf(`{"key":%q,"from":"a@x.example","to":["b@y.example"],"text":%q}`, key, text)
+	}
+	first := must[sent](h, "crm", "MessageSend", single("1", "single"))
+	for range 3 {
+		h.refused("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID, `"repeated":true`)
+	}
+	must[sent](h, "crm", "MessageSend", single("2", "single"))
+	h.refused("crm", "MessageSend", single("3", "single"), http.StatusTooManyRequests)
+	h.refused("crm", "MessageSend", single("1", "single"), http.StatusOK, first.ID)
+	h.refused("crm", "MessageSend", single("1", "other"), http.StatusConflict)
+
+	var recipients []string
+	for i := range 10 {
+		recipients = append(recipients, fmt.Sprintf(`{"to":"r%d@y.example"}`, i))
+	}
+	request := `{"key":"k","from":"a@x.example","text":"of the batch","recipients":[` + strings.Join(recipients, ",") + `]}`
+	ids := make([]string, len(recipients))
+	waits(t, "the batch is complete", func() bool {
+		answer := must[batchSent](h, "shop", "MessageSendBatch", request)
+		for i, r := range answer.Results {
+			if ids[i] != "" && r.ID != ids[i] {
+				t.Fatalf("recipient %d had the ID %s, and now has %q", i, ids[i], r.ID)
+			}
+			ids[i] = r.ID
+		}
+		return answer.Failed == 0
+	})
+	waits(t, "each recipient has one copy", func() bool { return h.with("of the batch") == len(ids) })
 }

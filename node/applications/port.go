@@ -106,7 +106,7 @@ func Open(o Options) (*Port, error) {
 		}
 	}
 	s := api.Options{
-		Queue: o.Queue, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.search(), Poster: (&election{node: o.Node}).posts,
+		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.search(), Poster: (&election{node: o.Node}).posts,
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: time.Duration(o.File.Keep.History), Suppress: time.Duration(a.Suppress),
 		Known: o.Known, Guesses: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
 	}
@@ -175,7 +175,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
 	}
 	return p.o.Connect(p.o.File.API.Listener().Name, caller.Known{
-		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint},
+		Account: c.Name, Addr: c.Addr, Application: &caller.Application{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted},
 	})
 }
 

@@ -63,6 +63,8 @@ type Application struct {
 	event.Application
 	// Fingerprint is that of the application's own key; nil where it has given none.
 	Fingerprint *queue.Fingerprint
+	// Resubmitted says that a message with this key was accepted before.
+	Resubmitted bool
 }
 
 // Event is what goes on record of the application; nothing for all other mail.

@@ -170,7 +170,7 @@ type limit struct {
 // about is the limit of a rate for mail; ok is false where it has none.
 func (r *Rate) about(what What, f *policy.Facts) (x limit, ok bool, err error) {
 	for _, l := range r.Limits {
-		if l.What != what {
+		if l.What != what || f.Resubmitted {
 			continue
 		}
 		if holds, err := r.If.Eval(f); err != nil || !holds {
