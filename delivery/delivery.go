@@ -188,7 +188,7 @@ func (o Options) filled() Options {
 	if o.Sites.Now == nil {
 		o.Sites.Now = o.Now
 	}
-	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: o.Now, Log: o.Log})
+	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: o.Queue.Time, Log: o.Log})
 	if o.Sites.Tracer == nil {
 		o.Sites.Tracer = o.Tracer
 	}
@@ -244,7 +244,7 @@ func New(o Options) (*Deliverer, error) {
 			d.workers.RetryResumed()
 		},
 		Spawn: func(f func(context.Context)) { d.recorders.Go(func() { f(d.records) }) },
-		Now:   o.Now, Log: o.Log, Lessons: d.meters.Lessons,
+		Now:   o.Queue.Time, Log: o.Log, Lessons: d.meters.Lessons,
 	})
 	d.workers = worker.New(worker.Options{
 		Dispatcher: d, Process: o.Process, Queue: o.Queue, Window: d.window,

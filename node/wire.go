@@ -228,6 +228,7 @@ func (n *node) wireSMTP() error {
 		Pressed:    n.memory.Short,
 		Crowded:    n.files.Crowded,
 		Refused:    n.refused,
+		Now:        n.queue.Time,
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("smtp"),
 		Meter:      n.telemetry.Meter("smtp"),

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"quorumta/cluster"
 	"quorumta/queue/event"
@@ -25,6 +26,8 @@ type shard struct {
 	// folder folds; it belongs to the goroutine that applies.
 	folder state.Folder
 	teller teller
+	// timeline caches the timeline that the state holds. It is nil until it has been read.
+	timeline atomic.Pointer[state.Timeline]
 }
 
 // Apply implements cluster.Machine.
@@ -38,6 +41,7 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	results := s.folder.Fold(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)
+	records = s.loadTimeline(view).Records(records)
 	if s.q.o.Tell != nil && len(records) > 0 {
 		s.notify(e.Term, records)
 	}
@@ -64,6 +68,7 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 			continue
 		}
 		for _, ev := range g.Events {
+			s.updateTimeline(ev)
 			s.q.notes.Fold(s.id, g.At, ev)
 			if r, ok := record(g, term, ev); ok {
 				records = append(records, r)
@@ -125,6 +130,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 
 // Restored forgets what the state said that a snapshot has replaced.
 func (s *shard) Restored() {
+	s.timeline.Store(nil)
 	s.recent.Forget()
 	s.q.notes.Forget(s.id)
 	s.feed.Skip()

@@ -37,7 +37,7 @@ func (all *shards) open(q *Queue, node way) {
 	all.changed = make(chan struct{})
 	all.ctx, all.end = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
-		all.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.Disk(q.o.Log), View: all.View, Log: q.o.Log})
+		all.index = index.New(index.Options{Dir: q.o.IndexDir, FS: cluster.Disk(q.o.Log), View: all.View, Timeline: all.timeline, Log: q.o.Log})
 	}
 }
 

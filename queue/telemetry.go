@@ -71,7 +71,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		metric.WithDescription("For how long the longest due message has been due"))
 	open, err4 := m.Float64ObservableGauge("quorumta_queue_oldest_message_age", metric.WithUnit("s"),
 		metric.WithDescription("Age of the oldest open message, whatever it waits for"))
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	corrected, err5 := m.Float64ObservableGauge("quorumta_queue_clock_correction", metric.WithUnit("s"),
+		metric.WithDescription("How far a shard's timestamps are ahead of the clock, for up to a day after the error was detected"))
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, err
 	}
 	return m.RegisterCallback(func(_ context.Context, to metric.Observer) error {
@@ -92,7 +94,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 					waited = max(waited, now.Sub(rows[0].Due))
 				}
 				state.Open(r, "", func(id mail.MessageID) bool { // ids are in the order of time
-					age = max(age, now.Sub(id.Time()))
+					if m, ok := state.Load(r, id); ok {
+						age = max(age, now.Sub(m.At))
+					}
 					return false
 				})
 			})
@@ -107,8 +111,9 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		to.ObserveInt64(content, int64(n.Content))
 		to.ObserveFloat64(oldest, waited.Seconds())
 		to.ObserveFloat64(open, age.Seconds())
+		to.ObserveFloat64(corrected, q.recentSkew(offices, now).Seconds())
 		return nil
-	}, messages, content, oldest, open)
+	}, messages, content, oldest, open, corrected)
 }
 
 func (x *meters) close() {

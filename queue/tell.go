@@ -58,7 +58,7 @@ func (s *shard) notify(term uint64, records []state.Record) {
 			t.former = leader
 		}
 		t.orphans = nil
-	case t.former != "" && s.q.o.Now().Sub(records[0].At) < orphanAge:
+	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < orphanAge:
 		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.folder.Ended())})
 	}
 }

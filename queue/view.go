@@ -22,7 +22,7 @@ func (all *shards) View(shard uint16, f func(state.Reader)) error {
 		return err
 	}
 	defer done()
-	f(v)
+	f(timedView{v, all.timeline(shard)})
 	return nil
 }
 
@@ -65,7 +65,7 @@ func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 // newer than what the store answers afterwards, so only the answer to one question is of one
 // moment. The view is empty where this node has no replica.
 func (all *shards) glance(shard uint16) office.View {
-	r := &lazyView{node: all.q.node, shard: shard}
+	r := &lazyView{node: all.q.node, shard: shard, timeline: all.timeline(shard)}
 	if s := all.shard(shard); s != nil {
 		r.Rows = &s.recent
 		return r
@@ -80,6 +80,7 @@ type lazyView struct {
 	*recent.Rows // state.Recaller
 	node         *cluster.Node
 	shard        uint16
+	timeline     state.Timeline
 	view         cluster.View
 	done         func()
 	// err is why it could not be opened; then it is empty.
@@ -95,6 +96,9 @@ func (r *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	row, err := r.node.Row(r.shard, keys[0]) // by itself it is of one moment anyway
 	return [][]byte{row}, err == nil
 }
+
+// Timeline is what state.TimelineOf calls.
+func (r *lazyView) Timeline() state.Timeline { return r.timeline }
 
 // Get implements state.Reader.
 func (r *lazyView) Get(key []byte) ([]byte, bool) {

@@ -121,3 +121,36 @@ func TestKept(t *testing.T) {
 		}
 	})
 }
+
+// Counts from a clock that was ahead do not use up a limit after the correction, with or without a restart.
+func TestCountsFromTheFutureAreDropped(t *testing.T) {
+	now := time.Date(2026, 1, 1, 8, 0, 0, 0, time.UTC)
+	start := func() *Counters {
+		c, err := New(Options{Now: func() time.Time { return now }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	over := func(c *Counters) bool {
+		x, err := c.Add(t.Context(), Key{"accounts", "bob"}, 1, time.Minute, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return x.Over
+	}
+	running, restarted := start(), start()
+	var saved bytes.Buffer
+	if over(running) || !over(running) || running.Write(&saved) != nil {
+		t.Fatal("the limit does not apply")
+	}
+	now = now.Add(-8 * time.Hour)
+	if err := restarted.Read(&saved); err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]*Counters{"running": running, "restarted": restarted} {
+		if over(c) || !over(c) {
+			t.Errorf("%s: want room for exactly one", name)
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (c *Counters) give(ctx context.Context, node string, x handed) error {
 // take merges what a member has told.
 func (c *Counters) take(from string, x *record) {
 	b, now := c.buckets[bucketOf(x.Key)], c.o.Now().UnixMilli()
-	if x.Until <= now {
+	if x.dropFuture(now); x.Until <= now {
 		return
 	}
 	b.mu.Lock()

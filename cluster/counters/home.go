@@ -87,6 +87,7 @@ func (c *Counters) carryOut(v *view, o *op, a *answer) (change record, changed b
 		return change, false
 	}
 	b.changeLocked(o.Key, func(r *record) {
+		r.dropFuture(now)
 		switch o.What {
 		case toCount:
 			change, changed = r.count(o, a, c.o.Boot, now)

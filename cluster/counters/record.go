@@ -117,6 +117,31 @@ func (r *record) prune(now int64) {
 	r.Rows = slices.DeleteFunc(r.Rows, func(x row) bool { return len(x.Slots) == 0 })
 }
 
+// maxSkew is how far a member's clock may be ahead of this node's, in milliseconds.
+const maxSkew = 60_000
+
+// dropFuture removes what was recorded by a clock that was ahead. Otherwise it would use up the
+// limit until the right time has reached it.
+func (r *record) dropFuture(now int64) {
+	limit := now + maxSkew
+	dropped := r.Cleared > limit || r.First > limit
+	if r.Cleared > limit {
+		r.Cleared = 0
+	}
+	if r.First > limit {
+		r.First = 0
+	}
+	for i := range r.Rows {
+		x := &r.Rows[i]
+		for len(x.Slots) > 0 && x.Slots[len(x.Slots)-1].At > limit {
+			x.Slots, dropped = x.Slots[:len(x.Slots)-1], true
+		}
+	}
+	if dropped && r.First == 0 {
+		r.Until = min(r.Until, limit+width(r.Per)+r.Per)
+	}
+}
+
 // clear forgets all that was before a time, also what other nodes still tell of it.
 func (r *record) clear(before int64) {
 	r.Cleared = max(r.Cleared, before)

@@ -76,7 +76,7 @@ type Options struct {
 	// Take gets each message that a row was found of; it may have got it
 	// before. It may wait.
 	Take func(context.Context, mail.MessageID)
-	// Now is the shard's clock, that due times are read by. It may stand still.
+	// Now is the shard's clock, that due times are read by. It may stand still or go back.
 	Now func() time.Time
 	// Pace is the clock that sweeps go by.
 	Pace func() time.Time
@@ -244,6 +244,9 @@ func (s *scanner) untilNext() time.Duration {
 // stamps. It reports whether there were any, or messages have arrived lately.
 func (s *scanner) readTail(ctx context.Context) (news bool) {
 	now, pace := s.Now(), s.Pace()
+	if s.tail.After(now) { // a clock that was ahead has been corrected
+		s.tail, s.newest = now, now
+	}
 	s.read, news = now, !s.arrived.IsZero() && pace.Sub(s.arrived) <= overlap
 	after := state.DueRow{Due: s.tail.Add(-overlap)}
 	for ctx.Err() == nil {

@@ -145,12 +145,26 @@ func (t *Tracker) todayLocked(s Share) (*state, Day) {
 		return nil, Day{}
 	}
 	x := t.stateLocked(s.key())
-	day := x.own.plus(x.others).on(t.o.Now().UTC().Format(time.DateOnly), s.Plan)
+	today := t.o.Now().UTC().Format(time.DateOnly)
+	if t.inFuture(x.own) { // its counts still apply today
+		x.own.Date = today
+		t.changedLocked(x)
+	}
+	if t.inFuture(x.others) {
+		x.others = Day{}
+	}
+	day := x.own.plus(x.others).on(today, s.Plan)
 	if x.own.Date != day.Date {
 		x.own, x.taken, x.fullAt = Day{Date: day.Date}, map[uint64]bool{}, 0
 	}
 	x.own.Limit, x.own.Warm = day.Limit, day.Warm
 	return x, day
+}
+
+// inFuture reports whether a day was recorded by a clock that was ahead. Such a day would not end
+// until the right time has reached it. Around midnight, clocks may differ by a minute.
+func (t *Tracker) inFuture(d Day) bool {
+	return d.Date > t.o.Now().Add(time.Minute).UTC().Format(time.DateOnly)
 }
 
 func (t *Tracker) stateLocked(key string) *state {
@@ -174,9 +188,9 @@ func (t *Tracker) readLocked() bool {
 		x.others = Day{}
 	}
 	t.eachNote(func(share, node string, day Day) {
-		if x := t.stateLocked(share); node != t.o.Node {
+		if x := t.stateLocked(share); node != t.o.Node && !t.inFuture(day) {
 			x.others = x.others.plus(day)
-		} else if x.own.Date == "" {
+		} else if node == t.o.Node && x.own.Date == "" {
 			x.own = day
 		}
 	})

@@ -128,3 +128,22 @@ func TestManyRefusalsEndTheDay(t *testing.T) {
 		t.Errorf("on the next day: %d", n)
 	}
 }
+
+// A day that was recorded by a clock that was ahead counts as today, and ends at the next midnight.
+func TestADayInTheFutureEnds(t *testing.T) {
+	c, share := newCluster(), Share{"192.0.2.1", "provider", Plan{FirstDay: 1, Growth: 2, Until: 100}}
+	right := c.now
+	c.now = right.AddDate(1, 0, 0)
+	wrong := c.start("n1")
+	wrong.Take(t.Context(), share, "a")
+	wrong.write(t.Context())
+	c.now = right
+	n1, n2 := c.start("n1"), c.start("n2")
+	if n1.HasRoom(share, "b") {
+		t.Error("today's count is lost")
+	}
+	c.now = right.AddDate(0, 0, 1)
+	if !n1.HasRoom(share, "b") || !n2.HasRoom(share, "b") {
+		t.Error("no room on the next day")
+	}
+}

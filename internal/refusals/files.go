@@ -72,7 +72,7 @@ func (f *files) all() []file {
 // write adds lines as a block, without a sync. last is the time of the last one.
 func (f *files) write(lines []byte, last int64) error {
 	list := f.all()
-	if n := len(list); f.writing != nil && (n == 0 || list[n-1].size >= fileBytes || last-list[n-1].first > fileAge.Microseconds()) {
+	if n := len(list); f.writing != nil && (n == 0 || list[n-1].size >= fileBytes || last < list[n-1].last || last-list[n-1].first > fileAge.Microseconds()) {
 		f.close()
 	}
 	if f.writing == nil {

@@ -101,7 +101,11 @@ func (l *Log) appendLocked(r *Refusal) {
 		l.lost += r.Count
 		return
 	}
-	l.newest = max(l.newest+1, l.o.Now().UnixMicro())
+	now := l.o.Now().UnixMicro()
+	if l.newest > now+time.Minute.Microseconds() { // a clock that was ahead has been corrected
+		l.newest = 0
+	}
+	l.newest = max(l.newest+1, now)
 	r.At = time.UnixMicro(l.newest)
 	l.waiting = r.appendLine(l.waiting)
 }

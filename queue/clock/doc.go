@@ -1,3 +1,3 @@
-// Package clock judges whether a node's wall clock may decide about mail: a
-// clock that jumps must not expire a queue (PROTOCOL 20).
+// Package clock estimates the right time from a node's wall clock, its monotonic clock and the
+// clocks of the other members, and decides whether the node may expire mail (PROTOCOL 20).
 package clock

@@ -14,19 +14,32 @@ const (
 	probation = 10 * time.Minute
 )
 
+// Confidence says how well a node knows the time.
+type Confidence int
+
+const (
+	// Unchecked: the clock has not been compared with a majority yet.
+	Unchecked Confidence = iota
+	// Disputed: the clocks that answered have never agreed on a time.
+	Disputed
+	// Confirmed: a majority has agreed on the time, or the node is the only member.
+	Confirmed
+)
+
 // Guard compares a node's wall clock with its monotonic one and with the
 // clocks of the other members. Its methods are safe for concurrent use.
 type Guard struct {
-	mu       sync.Mutex
-	compared bool          // with a majority, once at least
-	off      bool          // the members' median says so
-	offset   time.Duration // of the median, as last seen
-	wall     time.Time     // at the last Tick
-	steady   time.Duration // monotonic reading at the last Tick
-	ticked   bool
-	distrust time.Duration // monotonic reading until which a jump counts
-	jumps    int           // so far
-	asked    int           // jumps when the other members were asked
+	mu         sync.Mutex
+	confidence Confidence
+	alone      bool          // there were no other members at the last comparison
+	off        bool          // the members' median says so
+	offset     time.Duration // from this clock to the right time, as far as it is known
+	wall       time.Time     // at the last Tick
+	steady     time.Duration // monotonic reading at the last Tick
+	ticked     bool
+	distrust   time.Duration // monotonic reading until which a jump counts
+	jumps      int           // so far
+	asked      int           // jumps when the other members were asked
 }
 
 // Tick takes a reading of the wall clock and, at the same moment, one of the
@@ -40,13 +53,17 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 		jump = 0
 	}
 	g.wall, g.steady, g.ticked = wall.Round(0), steady, true
-	if jump != 0 {
-		if g.trustedLocked(steady) {
-			g.offset = 0 // an earlier jump was put right, or has become the time
-		}
-		g.distrust = steady + probation
-		g.offset -= jump
-		g.jumps++
+	if jump == 0 {
+		return 0
+	}
+	if !g.off && steady >= g.distrust {
+		g.offset = 0 // an earlier jump was put right, or has become the time
+	}
+	g.distrust = steady + probation
+	g.offset -= jump
+	g.jumps++
+	if g.alone && g.offset.Abs() <= most { // the jump undid an earlier one
+		g.distrust = 0
 	}
 	return jump
 }
@@ -81,15 +98,18 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	if 2*len(all) <= members || g.asked != g.jumps {
 		return g.offset
 	}
-	g.compared = true
-	if len(ahead) == 0 { // nobody contradicts it, nor speaks for it
-		g.off = false
+	if g.alone = len(ahead) == 0; g.alone { // nobody contradicts it, nor speaks for it
+		g.confidence, g.off = Confirmed, false
 		return 0
 	}
-	g.offset = median
-	g.off = median.Abs() > most
+	g.confidence, g.off = max(g.confidence, Disputed), median.Abs() > most
 	if !g.off {
 		g.distrust = 0
+	}
+	// One clock against another proves nothing, so the node does not adopt the other's time.
+	agreeing := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return (d - median).Abs() > most })
+	if !g.off || 2*len(agreeing) > len(all) {
+		g.confidence, g.offset = Confirmed, median
 	}
 	return median
 }
@@ -106,10 +126,13 @@ func middle(all []time.Duration) time.Duration {
 }
 
 // Compared reports whether the clock was ever compared with those of a majority.
-func (g *Guard) Compared() bool {
+func (g *Guard) Compared() bool { return g.Confidence() != Unchecked }
+
+// Confidence returns the result of the comparisons so far.
+func (g *Guard) Confidence() Confidence {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.compared
+	return g.confidence
 }
 
 // Trusted reports whether the clock may decide, at the monotonic reading. It
@@ -122,5 +145,6 @@ func (g *Guard) Trusted(steady time.Duration) bool {
 }
 
 func (g *Guard) trustedLocked(steady time.Duration) bool {
-	return !g.off && (g.distrust == 0 || steady >= g.distrust)
+	// A node without peers follows a backward jump at once: it cannot make anything expire.
+	return !g.off && (steady >= g.distrust || g.alone && g.offset > 0)
 }

@@ -82,3 +82,34 @@ func TestANodeAloneHasNoOffset(t *testing.T) {
 		}
 	}
 }
+
+// A node adopts the time of a majority, but never that of a single other node.
+func TestOnlyAMajoritySetsTheTime(t *testing.T) {
+	var g Guard
+	if g.Compare([]time.Duration{time.Hour}, 3); g.Offset(0) != 0 || g.Confidence() != Disputed {
+		t.Errorf("one against one: offset %v, confidence %d", g.Offset(0), g.Confidence())
+	}
+	if g.Compare([]time.Duration{time.Hour, time.Hour}, 3); g.Offset(0) != time.Hour || g.Confidence() != Confirmed {
+		t.Errorf("two against one: offset %v, confidence %d", g.Offset(0), g.Confidence())
+	}
+	if g.Compare([]time.Duration{-time.Hour}, 3); g.Offset(0) != time.Hour {
+		t.Errorf("one against one again: offset %v", g.Offset(0))
+	}
+}
+
+// A single node follows a correction at once: a jump back, or one that undoes the jump before it.
+func TestASingleNodeFollowsACorrection(t *testing.T) {
+	for _, jumps := range [][]time.Duration{{-time.Hour}, {time.Hour, -time.Hour}, {-time.Hour, time.Hour}} {
+		var g Guard
+		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		g.Tick(now, 0)
+		g.Compare(nil, 1)
+		for _, jump := range jumps {
+			now = now.Add(jump)
+			g.Tick(now, time.Second)
+		}
+		if !g.Trusted(time.Second) || g.Offset(time.Second) != 0 {
+			t.Errorf("after jumps of %v: offset %v", jumps, g.Offset(time.Second))
+		}
+	}
+}

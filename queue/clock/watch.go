@@ -29,31 +29,47 @@ type Options struct {
 type Watch struct {
 	Guard   Guard
 	o       Options
-	started time.Time // the monotonic clock counts from here
+	started time.Time     // the monotonic clock counts from here
+	jumped  chan struct{} // tells Run to compare at once
+	reading sync.Mutex    // keeps the readings that Guard gets in order
 }
 
 // NewWatch makes a watch, and takes the first reading: what the clock jumps by
 // from then on is noticed.
 func NewWatch(o Options) *Watch {
-	w := &Watch{o: o, started: time.Now()}
+	w := &Watch{o: o, started: time.Now(), jumped: make(chan struct{}, 1)}
 	w.look()
 	return w
 }
 
-// Now is the wall clock as events have it: in UTC, to the millisecond.
-func (w *Watch) Now() time.Time { return w.o.Now().UTC().Truncate(time.Millisecond) }
+// Now returns Right as events store it: in UTC, to the millisecond.
+func (w *Watch) Now() time.Time { return w.Right().UTC().Truncate(time.Millisecond) }
 
-// Right is the time by the wall clock, put right by what is known of its jumps and of the
-// other members' clocks: for what is remembered beside the log, where no stamp stands still.
+// Read returns Now, and how far it can be relied on.
+func (w *Watch) Read() (time.Time, Confidence) {
+	confidence := w.Guard.Confidence() // first: a later comparison only improves the time
+	if confidence == Unchecked && len(w.o.Others()) == 0 {
+		confidence = Confirmed
+	}
+	return w.Now(), confidence
+}
+
+// Right returns the wall-clock time, adjusted for the clock's jumps and for the time on which a
+// majority of the members agree.
 func (w *Watch) Right() time.Time {
-	for {
-		w.look()
-		offset, now := w.Guard.Offset(w.steady()), w.o.Now()
-		w.look() // it may have jumped in between
-		if w.Guard.Offset(w.steady()) == offset {
-			return now.Add(offset)
+	w.reading.Lock()
+	wall, steady := w.o.Now(), w.steady()
+	jump := w.Guard.Tick(wall, steady)
+	offset := w.Guard.Offset(steady)
+	w.reading.Unlock()
+	if jump != 0 {
+		w.o.Log.Error("the wall clock has jumped; check time synchronization", "by", jump)
+		select {
+		case w.jumped <- struct{}{}:
+		default:
 		}
 	}
+	return wall.Add(offset)
 }
 
 // Trusted reports whether the clock may decide that time is up. It notices a
@@ -66,17 +82,13 @@ func (w *Watch) Trusted() bool {
 }
 
 // look takes a reading.
-func (w *Watch) look() {
-	if jump := w.Guard.Tick(w.o.Now(), w.steady()); jump != 0 {
-		w.o.Log.Error("the wall clock has jumped; nothing expires until other nodes agree with it: check time synchronization", "by", jump)
-	}
-}
+func (w *Watch) look() { w.Right() }
 
 func (w *Watch) steady() time.Duration { return time.Since(w.started) }
 
 // Run compares until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
-	for trusted := true; ctx.Err() == nil; Pause(ctx, w.interval()) {
+	for trusted := true; ctx.Err() == nil; w.wait(ctx) {
 		w.look()
 		w.Guard.BeginCompare()
 		ahead, members := w.compare(ctx)
@@ -94,17 +106,25 @@ func (w *Watch) Run(ctx context.Context) {
 		case now && !trusted:
 			w.o.Log.Info("the clock is trusted again", "offset", offset)
 		case !now && trusted:
-			w.o.Log.Error("this node's clock cannot be trusted; it lets nothing expire: check time synchronization", "offset", offset)
+			w.o.Log.Error("this node's clock cannot be trusted, so it does not expire mail or delete history; check time synchronization", "offset", offset)
 		}
 		trusted = now
 	}
 }
 
-func (w *Watch) interval() time.Duration {
-	if w.Guard.Compared() {
-		return every
+// wait returns when the next comparison is due, or ctx ends.
+func (w *Watch) wait(ctx context.Context) {
+	interval := every
+	if w.Guard.Confidence() != Confirmed {
+		interval = soon
 	}
-	return soon
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-w.jumped:
+	case <-ctx.Done():
+	}
 }
 
 // compare asks by how much the other members' clocks are ahead. members counts

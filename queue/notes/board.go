@@ -60,7 +60,9 @@ type Board struct {
 
 // sheet has the notes that one shard keeps.
 type sheet struct {
-	notes map[string]Note
+	// notes are as the shard stores them. timeline, which is one of them, converts their times.
+	notes    map[string]Note
+	timeline state.Timeline
 	// read says that the notes were read as a whole, from the replica here or from another
 	// node. watched counts such reads that are under way. Until they are over, touched has
 	// the keys of notes that are folded meanwhile: what is read may be older.
@@ -98,7 +100,10 @@ func (b *Board) List(prefix string) []Note {
 	found := map[string]Note{}
 	for _, s := range b.sheets {
 		for key, n := range s.notes {
-			if strings.HasPrefix(key, prefix) && (found[key].Key == "" || n.At.After(found[key].At)) {
+			if !strings.HasPrefix(key, prefix) {
+				continue
+			}
+			if n = s.timeline.Note(n); found[key].Key == "" || n.At.After(found[key].At) {
 				found[key] = n
 			}
 		}
@@ -130,7 +135,8 @@ func (b *Board) Get(key string) (Note, bool) {
 // while, when the key has got another home.
 func (b *Board) recordedLocked(key string) (newest Note, ok bool) {
 	for _, s := range b.sheets {
-		if n, here := s.notes[key]; here && (!ok || n.At.After(newest.At)) {
+		n, here := s.notes[key]
+		if n = s.timeline.Note(n); here && (!ok || n.At.After(newest.At)) {
 			newest, ok = n, true
 		}
 	}
@@ -187,10 +193,16 @@ func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 	} else {
 		s.notes[n.Key] = n
 	}
+	s.timeline = timelineIn(s.notes, shard)
 	if o := b.own[n.Key]; o != nil && o.confirms(&n, ends) {
 		delete(b.own, n.Key)
 	}
 	b.changeLocked()
+}
+
+// timelineIn returns the timeline among a shard's notes.
+func timelineIn(notes map[string]Note, shard uint16) state.Timeline {
+	return state.ParseTimeline(notes[state.TimelineKey(shard)].Value)
 }
 
 // confirms reports whether n, or the end of it, is what this node wanted to have on record.
@@ -254,7 +266,7 @@ func (b *Board) take(shard uint16, read map[string]Note) {
 		}
 	}
 	same := maps.Equal(s.notes, read)
-	s.notes, s.read = read, true
+	s.notes, s.timeline, s.read = read, timelineIn(read, shard), true
 	s.tidyLocked()
 	if !same {
 		b.changeLocked()

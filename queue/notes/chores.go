@@ -4,6 +4,7 @@ import (
 	"context"
 	"hash/fnv"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -259,13 +260,17 @@ func (b *Board) tidy(ctx context.Context) {
 		}
 		var over, astray []Note
 		b.mu.Lock()
-		for _, n := range b.sheetLocked(shard).notes {
+		s := b.sheetLocked(shard)
+		for _, stored := range s.notes {
+			n := s.timeline.Note(stored)
 			at, _ := home(shards, n.Key)
 			switch {
 			case len(over)+len(astray) >= mostTidied:
 			case n.Ended(now):
-				over = append(over, n)
-			case at != shard:
+				if stored.Ended(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
+					over = append(over, stored)
+				}
+			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
 				astray = append(astray, n)
 			}
 		}

@@ -95,10 +95,10 @@ func (o *Office) commit(groups []batch.Waiting) {
 		}
 	}
 	entry := event.Entry{Term: o.term, Groups: make([]event.Group, len(groups))}
-	at := o.stamp()
+	stamp, timeline := o.stamp()
+	at := timeline.Wall(stamp)
 	for i, w := range groups {
-		entry.Groups[i] = w.Group
-		entry.Groups[i].At = at
+		entry.Groups[i] = timeline.Group(w.Group, stamp)
 		o.retried.expect(w.Group, o.opt.Clock.Now())
 	}
 	ctx, cancel := context.WithTimeout(traced(o.ctx, groups), o.opt.SubmitWait)

@@ -85,8 +85,9 @@ type Office struct {
 	// costs a fifth less CPU time for each message than a writer for each of them.
 	log *batch.Writer
 
+	clock shardClock
+
 	mu      sync.Mutex
-	last    time.Time     // of the newest stamp
 	changed chan struct{} // closed by Wake
 
 	arrivals arrivals
@@ -111,21 +112,6 @@ func New(opt *Options, shard uint16, term uint64) *Office {
 func (o *Office) End() {
 	o.leave()
 	o.log.Close()
-}
-
-// stamp is the time that the next entry gets. It never goes back behind an earlier entry
-// (PROTOCOL 20). Only a clock that can be trusted moves it on: a message without a due time is
-// due at the stamp of its entry, and stamps from the future would put off all that follows.
-func (o *Office) stamp() time.Time {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.last.IsZero() {
-		o.view(func(r state.Reader) { o.last = state.LastTime(r) })
-	}
-	if now := o.opt.Clock.Now(); o.last.IsZero() || now.After(o.last) && o.opt.Clock.Trusted() {
-		o.last = now
-	}
-	return o.last
 }
 
 // view gives f the state as it is now.

@@ -25,7 +25,7 @@ func (o *Office) sweep(ctx context.Context) {
 	every := min(o.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// The time is read first. If the clock had jumped by then, Trusted notices it.
-		if now := o.opt.Clock.Now(); o.opt.Clock.Trusted() && o.inOffice() {
+		if now := o.Now(); o.opt.Clock.Trusted() && o.inOffice() {
 			for _, ev := range o.Outdated(now) {
 				o.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
@@ -43,8 +43,8 @@ func (o *Office) discard(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
 		o.view(func(r state.Reader) {
-			if state.HasKept(r, now) {
-				if end := now.Add(-o.opt.KeepContent(o.shard)); state.HasKept(r, end) {
+			if timeline := state.TimelineOf(r); state.HasKept(r, timeline.Stamp(now)) {
+				if end := timeline.Stamp(now.Add(-o.opt.KeepContent(o.shard))); state.HasKept(r, end) {
 					before = end.UTC().Truncate(time.Millisecond)
 				}
 			}
@@ -81,9 +81,11 @@ func (o *Office) Outdated(now time.Time) []event.Event {
 		for _, id := range ids {
 			events = append(events, &event.Swept{IDs: []mail.MessageID{id}})
 		}
+		timeline := state.TimelineOf(r)
 		for _, d := range state.Days(r) {
 			end := time.Unix(0, 0).Add(time.Duration(d+1) * day)
-			if now.Sub(end) > o.opt.History {
+			// The state refuses to prune a day that ended less than an hour ago by its timestamps.
+			if now.Sub(timeline.Wall(end)) > o.opt.History && timeline.Stamp(now).Sub(end) > time.Hour {
 				events = append(events, &event.Pruned{Day: d})
 			}
 		}

@@ -1,8 +1,156 @@
 package office
 
-import "time"
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"sync/atomic"
+	"time"
 
-// Now is the time of the shard: that of its next entry. Who decides what is due, or when
-// something is due again, must use it instead of the wall clock, for it never goes back, and a
-// clock that cannot be trusted does not move it on.
-func (o *Office) Now() time.Time { return o.stamp() }
+	"quorumta/internal/mail"
+	"quorumta/queue/clock"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+const (
+	// maxSkew is how far the newest timestamp may be ahead of the clock without a correction. Time
+	// stands still for that long instead, which absorbs the usual differences between leaders.
+	maxSkew = 2 * time.Second
+	// checkInterval is how often an idle leader compares its clock with the shard's timestamps.
+	checkInterval = time.Second
+	// maxIdle limits the time between two entries while timestamps are catching up.
+	maxIdle = time.Minute
+	// timelineRetention is how long a timeline outlives the history that it converts. It covers
+	// messages that stay queued.
+	timelineRetention = 400 * day
+)
+
+// shardClock is the time of a shard as its leader keeps it (PROTOCOL 20).
+type shardClock struct {
+	// changed is the timeline once this leader has changed it, and nil before.
+	changed atomic.Pointer[state.Timeline]
+
+	mu       sync.Mutex // guards the rest
+	timeline state.Timeline
+	// unsaved says that the timeline is not in the log yet.
+	unsaved bool
+	// last is the newest timestamp of an entry, or zero in a new shard.
+	last time.Time
+	// loaded is when the state was read, on the monotonic clock. resumed is the wall-clock time
+	// of the newest entry at that moment.
+	loaded, resumed time.Time
+}
+
+// Now returns the shard's wall-clock time. All decisions about what is due must use it, because
+// it agrees with the times that are read from the state even if this node's clock is wrong. It
+// goes back when a clock that was ahead is corrected.
+func (o *Office) Now() time.Time {
+	o.clock.mu.Lock()
+	defer o.clock.mu.Unlock()
+	return o.nowLocked()
+}
+
+// Timeline returns the shard's timeline if this leader has changed it. It may be newer than the
+// one in the state.
+func (o *Office) Timeline() *state.Timeline { return o.clock.changed.Load() }
+
+// stamp returns the timestamp of the next entry, which is never below that of an earlier one,
+// and the timeline that it belongs to.
+func (o *Office) stamp() (time.Time, state.Timeline) {
+	c := &o.clock
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := o.nowLocked()
+	if stamp := c.timeline.Stamp(now); stamp.After(c.last) {
+		c.last = stamp
+	}
+	return c.last, c.timeline
+}
+
+func (o *Office) nowLocked() time.Time {
+	c := &o.clock
+	if c.loaded.IsZero() {
+		o.view(func(r state.Reader) { c.last, c.timeline = state.LastTime(r), state.TimelineOf(r) })
+		c.loaded, c.resumed = time.Now(), c.timeline.Wall(c.last)
+	}
+	now, confidence := o.opt.Clock.Read()
+	switch {
+	case c.last.IsZero():
+		c.loaded, c.resumed = time.Now(), now
+		return now
+	case confidence == clock.Confirmed:
+		o.correctLocked(now)
+	default:
+		// Nobody knows the time, so it continues from the newest entry. Before the first
+		// comparison, which takes only a moment, that entry may itself be from the future.
+		continued := c.resumed.Add(time.Since(c.loaded)).Truncate(time.Millisecond)
+		if confidence == clock.Disputed || continued.Before(now) {
+			now = continued
+		}
+	}
+	if newest := c.timeline.Wall(c.last); newest.After(now) && newest.Sub(now) <= maxSkew {
+		return newest
+	}
+	return now
+}
+
+// correctLocked changes the timeline if it contradicts the clock.
+func (o *Office) correctLocked(now time.Time) {
+	c := &o.clock
+	idle := now.Sub(c.timeline.Wall(c.last))
+	switch _, skew := c.timeline.Corrected(); {
+	case idle < -maxSkew:
+		c.timeline = c.timeline.Correct(c.last, now)
+		c.last = c.timeline.Stamp(now)
+		o.opt.Log.Warn("the shard's timestamps are in the future, because a clock was ahead or is now behind; "+
+			"delivery follows the current clock; check time synchronization", "shard", o.shard, "ahead", -idle)
+	case c.last.Before(c.timeline.End()) && idle >= skew:
+		// The clock has skipped the whole difference, so it was the clock that was behind.
+		// Without the correction, times can only become later, and nothing expires early.
+		c.timeline = c.timeline.Revoke()
+		o.opt.Log.Info("the clock agrees with the shard's timestamps again", "shard", o.shard)
+	default:
+		return
+	}
+	timeline := c.timeline
+	c.changed.Store(&timeline)
+	c.unsaved = true
+	o.Wake()
+}
+
+// saveTimeline writes the timeline to the log when it has changed, until ctx ends. While
+// timestamps are catching up it also writes it whenever the shard is idle, so that an idle shard
+// is not mistaken for a clock that has skipped ahead.
+func (o *Office) saveTimeline(ctx context.Context) {
+	c := &o.clock
+	for ok := true; ok; ok = clock.Pause(ctx, checkInterval) {
+		c.mu.Lock()
+		now := o.nowLocked()
+		timeline := c.timeline
+		_, skew := timeline.Corrected()
+		idle := !c.last.IsZero() && c.last.Before(timeline.End()) && now.Sub(timeline.Wall(c.last)) >= min(skew/4, maxIdle)
+		write := c.unsaved || idle
+		c.unsaved = false
+		c.mu.Unlock()
+		if write && !o.writeTimeline(ctx, timeline, now) {
+			c.mu.Lock()
+			c.unsaved = true
+			c.mu.Unlock()
+		}
+	}
+}
+
+// writeTimeline proposes the timeline's note and reports whether it was applied. It is an ordinary
+// note, so replicas of every version apply it alike.
+func (o *Office) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
+	var e event.Event = &event.Unnoted{Key: state.TimelineKey(o.shard)}
+	if value := timeline.Encode(); value != "" {
+		until := timeline.End().Add(o.opt.History + timelineRetention).Truncate(time.Millisecond)
+		e = &event.Noted{Key: state.TimelineKey(o.shard), Value: value, Until: until}
+	}
+	var random [5]byte
+	_, _ = rand.Read(random[:]) // never fails
+	v := o.ProposeOne(ctx, event.Group{ID: mail.NewMessageID(now, o.shard, random), Events: []event.Event{e}})
+	return v.Err == nil && (v.Result == state.Applied || v.Result == state.Stale)
+}

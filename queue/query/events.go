@@ -128,6 +128,12 @@ func (a *Asker) catchUp(ctx context.Context, shard uint16) bool {
 	}
 }
 
+// timeline returns the shard's timeline, or the identity if this node has no replica of it.
+func (a *Asker) timeline(shard uint16) (t state.Timeline) {
+	_ = a.o.Replicas.Glance(shard, func(r state.Reader) { t = state.TimelineOf(r) })
+	return t
+}
+
 // stream is the history of a shard as this node's replica has it, and what
 // comes after it.
 type stream struct {
@@ -160,13 +166,14 @@ func (s *stream) history(ctx context.Context, f func(state.Record) bool) (bool, 
 // read calls f for the records in the state; it reports whether to go on.
 func (s *stream) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
 	s.last = state.LastTime(r)
+	timeline := state.TimelineOf(r)
 	tell := func(id mail.MessageID) bool {
-		records, _ := state.History(r, id)
+		records, _ := state.History(state.Raw(r), id)
 		for _, rec := range records {
 			if rec.At.Equal(s.last) {
 				s.told[string(encodeRecord(rec))] = true
 			}
-			if ctx.Err() != nil || !f(rec) {
+			if ctx.Err() != nil || !f(timeline.Record(rec)) {
 				return false
 			}
 		}
@@ -204,7 +211,8 @@ func (s *stream) next(ctx context.Context) ([]state.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.fresh(rec) }), nil
+	batch = slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.fresh(rec) })
+	return s.asker.timeline(s.shard).Records(batch), nil
 }
 
 func (s *stream) close() {

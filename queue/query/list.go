@@ -109,7 +109,7 @@ func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool,
 		}
 	}
 	return func(m *state.Message) (bool, error) {
-		if s.Restored && !m.Suspended || !in(m, s.State, now) || now.Sub(m.At) < s.OlderThan ||
+		if s.Restored && !m.Suspended || !in(m, s.State, now) || max(now.Sub(m.At), 0) < s.OlderThan ||
 			!sentBy(m, s.Sender) || !goesTo(m, s.Domain) {
 			return false, nil
 		}

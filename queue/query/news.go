@@ -77,7 +77,12 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 	if t.follower == nil {
 		return out, fmt.Errorf("no replica of shard %d here", ask.Shard)
 	}
+	timeline := a.timeline(ask.Shard)
+	if ask.End != 0 {
+		ask.End = timeline.Stamp(time.UnixMilli(ask.End)).UnixMilli()
+	}
 	err := a.o.Replicas.View(ask.Shard, func(r state.Reader) {
+		r = state.Raw(r) // marks are timestamps
 		last := state.LastTime(r)
 		until := last.UnixMilli()
 		if ask.End != 0 {
@@ -97,12 +102,16 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 			until = t.bound(m.From, until)
 			out.read(r, m, t.between(m.From, until), until)
 			out.Mark, out.More = Mark{From: until}, true
-		case a.o.Now().Sub(last) >= quiet:
+		case a.o.Now().Sub(timeline.Wall(last)) >= quiet:
 			out.newest(r, m, t.between(m.From, until+1))
 		default:
 			out.More = ask.End != 0 // who wants all before a time waits for that
 		}
 	})
+	for i := range out.News {
+		h := &out.News[i].History
+		h.Records = timeline.Records(h.Records)
+	}
 	return out, err
 }
 

@@ -54,7 +54,8 @@ func (a *Asker) serveSearch(ctx context.Context, ask searching) (search.Page, er
 		return search.Page{}, errors.New("too many searches run already: ask again")
 	}
 	here := search.Shard{
-		View: func(f func(state.Reader)) error { return a.o.Replicas.View(ask.Shard, f) },
+		Timeline: a.timeline(ask.Shard),
+		View:     func(f func(state.Reader)) error { return a.o.Replicas.View(ask.Shard, f) },
 		Count: func() (open uint64, err error) {
 			err = a.o.Replicas.Glance(ask.Shard, func(r state.Reader) { open = state.Count(r).Messages })
 			return open, err

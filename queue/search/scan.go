@@ -42,6 +42,8 @@ const (
 
 // Shard is where the messages of one are.
 type Shard struct {
+	// Timeline tells how far ahead the clock may have been that generated an ID.
+	Timeline state.Timeline
 	// View calls its argument with the state as it is now.
 	View func(func(state.Reader)) error
 	// Count is how many messages are open.
@@ -70,7 +72,7 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 		if err != nil {
 			return p, err
 		}
-		from, until := bounds(ask, now)
+		from, until := bounds(ask, now, h.Timeline)
 		before := begin(until)
 		if ask.Before != "" {
 			before = min(before, ask.Before)
@@ -81,7 +83,7 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 		}
 	}
 	err = h.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, ask: ask, now: now, days: state.Days(r)}
+		s := &scan{ctx: ctx, r: r, ask: ask, now: now, timeline: h.Timeline, days: state.Days(r)}
 		if ask.Query.OnlyOpen() {
 			s.days = nil // those that have ended do not fit
 		}
@@ -89,13 +91,13 @@ func (h Shard) Find(ctx context.Context, ask Request, now time.Time) (p Page, er
 			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
 		}
 		p = s.page(walk)
-		p.Since = since(r, state.Days(r))
+		p.Since = h.Timeline.Wall(since(r, state.Days(r)))
 	})
 	return p, err
 }
 
 // bounds are between which times ids have to be looked at.
-func bounds(ask Request, now time.Time) (from, until time.Time) {
+func bounds(ask Request, now time.Time, timeline state.Timeline) (from, until time.Time) {
 	from, until = ask.Query.Between()
 	// An id is drawn before its message is accepted, at most a day before.
 	if !from.IsZero() {
@@ -103,6 +105,9 @@ func bounds(ask Request, now time.Time) (from, until time.Time) {
 	}
 	if hi := now.Add(time.Hour); until.IsZero() || hi.Before(until) {
 		until = hi
+	}
+	if stamp := timeline.Stamp(until); stamp.After(until) {
+		until = stamp.Add(time.Hour)
 	}
 	if ask.Before != "" && ask.Before.Time().Before(until) {
 		until = ask.Before.Time().Add(time.Millisecond)
@@ -116,7 +121,7 @@ func (s *scan) page(walk Walk) (p Page) {
 		p.Messages = s.take()
 		return p
 	}
-	from, hi := bounds(s.ask, s.now)
+	from, hi := bounds(s.ask, s.now, s.timeline)
 	if walk != nil {
 		if s.follow(walk, from, &p) {
 			return p
@@ -176,7 +181,7 @@ func (s *scan) follow(walk Walk, from time.Time, p *Page) (done bool) {
 		if s.ctx.Err() != nil {
 			p.Until, p.More = s.ask.Before, true
 			if p.Until == "" {
-				_, until := bounds(s.ask, s.now)
+				_, until := bounds(s.ask, s.now, s.timeline)
 				p.Until = begin(until)
 			}
 			return true
@@ -237,6 +242,8 @@ type scan struct {
 	days  []uint32
 	found []Found
 	pace
+
+	timeline state.Timeline
 }
 
 // pace has a search leave half of the time to mail, once it takes long.

@@ -41,13 +41,15 @@ func Same(r Reader, m *Message, recipients []uint32) bool {
 	if !ok || !st.waits(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.free) != m.Suspended {
 		return false
 	}
+	timeline := TimelineOf(r)
 	for _, n := range recipients {
 		p, ok := st.roster.At(n)
 		if !ok || int(n) >= len(m.Recipients) {
 			return false
 		}
 		old := &m.Recipients[n]
-		if p.Phase != old.Phase || p.Attempt != old.Attempt || p.Tries != old.Tries || p.Doubts != old.Doubts || p.Warned != old.Warned || !p.Due.Equal(old.Due) {
+		if p.Phase != old.Phase || p.Attempt != old.Attempt || p.Tries != old.Tries || p.Doubts != old.Doubts || p.Warned != old.Warned ||
+			!timeline.recipientDue(p.Due, &m.Accepted).Equal(old.Due) {
 			return false
 		}
 	}

@@ -147,6 +147,14 @@ func HasNotes(r Reader) bool {
 	return ok
 }
 
+// hasSharedNotes reports whether there are notes other than timelines, which are of no use
+// without the shard.
+func hasSharedNotes(r Reader) bool {
+	var timelines uint64
+	EachNote(r, TimelinePrefix, func(Note) bool { timelines++; return true })
+	return totalOfNotes(r).count > timelines
+}
+
 func totalOfNotes(r Reader) noteSum {
 	var s noteSum
 	if row, ok := r.Get(noteKey("")); ok {

@@ -47,6 +47,15 @@ func recall(r Reader, keys ...[]byte) [][]byte {
 // Load reads an open message. What was accepted is shared by all who load it:
 // nobody may change it.
 func Load(r Reader, id mail.MessageID) (*Message, bool) {
+	m, ok := load(r, id)
+	if ok {
+		TimelineOf(r).convertMessage(m)
+	}
+	return m, ok
+}
+
+// load is Load without the conversion of timestamps.
+func load(r Reader, id mail.MessageID) (*Message, bool) {
 	key := keys.IDKey(keys.Status, id)
 	rows := recall(r, key, keys.IDKey(keys.Message, id), keys.ShardKey())
 	if rows[0] == nil {
@@ -61,7 +70,7 @@ func Load(r Reader, id mail.MessageID) (*Message, bool) {
 		return known.message(&s), true
 	}
 	if st := parse(key, rows[0], describeStatus); st.roster.Chunked() { // its other rows must be of the same moment
-		return Load(struct{ Reader }{r}, id)
+		return load(struct{ Reader }{r}, id)
 	}
 	l := assemble(r, id, rows)
 	memory.Note(key, rows[0], l)
@@ -149,12 +158,12 @@ func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 		return nil
 	}
 	s := readShard(r)
-	indexes := s.indexes()
+	indexes, timeline := s.indexes(), TimelineOf(r)
 	for _, era := range indexes {
 		left := limit
 		scanDue(r, era, after, until, func(k []byte) bool {
 			due, id := keys.ParseDue(k)
-			rows = append(rows, DueRow{Due: due, ID: id})
+			rows = append(rows, DueRow{Due: timeline.dueWall(due), ID: id})
 			left--
 			return left > 0
 		})
@@ -178,12 +187,25 @@ func CountDue(r Reader, until time.Time) uint64 {
 }
 
 func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []byte) bool) {
-	lo := keys.DueIndex(era)
+	lo, timeline := keys.DueIndex(era), TimelineOf(r)
 	if from != (DueRow{}) {
-		lo = keys.After(keys.DueKey(era, from.Due, from.ID))
+		lo = keys.After(keys.DueKey(era, timeline.dueStampUp(from.Due), from.ID))
 	}
-	hi := keys.DueKey(era, until.Add(time.Millisecond), "")
-	r.Scan(lo, hi, func(k, _ []byte) bool { return f(k) })
+	hi := keys.DueKey(era, timeline.dueStamp(until).Add(time.Millisecond), "")
+	catchingUp := until.Before(timeline.End())
+	r.Scan(lo, hi, func(k, _ []byte) bool { return catchingUp && scheduledAfter(r, k, until) || f(k) })
+}
+
+// scheduledAfter reports whether a key of the due index is the release time of scheduled mail that
+// lies after until. Release times are wall-clock time, so they sort too early among timestamps
+// that are ahead.
+func scheduledAfter(r Reader, key []byte, until time.Time) bool {
+	due, id := keys.ParseDue(key)
+	if !due.After(until) {
+		return false
+	}
+	birth, ok := read(r, keys.IDKey(keys.Message, id), describeRecord)
+	return ok && isRelease(due, birth.Event.(*event.Accepted))
 }
 
 // Claims lists the attempts under way, in order of id and number.
@@ -207,8 +229,9 @@ func Content(r Reader, id mail.MessageID, n uint32) ([]byte, bool) {
 // long as it is kept afterwards. That of an abandoned id is its Abandoned.
 func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	var history []Record
+	timeline := TimelineOf(r)
 	add := func(k, row []byte) bool {
-		record := parse(k, row, describeRecord)
+		record := timeline.Record(parse(k, row, describeRecord))
 		record.ID = id
 		history = append(history, record)
 		return true
@@ -263,13 +286,16 @@ type Past struct {
 	ID  mail.MessageID
 	key []byte
 	row []byte
+	// timeline converts the times of its records.
+	timeline Timeline
 }
 
 // Ended calls f for the messages that ended on the day and have an id from lo on and below hi,
 // ascending.
 func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
+	timeline := TimelineOf(r)
 	r.Scan(keys.ClosedKey(day, lo), keys.ClosedKey(day, hi), func(k, row []byte) bool {
-		return f(Past{ID: mail.MessageID(k[5:]), key: k, row: row})
+		return f(Past{ID: mail.MessageID(k[5:]), key: k, row: row, timeline: timeline})
 	})
 }
 
@@ -278,7 +304,7 @@ func (p Past) History() []Record {
 	closed := parse(p.key, p.row, describeRecords)
 	history := make([]Record, len(closed.rows))
 	for i, row := range closed.rows {
-		history[i] = parse(p.key, row, describeRecord)
+		history[i] = p.timeline.Record(parse(p.key, row, describeRecord))
 		history[i].ID = p.ID
 	}
 	return history
@@ -287,7 +313,7 @@ func (p Past) History() []Record {
 // Last is when it ended.
 func (p Past) Last() time.Time {
 	closed := parse(p.key, p.row, describeRecords)
-	return parse(p.key, closed.rows[len(closed.rows)-1], describeRecord).At
+	return p.timeline.Wall(parse(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
 }
 
 // Count reads the counters.
@@ -304,11 +330,11 @@ func Count(r Reader) Counts {
 // no history, no note and no content that is kept.
 func Empty(r Reader) bool {
 	s := readShard(r)
-	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !HasNotes(r) && !HasKept(r, time.Time{})
+	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasKept(r, time.Time{})
 }
 
-// LastTime is the newest time of any folded group: a leader stamps none below
-// it (PROTOCOL 20).
+// LastTime returns the newest timestamp of any applied group, as it is stored. A leader uses none
+// below it (PROTOCOL 20).
 func LastTime(r Reader) time.Time { return readShard(r).last }
 
 // Days lists the days with closed history, ascending.
@@ -323,8 +349,9 @@ func readShard(r Reader) shard {
 
 // Uploads lists the unfinished uploads, in order of id.
 func Uploads(r Reader, f func(Upload) bool) {
+	timeline := TimelineOf(r)
 	r.Scan([]byte{keys.Upload}, []byte{keys.Upload + 1}, func(k, row []byte) bool {
 		u := parse(k, row, describeUpload)
-		return f(Upload{ID: mail.MessageID(k[1:]), Renewed: u.renewed, Submitter: u.submitter})
+		return f(Upload{ID: mail.MessageID(k[1:]), Renewed: timeline.Wall(u.renewed), Submitter: u.submitter})
 	})
 }

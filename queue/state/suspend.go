@@ -29,6 +29,7 @@ func (f *folding) resume() Result {
 // reason.
 func Suspended(r Reader) (Suspension, bool) {
 	s := readShard(r)
+	s.suspension.At = TimelineOf(r).Wall(s.suspension.At)
 	return s.suspension, s.suspends(0)
 }
 

@@ -46,7 +46,9 @@ type Options struct {
 	FS  vfs.FS
 	// View calls f with the state of a shard as it is now, and fails where there is none here.
 	View func(shard uint16, f func(state.Reader)) error
-	Log  *slog.Logger
+	// Timeline returns the timeline of a shard; nil means the identity.
+	Timeline func(shard uint16) state.Timeline
+	Log      *slog.Logger
 }
 
 // Index is that of a node. Its methods are safe for concurrent use.

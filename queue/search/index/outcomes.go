@@ -64,7 +64,7 @@ type ledger struct {
 }
 
 // count counts a record. It reports false if the recipients of the message are not known.
-func (l *ledger) count(r *state.Record) bool {
+func (l *ledger) count(r *state.Record, timeline state.Timeline) bool {
 	var numbers []uint32
 	var one Outcomes
 	switch e := r.Event.(type) {
@@ -91,11 +91,12 @@ func (l *ledger) count(r *state.Record) bool {
 	if !ok {
 		return false
 	}
+	hour := hourOf(timeline.Wall(r.At))
 	for _, n := range numbers {
 		if int(n) < len(domains) {
-			l.add(Hour{hourOf(r.At), domains[n]}, one)
+			l.add(Hour{hour, domains[n]}, one)
 		}
-		l.add(Hour{Hour: hourOf(r.At)}, one)
+		l.add(Hour{Hour: hour}, one)
 	}
 	if len(domains) == 1 && one.Deferred == 0 {
 		delete(l.domains, plain(r.ID)) // nothing follows
@@ -162,10 +163,10 @@ func (l *ledger) add(h Hour, more Outcomes) {
 }
 
 // history counts all of a message's.
-func (l *ledger) history(records []state.Record, until time.Time) {
+func (l *ledger) history(records []state.Record, until time.Time, timeline state.Timeline) {
 	for i := range records {
 		if !records[i].At.After(until) {
-			l.count(&records[i])
+			l.count(&records[i], timeline)
 		}
 	}
 	if len(records) > 0 {

@@ -37,6 +37,8 @@ type shard struct {
 	live    builder
 	records []state.Record // to be used again
 	looked  time.Time      // when what is old was last deleted
+	// timeline gives outcomes the hour in which they really happened.
+	timeline state.Timeline
 }
 
 // written is what the store has of a shard.
@@ -46,6 +48,12 @@ type written struct {
 	segments []segment
 	next     uint32 // number of the next segment
 	first    uint32 // first day whose history is kept
+}
+
+// view calls f with the shard's state. The index uses timestamps as positions in the log, so it
+// reads them as they are stored.
+func (s *shard) view(f func(state.Reader)) error {
+	return s.index.o.View(s.id, func(r state.Reader) { f(state.Raw(r)) })
 }
 
 // forget begins anew, with an empty store.
@@ -105,7 +113,7 @@ func (s *shard) load() error {
 		return nil
 	}
 	var last time.Time
-	if s.index.o.View(s.id, func(r state.Reader) { last = state.LastTime(r) }) != nil {
+	if s.view(func(r state.Reader) { last = state.LastTime(r) }) != nil {
 		return nil // it is not there yet
 	}
 	covered, err := s.index.get(shardKey(rowCovered, s.id))
@@ -147,6 +155,9 @@ func (s *shard) list() error {
 // take takes in what was folded, and reports whether something was.
 func (s *shard) take() (some bool, err error) {
 	records, err := s.follower.Take(s.records)
+	if s.index.o.Timeline != nil {
+		s.timeline = s.index.o.Timeline(s.id)
+	}
 	if s.missed.Swap(false) || errors.Is(err, feed.ErrBehind) {
 		if err := s.lose(); err != nil {
 			return true, err
@@ -180,7 +191,7 @@ func (s *shard) takeIn(records []state.Record, v state.Reader) error {
 	for i := range records {
 		if !s.counted(&records[i], v) {
 			var err error
-			gone := s.index.o.View(s.id, func(v state.Reader) { err = s.takeIn(records[i:], v) })
+			gone := s.view(func(v state.Reader) { err = s.takeIn(records[i:], v) })
 			if gone != nil {
 				return nil // without a replica nobody asks
 			}
@@ -196,14 +207,14 @@ func (s *shard) takeIn(records []state.Record, v state.Reader) error {
 // counted counts a record that was folded, unless it is or will be read from the history. It reports
 // false if the state has to be asked where the message goes, and v is nil.
 func (s *shard) counted(r *state.Record, v state.Reader) bool {
-	if s.missing && (s.reading == nil || s.reading.until.IsZero() || !r.At.After(s.reading.until)) || s.count(r) {
+	if s.missing && (s.reading == nil || s.reading.until.IsZero() || !r.At.After(s.reading.until)) || s.count(r, s.timeline) {
 		return true
 	}
 	if v == nil {
 		return false
 	}
 	s.recall(v, r.ID)
-	s.count(r)
+	s.count(r, s.timeline)
 	return true
 }
 
@@ -276,7 +287,7 @@ func (s *shard) finish() error {
 
 // prune deletes the segments of days whose history is gone.
 func (s *shard) prune() error {
-	err := s.index.o.View(s.id, func(r state.Reader) {
+	err := s.view(func(r state.Reader) {
 		s.first = keys.DayOf(state.LastTime(r))
 		if days := state.Days(r); len(days) > 0 {
 			s.first = min(days[0], s.first)
@@ -330,7 +341,7 @@ func (s *shard) read() (more bool, err error) {
 	p.seen = 0
 	// A message's records stand in one segment, of the day on which it has ended.
 	add := func(history []state.Record, day uint32) bool {
-		p.sums.history(history, p.until)
+		p.sums.history(history, p.until, s.timeline)
 		for i := range history {
 			if keys.DayOf(history[i].At) != day {
 				history[i].At = keys.DayEnd(day).Add(-time.Millisecond)
@@ -341,7 +352,7 @@ func (s *shard) read() (more bool, err error) {
 		}
 		return err == nil
 	}
-	viewed := s.index.o.View(s.id, func(r state.Reader) {
+	viewed := s.view(func(r state.Reader) {
 		if p.until.IsZero() {
 			p.until = state.LastTime(r)
 		}

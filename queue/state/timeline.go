@@ -1,0 +1,271 @@
+package state
+
+import (
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"time"
+
+	"quorumta/queue/event"
+)
+
+const (
+	// TimelinePrefix starts the key of the note that stores a shard's Timeline.
+	TimelinePrefix = "timeline/"
+	// maxCorrections limits the length of a Timeline. The oldest correction is dropped first.
+	maxCorrections = 16
+)
+
+// Timeline converts between a shard's timestamps and wall-clock time (PROTOCOL 20).
+//
+// Timestamps never go back, so a clock that was ahead leaves them in the future. The leader then
+// records a correction, and timestamps advance at half speed until the wall clock has caught up
+// with them. Applying the log uses only timestamps. Load, History and Due return wall-clock time.
+//
+// The zero value is the identity. A Timeline is immutable.
+type Timeline struct{ corrections []correction }
+
+// correction says that the timestamps had reached stamp when the time was wall. Both are
+// milliseconds since 1970. Lower timestamps were written before the correction.
+type correction struct{ stamp, wall int64 }
+
+func (c correction) skew() int64 { return c.stamp - c.wall }
+
+// end is the moment at which timestamps and wall-clock time agree again.
+func (c correction) end() int64 { return c.stamp + c.skew() }
+
+// toWall converts a timestamp that is at least c.stamp.
+func (c correction) toWall(stamp int64) int64 { return min(c.wall+2*(stamp-c.stamp), stamp) }
+
+// toStamp converts a time that is at least c.wall, and rounds down.
+func (c correction) toStamp(wall int64) int64 { return max(c.stamp+(wall-c.wall)/2, wall) }
+
+func fromMilli(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
+
+// TimelineKey returns the key of the note that stores the shard's timeline.
+func TimelineKey(shard uint16) string { return TimelinePrefix + strconv.Itoa(int(shard)) }
+
+// ParseTimeline decodes the result of Encode.
+func ParseTimeline(value string) (t Timeline) {
+	for b := []byte(value); len(b) >= 16; b = b[16:] {
+		t.corrections = append(t.corrections, correction{int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:]))})
+	}
+	return t
+}
+
+// Encode returns the value of the timeline's note: two big-endian 64-bit numbers for each
+// correction, the timestamp and the wall-clock time, oldest first.
+func (t Timeline) Encode() string {
+	var b []byte
+	for _, c := range t.corrections {
+		b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(c.stamp)), uint64(c.wall))
+	}
+	return string(b)
+}
+
+// TimelineOf returns the timeline of a Reader that has a Timeline method, and otherwise the identity.
+func TimelineOf(r Reader) Timeline {
+	if timed, ok := r.(interface{ Timeline() Timeline }); ok {
+		return timed.Timeline()
+	}
+	return Timeline{}
+}
+
+// Raw returns a Reader through which timestamps are read as they are stored. Code that uses
+// timestamps as positions in the log needs it.
+func Raw(r Reader) Reader { return struct{ Reader }{r} }
+
+// Correct returns the timeline with a new correction: the shard's newest timestamp is last, but
+// the time is only now.
+func (t Timeline) Correct(last, now time.Time) Timeline {
+	kept := t.corrections[max(len(t.corrections)+1-maxCorrections, 0):]
+	return Timeline{append(slices.Clone(kept), correction{last.UnixMilli() + 1, now.UnixMilli()})}
+}
+
+// Revoke returns the timeline without its newest correction.
+func (t Timeline) Revoke() Timeline { return Timeline{t.corrections[:max(len(t.corrections)-1, 0)]} }
+
+// newest returns the newest correction, or one that changes nothing.
+func (t Timeline) newest() correction {
+	if len(t.corrections) == 0 {
+		return correction{}
+	}
+	return t.corrections[len(t.corrections)-1]
+}
+
+// Corrected returns when the newest correction was made and how far the timestamps were ahead
+// then. The skew is 0 if there is no correction.
+func (t Timeline) Corrected() (at time.Time, skew time.Duration) {
+	c := t.newest()
+	return fromMilli(c.wall), fromMilli(c.stamp).Sub(fromMilli(c.wall))
+}
+
+// End returns the moment from which timestamps are wall-clock time again.
+func (t Timeline) End() time.Time { return fromMilli(t.newest().end()) }
+
+// Wall returns the wall-clock time at which a timestamp was written. A timestamp from a clock that
+// was ahead counts as written when that error was corrected, so nothing expires early.
+func (t Timeline) Wall(stamp time.Time) time.Time {
+	if len(t.corrections) == 0 || stamp.IsZero() {
+		return stamp
+	}
+	ms := stamp.UnixMilli()
+	wall := ms
+	for _, c := range t.corrections {
+		if ms >= c.stamp {
+			wall = c.toWall(ms)
+		} else {
+			wall = min(wall, c.wall)
+		}
+	}
+	return fromMilli(wall)
+}
+
+// Stamp returns the timestamp for a wall-clock time. It is the inverse of Wall, rounded down.
+func (t Timeline) Stamp(wall time.Time) time.Time {
+	for _, c := range slices.Backward(t.corrections) {
+		if wall.UnixMilli() >= c.wall {
+			return fromMilli(c.toStamp(wall.UnixMilli()))
+		}
+	}
+	return wall
+}
+
+// dueWall is Wall for due times. It keeps distinct times distinct, because they are cursors into
+// the due index. Whatever was due before the newest correction's timestamp is in the past.
+func (t Timeline) dueWall(stamp time.Time) time.Time {
+	c, ms := t.newest(), stamp.UnixMilli()
+	switch {
+	case len(t.corrections) == 0 || stamp.IsZero():
+		return stamp
+	case ms < c.stamp:
+		return fromMilli(ms - c.skew())
+	}
+	return fromMilli(c.toWall(ms))
+}
+
+// dueStamp is the inverse of dueWall, rounded down.
+func (t Timeline) dueStamp(wall time.Time) time.Time {
+	c, ms := t.newest(), wall.UnixMilli()
+	switch {
+	case len(t.corrections) == 0 || wall.IsZero():
+		return wall
+	case ms < c.wall:
+		return fromMilli(ms + c.skew())
+	}
+	return fromMilli(c.toStamp(ms))
+}
+
+// dueStampUp is dueStamp, rounded up.
+func (t Timeline) dueStampUp(wall time.Time) time.Time {
+	stamp := t.dueStamp(wall)
+	if t.dueWall(stamp).Before(wall) {
+		return stamp.Add(time.Millisecond)
+	}
+	return stamp
+}
+
+// recipientDue converts a recipient's due time. The release time that the sender chose is always
+// stored as wall-clock time, so that no correction can move it.
+func (t Timeline) recipientDue(due time.Time, a *event.Accepted) time.Time {
+	if isRelease(due, a) {
+		return due
+	}
+	return t.dueWall(due)
+}
+
+// isRelease reports whether a due time is the release time that the sender chose. The due time of
+// a generated message comes from the shard's own clock.
+func isRelease(due time.Time, a *event.Accepted) bool { return a.Cause == "" && due.Equal(a.Due) }
+
+// convertMessage converts the times of a message in place.
+func (t Timeline) convertMessage(m *Message) {
+	if len(t.corrections) == 0 {
+		return
+	}
+	m.At = t.Wall(m.At)
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		r.Due, r.FirstFailed, r.LastFailed = t.recipientDue(r.Due, &m.Accepted), t.Wall(r.FirstFailed), t.Wall(r.LastFailed)
+	}
+}
+
+// Group returns the group as it goes into the log: with the timestamp, and with due times converted
+// to timestamps. It does not modify the events of g.
+func (t Timeline) Group(g event.Group, stamp time.Time) event.Group {
+	if g.At = stamp; len(t.corrections) > 0 {
+		g.Events = slices.Clone(g.Events)
+		for i, e := range g.Events {
+			g.Events[i] = convertDue(e, t.dueStampUp)
+		}
+	}
+	return g
+}
+
+// Record returns a stored record with wall-clock times.
+func (t Timeline) Record(r Record) Record {
+	if len(t.corrections) == 0 {
+		return r
+	}
+	// A due time belongs to the correction that was the newest when it was written.
+	then := t
+	for len(then.corrections) > 1 && r.At.UnixMilli() < then.newest().stamp {
+		then = then.Revoke()
+	}
+	wall := t.Wall(r.At)
+	switch {
+	case r.At.UnixMilli() >= then.newest().stamp:
+		r.Event = convertDue(r.Event, then.dueWall)
+	case wall.Before(r.At):
+		r.Event = convertDue(r.Event, func(due time.Time) time.Time { return wall.Add(due.Sub(r.At)) })
+	}
+	r.At = wall
+	return r
+}
+
+// Records applies Record to a list, which it does not modify.
+func (t Timeline) Records(list []Record) []Record {
+	if len(t.corrections) == 0 {
+		return list
+	}
+	converted := make([]Record, len(list))
+	for i, r := range list {
+		converted[i] = t.Record(r)
+	}
+	return converted
+}
+
+// Note returns a stored note with wall-clock times. A note that was written by a clock that was
+// ahead keeps its TTL, counted from the correction.
+func (t Timeline) Note(n Note) Note {
+	stamp := n.At
+	n.At = t.Wall(stamp)
+	wrongClock := !t.Stamp(n.At).Equal(stamp)
+	if wrongClock && n.At.Before(stamp) && n.Until.After(stamp) {
+		n.Until = n.At.Add(n.Until.Sub(stamp))
+	}
+	return n
+}
+
+// convertDue returns a copy of the event with its due time converted, or the event itself if it has none.
+func convertDue(e event.Event, convert func(time.Time) time.Time) event.Event {
+	var due *time.Time
+	switch original := e.(type) {
+	case *event.Deferred:
+		c := *original
+		e, due = &c, &c.Due
+	case *event.Returned:
+		c := *original
+		e, due = &c, &c.Due
+	case *event.Doubted:
+		c := *original
+		e, due = &c, &c.Due
+	case *event.Retried:
+		c := *original
+		e, due = &c, &c.Due
+	}
+	if due != nil && !due.IsZero() {
+		*due = convert(*due)
+	}
+	return e
+}

@@ -1,0 +1,67 @@
+package state
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"quorumta/queue/event"
+)
+
+// Whatever the clock does, timestamps never go back, each converts to the time at which it was
+// written, and a due time is never reached early.
+func TestTimelineFollowsAnyClock(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		upTo := func(d time.Duration) time.Duration {
+			return time.Duration(r.Int64N(int64(d))).Truncate(time.Millisecond)
+		}
+		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+		var timeline Timeline
+		stamps := []time.Time{now}
+		for range 60 {
+			last := stamps[len(stamps)-1]
+			if now = now.Add(upTo(3 * time.Hour)); r.IntN(5) == 0 {
+				now = now.Add(-upTo(30 * time.Hour))
+			}
+			if timeline.Wall(last).After(now) {
+				timeline = ParseTimeline(timeline.Correct(last, now).Encode())
+			}
+			stamp := timeline.Stamp(now)
+			if late := now.Sub(timeline.Wall(stamp)); stamp.Before(last) || late < 0 || late > time.Millisecond {
+				t.Fatalf("seed %d: at %v the timestamp is %v after %v, and is read as %v", seed, now, stamp, last, timeline.Wall(stamp))
+			}
+			stamps = append(stamps, stamp)
+			for i := 1; i < len(stamps); i++ {
+				if wall := timeline.Wall(stamps[i]); wall.After(now) || wall.Before(timeline.Wall(stamps[i-1])) {
+					t.Fatalf("seed %d: at %v, timestamp %d is read as %v", seed, now, i, wall)
+				}
+			}
+			due := now.Add(upTo(40 * time.Hour))
+			stored := timeline.Group(event.Group{Events: []event.Event{&event.Deferred{Due: due}}}, stamp).Events[0].(*event.Deferred).Due
+			if late := timeline.dueWall(stored).Sub(due); late < 0 || late > time.Millisecond {
+				t.Fatalf("seed %d: due at %v, read as %v", seed, due, timeline.dueWall(stored))
+			}
+		}
+		if end := timeline.End(); !timeline.Stamp(end).Equal(end) && end.After(now) {
+			t.Fatalf("seed %d: timestamps have not caught up at %v", seed, end)
+		}
+	}
+}
+
+func TestTimelineKeepsTheTTLOfNotes(t *testing.T) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	wrong := now.Add(8 * time.Hour)
+	timeline := Timeline{}.Correct(wrong, now)
+	later := now.Add(time.Minute)
+	for name, c := range map[string]struct{ at, until, want time.Time }{
+		"before the error":     {now.Add(-time.Hour), now.Add(time.Hour), now.Add(time.Hour)},
+		"by the wrong clock":   {wrong, wrong.Add(time.Hour), now.Add(time.Hour)},
+		"without an end":       {wrong, time.Time{}, time.Time{}},
+		"after the correction": {timeline.Stamp(later), later.Add(24 * time.Hour), later.Add(24 * time.Hour)},
+	} {
+		if n := timeline.Note(Note{At: c.at, Until: c.until}); !n.Until.Equal(c.want) || n.At.After(later) {
+			t.Errorf("%s: written at %v, ends at %v, want %v", name, n.At, n.Until, c.want)
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package queue
+
+import (
+	"time"
+
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// timedView is a view of a shard through which times are read as wall-clock time (PROTOCOL 20).
+type timedView struct {
+	state.Reader
+	timeline state.Timeline
+}
+
+// Timeline is what state.TimelineOf calls.
+func (v timedView) Timeline() state.Timeline { return v.timeline }
+
+// timeline returns the timeline of a shard, or the identity if this node has no replica of it.
+func (all *shards) timeline(shard uint16) state.Timeline {
+	all.mu.Lock()
+	s, o := all.byID[shard], all.offices[shard]
+	all.mu.Unlock()
+	if o != nil {
+		if t := o.Timeline(); t != nil {
+			return *t
+		}
+	}
+	if s == nil {
+		return state.Timeline{}
+	}
+	if t := s.timeline.Load(); t != nil {
+		return *t
+	}
+	v, done, err := all.q.node.View(shard)
+	if err != nil {
+		return state.Timeline{}
+	}
+	defer done()
+	return s.loadTimeline(v)
+}
+
+// loadTimeline returns the cached timeline, which it reads from r on first use.
+func (s *shard) loadTimeline(r state.Reader) state.Timeline {
+	if t := s.timeline.Load(); t != nil {
+		return *t
+	}
+	note, _ := state.NoteOf(r, state.TimelineKey(s.id))
+	t := state.ParseTimeline(note.Value)
+	s.timeline.CompareAndSwap(nil, &t)
+	return t
+}
+
+// updateTimeline keeps the cached timeline current. It is called for every applied event.
+func (s *shard) updateTimeline(e event.Event) {
+	switch e := e.(type) {
+	case *event.Noted:
+		if e.Key == state.TimelineKey(s.id) {
+			t := state.ParseTimeline(e.Value)
+			s.timeline.Store(&t)
+		}
+	case *event.Unnoted:
+		if e.Key == state.TimelineKey(s.id) {
+			s.timeline.Store(&state.Timeline{})
+		}
+	}
+}
+
+// recentSkew returns the largest amount by which the timestamps of the led shards are ahead. It
+// ignores errors that were detected more than a day ago: catching up needs no operator, and can
+// take much longer than an alert should last.
+func (q *Queue) recentSkew(offices []*Office, now time.Time) (skew time.Duration) {
+	for _, o := range offices {
+		timeline := q.shards.timeline(o.Shard())
+		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {
+			skew = max(skew, timeline.Stamp(now).Sub(now))
+		}
+	}
+	return skew
+}
