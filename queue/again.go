@@ -126,7 +126,7 @@ func (h *homes) waits(shard uint16) bool {
 	h.without[shard] = o
 	waits := now.Sub(o.since) <= leaderless
 	if before && !waits {
-		h.q.o.Log.Warn("a shard has no leader for long, or no second zone: a message of it that is submitted again becomes a second one", "shard", shard)
+		h.q.o.Log.Warn("deduplication is suspended for a shard that has no leader or no second zone; resubmitted messages may be delivered twice", "shard", shard)
 	}
 	return waits
 }

@@ -35,7 +35,7 @@ func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.
 	case result == state.Unknown && unknown:
 		return q.concluded(ctx, id, g.Events[0], began)
 	case result == state.Unknown, result == state.Stale:
-		return fmt.Errorf("%w open: %s", ErrNotFound, id)
+		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}
-	return fmt.Errorf("the shard refuses to return %s: result %d", id, result)
+	return fmt.Errorf("cannot bounce %s: the shard rejected the operation with result %d", id, result)
 }

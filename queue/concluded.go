@@ -29,7 +29,7 @@ func (q *Queue) concluded(ctx context.Context, id mail.MessageID, act event.Even
 			}
 		}
 	}
-	return fmt.Errorf("%w open: %s has ended meanwhile: see queue show", ErrNotFound, id)
+	return fmt.Errorf("%w in the queue: %s completed in the meantime; run 'quorumta queue show' for its history", ErrNotFound, id)
 }
 
 // same reports whether two events say the same.

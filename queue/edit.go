@@ -43,7 +43,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		case m == nil && since > 0:
 			return q.concluded(ctx, id, tried, began)
 		case m == nil:
-			return fmt.Errorf("%w open: %s", ErrNotFound, id)
+			return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 		}
 		fact, err := edit.Plan(m, &w, since)
 		if err != nil || fact == nil {
@@ -55,13 +55,13 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		case v.Definite() && v.Result.OK():
 			return nil
 		case v.Definite() && v.Result != state.Stale && v.Result != state.Unknown:
-			return fmt.Errorf("the shard refuses this for %s: result %d", id, v.Result)
+			return fmt.Errorf("cannot edit %s: the shard rejected the operation with result %d", id, v.Result)
 		case !v.Definite() && !v.NotProposed() && since == 0:
 			since, tried = len(m.Recipients), fact
 		}
 		// Somebody else has changed them, or nobody knows: look again.
 		if !clock.Pause(ctx, wait) {
-			return fmt.Errorf("%w: shard %d does not answer: %w", ErrUnavailable, id.Shard(), v.Error())
+			return fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error())
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip strin
 	for _, id := range r.IDs {
 		matches, added, err := q.recordFeedback(ctx, id, r, event.FeedbackSource{Reporter: r.Reporter, IP: ip})
 		if err != nil {
-			return "", 0, fmt.Errorf("record a report about %s: %w", id, err)
+			return "", 0, fmt.Errorf("record a bounce or complaint for %s: %w", id, err)
 		}
 		if matches {
 			return id, added, nil
@@ -66,11 +66,11 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 			case v.Definite() && v.Result == state.Applied:
 				return true, len(g.Events), nil
 			case v.Definite() && v.Result == state.Malformed:
-				return false, 0, errors.New("the shard refuses it; this is a defect of the program")
+				return false, 0, errors.New("the shard rejected the event; this is a bug")
 			}
 		}
 		if !clock.Pause(ctx, wait) {
-			return false, 0, fmt.Errorf("%w: shard %d has no leader in reach", ErrUnavailable, id.Shard())
+			return false, 0, fmt.Errorf("%w: shard %d has no reachable leader", ErrUnavailable, id.Shard())
 		}
 	}
 }

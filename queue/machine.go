@@ -35,7 +35,7 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	entry, err := event.Decode(e.Data)
 	if err != nil {
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
-			"is a member of this cluster newer than this program?", e.Index, s.id, err))
+			"another member may be running a newer version", e.Index, s.id, err))
 	}
 	rows := s.recent.Entry(e.Index, view, batch, s.q.shards.office(s.id) != nil)
 	results := s.folder.Fold(rows, rows, e.Index, e.Term, entry)
@@ -118,7 +118,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 	s.recent.Forget()
 	held, results := skip.Entry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
-		s.q.o.Log.Error("an entry was skipped; a message that it names is held", "id", g.ID, "shard", s.id, "entry", e.Index)
+		s.q.o.Log.Error("a log entry was skipped, so a message that it refers to has been put on hold", "id", g.ID, "shard", s.id, "entry", e.Index)
 	}
 	applied := make([]state.Result, len(held))
 	for i := range applied {

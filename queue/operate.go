@@ -153,7 +153,7 @@ func (a Act) events(by, why string) ([]event.Event, error) {
 	case ActResume:
 		return []event.Event{&event.Resumed{By: by}}, nil
 	}
-	return nil, fmt.Errorf("no such act: %q", a)
+	return nil, fmt.Errorf("unknown operation %q", a)
 }
 
 // Operate does the act to a message, and records by whom and why. It returns nil as well where
@@ -205,9 +205,9 @@ func (q *Queue) operate(ctx context.Context, g event.Group, tried bool) error {
 	case result == state.Unknown && (unknown || tried):
 		return q.concluded(ctx, g.ID, g.Events[0], began)
 	case result == state.Unknown:
-		return fmt.Errorf("%w open: %s", ErrNotFound, g.ID)
+		return fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
 	}
-	return fmt.Errorf("the shard refuses this for %s: result %d", g.ID, result)
+	return fmt.Errorf("the shard rejected the operation on %s with result %d", g.ID, result)
 }
 
 // persist calls propose until it gives a definite result. unknown says that one of the tries
@@ -222,7 +222,7 @@ func (q *Queue) persist(ctx context.Context, shard uint16, propose func(context.
 		}
 		unknown = unknown || !v.NotProposed()
 		if !clock.Pause(ctx, wait) {
-			return 0, unknown, fmt.Errorf("%w: shard %d does not answer: %w", ErrUnavailable, shard, v.Error())
+			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, shard, v.Error())
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, er
 	}
 	ours := int64(len(content)) - size // our Received
 	if ours < 0 {
-		return nil, errors.Join(ErrDamaged, fmt.Errorf("%s is shorter than it was", a.ID))
+		return nil, errors.Join(ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
 	}
 	var edits []mail.HeaderEdit
 	for _, e := range a.Header {

@@ -64,7 +64,7 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 	}
 	reply, err := all.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: asked}))
 	if err != nil {
-		return repeat(batch.Verdict{Err: fmt.Errorf("ask %s to propose: %w", leader, err)}, len(groups))
+		return repeat(batch.Verdict{Err: fmt.Errorf("forward the proposal to %s: %w", leader, err)}, len(groups))
 	}
 	return verdicts(reply, len(groups))
 }
@@ -128,7 +128,7 @@ const (
 func (all *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
 	entry, err := event.Decode(request)
 	if err != nil {
-		return nil, fmt.Errorf("decode the proposal of %s: %w", from, err)
+		return nil, fmt.Errorf("decode the proposal from %s: %w", from, err)
 	}
 	reply := make([]byte, len(entry.Groups))
 	if len(reply) == 0 {
@@ -158,7 +158,7 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 // verdicts reads an answer of servePropose about n groups.
 func verdicts(reply []byte, n int) []batch.Verdict {
 	if len(reply) != n {
-		return repeat(batch.Verdict{Err: fmt.Errorf("%d verdicts on %d groups", len(reply), n)}, n)
+		return repeat(batch.Verdict{Err: fmt.Errorf("got %d results for %d event groups", len(reply), n)}, n)
 	}
 	all := make([]batch.Verdict, n)
 	for i, b := range reply {

@@ -274,7 +274,7 @@ func (q *Queue) handleCalls() {
 func (q *Queue) Run(ctx context.Context) error {
 	defer q.meters.close()
 	if err := q.unsettled.Resume(); err != nil {
-		q.o.Log.Error("messages that were told 451 before may arrive all the same", "error", err)
+		q.o.Log.Error("cannot load the list of messages that got a 451 reply before the restart; they may be delivered twice", "error", err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -350,7 +350,7 @@ func (q *Queue) MayWish() bool {
 func (q *Queue) draw(shard uint16) mail.MessageID {
 	var random [5]byte
 	if _, err := io.ReadFull(q.o.Rand, random[:]); err != nil {
-		panic("queue: the random source has ended: " + err.Error())
+		panic("queue: cannot read random bytes: " + err.Error())
 	}
 	return mail.NewMessageID(q.clock.Now(), shard, random)
 }

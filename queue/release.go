@@ -27,7 +27,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 	case err != nil:
 		return 0, err
 	case m == nil:
-		return 0, fmt.Errorf("%w open: %s", ErrNotFound, id)
+		return 0, fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}
 	released := &event.Released{By: by}
 	for _, a := range to {
@@ -38,7 +38,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 			}
 		}
 		if len(released.Recipients) == before {
-			return 0, fmt.Errorf("%w: no rule holds <%s>", ErrRefused, a)
+			return 0, fmt.Errorf("%w: <%s> is not held by a policy rule", ErrRefused, a)
 		}
 	}
 	return len(released.Recipients), q.operate(ctx, event.Group{ID: id, Events: []event.Event{released}}, false)

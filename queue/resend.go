@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNotResent is why Resend does nothing with a message that is known.
-var ErrNotResent = errors.New("it cannot be sent again")
+var ErrNotResent = errors.New("the message cannot be resent")
 
 // keepsContent is for how long a shard keeps the content of ended messages. New mail goes first: where
 // that finds no room, none is kept.
@@ -58,7 +58,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 	case open != nil:
 		return "", fmt.Errorf("%w: %s is still in the queue; retry it, or edit its recipients", ErrNotResent, id)
 	case q.KeptUntil(history).IsZero():
-		return "", fmt.Errorf("%w: the content of %s is not kept; keep.content says for how long that of new mail is", ErrNotResent, id)
+		return "", fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
 	}
 	a := history[0].Event.(*event.Accepted) // else nothing is kept
 	upload, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })
@@ -88,7 +88,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 	for n := range max(a.Parts, 1) {
 		part, err := q.part(ctx, a, n)
 		if err != nil {
-			return fmt.Errorf("%w: no node in reach has the content of %s; it is given up when disks are full (%v)", ErrNotResent, a.ID, err)
+			return fmt.Errorf("%w: no reachable node has the content of %s; retained content is deleted early when disks are full (%v)", ErrNotResent, a.ID, err)
 		}
 		hash.Write(part)
 		if _, err := to.Write(part); err != nil {
@@ -96,7 +96,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 		}
 	}
 	if hash.Sum() != a.Digest {
-		return fmt.Errorf("%w: %s; try it at another node", ErrDamaged, a.ID)
+		return fmt.Errorf("%w: %s; try again on another node", ErrDamaged, a.ID)
 	}
 	return nil
 }

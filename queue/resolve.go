@@ -78,7 +78,7 @@ func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) err
 			continue
 		case v.Definite() && v.Result == state.Malformed:
 			q.lose(g)
-			return fmt.Errorf("record the outcome of %s: the events contradict the message", g.ID)
+			return fmt.Errorf("record the outcome of %s: the events are inconsistent with the message's state", g.ID)
 		case v.Definite():
 			q.resolved(g)
 			return nil
@@ -89,7 +89,7 @@ func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) err
 		}
 		if !clock.Pause(ctx, wait) {
 			q.lose(g)
-			return fmt.Errorf("record the outcome of %s: %w (last try: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
+			return fmt.Errorf("record the outcome of %s: %w (last attempt: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (q *Queue) outcome(outcome Outcome) (event.Group, error) {
 	}
 	if outcome.Report != nil {
 		if len(outcome.Report.Content) > event.MaxPart {
-			return g, fmt.Errorf("record the outcome of %s: its report has %d bytes, at most %d are allowed",
+			return g, fmt.Errorf("record the outcome of %s: its DSN is too large (%d bytes); the limit is %d",
 				outcome.ID, len(outcome.Report.Content), event.MaxPart)
 		}
 		g.Events = append(g.Events, q.report(outcome))

@@ -354,7 +354,7 @@ func TestAnUploadIsOverAfterCommitAndAbort(t *testing.T) {
 			t.Fatal(err)
 		}
 		end(u)
-		if _, err := u.Write([]byte("x")); err == nil || !strings.Contains(err.Error(), "over") {
+		if _, err := u.Write([]byte("x")); err == nil || !strings.Contains(err.Error(), "already finished") {
 			t.Errorf("a write after the end: %v", err)
 		}
 		u.Abort()

@@ -38,12 +38,12 @@ func newMeters(q *Queue) meters {
 		return c
 	}
 	x := meters{
-		resolved: counter("resolved", "Outcomes recorded: delivered, deferred, failed, returned, …; by event"),
+		resolved: counter("resolved", "Delivery outcomes recorded, such as delivered, deferred, failed or returned; by event"),
 		outcomes: outcomeOptions(),
 		offices: office.Counters{
-			Claims:  counter("claims", "Attempts begun"),
-			Doubted: counter("in_doubt", "Recipients who may have got a message that is sent again"),
-			Damaged: counter("damaged", "Messages found damaged on every replica that answered"),
+			Claims:  counter("claims", "Delivery attempts started"),
+			Doubted: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
+			Damaged: counter("damaged", "Messages whose content was corrupt on every reachable replica"),
 		},
 	}
 	for _, o := range x.outcomes {
@@ -51,11 +51,11 @@ func newMeters(q *Queue) meters {
 	}
 	var err error
 	x.clock, err = m.Float64Gauge("quorumta_queue_clock_offset", metric.WithUnit("s"),
-		metric.WithDescription("How far the other members' clocks are ahead, by their median"))
+		metric.WithDescription("How far the median of the members' clocks is ahead of this node's clock"))
 	errs = append(errs, err)
 	x.gauges, err = q.newGauges(m)
 	if err = errors.Join(append(errs, err)...); err != nil {
-		q.o.Log.Warn("some metrics of the queue are missing", "error", err)
+		q.o.Log.Warn("failed to register some queue metrics", "error", err)
 	}
 	return x
 }
@@ -64,13 +64,13 @@ func newMeters(q *Queue) meters {
 // of the shards that this node leads, so that the sum over nodes is right.
 func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 	messages, err1 := m.Int64ObservableGauge("quorumta_queue_messages",
-		metric.WithDescription("Open messages: due, deferred, held, in_flight; by state"))
+		metric.WithDescription("Queued messages that are due, deferred, held or in_flight; by state"))
 	content, err2 := m.Int64ObservableGauge("quorumta_queue_content", metric.WithUnit("By"),
-		metric.WithDescription("Content of open messages"))
+		metric.WithDescription("Total size of queued messages"))
 	oldest, err3 := m.Float64ObservableGauge("quorumta_queue_oldest_due_age", metric.WithUnit("s"),
-		metric.WithDescription("For how long the longest due message has been due"))
+		metric.WithDescription("How long the most overdue message has been waiting for a delivery attempt"))
 	open, err4 := m.Float64ObservableGauge("quorumta_queue_oldest_message_age", metric.WithUnit("s"),
-		metric.WithDescription("Age of the oldest open message, whatever it waits for"))
+		metric.WithDescription("Age of the oldest queued message in any state"))
 	corrected, err5 := m.Float64ObservableGauge("quorumta_queue_clock_correction", metric.WithUnit("s"),
 		metric.WithDescription("How far a shard's timestamps are ahead of the clock, for up to a day after the error was detected"))
 	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {

@@ -20,7 +20,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 		return nil, false, err
 	}
 	if m == nil {
-		return nil, false, fmt.Errorf("%w: %s has ended, and only the content of open messages is shown", ErrNotFound, id)
+		return nil, false, fmt.Errorf("%w: %s has completed, and content can be shown only for queued messages", ErrNotFound, id)
 	}
 	a := &m.Accepted
 	parts := max(a.Parts, 1)
@@ -51,5 +51,5 @@ func (q *Queue) part(ctx context.Context, a *event.Accepted, n uint32) ([]byte, 
 			return b, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: no node in reach has the content of %s whole", ErrUnavailable, a.ID)
+	return nil, fmt.Errorf("%w: no reachable node has an intact copy of %s", ErrUnavailable, a.ID)
 }

@@ -39,7 +39,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 	})
 	waitFor(t, "what the members know to be found out", func(context.Context) bool {
 		_, said, status := command(t, append([]string{"queue", "edit", id, "--add", "b@them.example", "--add", "c@them.example", "--why", "they asked"}, config...)...)
-		if status != 0 && !strings.Contains(said, "not all members know") {
+		if status != 0 && !strings.Contains(said, "not all members support") {
 			t.Fatal(said)
 		}
 		return status == 0
@@ -50,7 +50,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 		t.Helper()
 		refused(t, status, words, append(append([]string{"queue"}, args...), config...)...)
 	}
-	edit(1, "<c@them.example> is no open recipient", "edit", id, "--drop", "c@them.example")
+	edit(1, "<c@them.example> is not a queued recipient", "edit", id, "--drop", "c@them.example")
 	edit(2, "OLD=NEW", "edit", id, "--replace", "b@them.example")
 	edit(2, "nothing to change", "edit", id)
 	edit(2, "--host nobody:x", "reroute", id, "--host", "nobody:x")

@@ -159,7 +159,7 @@ func sendsAgain(t *testing.T, at, other *proc.Node, hop *customs) {
 	}
 	junk := handIn(t, at, "junk@other.example", "Subject: junk\r\n\r\nx", "later@x.example")
 	must(t, "queue", "remove", junk, "--why", "junk", "--config", at.Config)
-	refused(t, 1, "is not kept", "queue", "resend", junk, "--config", at.Config)
+	refused(t, 1, "was not retained", "queue", "resend", junk, "--config", at.Config)
 }
 
 // reroutesADomain: the order is given at one node, and holds for mail that comes to another one later.

@@ -28,9 +28,9 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 	}
 	switch {
 	case shown.Message.State != "ended":
-		return nil, fault(connect.CodeUnavailable, "the message is cancelled, and who has got it is not known yet: say it again")
+		return nil, fault(connect.CodeUnavailable, "the message is cancelled, but a delivery attempt is still in progress; retry the request to see who received it")
 	case !slices.ContainsFunc(shown.History, func(e Event) bool { return e.Event.Event == "removed" }):
-		return nil, fault(connect.CodeFailedPrecondition, "the message has ended already: MessageShow says how")
+		return nil, fault(connect.CodeFailedPrecondition, "the message cannot be cancelled because it has already completed; MessageShow reports the outcome")
 	}
 	return &Cancelled{TooLate: reached(shown.History)}, nil
 }

@@ -76,7 +76,7 @@ var (
 func (d dialogue) hear(about string, class int) (string, error) {
 	code, text, err := d.ReadResponse(0)
 	if err != nil {
-		return "", fmt.Errorf("the relay has hung up: %w", err)
+		return "", fmt.Errorf("the relay closed the internal SMTP session: %w", err)
 	}
 	r := mail.Reply{Code: code, Text: text}
 	if m := enhanced.FindStringSubmatch(text); m != nil {
@@ -91,7 +91,7 @@ func (d dialogue) hear(about string, class int) (string, error) {
 // exchange sends a command and reads its reply.
 func (d dialogue) exchange(about string, class int, format string, args ...any) (string, error) {
 	if err := d.PrintfLine(format, args...); err != nil {
-		return "", fmt.Errorf("speak with the relay: %w", err)
+		return "", fmt.Errorf("write to the internal SMTP session: %w", err)
 	}
 	return d.hear(about, class)
 }
@@ -155,11 +155,11 @@ func (d dialogue) transact(name string, p *parcel) (string, error) {
 	w := d.DotWriter()
 	for _, piece := range p.content {
 		if _, err := w.Write(piece); err != nil {
-			return "", fmt.Errorf("speak with the relay: %w", err)
+			return "", fmt.Errorf("write to the internal SMTP session: %w", err)
 		}
 	}
 	if err := w.Close(); err != nil {
-		return "", fmt.Errorf("speak with the relay: %w", err)
+		return "", fmt.Errorf("write to the internal SMTP session: %w", err)
 	}
 	return d.hear("", 2)
 }

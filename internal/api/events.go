@@ -51,7 +51,7 @@ func parsePlaces(cursor string) (places, error) {
 		var shard uint16
 		var at queue.Place
 		if n, err := fmt.Sscanf(one, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
-			return nil, invalid("cursor: this is not one that an answer had")
+			return nil, invalid("cursor: invalid cursor; use the cursor from a previous response")
 		}
 		p[shard] = at
 	}
@@ -61,7 +61,7 @@ func parsePlaces(cursor string) (places, error) {
 // limited is a limit as it is meant.
 func limited(limit int) (int, error) {
 	if limit < 0 || limit > mostListed {
-		return 0, invalid("limit: 1 to %d are possible", mostListed)
+		return 0, invalid("limit: must be between 1 and %d", mostListed)
 	}
 	return cmp.Or(limit, usualList), nil
 }
@@ -74,7 +74,7 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 	}
 	wait := time.Duration(q.WaitSeconds) * time.Second
 	if wait < 0 || wait > longestWait {
-		return nil, invalid("wait_seconds: 0 to %d are possible", int(longestWait.Seconds()))
+		return nil, invalid("wait_seconds: must be between 0 and %d", int(longestWait.Seconds()))
 	}
 	application := callerOf(ctx).application
 	if q.Cursor == fromNow {

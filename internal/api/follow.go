@@ -123,7 +123,7 @@ func (f *follower) read(ctx context.Context) bool {
 	}
 	told, err := f.told(ctx, f.application, f.at, since, 100)
 	if errors.Is(err, queue.ErrForgotten) {
-		f.s.o.Log.WarnContext(ctx, "events are left out: they were forgotten before they could be posted", "application", f.application, "webhook", f.name, "error", err)
+		f.s.o.Log.WarnContext(ctx, "skipping webhook events that expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
 	if f.note(ctx, err); err != nil {
@@ -150,9 +150,9 @@ func (f *follower) note(ctx context.Context, err error) {
 	case ctx.Err() != nil:
 		return
 	case err != nil && f.unread == nil:
-		f.s.o.Log.WarnContext(ctx, "events cannot be read: they are posted when they can", append(about, "error", err)...)
+		f.s.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(about, "error", err)...)
 	case err == nil && f.unread != nil:
-		f.s.o.Log.InfoContext(ctx, "events can be read again", about...)
+		f.s.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", about...)
 	}
 	f.unread = err
 }
@@ -262,7 +262,7 @@ func (s *Server) learn(ctx context.Context, t *queue.Told) (string, error) {
 		}
 		_, err = s.suppress(ctx, t.Application(), a, n, e.EventID)
 		if errors.Is(err, queue.ErrNoteNoRoom) { // nothing is lost but the next refusal
-			s.o.Log.WarnContext(ctx, "a recipient is not suppressed: there are too many", "application", t.Application(), "id", t.Event().ID)
+			s.o.Log.WarnContext(ctx, "cannot suppress a recipient because the suppression list is full", "application", t.Application(), "id", t.Event().ID)
 			continue
 		}
 		if err != nil {

@@ -108,12 +108,12 @@ func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer st
 		refused := errors.Is(err, errRefused)
 		about := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
 		if full && refused && !l.refused {
-			f.s.o.Log.WarnContext(ctx, "event given up: too many others are refused", about...)
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", about...)
 			l.events = l.events[1:]
 			continue
 		}
 		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History {
-			f.s.o.Log.WarnContext(ctx, "event given up: nobody has taken it for as long as history is kept", about...)
+			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", about...)
 			l.events = l.events[1:]
 			continue
 		}
@@ -122,7 +122,7 @@ func (f *follower) goThrough(ctx context.Context, l *lane, full bool) (answer st
 		if l.refused = l.refused || refused; l.refused {
 			l.forget()
 		}
-		f.s.o.Log.InfoContext(ctx, "event not taken, and posted again later", append(about, "next", l.rest.String())...)
+		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(about, "next", l.rest.String())...)
 		return answer
 	}
 	return answer
@@ -146,7 +146,7 @@ func (f *follower) recall(ctx context.Context, l *lane) error {
 	}
 	for i := range l.events {
 		if l.events[i].Record >= len(history) {
-			return fmt.Errorf("the history of %s has %d records", l.id, len(history))
+			return fmt.Errorf("the event is missing from the history of %s, which has only %d records", l.id, len(history))
 		}
 		l.events[i].History = history
 	}

@@ -64,7 +64,7 @@ func (w *Posting) may(_, address string, _ syscall.RawConn) error {
 	if a := at.Addr().Unmap(); public(a) || w.Allowed != nil && w.Allowed(a) {
 		return nil
 	}
-	return errors.New("its address is not public: api.webhooks.allow names the nets that are allowed beside")
+	return errors.New("the webhook's IP address is not public; add its network to api.webhooks.allow to permit it")
 }
 
 const (
@@ -155,7 +155,7 @@ func (p *post) send(ctx context.Context, e *Event) (answer string, err error) {
 	answer = mail.Printable(a.Status[:min(len(a.Status), longestAnswer)])
 	if a.StatusCode/100 != 2 {
 		result = "refused"
-		return answer, fmt.Errorf("%w: it answers %s", errRefused, answer)
+		return answer, fmt.Errorf("%w: the webhook endpoint responded with %s", errRefused, answer)
 	}
 	result = "taken"
 	return answer, nil

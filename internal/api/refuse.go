@@ -55,9 +55,9 @@ func writeFailure(w http.ResponseWriter, status int, f *Failure) {
 
 // plainErrors are those that libraries give without JSON.
 var plainErrors = map[int]Failure{
-	http.StatusNotFound:             {"not_found", "there is no such method: GET /v1/openapi.json names all"},
-	http.StatusMethodNotAllowed:     {"invalid_argument", "methods are called by POST"},
-	http.StatusUnsupportedMediaType: {"invalid_argument", "send Content-Type: application/json"},
+	http.StatusNotFound:             {"not_found", "no such method; GET /v1/openapi.json lists all methods"},
+	http.StatusMethodNotAllowed:     {"invalid_argument", "API methods must be called with POST"},
+	http.StatusUnsupportedMediaType: {"invalid_argument", "unsupported content type; send Content-Type: application/json"},
 }
 
 // jsonErrors writes them as JSON, too.

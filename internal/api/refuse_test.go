@@ -29,13 +29,13 @@ func TestErrorsCanBeRead(t *testing.T) {
 	defer server.Close()
 	const send, plain = "POST /v1/MessageSend", "application/json"
 	for _, x := range []struct{ call, kind, body, want string }{
-		{"POST /v1/Send", plain, "{}", "there is no such method"}, {"GET /v1/MessageSend", plain, "", "by POST"},
+		{"POST /v1/Send", plain, "{}", "no such method"}, {"GET /v1/MessageSend", plain, "", "with POST"},
 		{send, "application/x-www-form-urlencoded", "{}", "Content-Type"},
 		{send, plain, "", "it is empty"}, {send, plain, `{"to":[}`, "at byte 8"}, {send, plain, `[]`, "the request: expected an object"},
 		{send, plain, `{"to":"a@x.example"}`, "to: expected an array"}, {send, plain, `{"to":["a",1]}`, "to[1]: expected a string"},
 		{send, plain, `{"tags":{"order":77}}`, "tags.order: expected a string"}, {send, plain, `{"send_at":"noon"}`, "send_at: expected an RFC 3339"},
 		{send, plain, `{"attachments":[{},{"name":"a.pdf","content":""}]}`, `attachments[1].content: unknown field; valid fields are name, type, data, content_id (in "a.pdf")`},
-		{send, plain, strings.Repeat(" ", 30<<20), "at most 5242880 are taken"}, {"POST /v1/MessageShow", plain, strings.Repeat(" ", 1<<20), "at most 65536"},
+		{send, plain, strings.Repeat(" ", 30<<20), "the limit is 5242880"}, {"POST /v1/MessageShow", plain, strings.Repeat(" ", 1<<20), "the limit is 65536"},
 	} {
 		conn, err := net.Dial("tcp", server.Listener.Addr().String())
 		if err != nil {

@@ -72,7 +72,7 @@ func (m *room) of(application string) (s *share, leave func()) {
 }
 
 // errBusy is told to an application that may try again.
-var errBusy = errors.New("too many large messages at a time: try again")
+var errBusy = errors.New("too many large requests are in progress; try again later")
 
 // enter reads a message that is not small, and waits until there is room for it. leave gives back what it
 // has, also after an error.
@@ -149,7 +149,7 @@ func (m *room) read(from io.Reader, s *share, to *spool.File) (size int64, err e
 			continue
 		}
 		if size+int64(n) > m.most {
-			return size, invalid("the request has more than %d octets", m.most)
+			return size, invalid("the request is too large; the limit is %d bytes", m.most)
 		}
 		if !s.disk.TryAcquire(int64(n)) {
 			return size, connect.NewError(connect.CodeResourceExhausted, errBusy)

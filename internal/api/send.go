@@ -104,7 +104,7 @@ func (q *Send) describe(c *Client) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Tags)) {
 		if name == "" || len(name)+len(q.Tags[name]) > longestTag {
-			return invalid("tags: a tag has a name, and %d octets at most with its text", longestTag)
+			return invalid("tags: each tag needs a name, and its name and value together must not exceed %d bytes", longestTag)
 		}
 		c.Tags = c.Tags.With(name, q.Tags[name])
 	}
@@ -171,7 +171,7 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *letter.Letter, 
 	p, known := &parcel{from: from.Address}, map[mail.Address]bool{}
 	if q.SendAt != nil && q.SendAt.After(l.At) {
 		if q.SendAt.Sub(l.At) > LongestWait {
-			return nil, nil, invalid("send_at: it may be %d days away at most", LongestWait/(24*time.Hour))
+			return nil, nil, invalid("send_at: must be at most %d days in the future", LongestWait/(24*time.Hour))
 		}
 		l.At, p.release = q.SendAt.Time, q.SendAt.Time
 	}
@@ -195,7 +195,7 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *letter.Letter, 
 		}
 	}
 	if len(p.to) == 0 {
-		return nil, nil, invalid("to: there is no recipient")
+		return nil, nil, invalid("to: at least one recipient is required")
 	}
 	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !ascii(l.ReplyTo)
 	if len(q.Raw) > 0 {
@@ -231,7 +231,7 @@ func (q *Send) inHeader() int {
 // fill puts files and further fields into the letter.
 func (q *Send) fill(l *letter.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
-		return invalid("text: the message is empty: give text, html, attachments or raw")
+		return invalid("text: the message is empty; specify text, html, attachments or raw")
 	}
 	ids := map[string]bool{}
 	for i := range q.Attachments {
@@ -239,9 +239,9 @@ func (q *Send) fill(l *letter.Letter) error {
 		err := a.Check()
 		switch {
 		case a.ContentID != "" && q.HTML == "":
-			err = errors.New("content_id: a picture needs html that shows it")
+			err = errors.New("content_id: an inline image requires an html body")
 		case a.ContentID != "" && ids[a.ContentID]:
-			err = errors.New("content_id: another attachment has the same")
+			err = errors.New("content_id: another attachment has the same ID")
 		}
 		if ids[a.ContentID] = true; err != nil {
 			return invalid("attachments[%d].%w%s", i, err, inFile(a.Name))
@@ -276,7 +276,7 @@ func (q *Send) rawAlone() error {
 		"headers": len(q.Headers) > 0, "reply_to": len(q.ReplyTo) > 0,
 	} {
 		if set {
-			return invalid("%s: raw is the whole message: leave %s out", name, name)
+			return invalid("%s: cannot be combined with raw, which is the complete message; remove %s", name, name)
 		}
 	}
 	return nil
@@ -291,7 +291,7 @@ type someone struct {
 // person reads a mailbox. Domains become ASCII, so that every server takes them.
 func person(path, text string) (someone, error) {
 	if strings.TrimSpace(text) == "" {
-		return someone{}, invalid("%s: an address is missing", path)
+		return someone{}, invalid("%s: the address is missing", path)
 	}
 	if len(text) > maxAddressBytes {
 		return someone{}, invalid("%s: the address is too long (%d bytes); the limit is %d", path, len(text), maxAddressBytes)
@@ -301,14 +301,14 @@ func person(path, text string) (someone, error) {
 		if !strings.Contains(text, "@") {
 			return someone{}, invalid("%s: no domain", path)
 		}
-		return someone{}, invalid("%s: not an address: write maria@campus.example, or Maria <maria@campus.example>", path)
+		return someone{}, invalid("%s: invalid address; use the form maria@campus.example or Maria <maria@campus.example>", path)
 	}
 	address, err := mail.ParseAddress(shown.Address)
 	if err == nil && address.Domain == "" {
 		err = errors.New("no domain")
 	}
 	if err != nil {
-		return someone{}, invalid("%s: %w", path, fmt.Errorf("not an address: %w", err))
+		return someone{}, invalid("%s: %w", path, fmt.Errorf("invalid address: %w", err))
 	}
 	address = address.InASCII()
 	return someone{recipient{address, path}, &netmail.Address{Name: shown.Name, Address: address.String()}}, nil

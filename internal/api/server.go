@@ -107,9 +107,9 @@ func New(o Options) (*Server, error) {
 	s.open, s.close = context.WithCancel(context.Background())
 	var errs [2]error
 	s.requests, errs[0] = o.Meter.Int64Counter("quorumta_api_requests",
-		metric.WithDescription("Requests of applications, by Connect's codes; by method, code"))
+		metric.WithDescription("API requests and their result codes; by method, code"))
 	s.posts, errs[1] = o.Meter.Int64Counter("quorumta_api_posts",
-		metric.WithDescription("Events posted to applications: taken, refused by status, failed without an answer; by result"))
+		metric.WithDescription("Webhook deliveries: taken (2xx), refused (any other status) or failed (no response); by result"))
 	s.SetMaxMessage(o.MaxMessage)
 	return s, errors.Join(errs[:]...)
 }
@@ -255,7 +255,7 @@ func callerOf(ctx context.Context) caller {
 
 // unknownKey says that a key is nobody's, or nobody's any more.
 func unknownKey() error {
-	return fault(connect.CodeUnauthenticated, "this key is not known here: send Authorization: Bearer KEY; quorumta api key makes one")
+	return fault(connect.CodeUnauthenticated, "missing or unknown API key; send the header Authorization: Bearer KEY, with a key from 'quorumta api key'")
 }
 
 // known lets applications through whose key counts, while there is room for what they say.
@@ -271,7 +271,7 @@ func (s *Server) known(next http.Handler) http.Handler {
 			who.addr = at.Addr().Unmap().WithZone("")
 		}
 		if s.barred(clients.Asking(r), key, who.application) {
-			s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many wrong keys came from your address: try again in some minutes"), 0)
+			s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
 		for _, client := range clientsOf(r, who.application) {
@@ -280,13 +280,13 @@ func (s *Server) known(next http.Handler) http.Handler {
 			}
 			leave, ok := s.o.Enter(client)
 			if !ok {
-				s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests of yours at a time: wait for answers, and try again"), 0)
+				s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
 				return
 			}
 			defer leave()
 		}
 		if who.application == "" {
-			s.o.Log.InfoContext(r.Context(), "application refused", "client", who.addr, "path", r.URL.Path)
+			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", who.addr, "path", r.URL.Path)
 			s.refuse(w, r, unknownKey(), room.most)
 			return
 		}
@@ -295,7 +295,7 @@ func (s *Server) known(next http.Handler) http.Handler {
 			most = room.most
 		}
 		if r.ContentLength > most {
-			s.refuse(w, r, invalid("the request has %d octets, at most %d are taken", r.ContentLength, most), rest)
+			s.refuse(w, r, invalid("the request is too large (%d bytes); the limit is %d", r.ContentLength, most), rest)
 			return
 		}
 		leave, err := room.enter(r, who.application)

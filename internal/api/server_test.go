@@ -262,7 +262,7 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 		handler.ServeHTTP(w, r)
 		return w.Body.String()
 	}
-	if said := send(); !strings.Contains(said, "octets, at most") {
+	if said := send(); !strings.Contains(said, "is too large") {
 		t.Errorf("before: %s", said)
 	}
 	s.SetMaxMessage(5 << 20)

@@ -80,7 +80,7 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 	var until time.Time
 	if q.Until != nil {
 		if until = q.Until.Time; !until.After(s.now()) {
-			return nil, invalid("until: this time is over")
+			return nil, invalid("until: must be in the future")
 		}
 	}
 	return s.suppress(ctx, callerOf(ctx).application, who.Address, queue.Note{Why: q.Why, Until: until}, "")

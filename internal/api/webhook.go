@@ -77,15 +77,15 @@ func kinds() []string {
 // check tells what is wrong with a webhook.
 func (q *WebhookSet) check() error {
 	if !hookName.MatchString(q.Name) {
-		return invalid("name: letters, digits, - _ and . are possible, 63 characters at most")
+		return invalid("name: must be 1 to 63 letters, digits, hyphens, underscores or dots, and start with a letter or digit")
 	}
 	u, err := url.Parse(q.URL)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || len(q.URL) > 2000 {
-		return invalid("url: write https://HOST/PATH, without a password")
+		return invalid("url: must have the form https://HOST/PATH, without credentials, and be at most 2000 bytes long")
 	}
 	for i, name := range q.Events {
 		if !slices.Contains(kinds(), name) {
-			return invalid("events[%d]: there is no event %q; there are %s", i, name, strings.Join(kinds(), ", "))
+			return invalid("events[%d]: unknown event %q; valid events are %s", i, name, strings.Join(kinds(), ", "))
 		}
 	}
 	return nil
@@ -100,7 +100,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 	now := s.now().UTC().Truncate(time.Millisecond)
 	h, known := s.hook(application, q.Name)
 	if !known && len(s.o.Queue.Notes(webhooks+application+"/")) >= mostWebhooks {
-		return nil, fault(connect.CodeResourceExhausted, "there are %d webhooks: end one", mostWebhooks)
+		return nil, fault(connect.CodeResourceExhausted, "the application already has the maximum of %d webhooks; delete one with WebhookEnd", mostWebhooks)
 	}
 	if !known {
 		h.Since = now
@@ -128,7 +128,7 @@ func (s *Server) begin(ctx context.Context, application, name string, now time.T
 		err = s.keep(ctx, posted+application+"/"+name, progress{Since: now, Cursor: places(at).String()})
 	}
 	if err != nil {
-		s.o.Log.InfoContext(ctx, "a new webhook begins later: what has happened today is read first", "application", application, "webhook", name, "error", err)
+		s.o.Log.InfoContext(ctx, "cannot determine where a new webhook starts; its first events are delayed while today's history is scanned", "application", application, "webhook", name, "error", err)
 	}
 }
 
@@ -191,7 +191,7 @@ func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
 }
 
 func noHook(name string) error {
-	return fault(connect.CodeNotFound, "name: there is no webhook %q", name)
+	return fault(connect.CodeNotFound, "name: no webhook is named %q", name)
 }
 
 // webhookReplay answers WebhookReplay.
@@ -202,7 +202,7 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 		return nil, noHook(q.Name)
 	}
 	if q.Since.IsZero() || q.Since.After(s.now()) {
-		return nil, invalid("since: write a time that is over, as 2026-12-21T12:00:00Z")
+		return nil, invalid("since: must be a time in the past, such as 2026-12-21T12:00:00Z")
 	}
 	// The same time again is another order, too.
 	if at := q.Since.UTC().Truncate(time.Millisecond); at.Equal(h.Since) {

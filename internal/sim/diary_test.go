@@ -267,7 +267,7 @@ func (l listener) Handle(ctx context.Context, r slog.Record) error {
 			return true
 		})
 	}
-	if strings.HasPrefix(r.Message, "a shard has no leader for long") {
+	if strings.HasPrefix(r.Message, "deduplication is suspended") {
 		l.diary.mu.Lock()
 		l.diary.leaderless = true
 		l.diary.mu.Unlock()

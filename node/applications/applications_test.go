@@ -326,11 +326,11 @@ func (h *house) mistakes(id string) {
 	for body, words := range map[string]string{
 		`{"from":"a@x.example","to":["b@y.example","maria"],"text":"x"}`:                                 "to[1]: no domain",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","subjct":"x"}`:                            "subjct",
-		`{"from":"a@x.example","to":[],"text":"x"}`:                                                      "to: there is no recipient",
+		`{"from":"a@x.example","to":[],"text":"x"}`:                                                      "to: at least one recipient is required",
 		`{"from":"a@x.example","to":["b@y.example"]}`:                                                    "empty",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","headers":{"Bcc":"c@y.example"}}`:         "headers.Bcc",
 		`{"from":"a@x.example","to":["b@y.example"],"text":"x","headers":{"X":"1\r\nBcc: c@y.example"}}`: "headers.X",
-		`{"from":"a@x.example","to":["b@y.example"],"text":"x","raw":"eA=="}`:                            "raw is the whole message",
+		`{"from":"a@x.example","to":["b@y.example"],"text":"x","raw":"eA=="}`:                            "cannot be combined with raw",
 		`{"from":"a@x.example","to":["b@y.example"],"raw":"eDogeA0KDQphDWINCg=="}`:                       "CR",
 	} {
 		h.refused("shop", "MessageSend", body, http.StatusBadRequest, "invalid_argument", words)

@@ -41,7 +41,7 @@ func TestBatchesAndLaterMail(t *testing.T) {
 		t.Errorf("%q", h.got)
 	}
 	h.refused("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
-	h.refused("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has ended")
+	h.refused("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already completed")
 	h.sendsLater()
 }
 

@@ -102,7 +102,7 @@ func Open(o Options) (*Port, error) {
 	p := &Port{o: o, keys: keyFile, requests: clients.NewLimit(0)}
 	if l := a.Listener(); l.Security() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
-			return nil, o.File.Fault("api", "there is no certificate to show")
+			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set tls: off if a proxy terminates TLS")
 		}
 	}
 	s := api.Options{
@@ -123,7 +123,7 @@ func Open(o Options) (*Port, error) {
 		return nil, err
 	}
 	if p.listener, err = sockets.Opener(o.File)(a.Listen); err != nil {
-		return nil, fmt.Errorf("listen for applications: %w", err)
+		return nil, fmt.Errorf("listen on the API port: %w", err)
 	}
 	p.bounded = clients.Listen(p.listener, clients.Options{Name: "api", Guard: o.Guard})
 	p.listener = p.bounded

@@ -24,7 +24,7 @@ func TestUnread(t *testing.T) {
 	}
 	f.API.Keys, f.View.Passwords = write("keys", "shop\n"), write("people", "lena:$6$x\ntom\nann\n")
 	want := []string{
-		f.API.Keys + ": line 1: the hash of a key is missing: quorumta api key shop prints a line",
+		f.API.Keys + ": line 1: the key hash is missing; run 'quorumta api key shop' to generate a valid line",
 		f.View.Passwords + ": line 2: write NAME:HASH; openssl passwd -6 makes a hash",
 		f.View.Passwords + ": line 3: write NAME:HASH; openssl passwd -6 makes a hash",
 	}

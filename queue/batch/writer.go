@@ -46,13 +46,13 @@ var (
 	// ErrNotProposed: nothing was proposed; another shard may be asked.
 	ErrNotProposed = errors.New("not proposed")
 	// ErrNoOffice is an ErrNotProposed: nobody is known to lead the shard.
-	ErrNoOffice = fmt.Errorf("%w: nobody leads the shard", ErrNotProposed)
+	ErrNoOffice = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
 	// ErrBusy is an ErrNotProposed: too many groups wait.
 	ErrBusy = fmt.Errorf("%w: too many proposals are waiting", ErrNotProposed)
 	// ErrRepeats is an ErrNotProposed of a message that the shard has by an earlier submission,
 	// which it cannot vouch for yet. The shard may be asked again. Any other would make a second
 	// message of it.
-	ErrRepeats = fmt.Errorf("%w: the message is here already, and not in a second zone", ErrNotProposed)
+	ErrRepeats = fmt.Errorf("%w: the message was already submitted but has not been replicated to a second zone yet", ErrNotProposed)
 )
 
 // Verdict is what became of a proposed group. If Err is ErrNotProposed, nothing was proposed.
@@ -74,7 +74,7 @@ func (v Verdict) Error() error {
 	if v.Err != nil {
 		return v.Err
 	}
-	return fmt.Errorf("refused with result %d", v.Result)
+	return fmt.Errorf("rejected by the shard with result %d", v.Result)
 }
 
 // Waiting is a group that waits for an entry. Settled is called once with the verdict, from any

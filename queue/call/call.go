@@ -19,14 +19,14 @@ type Func func(ctx context.Context, node, method string, request []byte) ([]byte
 type Handler = func(ctx context.Context, from string, request []byte) ([]byte, error)
 
 // ErrNoMethod: the node runs a program that does not know the method.
-var ErrNoMethod = errors.New("the node does not know the method")
+var ErrNoMethod = errors.New("the node does not support this RPC; it may be running an older version")
 
 // Do calls a method of another node.
 func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
 	var a A
 	b, err := json.Marshal(request)
 	if err != nil {
-		return a, fmt.Errorf("encode the call of %s: %w", method, err)
+		return a, fmt.Errorf("encode the %s request: %w", method, err)
 	}
 	if b, err = f(ctx, node, method, b); err != nil {
 		return a, err
@@ -35,7 +35,7 @@ func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (
 		err = json.Unmarshal(b, &a)
 	}
 	if err != nil {
-		return a, fmt.Errorf("decode the answer of %s to %s: %w", node, method, err)
+		return a, fmt.Errorf("decode the response from %s to %s: %w", node, method, err)
 	}
 	return a, nil
 }
@@ -45,7 +45,7 @@ func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		var ask Q
 		if err := json.Unmarshal(request, &ask); err != nil {
-			return nil, fmt.Errorf("decode the call of %s: %w", from, err)
+			return nil, fmt.Errorf("decode the request from %s: %w", from, err)
 		}
 		a, err := f(ctx, ask)
 		if err != nil {

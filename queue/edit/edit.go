@@ -18,7 +18,7 @@ const (
 
 // ErrRefused: the message is not such that the wish can be done. The text says
 // why.
-var ErrRefused = errors.New("the recipients stay as they are")
+var ErrRefused = errors.New("the recipients were not changed")
 
 // Wish is what an operator wants.
 type Wish struct {
@@ -43,11 +43,11 @@ func (w *Wish) Size() int { return len(w.Drop) + len(w.Add) + len(w.Replace) }
 func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 	switch n := w.Size(); {
 	case n == 0:
-		return nil, fmt.Errorf("%w: say whom to drop, to add or to replace", ErrRefused)
+		return nil, fmt.Errorf("%w: specify recipients to drop, add or replace", ErrRefused)
 	case n > most:
-		return nil, fmt.Errorf("%w: %d are named, %d may be", ErrRefused, n, most)
+		return nil, fmt.Errorf("%w: %d recipients were specified, but the limit is %d", ErrRefused, n, most)
 	case len(m.Recipients)+n > mostRecipients:
-		return nil, fmt.Errorf("%w: a message has at most %d recipients", ErrRefused, mostRecipients)
+		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, mostRecipients)
 	}
 	p := plan{
 		m: m, since: since, open: map[string][]uint32{}, used: map[uint32]bool{},
@@ -93,11 +93,11 @@ type plan struct {
 func (p *plan) find(a mail.Address) ([]uint32, error) {
 	found := p.open[a.Key()]
 	if len(found) == 0 && p.since == 0 {
-		return nil, fmt.Errorf("%w: <%s> is no open recipient", ErrRefused, a)
+		return nil, fmt.Errorf("%w: <%s> is not a queued recipient of this message", ErrRefused, a)
 	}
 	for _, n := range found {
 		if p.used[n] {
-			return nil, fmt.Errorf("%w: <%s> is named twice", ErrRefused, a)
+			return nil, fmt.Errorf("%w: <%s> was specified twice", ErrRefused, a)
 		}
 		p.used[n] = true
 	}
@@ -120,7 +120,7 @@ func (p *plan) replace(r Replacement) error {
 	for _, n := range found {
 		of := p.m.Recipients[n].Recipient
 		if p.m.Recipients[n].Phase == state.InFlight {
-			return fmt.Errorf("%w: <%s> is being tried right now; hold the message, wait for the outcome, and say it again", ErrRefused, r.Old)
+			return fmt.Errorf("%w: delivery to <%s> is in progress; hold the message, wait for the attempt to finish, then try again", ErrRefused, r.Old)
 		}
 		if of.Original == "" && of.Address.ASCII() {
 			of.Original = "rfc822;" + of.Address.String()

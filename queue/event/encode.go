@@ -10,7 +10,7 @@ import (
 
 // ErrUnknownKind is returned for an event of a later version of the format:
 // the replica must stop and be upgraded, not skip it.
-var ErrUnknownKind = errors.New("unknown kind of event: a newer version wrote it; upgrade this node")
+var ErrUnknownKind = errors.New("unknown event type, written by a newer version; upgrade this node")
 
 // Encode is the entry's encoding (entry.proto draws it). Times keep their whole
 // milliseconds since 1970; an empty list comes back as nil.

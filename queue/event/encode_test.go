@@ -291,11 +291,11 @@ func TestDecodeRefuses(t *testing.T) {
 		{"out of order", join(in(2, nil), tag(1, protowire.VarintType), []byte{1}), codec.ErrMalformed, "field 1"},
 		{"repeated", bytes.Repeat(join(tag(1, protowire.VarintType), []byte{1}), 2), codec.ErrMalformed, "field 1"},
 		{"zero", join(tag(1, protowire.VarintType), []byte{0}), codec.ErrMalformed, "field 1: zero"},
-		{"long varint", join(tag(1, protowire.VarintType), []byte{0x81, 0}), codec.ErrMalformed, "field 1: no varint"},
+		{"long varint", join(tag(1, protowire.VarintType), []byte{0x81, 0}), codec.ErrMalformed, "field 1: invalid varint"},
 		{"cut varint", join(tag(1, protowire.VarintType), []byte{0x81}), codec.ErrMalformed, "field 1"},
 		{"long tag", []byte{0x88, 0, 1}, codec.ErrMalformed, "field 1"},
 		{"cut tag", []byte{0x88}, codec.ErrMalformed, "tag"},
-		{"promised length", join(tag(2, protowire.BytesType), protowire.AppendVarint(nil, math.MaxUint64)), codec.ErrMalformed, "cut short"},
+		{"promised length", join(tag(2, protowire.BytesType), protowire.AppendVarint(nil, math.MaxUint64)), codec.ErrMalformed, "truncated"},
 		{"empty string", event(in(14, in(1, nil))), codec.ErrMalformed, "empty"},
 		{"empty message", event(in(21, in(1, nil))), codec.ErrMalformed, "empty"},
 		{"upper-case id", bytes.ToUpper(id), codec.ErrMalformed, "message id"},
@@ -311,7 +311,7 @@ func TestDecodeRefuses(t *testing.T) {
 		{"unknown error", event(in(9, join(tag(3, protowire.VarintType), []byte{byte(NewestError) + 1}))), codec.ErrMalformed, "unknown value"},
 		{"true as 2", event(in(6, join(tag(6, protowire.VarintType), []byte{2}))), codec.ErrMalformed, "unknown value"},
 		{"boot of zeros", event(in(4, in(3, join(tag(2, protowire.Fixed64Type), make([]byte, 8))))), codec.ErrMalformed, "zero"},
-		{"cut boot", event(in(4, in(3, join(tag(2, protowire.Fixed64Type), make([]byte, 7))))), codec.ErrMalformed, "cut short"},
+		{"cut boot", event(in(4, in(3, join(tag(2, protowire.Fixed64Type), make([]byte, 7))))), codec.ErrMalformed, "truncated"},
 	}
 	for _, tt := range tests {
 		_, err := Decode(tt.b)

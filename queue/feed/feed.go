@@ -17,10 +17,10 @@ const (
 
 // ErrBehind: the follower did not keep up and has lost records; it has to
 // begin again.
-var ErrBehind = errors.New("fell too far behind what is happening: follow again")
+var ErrBehind = errors.New("the reader fell too far behind the event stream; start following again")
 
 // ErrClosed: nothing more will be told here; it has to be followed elsewhere.
-var ErrClosed = errors.New("this node does not have the shard any more: follow again")
+var ErrClosed = errors.New("this node no longer has a replica of the shard; start following again")
 
 // Feed hands records to followers, in the order of Publish. Its methods are
 // safe for concurrent use.

@@ -30,7 +30,7 @@ type Homes interface {
 }
 
 // errRepeated: the shard has the message by an earlier submission.
-var errRepeated = errors.New("the message is in the queue already")
+var errRepeated = errors.New("the message is already queued")
 
 // home is Homes.Home for an upload; 0 where its message may go anywhere.
 func (n *Intake) home(f *Fingerprint) (shard uint16, ready bool) {
@@ -55,7 +55,7 @@ func (u *Upload) next() (uint16, error) {
 			return shard, nil
 		}
 		if u.fingerprint.Named() && (shard == 0 || time.Since(began) > homeTime) {
-			return 0, fmt.Errorf("%w: the shard that would know the message again does not", ErrUnavailable)
+			return 0, fmt.Errorf("%w: the shard that stores the idempotency key is unavailable", ErrUnavailable)
 		}
 		if shard == 0 {
 			break
@@ -92,13 +92,13 @@ func (u *Upload) earlier() (bool, error) {
 		return false, nil
 	}
 	if home, _ := u.n.home(u.fingerprint); home != u.at.shard {
-		return false, fmt.Errorf("%w: the shard that would know the message again takes none now", ErrUnavailable)
+		return false, fmt.Errorf("%w: the shard that stores the idempotency key is not accepting mail", ErrUnavailable)
 	}
 	ctx, cancel := context.WithTimeout(u.ctx, homeTime)
 	defer cancel()
 	first, err := u.n.o.Homes.Earlier(ctx, u.fingerprint, u.at.shard)
 	if err != nil {
-		return false, fmt.Errorf("%w: nobody can tell whether the message was here: %w", ErrUnavailable, err)
+		return false, fmt.Errorf("%w: cannot check whether the message was already submitted: %w", ErrUnavailable, err)
 	}
 	if first != "" {
 		u.discard()
@@ -116,15 +116,15 @@ func (u *Upload) find(key event.Key) error {
 		first, err := u.n.o.Homes.First(ctx, u.at.shard, key)
 		switch {
 		case err == nil && first == "":
-			return fmt.Errorf("%w: the earlier message was forgotten this moment", errElsewhere)
+			return fmt.Errorf("%w: the deduplication key of the original message has just expired", errElsewhere)
 		case err == nil:
 			u.discard()
 			u.first, u.fingerprint.repeated = first, true
 			u.n.meters.repeated.Add(u.ctx, 1)
-			u.n.o.Log.Info("submitted again", "id", first)
+			u.n.o.Log.Info("deduplicated a resubmitted message", "id", first)
 			return nil
 		case !clock.Pause(ctx, wait):
-			return fmt.Errorf("%w: nobody tells the id of the earlier message: %w", ErrUnavailable, err)
+			return fmt.Errorf("%w: cannot look up the ID of the original message: %w", ErrUnavailable, err)
 		}
 	}
 }

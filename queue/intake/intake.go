@@ -26,16 +26,16 @@ func (r Refusal) Error() string { return string(r) }
 // The refusals.
 const (
 	// ErrUnavailable: no shard takes mail; nothing was proposed (451 4.3.0).
-	ErrUnavailable Refusal = "no shard takes mail now"
+	ErrUnavailable Refusal = "no shard is accepting mail"
 	// ErrDiskFull: no shard takes mail for want of disk (452 4.3.1).
-	ErrDiskFull Refusal = "no shard has disk space for mail"
+	ErrDiskFull Refusal = "no shard has enough free disk space to accept mail"
 	// ErrUnsettled: the message may or may not have been committed, or was
 	// abandoned on record (451 4.3.0).
-	ErrUnsettled Refusal = "the message's fate is not known"
+	ErrUnsettled Refusal = "it is unknown whether the message was committed"
 	// ErrTreatments: what rules say of its recipients cannot be kept (451 4.3.0).
-	ErrTreatments Refusal = "what rules say of the recipients cannot be put on record"
+	ErrTreatments Refusal = "cannot store the policy actions for the recipients"
 	// ErrJournal: the message needs a journal report, and none can be made (451 4.3.0).
-	ErrJournal Refusal = "the journal report cannot be put on record"
+	ErrJournal Refusal = "cannot store the journal report"
 )
 
 // Options says how messages are taken in. Every field is needed. The functions are called from
@@ -112,17 +112,17 @@ func newMeters(o Options) meters {
 	var x meters
 	var errs [5]error
 	x.accepted, errs[0] = o.Meter.Int64Counter("quorumta_queue_accepted",
-		metric.WithDescription("Messages accepted by this node's sessions"))
+		metric.WithDescription("Messages accepted by this node"))
 	x.moved, errs[1] = o.Meter.Int64Counter("quorumta_queue_moved",
-		metric.WithDescription("Messages that turned to another shard on their way in"))
+		metric.WithDescription("Inbound messages that were moved to another shard before they were committed"))
 	x.unsettled, errs[2] = o.Meter.Int64Counter("quorumta_queue_unsettled",
-		metric.WithDescription("Clients told 451 though the message may be stored"))
+		metric.WithDescription("Messages that got a 451 reply although they may have been committed"))
 	x.duration, errs[3] = o.Meter.Float64Histogram("quorumta_queue_submit_duration", metric.WithUnit("s"),
-		metric.WithDescription("Histogram, from the beginning of a message to the decision; by verdict"))
+		metric.WithDescription("Histogram: time from the start of a message until it is committed or rejected; by verdict"))
 	x.repeated, errs[4] = o.Meter.Int64Counter("quorumta_queue_repeated",
-		metric.WithDescription("Messages that came again, and got their first id"))
+		metric.WithDescription("Resubmitted messages that were deduplicated"))
 	if err := errors.Join(errs[:]...); err != nil {
-		o.Log.Warn("some metrics of the intake are missing", "error", err)
+		o.Log.Warn("failed to register some inbound queue metrics", "error", err)
 		return x
 	}
 	for _, c := range []metric.Int64Counter{x.accepted, x.repeated, x.moved, x.unsettled} {

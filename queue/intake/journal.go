@@ -31,7 +31,7 @@ type Frame struct {
 // mayJournal fails with ErrJournal as long as a member may not know journal reports.
 func (n *Intake) mayJournal() error {
 	if event.LevelOf(&event.Accepted{Journal: true}) > n.o.Level() {
-		return fmt.Errorf("%w: not all members know this yet; when all run this version, finish the upgrade", ErrJournal)
+		return fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // errNotKept: the content is larger than memory allows, and the spool directory fails.
-var errNotKept = errors.New("what came in cannot be read again: check the spool directory")
+var errNotKept = errors.New("cannot read the received message back; check the spool directory")
 
 // Content reads what was written, from its beginning and without the prefix: it is
 // read where it is kept until the message is acknowledged, so that nothing is copied.

@@ -17,7 +17,7 @@ import (
 const mostFlying = 4 << 20
 
 // errNoRoom is an errElsewhere: nothing was proposed, and the shard's leader may hang.
-var errNoRoom = fmt.Errorf("%w: too much waits for the shard", errElsewhere)
+var errNoRoom = fmt.Errorf("%w: too much data is waiting to be committed to the shard", errElsewhere)
 
 // rooms counts the bytes that are under way to each shard.
 type rooms struct {

@@ -149,14 +149,14 @@ func (n *Intake) admitted(ctx context.Context, g event.Group, r state.Result, un
 		}
 		return fmt.Errorf("%w: result %d", errElsewhere, r)
 	}
-	n.o.Log.Error("the queue refuses what was submitted; this is a defect of the program",
+	n.o.Log.Error("the queue rejected a submitted message; this is a bug",
 		"id", g.ID, "result", uint8(r))
 	return fmt.Errorf("%w: result %d", ErrUnavailable, r)
 }
 
 // errAbandoned is an errElsewhere: it is on record that this shard does not take the message,
 // even if an earlier proposal is committed late.
-var errAbandoned = fmt.Errorf("%w: it was abandoned on record", errElsewhere)
+var errAbandoned = fmt.Errorf("%w: the submission was aborted", errElsewhere)
 
 // abandon ends the doubt about a message whose Accepted may or may not be committed. It proposes
 // Abandoned: whichever of the two is committed first wins. It returns nil if the message was

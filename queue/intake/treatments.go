@@ -46,7 +46,7 @@ func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Tre
 				continue
 			}
 			if last := t.Recipients[len(t.Recipients)-1]; int(last) >= recipients {
-				return nil, fmt.Errorf("%w: rule %s speaks of recipient %d of %d", ErrTreatments, t.Rule, last, recipients)
+				return nil, fmt.Errorf("%w: rule %s refers to recipient %d, but the message has only %d", ErrTreatments, t.Rule, last, recipients)
 			}
 		}
 		b.add(t)
@@ -65,7 +65,7 @@ func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Tre
 		size += n
 	}
 	if size > mostSaid {
-		return nil, fmt.Errorf("%w: it has %d octets, at most %d can be kept", ErrTreatments, size, mostSaid)
+		return nil, fmt.Errorf("%w: they take %d bytes, but the limit is %d", ErrTreatments, size, mostSaid)
 	}
 	return b.list, nil
 }
@@ -110,9 +110,9 @@ func measure(t *event.Treatment) (int, error) {
 		text := len(mail.Unmarked(v.Text)) // as people count it
 		switch {
 		case len(v.Name) > mostVarName:
-			return 0, fmt.Errorf("%w: rule %s sets a variable whose name has %d octets, at most %d can be", ErrTreatments, t.Rule, len(v.Name), mostVarName)
+			return 0, fmt.Errorf("%w: rule %s sets a variable whose name is %d bytes long, but the limit is %d", ErrTreatments, t.Rule, len(v.Name), mostVarName)
 		case text > mostVarText:
-			return 0, fmt.Errorf("%w: rule %s sets %s to a text of %d octets, at most %d can be", ErrTreatments, t.Rule, v.Name, text, mostVarText)
+			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrTreatments, t.Rule, v.Name, text, mostVarText)
 		}
 		size += len(v.Name) + len(v.Text)
 	}
@@ -143,7 +143,7 @@ func (n *Intake) recorded(s Submission) (Submission, error) {
 		return s, err
 	}
 	if event.LevelOf(&event.Accepted{Treatments: s.Treatments}) > n.o.Level() {
-		return s, fmt.Errorf("%w: not all members know this yet; when all run this version, finish the upgrade", ErrTreatments)
+		return s, fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrTreatments)
 	}
 	return s, nil
 }

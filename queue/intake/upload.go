@@ -39,10 +39,10 @@ const (
 
 // errElsewhere: this shard does not take the message, and nothing of it counts
 // here; another one may.
-var errElsewhere = errors.New("to be tried on another shard")
+var errElsewhere = errors.New("the message must be retried on another shard")
 
 // errOver: the upload was committed or aborted.
-var errOver = errors.New("the upload is over")
+var errOver = errors.New("the upload has already finished")
 
 // Upload is a message on its way in. It is used by one goroutine.
 type Upload struct {
@@ -184,7 +184,7 @@ func (u *Upload) add(content []byte) {
 		return
 	}
 	if err := u.spool.Add(content); err != nil {
-		u.n.o.Log.Warn("a large message cannot turn to another shard if its own fails: check the spool directory",
+		u.n.o.Log.Warn("cannot spool a large message, so it cannot be retried on another shard if its shard fails; check the spool directory",
 			"dir", u.n.o.SpoolDir, "error", err)
 		u.spool.Close()
 		u.spool = nil
@@ -271,7 +271,7 @@ func (p *flights) decided(part []byte, v batch.Verdict, kept bool) (free bool) {
 		}
 		return !kept
 	}
-	p.lost = fmt.Errorf("%w: a part is not recorded: %w", errElsewhere, v.Error())
+	p.lost = fmt.Errorf("%w: part of the content was not committed: %w", errElsewhere, v.Error())
 	return false
 }
 
@@ -408,7 +408,7 @@ func (u *Upload) commit(s Submission) error {
 // refusal is why no shard takes the message.
 func (u *Upload) refusal(err error) error {
 	if errors.Is(err, errAbandoned) {
-		return fmt.Errorf("%w: it was abandoned on record", ErrUnsettled)
+		return fmt.Errorf("%w: the submission was aborted", ErrUnsettled)
 	}
 	if _, now := u.n.o.Place(nil); now != nil {
 		return now

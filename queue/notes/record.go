@@ -15,12 +15,12 @@ import (
 var (
 	// ErrHere: the shard that keeps the note does not answer. Until it does, the note counts
 	// on this node alone.
-	ErrHere = errors.New("known to this node alone until the shard that keeps it answers")
+	ErrHere = errors.New("in effect only on this node until the shard that stores it is available")
 	// ErrNoRoom: the shard that keeps the note has too many, or too many of this node are not
 	// on record yet. The note does not count.
-	ErrNoRoom = errors.New("no room for another note")
+	ErrNoRoom = errors.New("the cluster's key-value store is full")
 	// ErrTooLong: key or value is too long. The note does not count.
-	ErrTooLong = errors.New("the note is too long")
+	ErrTooLong = errors.New("the key or value is too long to be stored")
 )
 
 const (

@@ -133,7 +133,7 @@ func (o *Office) awaitZones(groups []awaited) {
 		defer cancel()
 		taken, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
 		if err = errors.Join(err, o.ctx.Err()); err != nil {
-			o.tellAll(groups, unknown("wait for another zone", err))
+			o.tellAll(groups, unknown("wait for replication to a second zone", err))
 			return
 		}
 		var left []awaited
@@ -199,7 +199,7 @@ func (o *Office) withdraw(groups []awaited) {
 			case v.Definite() && o.recalled(groups[i].Group.ID):
 				o.notifySubmitter(groups[i], batch.Verdict{Result: state.Abandoned})
 			case v.Definite() || o.ctx.Err() != nil:
-				o.notifySubmitter(groups[i], unknown("no other zone has it, and it was not withdrawn", v.Error()))
+				o.notifySubmitter(groups[i], unknown("the message did not reach a second zone and could not be withdrawn", v.Error()))
 			default:
 				left = append(left, groups[i])
 			}

@@ -19,10 +19,10 @@ import (
 var (
 	// ErrStale: the attempt is not the current one or the recipient is closed;
 	// no final dot may be sent.
-	ErrStale = errors.New("the attempt is stale")
+	ErrStale = errors.New("the delivery attempt has been superseded")
 	// ErrNotInOffice: this node does not lead the shard in that term any more;
 	// no final dot may be sent.
-	ErrNotInOffice = errors.New("not in office")
+	ErrNotInOffice = errors.New("this node is no longer the shard's leader")
 )
 
 // Claim is the right to one attempt at some recipients of a message.
@@ -108,7 +108,7 @@ func (c *Claiming) await(ctx context.Context, limit time.Duration) error {
 	case <-late:
 	}
 	if c.decided.CompareAndSwap(false, true) {
-		return fmt.Errorf("wait for the claim of %s: %w", c.claim.ID, why)
+		return fmt.Errorf("wait for the claim on %s to be committed: %w", c.claim.ID, why)
 	}
 	return claimError(<-c.settled)
 }

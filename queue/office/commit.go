@@ -18,7 +18,7 @@ import (
 
 // ErrTooNew: an event is of a level of the format that the cluster may not use
 // yet. Nothing was proposed.
-var ErrTooNew = fmt.Errorf("%w: not all members know this yet; when all run this version, finish the upgrade", batch.ErrNotProposed)
+var ErrTooNew = fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
 // Known fails with ErrTooNew for a group with events above the level.
 func Known(level int, g event.Group) error {
@@ -105,7 +105,7 @@ func (o *Office) commit(groups []batch.Waiting) {
 	results, err := o.opt.Shards.Commit(ctx, o.shard, o.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
-		err = fmt.Errorf("%d verdicts on %d groups", len(results), len(groups))
+		err = fmt.Errorf("got %d results for %d event groups", len(results), len(groups))
 	}
 	due := err != nil
 	var far []awaited

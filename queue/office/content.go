@@ -25,7 +25,7 @@ var (
 	ErrDamaged = errors.New("stored content is damaged")
 	// ErrElsewhere: the content is damaged on this node and whole on another,
 	// where the next try will read it.
-	ErrElsewhere = errors.New("the content is damaged on this node")
+	ErrElsewhere = errors.New("the content is corrupt on this node")
 )
 
 const (
@@ -94,7 +94,7 @@ func (o *Office) loader(a *event.Accepted) func(uint32) ([]byte, error) {
 // mend finds a node that has all parts whole. If what was given out so far is
 // right, the last part is all that was wrong.
 func (o *Office) mend(a *event.Accepted, given []content.Sum) ([]byte, error) {
-	o.opt.Log.Error("the content of a message is damaged on this node; asking the others", "id", a.ID)
+	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
 	for _, node := range o.opt.Members.Others() {
 		load := func(n uint32) ([]byte, error) { return o.fetch(node, piece{a.ID, n}) }
 		sums, last, ok := content.Verify(a.Parts, a.Digest, load)
@@ -105,7 +105,7 @@ func (o *Office) mend(a *event.Accepted, given []content.Sum) ([]byte, error) {
 		if slices.Equal(sums[:len(given)], given) {
 			return last, nil
 		}
-		return nil, fmt.Errorf("%w: message %s is whole on %s", ErrElsewhere, a.ID, node)
+		return nil, fmt.Errorf("%w: message %s is intact on %s", ErrElsewhere, a.ID, node)
 	}
 	return nil, o.damaged(a)
 }
@@ -145,7 +145,7 @@ func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
 	if _, open := o.Message(p.ID); !open {
 		return nil, false
 	}
-	o.opt.Log.Error("content is missing or damaged on this node; asking the others", "id", p.ID, "part", p.N, "found", found)
+	o.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
 	for _, node := range o.opt.Members.Others() {
 		if b, err := o.fetch(node, p); err == nil && good(b) {
 			return b, true
@@ -194,10 +194,10 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 // damaged holds the message, and says why its content cannot be read.
 func (o *Office) damaged(a *event.Accepted) error {
 	if _, open := o.Message(a.ID); !open {
-		return fmt.Errorf("%w: %s has ended", ErrNotFound, a.ID)
+		return fmt.Errorf("%w: %s has already completed", ErrNotFound, a.ID)
 	}
 	o.opt.Counters.Damaged.Add(o.ctx, 1)
-	o.opt.Log.Error("the content of a message is damaged on every replica that answers; it is held", "id", a.ID)
+	o.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
 	held := &event.Held{By: "quorumta", Why: "the stored content is damaged"}
 	o.log.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
 	return fmt.Errorf("%w: message %s", ErrDamaged, a.ID)

@@ -150,11 +150,11 @@ func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []sta
 
 // Run settles old claims and deletes what is too old, until ctx ends.
 func (o *Office) Run(ctx context.Context) {
-	o.opt.Log.Info("in office", "shard", o.shard, "term", o.term)
+	o.opt.Log.Info("became the active leader of the shard", "shard", o.shard, "term", o.term)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { o.settle(ctx) })
 	tasks.Go(func() { o.sweep(ctx) })
 	tasks.Go(func() { o.saveTimeline(ctx) })
 	tasks.Wait()
-	o.opt.Log.Info("out of office", "shard", o.shard, "term", o.term)
+	o.opt.Log.Info("no longer the active leader of the shard", "shard", o.shard, "term", o.term)
 }

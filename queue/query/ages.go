@@ -173,7 +173,7 @@ func (c *chosen) group(m *state.Message, ask choosing, now time.Time) {
 func (a *Asker) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
 	var all Chosen
 	if !slices.Contains([]string{"", ByDomain, ByHost, BySender}, by) {
-		return all, fmt.Errorf("recipients are counted by %s, %s or %s, not by %q", ByDomain, ByHost, BySender, by)
+		return all, fmt.Errorf("recipients can be grouped by %s, %s or %s, but not by %q", ByDomain, ByHost, BySender, by)
 	}
 	if _, err := a.compile(s, a.o.Now()); err != nil {
 		return all, err

@@ -96,7 +96,7 @@ type request interface{ of() uint16 }
 
 // errNotInOffice: another node takes this one for the leader, but it is not one yet, or not
 // any more.
-var errNotInOffice = errors.New("not in office: this replica may be behind")
+var errNotInOffice = errors.New("this node is not the shard's leader, so its replica may be out of date")
 
 // inOffice makes a handler that answers only while this node has the shard's office. A node
 // that has just won an election does not know everything yet.
@@ -111,10 +111,10 @@ func inOffice[Q request, R any](a *Asker, serve func(context.Context, Q) (R, err
 }
 
 // ErrNoMap: this node has joined, and has not heard yet which shards there are.
-var ErrNoMap = errors.New("this node does not know yet which shards there are: ask again in a moment, or ask another node")
+var ErrNoMap = errors.New("this node has not received the cluster map yet; try again in a moment, or use another node")
 
 // ErrNoReplica: the nodes that have a shard's replicas do not answer.
-var ErrNoReplica = errors.New("no leader and no replica is in reach: start the nodes that are down")
+var ErrNoReplica = errors.New("no leader or replica is reachable; start the nodes that are down")
 
 // shards lists all shards. It fails with ErrNoMap at a node that does not know them yet: an
 // empty answer would be taken for an empty queue.

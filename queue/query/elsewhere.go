@@ -90,11 +90,11 @@ func (r *readings) end(number uint64) {
 // serveRead begins to read this node's replica.
 func (a *Asker) serveRead(_ context.Context, r reading) (ticket, error) {
 	if !a.here(r.Shard) {
-		return ticket{}, fmt.Errorf("no replica of shard %d here", r.Shard)
+		return ticket{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
 	}
 	number, pieces, ok := a.readings.begin()
 	if !ok {
-		return ticket{}, errors.New("too many readings")
+		return ticket{}, errors.New("too many history readers are open on this node")
 	}
 	s := a.openHere(r)
 	running := a.o.Spawn(func(ctx context.Context) {
@@ -105,7 +105,7 @@ func (a *Asker) serveRead(_ context.Context, r reading) (ticket, error) {
 	if !running {
 		s.close()
 		a.readings.end(number)
-		return ticket{}, errors.New("this node is closing")
+		return ticket{}, errors.New("this node is shutting down")
 	}
 	return ticket{number}, nil
 }
@@ -197,7 +197,7 @@ func (a *Asker) serveNext(ctx context.Context, t ticket) (piece, error) {
 }
 
 // errOver: a reading has ended, because nobody asked, or with its node.
-var errOver = errors.New("the reading is over")
+var errOver = errors.New("the history reader has been closed")
 
 // remote is a shard that another node reads for this one.
 type remote struct {
@@ -221,7 +221,7 @@ func (a *Asker) openElsewhere(ctx context.Context, r reading) (source, error) {
 			return &remote{asker: a, node: node, ticket: t}, nil
 		}
 	}
-	return nil, fmt.Errorf("no replica here, and no other node reads it: %w", err)
+	return nil, fmt.Errorf("this node has no replica, and no other node can serve the history: %w", err)
 }
 
 func (r *remote) history(ctx context.Context, f func(state.Record) bool) (bool, error) {
@@ -244,7 +244,7 @@ func (r *remote) next(ctx context.Context) ([]state.Record, error) {
 	defer cancel()
 	l, err := call.Do[ticket, piece](ctx, r.asker.o.Members.Call, r.node, callNext, r.ticket)
 	if err != nil {
-		return nil, fmt.Errorf("%s, which reads it for this node, does not go on: ask again: %w", r.node, err)
+		return nil, fmt.Errorf("node %s stopped serving the history; try again: %w", r.node, err)
 	}
 	if l.Failed != "" {
 		return nil, fmt.Errorf("%s: %s", r.node, l.Failed)

@@ -19,7 +19,7 @@ const catchUpTime = 8 * time.Second
 
 // ErrIncomplete: the newest records may be missing from the history. The replica that was read
 // is behind the leader, or no leader can be reached.
-var ErrIncomplete = errors.New("the newest records may be missing: the replica here is behind, or the shard has no leader; ask again, or ask another node")
+var ErrIncomplete = errors.New("the newest records may be missing because this node's replica is behind or the shard has no leader; try again, or use another node")
 
 // source is where the records of a shard come from: this node's replica, or
 // another one. It is used by one goroutine.

@@ -96,7 +96,7 @@ func State(m *state.Message, now time.Time) string {
 // compile is the selection as a condition, at the time now.
 func (a *Asker) compile(s Selection, now time.Time) (func(*state.Message) (bool, error), error) {
 	if s.State != "" && !slices.Contains([]string{"due", "deferred", "held", "in_flight"}, s.State) {
-		return nil, fmt.Errorf("no such state: %q; there are due, deferred, held and in_flight", s.State)
+		return nil, fmt.Errorf("unknown state %q; valid states are due, deferred, held and in_flight", s.State)
 	}
 	condition := func(*state.Message) (bool, error) { return true, nil }
 	if s.If != "" {

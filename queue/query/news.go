@@ -75,7 +75,7 @@ func (a *Asker) serveNews(_ context.Context, ask newsAsk) (newsAnswer, error) {
 	t := a.touches.of(ask.Shard, a.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
-		return out, fmt.Errorf("no replica of shard %d here", ask.Shard)
+		return out, fmt.Errorf("this node has no replica of shard %d", ask.Shard)
 	}
 	timeline := a.timeline(ask.Shard)
 	if ask.End != 0 {

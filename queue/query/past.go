@@ -147,7 +147,7 @@ func (h *History) UnmarshalJSON(text []byte) error {
 		h.Records[i], err = decodeRecord(e.Records[i])
 	}
 	if err == nil && !isMessage(h.Records) {
-		err = errors.New("a history begins with an Accepted")
+		err = errors.New("invalid history: the first record is not an accepted event")
 	}
 	return err
 }

@@ -281,7 +281,7 @@ func TestFollowingElsewhere(t *testing.T) {
 		go func() { ended <- n.b.Events(t.Context(), "", true, list.add) }()
 		synctest.Wait()
 		n.feed.Close()
-		if err := <-ended; err == nil || !strings.Contains(err.Error(), "follow again") {
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), "start following again") {
 			t.Errorf("err = %v", err)
 		}
 		time.Sleep(2 * idleTime) // of virtual time

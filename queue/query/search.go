@@ -51,7 +51,7 @@ func (a *Asker) serveSearch(ctx context.Context, ask searching) (search.Page, er
 	case a.searches <- struct{}{}:
 		defer func() { <-a.searches }()
 	case <-ctx.Done():
-		return search.Page{}, errors.New("too many searches run already: ask again")
+		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
 	here := search.Shard{
 		Timeline: a.timeline(ask.Shard),
@@ -132,9 +132,9 @@ func each[Q, R any](ctx context.Context, a *Asker, shards []uint16, method strin
 			r, stale, err := atLeader(ctx, a, id, method, local, ask(id))
 			switch answers[i] = r; {
 			case err != nil:
-				notes[i] = fmt.Sprintf("shard %d does not answer: %v", id, err)
+				notes[i] = fmt.Sprintf("shard %d is not responding: %v", id, err)
 			case stale:
-				notes[i] = fmt.Sprintf("shard %d has no leader in reach: what it took last may be missing", id)
+				notes[i] = fmt.Sprintf("shard %d has no reachable leader, so its newest messages may be missing", id)
 			}
 		})
 	}

@@ -82,7 +82,7 @@ func decodeRecord(b []byte) (state.Record, error) {
 		return state.Record{}, err
 	}
 	if len(e.Groups) != 1 || len(e.Groups[0].Events) != 1 {
-		return state.Record{}, errors.New("a record has one event")
+		return state.Record{}, errors.New("invalid history record: expected exactly one event")
 	}
 	g := e.Groups[0]
 	return state.Record{ID: g.ID, At: g.At, Term: e.Term, Event: g.Events[0]}, nil

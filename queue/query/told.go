@@ -18,7 +18,7 @@ import (
 const callTold = "queue.told"
 
 // ErrForgotten: events behind the places were forgotten with their history.
-var ErrForgotten = errors.New("what came next is forgotten")
+var ErrForgotten = errors.New("the events after this cursor have expired from the history")
 
 // telling asks a shard for the events of an application's mail behind a place.
 type telling struct {
@@ -180,7 +180,7 @@ func forget(after map[uint16]state.Place, shards []uint16, answers []toldHere) (
 	for i, id := range shards {
 		if _, known := after[id]; known && answers[i].Forgotten {
 			delete(after, id)
-			err = fmt.Errorf("%w: history begins on %s", ErrForgotten, state.Place{Day: answers[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w, which now begins on %s", ErrForgotten, state.Place{Day: answers[i].Since}.Start().Format(time.DateOnly))
 		}
 	}
 	return err

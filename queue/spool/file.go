@@ -54,7 +54,7 @@ func (r *Room) open() (*os.File, error) {
 	}
 	f, err := os.CreateTemp(r.dir, "upload-*")
 	if err != nil {
-		return nil, fmt.Errorf("make spool file: %w", err)
+		return nil, fmt.Errorf("create spool file: %w", err)
 	}
 	if err := os.Remove(f.Name()); err != nil {
 		f.Close()

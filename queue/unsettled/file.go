@@ -31,7 +31,7 @@ func (l *List) Resume() error {
 	}
 	f, err := os.OpenFile(l.o.File, os.O_RDONLY|os.O_CREATE, 0o600)
 	if err != nil {
-		return fmt.Errorf("open the list of messages that were told 451: %w", err)
+		return fmt.Errorf("open the list of messages that got a 451 reply: %w", err)
 	}
 	defer func() { _ = f.Close() }()
 	dir, err := os.Open(filepath.Dir(l.o.File))
@@ -39,7 +39,7 @@ func (l *List) Resume() error {
 		err = errors.Join(dir.Sync(), dir.Close()) // the file may be new
 	}
 	if err != nil {
-		return fmt.Errorf("sync the list of messages that were told 451: %w", err)
+		return fmt.Errorf("sync the list of messages that got a 451 reply: %w", err)
 	}
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<30) // what is damaged may have no line ends
@@ -89,6 +89,6 @@ func (l *List) emptyFile() {
 		return
 	}
 	if err := os.Truncate(l.o.File, 0); err != nil {
-		l.o.Log.Warn("messages that were told 451 stay listed, though they are settled", "file", l.o.File, "error", err)
+		l.o.Log.Warn("cannot clear the list of messages that got a 451 reply, although all of them are resolved", "file", l.o.File, "error", err)
 	}
 }

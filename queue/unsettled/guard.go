@@ -19,7 +19,7 @@ func (l *List) Guard(ctx context.Context, shard uint16) {
 		if l.pace().Sub(last) < max(l.o.Wait/2, time.Second) {
 			continue
 		}
-		l.o.Log.Warn("this process has stood still: asking what the others have told their clients meanwhile", "shard", shard)
+		l.o.Log.Warn("this process was paused; checking whether other nodes replied 451 to queued messages in the meantime", "shard", shard)
 		l.doubt(shard, true)
 		l.Recall(ctx, shard)
 		l.doubt(shard, false)

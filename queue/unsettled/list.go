@@ -114,7 +114,7 @@ func (l *List) Len() int {
 func (l *List) Keep(a *event.Accepted) {
 	l.keep(a.ID, a.Submitter)
 	if err := l.write(a.ID, a.Submitter); err != nil {
-		l.o.Log.Error("a message that is told 451 will be forgotten when this process ends", "id", a.ID, "error", err)
+		l.o.Log.Error("cannot save the ID of a message that got a 451 reply; it may be delivered twice if this node restarts", "id", a.ID, "error", err)
 	}
 }
 
@@ -176,7 +176,7 @@ func (l *List) settle(ctx context.Context, id mail.MessageID, submitter event.Su
 	v := l.o.Shards.Propose(ctx, id.Shard(), abandoned)
 	switch {
 	case v.Definite() && (v.Result.OK() || v.Result == state.Conflict):
-		l.o.Log.Info("settled: it was never accepted", "id", id)
+		l.o.Log.Info("settled: the message that got a 451 reply was never committed", "id", id)
 		return true
 	case v.NotProposed() && l.o.Gone(id):
 		return true // with nothing in it
@@ -205,7 +205,7 @@ func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{
 		&event.Removed{By: "quorumta", Why: "its client was told to send it again", Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
-		l.o.Log.Warn("settled: it was accepted, and removed", "id", id)
+		l.o.Log.Warn("settled: the message that got a 451 reply had been committed and has been removed", "id", id)
 	}
 	return v
 }
@@ -215,7 +215,7 @@ func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
 func (l *List) noteReached(ctx context.Context, id mail.MessageID) bool {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.Doubted{Recalled: true}}})
 	if v.Definite() && v.Result.OK() {
-		l.o.Log.Warn("settled: it had gone out, and may arrive twice", "id", id)
+		l.o.Log.Warn("settled: the message that got a 451 reply had already been sent and may arrive twice", "id", id)
 	}
 	return v.Definite() && v.Result != state.Late || v.NotProposed() && l.o.Gone(id)
 }

@@ -28,7 +28,7 @@ func (l *List) watch(id mail.MessageID) {
 	if known || full {
 		return
 	}
-	l.o.Log.Warn("a message goes out that was told 451 long ago: it may arrive twice", "id", id)
+	l.o.Log.Warn("delivering a message that got a 451 reply too long ago to be withdrawn; it may arrive twice", "id", id)
 	l.o.Spawn(func(ctx context.Context) {
 		for wait := time.Second; clock.Pause(ctx, wait); wait = min(2*wait, watchTime) {
 			v := l.recall(ctx, id)

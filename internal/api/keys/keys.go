@@ -42,7 +42,7 @@ const (
 var name = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$`)
 
 // ErrName: an application cannot be called so.
-var ErrName = errors.New("the name of an application has small letters, digits, - and ., and 63 characters at most")
+var ErrName = errors.New("an application name must be at most 63 characters long and contain only lowercase letters, digits, hyphens and dots")
 
 // New draws a key for an application. line is to be added to the file.
 func New(application, comment string) (key, line string, err error) {
@@ -93,11 +93,11 @@ func read(words []string) (string, error) {
 		return "", ErrName
 	}
 	if len(words) < 2 {
-		return "", fmt.Errorf("the hash of a key is missing: quorumta api key %s prints a line", words[0])
+		return "", fmt.Errorf("the key hash is missing; run 'quorumta api key %s' to generate a valid line", words[0])
 	}
 	sum := strings.ToLower(words[1])
 	if raw, err := hex.DecodeString(strings.TrimPrefix(sum, hashed)); !strings.HasPrefix(sum, hashed) || err != nil || len(raw) != sha256.Size {
-		return "", fmt.Errorf("this is not the hash of a key: quorumta api key %s prints a line", words[0])
+		return "", fmt.Errorf("invalid key hash; run 'quorumta api key %s' to generate a valid line", words[0])
 	}
 	return sum, nil
 }
@@ -125,7 +125,7 @@ func Open(path string, log *slog.Logger) (*File, error) {
 func (f *File) read() error {
 	info, err := os.Stat(f.path)
 	if err != nil {
-		return fmt.Errorf("read the keys of applications: %w", err)
+		return fmt.Errorf("read the API key file: %w", err)
 	}
 	state := fmt.Sprint(info.ModTime().UnixNano(), " ", info.Size())
 	if state == f.state {
@@ -133,11 +133,11 @@ func (f *File) read() error {
 	}
 	text, err := textfile.Read(f.path)
 	if err != nil {
-		return fmt.Errorf("read the keys of applications: %w", err)
+		return fmt.Errorf("read the API key file: %w", err)
 	}
 	f.state = state
 	if f.known, err = Parse(text); err != nil {
-		f.log.Error("lines of the file of keys are left out: all others count", "file", f.path, "error", err)
+		f.log.Error("ignoring invalid lines in the API key file; the other keys remain valid", "file", f.path, "error", err)
 	}
 	return nil
 }
@@ -187,11 +187,11 @@ func (f *File) lookLocked() {
 		f.told = ""
 	case err.Error() == f.told: // a file that is replaced is there again by now
 		if errors.Is(err, fs.ErrNotExist) && f.known != nil {
-			f.log.Error("the file of keys is gone: no application is let in", "file", f.path)
+			f.log.Error("the API key file is gone; all API requests are rejected until it is restored", "file", f.path)
 			f.known, f.state = nil, ""
 		}
 	default:
 		f.told = err.Error()
-		f.log.Error("the keys of applications stay as they were", "error", err)
+		f.log.Error("cannot reload the API key file; the previous keys remain in effect", "error", err)
 	}
 }

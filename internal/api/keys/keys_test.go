@@ -68,11 +68,11 @@ func TestKeysComeAndGo(t *testing.T) {
 
 func TestMistakesAreTold(t *testing.T) {
 	for text, want := range map[string]string{
-		"\nshop":                "line 2: the hash of a key is missing",
-		"Shop sha256:00":        "line 1: the name of an application",
-		"shop sha256:00":        "line 1: this is not the hash",
-		"shop qk1.a_real_key":   "line 1: this is not the hash",
-		"Shop x\n\nshop":        "line 3: the hash of a key is missing", // after that of the first line
+		"\nshop":                "line 2: the key hash is missing",
+		"Shop sha256:00":        "line 1: an application name",
+		"shop sha256:00":        "line 1: invalid key hash",
+		"shop qk1.a_real_key":   "line 1: invalid key hash",
+		"Shop x\n\nshop":        "line 3: the key hash is missing", // after that of the first line
 		"# nobody\n  # at all ": "",
 	} {
 		_, err := Parse([]byte(text))

@@ -57,11 +57,11 @@ func (f *Field) Check() error {
 	name := strings.ToLower(f.Name)
 	switch {
 	case name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' || r == ':' }):
-		return errors.New("this is not the name of a header field")
+		return errors.New("invalid header name")
 	case own[name], strings.HasPrefix(name, "content-"), strings.HasPrefix(name, "resent-"), strings.HasPrefix(name, "arc-"):
-		return errors.New("the relay writes this field itself")
+		return errors.New("this header is set by the relay and cannot be specified")
 	case strings.ContainsFunc(f.Value, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }):
-		return errors.New("a field is one line: it has a line end or another control character")
+		return errors.New("a header value must not contain line breaks or other control characters")
 	}
 	return nil
 }
@@ -123,16 +123,16 @@ const longestID = 200
 // Check tells why a file cannot be added to a letter.
 func (a *Attachment) Check() error {
 	if len(a.Name) > longestName {
-		return fmt.Errorf("name: %d octets are too long, at most %d", len(a.Name), longestName)
+		return fmt.Errorf("name: too long (%d bytes); the limit is %d", len(a.Name), longestName)
 	}
 	if len(a.Type) > longestName {
-		return fmt.Errorf("type: %d octets are too long, at most %d", len(a.Type), longestName)
+		return fmt.Errorf("type: too long (%d bytes); the limit is %d", len(a.Type), longestName)
 	}
 	if kind, _, err := mime.ParseMediaType(a.Type); a.Type != "" && (err != nil || !strings.Contains(kind, "/")) {
-		return errors.New("type: a media type is expected, as application/pdf")
+		return errors.New("type: expected a media type, such as application/pdf")
 	}
 	if len(a.ContentID) > longestID || strings.ContainsFunc(a.ContentID, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`<>()"\`, r) }) {
-		return fmt.Errorf("content_id: up to %d letters, digits and signs of ASCII are expected, without spaces or brackets, as logo", longestID)
+		return fmt.Errorf("content_id: expected up to %d printable ASCII characters without spaces, quotes or brackets, such as logo", longestID)
 	}
 	return nil
 }

@@ -141,7 +141,7 @@ func (f *Fields) end() {
 		f.malformed(n, "unknown, repeated or out of order")
 		return
 	}
-	f.Refuse(fmt.Errorf("a tag is damaged: %w", ErrMalformed))
+	f.Refuse(fmt.Errorf("corrupt field tag: %w", ErrMalformed))
 }
 
 // tag consumes field n's tag if it is the next one.
@@ -183,7 +183,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 func (f *Fields) readVarint(n Number) uint64 {
 	v, size := protowire.ConsumeVarint(f.b)
 	if size < 0 || size != protowire.SizeVarint(v) {
-		f.malformed(n, "no varint")
+		f.malformed(n, "invalid varint")
 		return 0
 	}
 	f.b = f.b[size:]
@@ -198,7 +198,7 @@ func (f *Fields) take(n Number) []byte {
 		return nil
 	}
 	if size > uint64(len(f.b)) {
-		f.malformed(n, "cut short")
+		f.malformed(n, "truncated")
 		return nil
 	}
 	v := f.b[:size]

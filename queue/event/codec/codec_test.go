@@ -206,15 +206,15 @@ func TestWhatIsMalformed(t *testing.T) {
 		{number(15, 4), "field 15: unknown value"},
 		{bytesOf(10), "field 10: empty"},
 		{bytesOf(11, 1, 2, 3), "field 11: not 4 bytes"},
-		{bytesOf(11, 0, 0, 0, 0), "field 11: not 4 bytes, or zeros"},
+		{bytesOf(11, 0, 0, 0, 0), "field 11: not 4 bytes long, or all zeros"},
 		{bytesOf(12, protowire.AppendVarint(nil, 1<<32)...), "field 12: more than 32 bits"},
-		{bytesOf(12, 0x80), "field 12: no varint"},
+		{bytesOf(12, 0x80), "field 12: invalid varint"},
 		{bytesOf(16), "field 16: empty"},
 		{bytesOf(1, 1), "field 1: wrong type"},
-		{append(tag(10, protowire.BytesType), 5, 1), "field 10: cut short"},
-		{append(tag(7, protowire.Fixed64Type), make([]byte, 8)...), "field 7: zero or cut short"},
-		{append(tag(1, protowire.VarintType), 0x81, 0x00), "field 1: no varint"},
-		{[]byte{0xff}, "damaged"},
+		{append(tag(10, protowire.BytesType), 5, 1), "field 10: truncated"},
+		{append(tag(7, protowire.Fixed64Type), make([]byte, 8)...), "field 7: zero or truncated"},
+		{append(tag(1, protowire.VarintType), 0x81, 0x00), "field 1: invalid varint"},
+		{[]byte{0xff}, "corrupt field tag"},
 	} {
 		var v everything
 		err := Decode(c.b, &v, describeOptional)

@@ -61,7 +61,7 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 	}
 	x, size := protowire.ConsumeFixed64(f.b)
 	if size < 0 || x == 0 {
-		f.malformed(n, "zero or cut short")
+		f.malformed(n, "zero or truncated")
 		return
 	}
 	*v, f.b = x, f.b[size:]
@@ -134,7 +134,7 @@ func (f *Fields) Array(n Number, array []byte) {
 		return
 	}
 	if len(v) != len(array) || allZero(v) {
-		f.malformed(n, fmt.Sprintf("not %d bytes, or zeros", len(array)))
+		f.malformed(n, fmt.Sprintf("not %d bytes long, or all zeros", len(array)))
 		return
 	}
 	copy(array, v)

@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNotReady: the index cannot answer now, and the history has to be gone through.
-var ErrNotReady = errors.New("the index of messages is not ready")
+var ErrNotReady = errors.New("the search index is not ready")
 
 // Walk is a search in what the index has of a shard. It is used by one goroutine.
 type Walk struct {

@@ -150,7 +150,7 @@ func (x *Index) Missed(id uint16) {
 }
 
 // errRebuild: the index is of another format.
-var errRebuild = errors.New("it is to be built anew")
+var errRebuild = errors.New("a rebuild was requested")
 
 func (x *Index) shard(id uint16) *shard {
 	x.shards.Lock()
@@ -193,7 +193,7 @@ func (x *Index) Run(ctx context.Context) {
 		}
 		wait := time.Duration(0)
 		if !errors.Is(err, errRebuild) {
-			x.o.Log.Error("the index of messages cannot be used and is built anew; searches take longer until then", "err", err)
+			x.o.Log.Error("the search index is unusable and will be rebuilt; searches are slower until then", "err", err)
 			if time.Since(failed) < 2*again || !x.roomy() { // it does not get better
 				wait = again
 			}
@@ -201,7 +201,7 @@ func (x *Index) Run(ctx context.Context) {
 		}
 		x.close()
 		if err := x.o.FS.RemoveAll(x.o.Dir); err != nil {
-			x.o.Log.Error("cannot delete the index of messages", "err", err)
+			x.o.Log.Error("cannot delete the search index", "err", err)
 		}
 		for _, s := range x.all() {
 			s.forget()
@@ -249,7 +249,7 @@ func (x *Index) follow(ctx context.Context) error {
 			return err
 		}
 		if !x.left(leastLeft) {
-			return errors.New("the disk is nearly full, and mail needs the rest")
+			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
 		select {
 		case <-time.After(done.pause(time.Since(began))):
@@ -262,7 +262,7 @@ func (x *Index) follow(ctx context.Context) error {
 // open opens the store, and deletes one of another format.
 func (x *Index) open() error {
 	if err := x.o.FS.MkdirAll(x.o.Dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory of the index: %w", err)
+		return fmt.Errorf("create the search index directory: %w", err)
 	}
 	x.failing.Lock()
 	x.broken = nil
@@ -276,7 +276,7 @@ func (x *Index) open() error {
 		EventListener: &pebble.EventListener{BackgroundError: x.fail},
 	})
 	if err != nil {
-		return fmt.Errorf("open the index: %w", err)
+		return fmt.Errorf("open the search index: %w", err)
 	}
 	x.mu.Lock()
 	x.db = db
@@ -318,11 +318,11 @@ func (x *Index) close() {
 	}
 	defer func() { // Pebble panics where a reader was left behind by an error
 		if p := recover(); p != nil {
-			x.o.Log.Error("cannot close the index of messages", "err", p)
+			x.o.Log.Error("cannot close the search index", "err", p)
 		}
 	}()
 	if err := dbOf(x).Close(); err != nil {
-		x.o.Log.Error("cannot close the index of messages", "err", err)
+		x.o.Log.Error("cannot close the search index", "err", err)
 	}
 	x.db = nil
 }

@@ -80,7 +80,7 @@ func (s segment) encode() []byte {
 	return append(append(b, s.oldest...), s.newest...)
 }
 
-var errRow = errors.New("a row cannot be read")
+var errRow = errors.New("a row of the search index is corrupt")
 
 func decodeSegment(k, v []byte) (s segment, err error) {
 	if len(k) != 11 || len(v) != 5+2*keys.IDLength {
