@@ -18,7 +18,7 @@ func (d *Deliverer) deadline(q *queue.Office, m *state.Message) time.Time {
 	if q == nil || by.IsZero() || by.Passed(q.Now()) {
 		return time.Time{}
 	}
-	return by.At.Add(d.o.Now().Sub(q.Now()))
+	return d.o.Now().Add(by.At.Sub(q.Now()))
 }
 
 // treatOverdue does what is due to recipients of a message that was to be delivered by

@@ -188,7 +188,6 @@ func (o Options) filled() Options {
 	if o.Sites.Now == nil {
 		o.Sites.Now = o.Now
 	}
-	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: o.Queue.Time, Log: o.Log})
 	if o.Sites.Tracer == nil {
 		o.Sites.Tracer = o.Tracer
 	}
@@ -217,7 +216,13 @@ type Deliverer struct {
 
 // New makes a Deliverer.
 func New(o Options) (*Deliverer, error) {
+	// Times that are stored or shared follow the cluster's clock. Pacing needs the monotonic one.
+	wall := o.Queue.Time
+	if o.Now != nil {
+		wall = o.Now
+	}
 	o = o.filled()
+	o.Sites.WarmUp = warmup.New(warmup.Options{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: wall, Log: o.Log})
 	d := &Deliverer{
 		o:     o,
 		sites: site.New(o.Sites),
@@ -244,7 +249,7 @@ func New(o Options) (*Deliverer, error) {
 			d.workers.RetryResumed()
 		},
 		Spawn: func(f func(context.Context)) { d.recorders.Go(func() { f(d.records) }) },
-		Now:   o.Queue.Time, Log: o.Log, Lessons: d.meters.Lessons,
+		Now:   wall, Log: o.Log, Lessons: d.meters.Lessons,
 	})
 	d.workers = worker.New(worker.Options{
 		Dispatcher: d, Process: o.Process, Queue: o.Queue, Window: d.window,

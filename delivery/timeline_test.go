@@ -36,7 +36,7 @@ func (h *house) checkVisible(id mail.MessageID) {
 	if err != nil || len(page.Messages) == 0 || page.Messages[0].Accepted.ID != id {
 		h.t.Errorf("%s is not listed: %+v, %v", id, page, err)
 	}
-	query, err := words.Parse("since:1h until:0m is:open", time.Now().Add(time.Minute))
+	query, err := words.Parse("since:1h until:1m is:open", time.Now().Add(2*time.Minute))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestRecoveryFromAClockThatWasAhead(t *testing.T) {
 }
 
 func recoverFromClockError(t *testing.T, ahead time.Duration) {
-	h := open(t, func(o *Options) { o.Rules.Retry = every(t, time.Minute, 30*time.Minute) })
+	h := open(t, func(o *Options) { o.Now, o.Rules.Retry = nil, every(t, time.Minute, 30*time.Minute) })
 	a, b, sender := h.remote("a.example"), h.remote("b.example"), h.remote("sender.example")
 	for _, r := range []*remote{a, b} {
 		r.change(func(r *remote) { r.reply = always("RCPT", "451 4.7.1 later") })
@@ -74,7 +74,7 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	h.jumped.Store(0)
 	after, expiring := h.submit(nil, "after@a.example"), h.submit(nil, "expiring@b.example")
 	release := time.Now().Add(20 * time.Minute)
-	h.submit(func(s *queue.Submission) { s.Due = release }, "scheduled@a.example")
+	h.submit(func(s *queue.Submission) { s.Release = release }, "scheduled@a.example")
 	time.Sleep(5 * time.Second)
 	h.checkVisible(during)
 	h.checkVisible(after)
@@ -125,7 +125,7 @@ func TestRetentionAfterAClockThatWasAhead(t *testing.T) {
 // expire when the clock is corrected.
 func TestRecoveryFromAClockThatWasBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := open(t, func(o *Options) { o.Rules.Retry = every(t, time.Minute, time.Hour) })
+		h := open(t, func(o *Options) { o.Now, o.Rules.Retry = nil, every(t, time.Minute, time.Hour) })
 		a, sender := h.remote("a.example"), h.remote("sender.example")
 		a.change(func(r *remote) { r.reply = always("RCPT", "451 4.7.1 later") })
 		before := h.submit(nil, "before@a.example")

@@ -73,7 +73,7 @@ func TestAClockThatJumpsEndsNothing(t *testing.T) {
 	}
 	// By this clock the upload and the history are too old; a sweep looks at it
 	// each second.
-	if n := len(o.Outdated(h.clock.Now())); n < 2 {
+	if n := len(o.Outdated(h.o.Now())); n < 2 {
 		t.Fatalf("%d things are outdated, want an upload and a day", n)
 	}
 	at := readings.Load()

@@ -166,5 +166,5 @@ func (p *Pool) ourTime(q *queue.Office, t time.Time) time.Time {
 	if t.IsZero() {
 		return t
 	}
-	return t.Add(p.o.Now().Sub(q.Now()))
+	return p.o.Now().Add(t.Sub(q.Now())) // keeps the monotonic reading
 }

@@ -229,6 +229,7 @@ func (b *Board) again(ctx context.Context) {
 	var waiting []*own
 	b.mu.Lock()
 	for key, o := range b.own {
+		o.followClock(now)
 		newer, known := b.recordedLocked(key)
 		switch {
 		case o.busy:
@@ -245,6 +246,20 @@ func (b *Board) again(ctx context.Context) {
 	defer cancel()
 	for _, o := range waiting {
 		_ = b.record(ctx, o) // or later
+	}
+}
+
+// followClock moves the times of a note back if it was written by a clock that has since been
+// corrected, so that it keeps its TTL.
+func (o *own) followClock(now time.Time) {
+	ahead := o.At.Sub(now)
+	if o.busy || ahead <= time.Minute {
+		return
+	}
+	for _, t := range []*time.Time{&o.At, &o.Until, &o.recorded} {
+		if !t.IsZero() {
+			*t = t.Add(-ahead)
+		}
 	}
 }
 

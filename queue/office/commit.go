@@ -98,7 +98,7 @@ func (o *Office) commit(groups []batch.Waiting) {
 	stamp, timeline := o.stamp()
 	at := timeline.Wall(stamp)
 	for i, w := range groups {
-		entry.Groups[i] = timeline.Group(w.Group, stamp)
+		entry.Groups[i] = timeline.Group(w.Group, stamp, o.releaseTime(w.Group, at, timeline))
 		o.retried.expect(w.Group, o.opt.Clock.Now())
 	}
 	ctx, cancel := context.WithTimeout(traced(o.ctx, groups), o.opt.SubmitWait)

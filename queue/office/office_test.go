@@ -293,19 +293,24 @@ func TestAClaimThatIsRefused(t *testing.T) {
 	}
 }
 
-// A shard's time never goes back, and a clock that cannot be trusted does not
-// move it on.
+// A clock that has not been compared yet does not set the shard's time, which continues from the
+// newest entry instead.
 func TestTheTimeOfAShard(t *testing.T) {
 	s := newShard(t)
-	first := s.office.Now()
+	if !s.office.writeTimeline(t.Context(), state.Timeline{}.Correct(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
+		t.Fatal("no entry was written")
+	}
+	options := *s.office.opt
+	options.Clock = clock.NewWatch(clock.Options{Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, Others: s.uncompared, Log: options.Log})
+	next := New(&options, 1, 2)
+	defer next.End()
 	s.trusted = false
-	time.Sleep(2 * time.Millisecond) // for the clock to go on
-	if now := s.office.Now(); !now.Equal(first) {
-		t.Errorf("moved on by %v", now.Sub(first))
+	if off := time.Until(next.Now()).Abs(); off > time.Hour {
+		t.Errorf("off by %v before the comparison", off)
 	}
 	s.trusted = true
-	if now := s.office.Now(); !now.After(first) {
-		t.Error("stands still")
+	if ahead := time.Until(next.Now()); ahead < 7*time.Hour {
+		t.Errorf("only %v ahead with a confirmed clock", ahead)
 	}
 }
 

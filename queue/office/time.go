@@ -3,6 +3,7 @@ package office
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -68,6 +69,19 @@ func (o *Office) stamp() (time.Time, state.Timeline) {
 	return c.last, c.timeline
 }
 
+// releaseTime returns the release time of the message that a group defers, which must not be
+// converted to a timestamp. It returns the zero time if there is none, or nothing is converted.
+func (o *Office) releaseTime(g event.Group, now time.Time, timeline state.Timeline) time.Time {
+	defers := func(e event.Event) bool { return e.Kind() == event.KindDeferred }
+	if !now.Before(timeline.End()) || !slices.ContainsFunc(g.Events, defers) {
+		return time.Time{}
+	}
+	if m, ok := o.Message(g.ID); ok && m.Accepted.Cause == "" {
+		return m.Accepted.Due
+	}
+	return time.Time{}
+}
+
 func (o *Office) nowLocked() time.Time {
 	c := &o.clock
 	if c.loaded.IsZero() {
@@ -99,14 +113,14 @@ func (o *Office) nowLocked() time.Time {
 func (o *Office) correctLocked(now time.Time) {
 	c := &o.clock
 	idle := now.Sub(c.timeline.Wall(c.last))
-	switch _, skew := c.timeline.Corrected(); {
+	switch _, step := c.timeline.Corrected(); {
 	case idle < -maxSkew:
 		c.timeline = c.timeline.Correct(c.last, now)
 		c.last = c.timeline.Stamp(now)
 		o.opt.Log.Warn("the shard's timestamps are in the future, because a clock was ahead or is now behind; "+
 			"delivery follows the current clock; check time synchronization", "shard", o.shard, "ahead", -idle)
-	case c.last.Before(c.timeline.End()) && idle >= skew:
-		// The clock has skipped the whole difference, so it was the clock that was behind.
+	case c.last.Before(c.timeline.End()) && idle >= step-step/10:
+		// The clock has skipped about as far as it went back, so it was the clock that was behind.
 		// Without the correction, times can only become later, and nothing expires early.
 		c.timeline = c.timeline.Revoke()
 		o.opt.Log.Info("the clock agrees with the shard's timestamps again", "shard", o.shard)
@@ -128,8 +142,8 @@ func (o *Office) saveTimeline(ctx context.Context) {
 		c.mu.Lock()
 		now := o.nowLocked()
 		timeline := c.timeline
-		_, skew := timeline.Corrected()
-		idle := !c.last.IsZero() && c.last.Before(timeline.End()) && now.Sub(timeline.Wall(c.last)) >= min(skew/4, maxIdle)
+		_, step := timeline.Corrected()
+		idle := !c.last.IsZero() && c.last.Before(timeline.End()) && now.Sub(timeline.Wall(c.last)) >= min(step/4, maxIdle)
 		write := c.unsaved || idle
 		c.unsaved = false
 		c.mu.Unlock()

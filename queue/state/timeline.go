@@ -93,11 +93,11 @@ func (t Timeline) newest() correction {
 	return t.corrections[len(t.corrections)-1]
 }
 
-// Corrected returns when the newest correction was made and how far the timestamps were ahead
-// then. The skew is 0 if there is no correction.
-func (t Timeline) Corrected() (at time.Time, skew time.Duration) {
+// Corrected returns when the newest correction was made and how far the time went back then. The
+// step is 0 if there is no correction.
+func (t Timeline) Corrected() (at time.Time, step time.Duration) {
 	c := t.newest()
-	return fromMilli(c.wall), fromMilli(c.stamp).Sub(fromMilli(c.wall))
+	return fromMilli(c.wall), t.Revoke().Wall(fromMilli(c.stamp)).Sub(fromMilli(c.wall))
 }
 
 // End returns the moment from which timestamps are wall-clock time again.
@@ -191,12 +191,17 @@ func (t Timeline) convertMessage(m *Message) {
 }
 
 // Group returns the group as it goes into the log: with the timestamp, and with due times converted
-// to timestamps. It does not modify the events of g.
-func (t Timeline) Group(g event.Group, stamp time.Time) event.Group {
+// to timestamps, except for the release time of its message. It does not modify the events of g.
+func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
 	if g.At = stamp; len(t.corrections) > 0 {
 		g.Events = slices.Clone(g.Events)
 		for i, e := range g.Events {
-			g.Events[i] = convertDue(e, t.dueStampUp)
+			g.Events[i] = convertDue(e, func(due time.Time) time.Time {
+				if due.Equal(release) {
+					return due
+				}
+				return t.dueStampUp(due)
+			})
 		}
 	}
 	return g

@@ -38,7 +38,7 @@ func TestTimelineFollowsAnyClock(t *testing.T) {
 				}
 			}
 			due := now.Add(upTo(40 * time.Hour))
-			stored := timeline.Group(event.Group{Events: []event.Event{&event.Deferred{Due: due}}}, stamp).Events[0].(*event.Deferred).Due
+			stored := timeline.Group(event.Group{Events: []event.Event{&event.Deferred{Due: due}}}, stamp, time.Time{}).Events[0].(*event.Deferred).Due
 			if late := timeline.dueWall(stored).Sub(due); late < 0 || late > time.Millisecond {
 				t.Fatalf("seed %d: due at %v, read as %v", seed, due, timeline.dueWall(stored))
 			}
