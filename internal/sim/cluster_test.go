@@ -37,6 +37,7 @@ import (
 type Cluster struct {
 	t        *testing.T
 	random   *rand.Rand
+	clocks   *clocks
 	net      *sim.Network
 	log      *diary
 	operator *operator
@@ -117,7 +118,7 @@ type room struct {
 
 // NewCluster starts a cluster, which has as many shards as it has nodes.
 func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster {
-	c := &Cluster{t: t, random: random, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
+	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph
 	seeds := map[string]string{}
@@ -416,7 +417,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		return nil, err
 	}
 	p.queue = queue.New(p.node, queue.Options{
-		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log,
+		History: 24 * time.Hour, UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.of(m.name),
 		Level: func() int { return max(1, p.node.Map().Level) },
 	})
 	if p.delivery, err = newDelivery(p, host, log, c.graph); err != nil {

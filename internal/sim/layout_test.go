@@ -16,6 +16,8 @@ type layout struct {
 	zones []string // of the founders, in order; nil: mail counts when a majority has it
 	level int      // of the format, that the founders' program knows; 0: the newest
 	again bool     // some letters come again
+	// clocks make errors; nil: they are right.
+	clocks *clocks
 	// witness has a witness join, and upgrade the founders get the new program, while
 	// other things go wrong.
 	witness, upgrade bool

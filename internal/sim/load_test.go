@@ -38,6 +38,8 @@ type letter struct {
 	to   []string
 	size int
 	rest time.Duration // that the client takes half-way
+	// release is when it may be sent; zero: at once.
+	release time.Time
 	// again: whatever the client hears, it submits the message again, to other nodes.
 	again bool
 	// keyless: it was handed to a node that had not heard yet that keys are written.
@@ -225,7 +227,7 @@ func submit(q *queue.Queue, l *letter) (mail.MessageID, error) {
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(queue.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Client: event.Client{IP: "192.0.2.9"}})
+	return u.Commit(queue.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Release: l.release, Client: event.Client{IP: "192.0.2.9"}})
 }
 
 func parse(s string) mail.Address {

@@ -66,6 +66,8 @@ func play(t *testing.T, seed uint64, log *diary) {
 	if seed%4 != 3 { // else the members stay what they are
 		s = s.with(drawChanges(random, *lasting))
 	}
+	l.clocks = newClocks(seed, l.nodes)
+	s = s.with(l.clocks.draw(*lasting))
 	log.note("seed %d, %+v; what goes wrong, in seconds:\n%s", seed, l, s)
 	defer func() {
 		if log.failed() {
@@ -110,6 +112,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 	defer k.close()
 	defer c.Close()
 	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again, upgraded: l.level != 0}
+	c.clocks.start(c, in)
 	ctx, cancel := context.WithCancel(context.Background())
 	loaded := make(chan struct{})
 	go func() {
@@ -124,6 +127,7 @@ func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *
 	c.finish()
 	c.graph.checkEarly(c)
 	defer c.graph.check(c)
+	c.clocks.check(c, in, k)
 	return conclude(t, c, k, in.letters)
 }
 
