@@ -145,6 +145,13 @@ groups:
           summary: "The clock is off by more than 30 seconds"
           description: "Synchronize the machine's clock with NTP."
           see: "docs/troubleshooting.md#a-clock-is-wrong"
+      - alert: QuorumtaShardClockAhead
+        expr: quorumta_queue_clock_correction_seconds > 60
+        labels: {severity: ticket}
+        annotations:
+          summary: "A shard has timestamps in the future: a clock was ahead, or is now behind"
+          description: "Check NTP on every node. If the clocks are right, the shard recovers on its own, and this alert ends within a day."
+          see: "docs/troubleshooting.md#a-clock-is-wrong"
       - alert: QuorumtaMemoryShort
         expr: quorumta_memory_pressure_ratio > 0.85
         for: 120s

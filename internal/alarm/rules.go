@@ -126,6 +126,13 @@ var Rules = []Rule{
 		See:  "a-clock-is-wrong",
 	},
 	{
+		Name: "QuorumtaShardClockAhead",
+		When: Condition{Metric: "quorumta_queue_clock_correction_seconds", Is: Above, Limit: 60},
+		What: "A shard has timestamps in the future: a clock was ahead, or is now behind",
+		Do:   "Check NTP on every node. If the clocks are right, the shard recovers on its own, and this alert ends within a day.",
+		See:  "a-clock-is-wrong",
+	},
+	{
 		Name: "QuorumtaMemoryShort", For: 2 * time.Minute,
 		When: Condition{Metric: "quorumta_memory_pressure_ratio", Is: Above, Limit: 0.85},
 		What: "Memory is running low: the node will soon reject connections",
