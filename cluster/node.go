@@ -105,12 +105,7 @@ func Open(o Options) (*Node, error) {
 	}
 	n := newNode(o)
 	var err error
-	n.identity, err = identity.Open(identity.Owner{
-		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Witness: o.Witness,
-		NewIncarnation: o.FirstStart != nil,
-		// A certificate that names an incarnation came from init or a join, so the node has run before.
-		Alone: o.alone() && n.certificate().Incarnation == "",
-	})
+	n.identity, err = n.openIdentity()
 	if err != nil {
 		return nil, err
 	}
@@ -169,6 +164,17 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.Join(err, localOf(n).store.Close())
 	}
 	return n, nil
+}
+
+// openIdentity reads the node's identity, or creates one in an empty directory if that is permitted.
+func (n *Node) openIdentity() (*identity.Identity, error) {
+	o := n.o
+	return identity.Open(identity.Owner{
+		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Witness: o.Witness,
+		NewIncarnation: o.FirstStart != nil,
+		// A certificate that names an incarnation came from init or a join, so the node has run before.
+		Alone: o.alone() && n.certificate().Incarnation == "",
+	})
 }
 
 // Host gives the node the maker of its shards' machines. It is called once,
