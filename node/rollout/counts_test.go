@@ -21,7 +21,7 @@ func TestWhenAPushIsTakenBack(t *testing.T) {
 		share := mostShare(x.before, x.foretold)
 		refused := outcomes{Refused: x.bad, Taken: x.good}.beyond(api.Shares{Refused: share})
 		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.beyond(api.Shares{Undelivered: share})
-		if strings.Contains(refused, "refused") != x.back || strings.Contains(deferred, "deferred") != x.back {
+		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
 			t.Errorf("%+v: %q, %q", x, refused, deferred)
 		}
 	}
