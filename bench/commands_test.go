@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"quorumta/bench/floor"
 	"quorumta/bench/subject"
@@ -82,7 +82,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds and runs the program; run without -short")
 	}
-	binary, err := need.Relay(t.TempDir())
+	binary, err := testenv.Relay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // Straight from load to sink, nothing is lost but what the sink drops.
 func TestRunPassesVerdict(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
-		address := need.Address(t).String()
+		address := testenv.Address(t).String()
 		c := runCmd{
 			loadFlags: loadFlags{Targets: []string{address}, Sessions: 4, Count: 100, JSON: true},
-			sinkFlags: sinkFlags{Listen: address, Control: need.Address(t).String(), Drop: drop},
+			sinkFlags: sinkFlags{Listen: address, Control: testenv.Address(t).String(), Drop: drop},
 			Settle:    100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // stopped is why the node's replica of shard 1 has stopped.

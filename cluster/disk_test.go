@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // memDisk is a machine's disk. It is the simulation's, whose syncs cost less than those of a vfs.MemFS.

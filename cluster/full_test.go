@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // A node that is cut off while its disk has no octet left, not even those that it had kept, waits

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"quorumta/cluster"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // newest is the newest level of the format.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // inZones is inWorld with a node in each of the zones.

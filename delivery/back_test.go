@@ -15,7 +15,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

@@ -16,7 +16,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -33,9 +33,9 @@ import (
 	"quorumta/delivery/warmup"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/internal/known"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/tlspolicy"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -93,7 +93,7 @@ type Rules struct {
 	// Sites are what the operator allows sites; nil: there are no rules.
 	Sites limit.Rules
 	// Known is the table of known sites; nil: it stays as it is, at first as it comes with the program.
-	Known *known.Table
+	Known *providers.Table
 	// TLS finds out what domains demand of connections; nil: nobody asks them.
 	TLS      *tlspolicy.Checker
 	Retry    *retry.Rules
@@ -277,7 +277,7 @@ func (d *Deliverer) Sites() ([]*site.Site, map[string]int, *suspension.Watcher) 
 }
 
 // Known is the table of known sites, as it is now.
-func (d *Deliverer) Known() *known.Table { return d.sites.Known() }
+func (d *Deliverer) Known() *providers.Table { return d.sites.Known() }
 
 // WarmUps lists how far new addresses are, at each provider.
 func (d *Deliverer) WarmUps() []warmup.Status { return d.o.Sites.WarmUp.Status() }

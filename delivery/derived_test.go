@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

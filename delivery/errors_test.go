@@ -16,8 +16,8 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/need"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue"
 )
 
@@ -174,8 +174,8 @@ func (s *sinking) Data(r io.Reader) error {
 // eximFailures has Exim try to deliver a message for each.
 func eximFailures(t *testing.T, locals []string) map[string]told {
 	t.Helper()
-	exim := need.Program(t, "exim4-daemon-light", "exim4")
-	need.Root(t, "Exim delivers")
+	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
+	testenv.Root(t, "Exim delivers")
 	var next sink
 	server := gosmtp.NewServer(&next)
 	server.Domain = "next.example"

@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/worker"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

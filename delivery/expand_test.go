@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -13,9 +13,9 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/verify"
 	"quorumta/delivery/window"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

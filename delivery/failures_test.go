@@ -9,7 +9,7 @@ import (
 
 	"quorumta/delivery/failures"
 	"quorumta/delivery/retry"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

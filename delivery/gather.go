@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

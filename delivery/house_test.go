@@ -25,7 +25,7 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -17,8 +17,8 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/warmup"
-	"quorumta/internal/known"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
 )
 
 // In the world of these tests a domain is its own mail host, and nothing leaves the process.
@@ -87,7 +87,7 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := leavingBy(t, &egress.Settings{Limits: egress.Limits{Messages: most}}, nil)
 			h.rules(func(r *Rules) {
-				r.Known, _ = known.New(known.Settings{Providers: []known.Provider{{Name: "yahoo", Connections: 1}}})
+				r.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
 			})
 			r := h.remote(yahoo)
 			carried := map[int]int{} // by connection; one whose first message gets no claim carries none
@@ -111,7 +111,7 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 func TestRepliesMoveAProvidersLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Known, _ = known.New(known.Settings{Providers: []known.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})
+			o.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})
 		})
 		r := h.remote(gmail)
 		r.reply = once(".", gmailRate)
@@ -141,7 +141,7 @@ func TestTheOperatorWinsOverTheTable(t *testing.T) {
 		"named hosts": func(h *house, r *Rules) {
 			r.Router = table(h.t, h.world, route.Router{Name: "all", Hosts: [][]string{{gmail}}})
 		},
-		"switched off": func(_ *house, r *Rules) { r.Known, _ = known.New(known.Settings{Use: "general"}) },
+		"switched off": func(_ *house, r *Rules) { r.Known, _ = providers.New(providers.Settings{Use: "general"}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/delivery/window"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // mostLatest bounds the memory of latest.

@@ -13,7 +13,7 @@ import (
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/window"
 	"quorumta/delivery/worker"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

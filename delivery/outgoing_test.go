@@ -16,12 +16,12 @@ import (
 	msgauth "github.com/emersion/go-msgauth/dkim"
 
 	"quorumta/delivery/outgoing"
-	"quorumta/internal/mailauth/canon"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/keyfile"
-	"quorumta/internal/mailauth/returnpath"
-	"quorumta/internal/mailauth/srs"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/canon"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/security/mailauth/keyfile"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/security/mailauth/srs"
 )
 
 // signing makes a rule that signs what a condition holds of, and what verifies

@@ -13,8 +13,8 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/window"
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -42,7 +42,7 @@ type preparation struct {
 // prepare is steps, and has the recipients wait where the program fails on their message.
 func (d *Deliverer) prepare(ctx context.Context, key window.Key, m *state.Message, due []uint32, read time.Time) (again bool) {
 	defer func() {
-		err := fault.Caught(d.o.Log, "routing of "+string(key.ID), recover())
+		err := panics.Caught(d.o.Log, "routing of "+string(key.ID), recover())
 		q := d.offices.get(key.Office)
 		if err == nil || q == nil {
 			return

@@ -11,7 +11,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/waiting"
-	"quorumta/internal/fault"
+	"quorumta/internal/system/panics"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
@@ -100,7 +100,7 @@ func (d *Deliverer) probeCauses(ctx context.Context) {
 			under <- struct{}{}
 			d.recorders.Go(func() {
 				defer func() {
-					if err := fault.Caught(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
+					if err := panics.Caught(d.o.Log, "probing the next hop of "+string(due.ID), recover()); err != nil {
 						d.still(due.Cause, hostForeign)
 					}
 					<-under

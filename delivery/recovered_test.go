@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorumta/delivery/failures"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

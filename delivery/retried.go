@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/window"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/suspension"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/delivery/thaw"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

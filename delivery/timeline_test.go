@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/search/words"
 )

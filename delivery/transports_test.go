@@ -10,8 +10,8 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport/discard"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"quorumta/delivery"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/call"
 )

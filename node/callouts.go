@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/verify"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
-	"quorumta/internal/policyservice"
+	"quorumta/internal/policy/policyservice"
 	"quorumta/node/rules"
 )
 

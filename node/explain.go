@@ -8,7 +8,7 @@ import (
 	"quorumta/delivery/explain"
 	"quorumta/internal/admin"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 )
 

@@ -3,9 +3,9 @@ package node
 import (
 	"fmt"
 
+	"quorumta/internal/admin/webui"
 	"quorumta/internal/config"
-	"quorumta/internal/pressure"
-	"quorumta/internal/view"
+	"quorumta/internal/system/pressure"
 )
 
 // ownFiles is about how many files a node has open when no client is there.
@@ -19,7 +19,7 @@ func tooFewFiles(f *config.File, most int64) (warnings []string) {
 		clients *= 2
 	}
 	if f.View.Listen != "" {
-		clients += view.MostConnections
+		clients += webui.MostConnections
 	}
 	if room := pressure.ForClients(most) - ownFiles; room < clients {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d file descriptors allows only about %d of the configured %d concurrent connections, and further clients will be refused; set LimitNOFILE=%d in the systemd unit or raise ulimit -Hn",

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
-	"quorumta/internal/maillog"
 	"quorumta/internal/telemetry"
+	"quorumta/internal/telemetry/maillog"
 	"quorumta/internal/telemetry/outlet"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/cluster/store"
-	"quorumta/internal/clients"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/mail"
 	"quorumta/node/founding/inherited"
 	"quorumta/queue"
 	"quorumta/queue/state"
@@ -332,7 +332,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for /metrics: %w", err)
 	}
-	return clients.Listen(l, clients.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.ports()}), nil
+	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.ports()}), nil
 }
 
 func logLevel(name string) slog.Level {

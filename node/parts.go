@@ -14,10 +14,10 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/admin"
 	"quorumta/internal/config"
-	"quorumta/internal/filter"
-	"quorumta/internal/login/guesses"
 	"quorumta/internal/policy"
-	"quorumta/internal/pressure"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/pressure"
 	"quorumta/internal/telemetry"
 	"quorumta/node/applications"
 	"quorumta/node/archive"
@@ -62,7 +62,7 @@ type reception struct {
 	// counters count for limits, in the whole cluster.
 	counters counting.Shared
 	// guesses are wrong passwords at the view, and bars what the limits say of all.
-	guesses guesses.Table
+	guesses lockout.Table
 	bars    atomic.Pointer[counting.Guard]
 	// filters counts what filters say.
 	filters *filter.Meters

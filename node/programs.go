@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
 	"quorumta/internal/policy"
-	"quorumta/internal/pressure"
+	"quorumta/internal/system/pressure"
 	"quorumta/node/sockets"
 	"quorumta/smtp"
 )

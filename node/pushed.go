@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/internal/admin"
-	"quorumta/internal/audit"
+	"quorumta/internal/admin/audit"
 	"quorumta/internal/config"
 	"quorumta/node/rollout"
 	"quorumta/node/rules"

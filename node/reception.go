@@ -10,9 +10,9 @@ import (
 	"quorumta/delivery/verify"
 	"quorumta/internal/config"
 	"quorumta/internal/dns"
-	"quorumta/internal/mailauth/vouch"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/mailauth/authresults"
 	"quorumta/node/counting"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -75,7 +75,7 @@ func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.L
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
 	if f.Policy.Results != "" || rules.AskWhoVouches(f) {
-		l.Vouch = vouch.New(vouch.Options{Resolver: resolver, Hostname: f.Hostname})
+		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname})
 	}
 	return l, nil
 }

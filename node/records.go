@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"quorumta/internal/admin"
-	"quorumta/internal/audit"
-	"quorumta/internal/refusals"
-	"quorumta/internal/stats"
+	"quorumta/internal/admin/audit"
+	"quorumta/internal/admin/rejectlog"
+	"quorumta/internal/admin/stats"
 	"quorumta/queue/call"
 	"quorumta/smtp"
 )
@@ -24,7 +24,7 @@ func (n *node) wireRecords() {
 			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
 			Others: n.othersAlive, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
-		Refusals: refusals.New(refusals.Options{
+		Refusals: rejectlog.New(rejectlog.Options{
 			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Keep: time.Duration(f.Keep.Refused),
 			Written: func() { n.records.Stats.SaveRefused() }, Others: n.others, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
@@ -61,9 +61,9 @@ func (n *node) refused(r smtp.Refusal) {
 	if r.Inputs != "" || r.Stage == "auth" {
 		n.pushes.Refused()
 	}
-	n.records.Refusals.Add(refusals.Refusal{
+	n.records.Refusals.Add(rejectlog.Refusal{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
-		Caller: refusals.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
+		Caller: rejectlog.Caller{Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Listener: c.Listener},
 	})
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
 	for _, to := range r.To {

@@ -14,8 +14,8 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/node/counting"
 	"quorumta/node/dialogue"
 	"quorumta/smtp"

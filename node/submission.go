@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"quorumta/internal/config"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/submission"
 	"quorumta/smtp"
 )
 

@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/authority"
 	"quorumta/node/rules"
 	"quorumta/smtp"

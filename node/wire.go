@@ -19,12 +19,12 @@ import (
 	"quorumta/delivery/loopguard"
 	"quorumta/delivery/site"
 	"quorumta/internal/admin"
-	"quorumta/internal/clients"
+	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	"quorumta/internal/pressure"
-	"quorumta/internal/view/access"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/system/pressure"
+	"quorumta/mail"
 	"quorumta/node/applications"
 	"quorumta/node/archive"
 	"quorumta/node/keys/certificate"
@@ -256,8 +256,8 @@ func (n *node) wireSMTP() error {
 }
 
 // ports is what all ports have in common that are not for mail.
-func (n *node) ports() clients.Guard {
-	return clients.Guard{Crowded: n.files.Crowded, Log: n.log, Meter: n.telemetry.Meter("clients")}
+func (n *node) ports() clientlimit.Guard {
+	return clientlimit.Guard{Crowded: n.files.Crowded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 
 func (n *node) countExpiry() error {

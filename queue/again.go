@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/call"
 	"quorumta/queue/event"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/clock"
 	"quorumta/queue/edit"
 	"quorumta/queue/event"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/feedback"
+	"quorumta/mail"
+	"quorumta/mail/feedback"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

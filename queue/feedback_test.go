@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/feedback"
+	"quorumta/mail"
+	"quorumta/mail/feedback"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -1,7 +1,7 @@
 package queue
 
 import (
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

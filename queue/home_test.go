@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // A message that comes again waits for the shard that knows it, while that has no leader or no second

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // A message with a key of its client's own is taken by the shard that will know it again, or by

@@ -3,7 +3,7 @@ package queue
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/office"
 )

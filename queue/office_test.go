@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/event"
 	"quorumta/queue/office"

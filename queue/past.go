@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/queue/query"
 )
 

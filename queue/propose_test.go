@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

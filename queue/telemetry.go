@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/office"
 	"quorumta/queue/state"

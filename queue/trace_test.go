@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/feed"
 	"quorumta/queue/office"
 	"quorumta/queue/state"

@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

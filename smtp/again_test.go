@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 

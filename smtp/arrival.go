@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/queue"
 )
 

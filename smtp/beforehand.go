@@ -3,9 +3,9 @@ package smtp
 import (
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
 	"quorumta/smtp/wire/parameter"
 )
 

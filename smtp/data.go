@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp/watch"
 )

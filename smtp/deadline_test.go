@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 

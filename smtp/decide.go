@@ -9,11 +9,11 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
-	"quorumta/internal/mail/parts"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
+	"quorumta/mail/parts"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 )

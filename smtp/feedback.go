@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/mail/feedback"
+	"quorumta/mail/feedback"
 	"quorumta/queue"
 	"quorumta/smtp/watch"
 )

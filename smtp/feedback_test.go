@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/batv"
-	"quorumta/internal/mailauth/returnpath"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/batv"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/smtp"

@@ -6,9 +6,9 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/caller"
 	"quorumta/smtp/rules"

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp"
 )

@@ -5,10 +5,10 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/smtp/wire"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/queue"
 	"quorumta/smtp/rules"
 )

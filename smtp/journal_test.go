@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp"
 	"quorumta/smtp/rules"
 )

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/encoded"
-	fields "quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
+	fields "quorumta/mail/header"
 	"quorumta/queue"
 )
 

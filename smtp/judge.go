@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
-	"quorumta/internal/mailauth/vouch"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/authresults"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/queue/event"
 )
 
@@ -168,7 +168,7 @@ func (s *session) stamp(t *transaction, m *Mail) error {
 		return s.rewriteHeader(m, r.Stamp(h))
 	}
 	came := len(h)
-	h = slices.DeleteFunc(h, func(f fields.Field) bool { return vouch.Forged(f, s.server.o.Hostname) })
+	h = slices.DeleteFunc(h, func(f fields.Field) bool { return authresults.Forged(f, s.server.o.Hostname) })
 	if len(h) == came {
 		return nil
 	}

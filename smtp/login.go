@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/smtp/caller"
 )
 

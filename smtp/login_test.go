@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 

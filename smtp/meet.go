@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"
 )

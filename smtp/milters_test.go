@@ -10,18 +10,18 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/filter/filtertest"
-	"quorumta/internal/filter/milter"
-	"quorumta/internal/mail"
-	"quorumta/internal/need"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/policy/filter/milter"
+	"quorumta/internal/test/testenv"
+	"quorumta/mail"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
 )
 
 // steps runs a milter that writes down what it is told, and returns its port and the file.
 func steps(t *testing.T) (port, file string) {
-	python, port := need.Python(t, "python3-milter", "Milter"), strconv.Itoa(need.Port(t))
+	python, port := testenv.Python(t, "python3-milter", "Milter"), strconv.Itoa(testenv.Port(t))
 	file = filepath.Join(t.TempDir(), "steps")
 	filtertest.Run(t, python, "testdata/steps.py", port, file)
 	return port, file

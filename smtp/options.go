@@ -16,12 +16,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/returnpath"
-	"quorumta/internal/mailauth/vouch"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/mailauth/authresults"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"
@@ -119,7 +119,7 @@ type Looks struct {
 	// Filters see messages while their content comes, before Policy.Content is asked.
 	Filters filter.Chain
 	// Vouch is asked who vouches for a message where a rule looks at a result; nil: nobody is.
-	Vouch *vouch.Checker
+	Vouch *authresults.Checker
 	// Results says whose mail gets the results in its header in any case. All does for which
 	// a rule has asked.
 	Results *policy.Condition

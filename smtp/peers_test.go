@@ -12,8 +12,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
@@ -132,7 +132,7 @@ func TestWithPostfixsTools(t *testing.T) {
 // run runs a program of the Debian package postfix.
 func run(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
-	name = need.Program(t, "postfix", name)
+	name = testenv.Program(t, "postfix", name)
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", name, err, out)

@@ -1,9 +1,9 @@
 package smtp
 
 import (
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 )
 
 // prioritiseHead is prioritise by the beginning of the content.

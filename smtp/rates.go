@@ -3,8 +3,8 @@ package smtp
 import (
 	"context"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"

@@ -12,9 +12,9 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"

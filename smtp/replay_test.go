@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/filter"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
 	"quorumta/smtp"
 )
 

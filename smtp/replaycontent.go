@@ -8,10 +8,10 @@ import (
 	"strings"
 	"sync"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/queue/event"
 )
 

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/batv"
-	"quorumta/internal/mailauth/returnpath"
-	"quorumta/internal/mailauth/srs"
+	"quorumta/internal/security/mailauth/batv"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/security/mailauth/srs"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 

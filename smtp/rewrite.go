@@ -1,8 +1,8 @@
 package smtp
 
 import (
-	"quorumta/internal/mail"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 )
 
 // rewriteSender has the rules for a place change the envelope's sender.

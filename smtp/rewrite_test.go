@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
 	"quorumta/smtp"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/returnpath"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/policy/submission"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 	"quorumta/smtp/wire"

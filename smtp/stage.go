@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/smtp/rules"
 )

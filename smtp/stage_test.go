@@ -16,9 +16,9 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/smtp"
 )
 

@@ -3,7 +3,7 @@ package smtp
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -8,9 +8,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"quorumta/internal/mail"
-	fields "quorumta/internal/mail/header"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/submission"
+	"quorumta/mail"
+	fields "quorumta/mail/header"
 )
 
 // Submission is about mail that is written by the clients of a listener, and not relayed.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/submission"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/smtp"
 	"quorumta/smtp/smtptest"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -83,7 +83,7 @@ func TestClientsLogIn(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			program := need.Program(t, x.debian, name, x.try...)
+			program := testenv.Program(t, x.debian, name, x.try...)
 			logsIn(t, cert, key, func(starttls, implicit string) *exec.Cmd {
 				cmd := exec.CommandContext(t.Context(), program, x.args(starttls, implicit)...)
 				cmd.Stdin = strings.NewReader(letter)

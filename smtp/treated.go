@@ -10,10 +10,10 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/feedback"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+	"quorumta/mail/feedback"
 	"quorumta/queue/event"
 	"quorumta/smtp/rates"
 	"quorumta/smtp/rules"

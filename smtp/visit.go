@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/netip"
 
-	"quorumta/internal/filter"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
 	"quorumta/smtp/caller"
 	"quorumta/smtp/rules"
 )

@@ -5,27 +5,27 @@ import (
 	"io"
 	"net/netip"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/vouch"
+	"quorumta/internal/security/mailauth/authresults"
+	"quorumta/mail"
 )
 
 // vouchedMessage is a message that comes in, from MAIL on. It belongs to its session.
 type vouchedMessage struct {
-	checker *vouch.Checker
+	checker *authresults.Checker
 	ip      netip.Addr
 	helo    string
 	sender  mail.Address
 
 	ctx     context.Context
 	open    func() (io.Reader, error)
-	spf     *vouch.SPF
-	results *vouch.Results
+	spf     *authresults.SPF
+	results *authresults.Results
 	err     error
 }
 
 // newVouched is a message of a client, with the sender as the client has said it; nil where there is
 // no checker.
-func newVouched(c *vouch.Checker, ip netip.Addr, helo string, sender mail.Address) *vouchedMessage {
+func newVouched(c *authresults.Checker, ip netip.Addr, helo string, sender mail.Address) *vouchedMessage {
 	if c == nil {
 		return nil
 	}
@@ -50,7 +50,7 @@ func (m *vouchedMessage) Arrived(ctx context.Context, open func() (io.Reader, er
 func (m *vouchedMessage) Asked() bool { return m.results != nil }
 
 // Results are all that is found of a message that has arrived.
-func (m *vouchedMessage) Results() (*vouch.Results, error) {
+func (m *vouchedMessage) Results() (*authresults.Results, error) {
 	if m.results != nil || m.err != nil {
 		return m.results, m.err
 	}

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/authtest"
-	"quorumta/internal/mailauth/vouch"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/authresults"
+	"quorumta/internal/security/mailauth/authtest"
+	"quorumta/mail"
 	"quorumta/smtp"
 )
 
@@ -24,7 +24,7 @@ func vouched(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
 	o.Policy.Looks = smtp.Looks{
-		Vouch:   vouch.New(vouch.Options{Resolver: authtest.Resolver(t, domains), Hostname: o.Hostname}),
+		Vouch:   authresults.New(authresults.Options{Resolver: authtest.Resolver(t, domains), Hostname: o.Hostname}),
 		Results: condition(t, o.Policy.Env, field, "sender"),
 	}
 }

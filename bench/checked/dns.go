@@ -5,7 +5,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // records are the texts of the site's names.
@@ -21,7 +21,7 @@ func records(relay, author string) map[string]string {
 
 // startDNS answers by UDP and TCP, from memory: as fast as a resolver that has the answers.
 func (s *Site) startDNS(address string, texts map[string]string) error {
-	conn, l, err := need.BothPorts(address)
+	conn, l, err := testenv.BothPorts(address)
 	if err != nil {
 		return fmt.Errorf("open the DNS's port: %w", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // Each case is done, small, beside other mail that arrives, too.
@@ -14,7 +14,7 @@ func TestSmallCases(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs nodes")
 	}
-	binary, err := need.Relay(t.TempDir())
+	binary, err := testenv.Relay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

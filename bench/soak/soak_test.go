@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"quorumta/bench/load"
 )
@@ -14,7 +14,7 @@ func TestAMomentsSoak(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a cluster of processes")
 	}
-	binary, err := need.Relay(t.TempDir())
+	binary, err := testenv.Relay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

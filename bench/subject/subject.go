@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"quorumta/bench/measure"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // Subject is one relay. One goroutine uses it.
@@ -118,6 +118,6 @@ func banner(ctx context.Context, address string) error {
 
 // FreeAddress is a port on loopback that nobody uses now.
 func FreeAddress() (string, error) {
-	at, err := need.FreeAddress()
+	at, err := testenv.FreeAddress()
 	return at.String(), err
 }

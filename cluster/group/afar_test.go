@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // Who has proposed an entry may hear of it before Raft counts it as applied. The others have

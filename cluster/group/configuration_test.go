@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // growing runs f with replicas of which the first founds have founded the

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // apart has all that the replicas send each other take so long.

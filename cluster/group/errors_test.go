@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // overtaken has a follower get a snapshot in place of the entries that it lacks. before is

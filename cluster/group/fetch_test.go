@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // load puts entries of 50 kB.

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/checkpoint"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // The state and the running digest do not depend on how entries are batched and where

@@ -21,7 +21,7 @@ import (
 
 	"quorumta/cluster/store"
 	"quorumta/cluster/wire"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // sum is a machine that keeps every entry under its index.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/group/journal"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 func (b *bench) journal() *journal.Journal {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // distant has everything take so long each way, and up to jitter more.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // A barrier, which the fold never sees, labels a snapshot beyond what is

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/store"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // hang keeps what is written to a disk waiting until it is closed.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // holding is a machine that keeps what it was told to skip.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // gang is peers that reach each other beside Raft.

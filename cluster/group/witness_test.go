@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // withWitness runs f with a shard of two replicas and a witness, the last one.

@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // accept answers the next append with yes, and gives what it was.

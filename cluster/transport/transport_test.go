@@ -17,7 +17,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/cluster/wire"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // join gives f the transports of two replicas without Raft: it sends from the

@@ -23,7 +23,7 @@ import (
 
 	"quorumta/cluster/pack"
 	"quorumta/cluster/wire"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 var zones = map[string]string{"n1": "a", "n2": "b", "n3": "b"}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // Who dials a member talks to nobody else, whatever hosts the other's certificate is for.

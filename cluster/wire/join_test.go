@@ -17,7 +17,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // welcoming runs a port that lets nodes join by f.

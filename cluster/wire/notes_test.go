@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // Whoever knocks again and again fills no disk with lines of the log.

@@ -13,7 +13,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // TestWhoIsCutOffIsNoStrangeNode: a member that restarts leaves connections behind that

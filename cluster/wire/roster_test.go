@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // A member that is taken out of the list loses its connections, in both

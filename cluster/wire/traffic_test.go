@@ -11,7 +11,7 @@ import (
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // sentBytes is what a reader finds, by peer, zone and kind.

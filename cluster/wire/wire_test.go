@@ -24,7 +24,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
 )
 
 // authority signs certificates for one cluster.

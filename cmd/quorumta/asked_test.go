@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestVersionIsPrinted: by the command, and by the flag that every program has.
@@ -37,7 +37,7 @@ exec "$@"
 // TestConfigurationInItsUsualPlace: who names no file means /etc/quorumta/quorumta.yaml.
 func TestConfigurationInItsUsualPlace(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to have an /etc of its own")
+	testenv.Root(t, "to have an /etc of its own")
 	inPlace := func(cmd *exec.Cmd, folder string) {
 		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", usualPlace, "sh"}, cmd.Args...)
 		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+folder)
@@ -115,9 +115,9 @@ func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 // was not looked at. A node that is run so does not start.
 func TestCheckByAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to become others")
-	ordinary, other := need.User(t, "base-passwd", "daemon"), need.User(t, "base-passwd", "nobody")
-	need.Reach(t, filepath.Dir(binary))
+	testenv.Root(t, "to become others")
+	ordinary, other := testenv.User(t, "base-passwd", "daemon"), testenv.User(t, "base-passwd", "nobody")
+	testenv.Reach(t, filepath.Dir(binary))
 	dir := filepath.Join(t.TempDir(), "cluster")
 	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\ntransports:\n  - {name: boxes, maildir: {path: '\"/m\"', user: "+other.Username+"}}\n"...)
@@ -125,7 +125,7 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	need.Reach(t, dir)
+	testenv.Reach(t, dir)
 	if out, err := exec.Command("chown", "-R", ordinary.Username+":", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/filter/filtertest"
-	"quorumta/internal/need"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
 )
 
 // orchardZone is the DNS of the examples of this page.
@@ -72,7 +72,7 @@ func TestBorderExample(t *testing.T) {
 	t.Parallel()
 	var mail smarthost
 	behind := hopAt(t, &mail)
-	address := need.Address(t).String()
+	address := testenv.Address(t).String()
 	spamd, clamd := spamdThatReads(t), clamdThatReads(t)
 	c := exampleNode(t, "border", map[string]string{
 		"example.zone": orchardZone, "domains": "orchard.example " + behind + "\ncider.example " + behind + "\n",

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	if binary, err = need.Relay(dir); err != nil {
+	if binary, err = testenv.Relay(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -504,7 +504,7 @@ func TestMalformedCommandLines(t *testing.T) {
 // TestNodeThatIsNotThere shows that a query to a node that is not there says so.
 func TestNodeThatIsNotThere(t *testing.T) {
 	t.Parallel()
-	address := need.Address(t).String()
+	address := testenv.Address(t).String()
 	out, err := exec.Command(binary, "cluster", "status", "--admin", address, "--credentials", t.TempDir()).CombinedOutput()
 	if err == nil {
 		t.Errorf("a cluster that is not there has a status: %s", out)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -34,7 +34,7 @@ func TestContainerExample(t *testing.T) {
 		t.Setenv("RELAY_"+name, value)
 	}
 	t.Setenv("SSL_CERT_FILE", cert)
-	inside, logins := need.Address(t).String(), need.Address(t).String()
+	inside, logins := testenv.Address(t).String(), testenv.Address(t).String()
 	zone := "$ORIGIN example.\n@ 60 IN SOA ns. ops. 1 60 60 60 60\nout.provider 60 IN A 127.0.0.1\n" + strings.TrimSuffix(smtptest.Domain, ".example") + " 60 IN A 192.0.2.1\n"
 	c := exampleNode(t, "container", map[string]string{"example.zone": zone}, func(config string) string {
 		config = replaceOnce(t, replaceOnce(t, config, `":25"`, `"`+inside+`"`), `":587"`, `"`+logins+`"`)

@@ -26,7 +26,7 @@ import (
 
 	"quorumta/bench/proc"
 	"quorumta/internal/dns/dnstest"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // exchanger is a mail host on port 25 that notes for each recipient whether TLS
@@ -83,7 +83,7 @@ func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) 
 // daneWorld are domains, named after what is right or wrong with them.
 func daneWorld(t *testing.T, e *exchanger) *dnstest.Servers {
 	t.Helper()
-	need.Root(t, "MX records lead to port 25")
+	testenv.Root(t, "MX records lead to port 25")
 	secret, clear := dnstest.Address(), dnstest.Address()
 	cert, digest := daneCertificate(t)
 	e.listen25(t, secret, &tls.Config{Certificates: []tls.Certificate{cert}})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -21,7 +21,7 @@ func keepsTimes(_ string, config []byte) []byte {
 // node is dead by then that took it.
 func TestBackThoughItsNodeDied(t *testing.T) {
 	t.Parallel()
-	c := started(t, proc.Options{Nodes: 3, Smarthost: need.Address(t).String(), Edit: keepsTimes})
+	c := started(t, proc.Options{Nodes: 3, Smarthost: testenv.Address(t).String(), Edit: keepsTimes})
 	d := offered(t, c.Nodes[0].SMTP, "DELIVERBY 2")
 	d.command("MAIL FROM:<a@example.org> BY=1;R", 555)
 	const left = 10 * time.Second

@@ -9,7 +9,7 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/delivery/explain"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestEveryDecisionIsExplained: whichever node is asked, it says of a message that
@@ -18,7 +18,7 @@ import (
 // its sender hears of it, and by whose order it waits.
 func TestEveryDecisionIsExplained(t *testing.T) {
 	t.Parallel()
-	dead := need.Address(t).String() // refuses connections
+	dead := testenv.Address(t).String() // refuses connections
 	rows := `transports:
   - {name: nowhere, discard: {}}
   - {name: partner, smtp: {helo: '"out.us.example"'}}

@@ -8,15 +8,15 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestFirstProcessOfAContainer: a node that is process 1 clears away what commands leave behind, and
 // drains at SIGTERM as any other.
 func TestFirstProcessOfAContainer(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to have processes of its own")
-	pgrep := need.Program(t, "procps", "pgrep")
+	testenv.Root(t, "to have processes of its own")
+	pgrep := testenv.Program(t, "procps", "pgrep")
 	var outside *exec.Cmd
 	c := started(t, proc.Options{Nodes: 1, Launch: func(_ string, cmd *exec.Cmd) error {
 		cmd.Args = append([]string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc"}, cmd.Args...)

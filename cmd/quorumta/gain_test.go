@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestCheckTellsWhatCannotBeGained: where the system lets no process gain rights, a command
 // that is to is told; and a fault that two parts of a node find is told once.
 func TestCheckTellsWhatCannotBeGained(t *testing.T) {
 	t.Parallel()
-	setpriv := need.Program(t, "util-linux", "setpriv")
+	setpriv := testenv.Program(t, "util-linux", "setpriv")
 	_, file, text := founded(t)
 	text += "transports:\n  - {name: filter, pipe: {command: [/usr/bin/true], user: nobody, allow_setuid: true}}\n"
 	const lacking = "srs: {domain: srs.example, secret: missing}\n"

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/filter/filtertest"
-	"quorumta/internal/need"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
 )
 
 // milterThatHolds wants messages held whose text is odd, and marks all others.
@@ -63,7 +63,7 @@ func TestGatewayExample(t *testing.T) {
 	var servers, barges, books, outside smarthost
 	routes := strings.NewReplacer("[mail.canal.example]", hopAt(t, &servers), "[barges.canal.example]", hopAt(t, &barges),
 		"[books.canal.example]:2525", hopAt(t, &books)).Replace(string(table))
-	address := need.Address(t).String()
+	address := testenv.Address(t).String()
 	c := exampleNode(t, "gateway", map[string]string{"routes": routes}, func(config string) string {
 		config = replaceOnce(t, config, `address: ":25"`, `address: "`+address+`", proxy: balancer`)
 		config = replaceOnce(t, config, "nets: {", "nets: {balancer: [127.0.0.1], ")

@@ -10,18 +10,18 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestWhatRootRestoresIsTheNodes: recover and cluster restore are run by root, and the
 // node goes on as its user, whom its configuration names or systemd.
 func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to become others")
-	user := need.User(t, "base-passwd", "daemon")
-	need.Reach(t, filepath.Dir(binary))
+	testenv.Root(t, "to become others")
+	user := testenv.User(t, "base-passwd", "daemon")
+	testenv.Reach(t, filepath.Dir(binary))
 	keyed := func(_ string, config []byte) []byte { return append([]byte("user: "+user.Username+"\n"), config...) }
-	old := startedIn(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { need.Reach(t, dir) })
+	old := startedIn(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
 	if err := submit(old.Nodes[0].SMTP, "a@b.example", "c@d.example", "Subject: letter\r\n\r\nx\r\n"); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(c.Close)
-			need.Reach(t, dir)
+			testenv.Reach(t, dir)
 			if edit == nil {
 				if out, err := exec.Command("chown", "-R", user.Username+":", dir).CombinedOutput(); err != nil {
 					t.Fatalf("%v: %s", err, out)

@@ -20,7 +20,7 @@ import (
 	"quorumta/bench/load"
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // sums are what became of all mail of a cluster.
@@ -184,7 +184,7 @@ func figure(t *testing.T, report, pattern string) int {
 // banned is how many lines a filter of fail2ban finds, and that they are about who did it.
 func banned(t *testing.T, log, filter string) int {
 	t.Helper()
-	program := need.Program(t, "fail2ban", "fail2ban-regex", "--version")
+	program := testenv.Program(t, "fail2ban", "fail2ban-regex", "--version")
 	path := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(path, []byte(log), 0o600); err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func same(t *testing.T, what string, got, want int) {
 
 func TestPostfixToolsReadTheLog(t *testing.T) {
 	t.Parallel()
-	program := need.Program(t, "pflogsumm", "pflogsumm", "--help")
+	program := testenv.Program(t, "pflogsumm", "pflogsumm", "--help")
 	log, s := mixed(t, "postfix", 200)
 	report := tool(t, log, program)
 	for what, want := range map[string]int{
@@ -224,7 +224,7 @@ func TestPostfixToolsReadTheLog(t *testing.T) {
 
 func TestEximToolsReadTheLog(t *testing.T) {
 	t.Parallel()
-	stats, grep := need.Program(t, "exim4-base", "eximstats"), need.Program(t, "exim4-base", "exigrep", "--version")
+	stats, grep := testenv.Program(t, "exim4-base", "eximstats"), testenv.Program(t, "exim4-base", "exigrep", "--version")
 	log, s := mixed(t, "exim", 200)
 	lines := strings.SplitAfter(log, "\n") // the lead of a shard may have moved between them
 	place := func(line string) string {    // within a second a message's first line comes first, and its last one last

@@ -23,7 +23,7 @@ import (
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // exportedRow is some columns of the table of events.
@@ -53,7 +53,7 @@ func byEvent(rows []exportedRow) map[string]int {
 // Who keeps a copy has each event once, though it is killed ten times, and nodes are. The tables have them too.
 func TestThePastAsTables(t *testing.T) {
 	t.Parallel()
-	python := need.Program(t, "python3", "python3")
+	python := testenv.Program(t, "python3", "python3")
 	tr := try(t, trial.Options{Nodes: 3})
 	nodes, dir := tr.Cluster.Nodes, t.TempDir()
 	newestLevel(t, tr.Cluster)

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -88,10 +88,10 @@ postlog unix-dgram n - n - 1 postlogd
 // it has. It ends with the test.
 func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ...string) *postfix {
 	t.Helper()
-	need.Program(t, "postfix", "postfix")
+	testenv.Program(t, "postfix", "postfix")
 	dir := t.TempDir()
 	// Postfix's own users must be able to walk there.
-	need.Reach(t, dir)
+	testenv.Reach(t, dir)
 	owner, err := user.Lookup("postfix")
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func startPostfix(t *testing.T, hostname, domain, relay, tls string, settings ..
 		host, port, _ := net.SplitHostPort(relay)
 		relay = "[" + host + "]:" + port
 	}
-	port := need.Port(t)
+	port := testenv.Port(t)
 	p := &postfix{conf: filepath.Join(dir, "conf"), address: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), maildir: filepath.Join(dir, "mail")}
 	writeFile(t, filepath.Join(p.conf, "main.cf"), smtptest.Override(fmt.Sprintf(postfixMain, dir, hostname, relay, domain, owner.Uid, tls), settings))
 	writeFile(t, filepath.Join(p.conf, "master.cf"), fmt.Sprintf(postfixMaster, port))

@@ -10,7 +10,7 @@ import (
 
 	"quorumta/bench/load"
 	"quorumta/bench/trial"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // disk is a file system of its own for one node, whose power can be cut:
@@ -67,8 +67,8 @@ func (d *disk) must(t *testing.T, name string, args ...string) {
 }
 
 func TestPowerCutEverywhereLosesNothing(t *testing.T) {
-	need.Program(t, "xfsprogs", "xfs_io")
-	need.Root(t, "it mounts a file system")
+	testenv.Program(t, "xfsprogs", "xfs_io")
+	testenv.Root(t, "it mounts a file system")
 	if out, err := exec.Command("losetup", "-f").CombinedOutput(); err != nil {
 		t.Skipf("no loop device: %s", out)
 	}

@@ -17,7 +17,7 @@ import (
 
 	"quorumta/bench/netns"
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // codeBlocks returns the fenced blocks under a heading of the manual, up to the next heading.
@@ -126,8 +126,8 @@ func TestManualProcedures(t *testing.T) {
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}
-	need.Program(t, "swaks", "swaks")
-	haproxy := need.Program(t, "haproxy", "haproxy")
+	testenv.Program(t, "swaks", "swaks")
+	haproxy := testenv.Program(t, "haproxy", "haproxy")
 	w := newWorld(t)
 	collected, nodes := w.collectSpans(), []string{"mx1", "mx2", "mx3"}
 	const wipe = "kill -9 $(cat /run/quorumta/pid); while kill -0 $(cat /run/quorumta/pid); do sleep 0.1; done 2>/dev/null; find /etc/quorumta /var/lib/quorumta -mindepth 1 -delete"
@@ -190,7 +190,7 @@ func TestGettingStarted(t *testing.T) {
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}
-	need.Program(t, "curl", "curl")
+	testenv.Program(t, "curl", "curl")
 	const page = "getting-started.md"
 	const failedOver = "until ./quorumta cluster status --config /tmp/q/n2/quorumta.yaml | grep '^n1 .* no ' && " +
 		"./quorumta queue count --config /tmp/q/n2/quorumta.yaml; do sleep 0.2; done"

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
 	"quorumta/internal/sendmail/drop"
 	handin "quorumta/internal/sendmail/submit"
+	"quorumta/internal/test/testenv"
 )
 
 // ownHost is a script that runs its arguments on a host on which the sendmail command is installed,
@@ -33,7 +33,7 @@ exec "$@"
 // no listener for it, and check tells what is missing.
 func TestProgramsWithoutListener(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to have an /etc, a /run and a /var/spool of its own")
+	testenv.Root(t, "to have an /etc, a /run and a /var/spool of its own")
 	within := func(cmd *exec.Cmd, folder string) *exec.Cmd {
 		cmd.Args = append([]string{"unshare", "--mount", "/bin/sh", "-c", ownHost, "sh"}, cmd.Args...)
 		cmd.Path, cmd.Env = "/usr/bin/unshare", append(cmd.Environ(), "FROM="+folder)

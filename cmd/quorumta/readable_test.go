@@ -9,16 +9,16 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/node/founding/setup"
 )
 
 // TestFilesThatTheNodesUserCannotRead: root, who can read them all, is told of them by check.
 func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to become others")
-	ordinary := need.User(t, "base-passwd", "daemon")
-	need.Reach(t, filepath.Dir(binary))
+	testenv.Root(t, "to become others")
+	ordinary := testenv.User(t, "base-passwd", "daemon")
+	testenv.Reach(t, filepath.Dir(binary))
 	dir := filepath.Join(t.TempDir(), "cluster")
 	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\nuser: "+ordinary.Username+"\nlists: {ours: {file: ours}}\n"...)
@@ -26,7 +26,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	need.Reach(t, dir)
+	testenv.Reach(t, dir)
 	config := c.Nodes[0].Config
 	list := filepath.Join(filepath.Dir(config), "ours")
 	writeSecret(t, list, "corp.example\n")
@@ -35,7 +35,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	}
 	// A file elsewhere stays closed after the first start, too.
 	elsewhere := filepath.Join(t.TempDir(), "theirs")
-	need.Reach(t, filepath.Dir(elsewhere))
+	testenv.Reach(t, filepath.Dir(elsewhere))
 	writeSecret(t, elsewhere, "corp.example\n")
 	first, err := os.ReadFile(config)
 	if err != nil {
@@ -68,7 +68,7 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	shut := filepath.Join(t.TempDir(), "it's shut")
-	need.Reach(t, filepath.Dir(shut))
+	testenv.Reach(t, filepath.Dir(shut))
 	if err := os.Mkdir(shut, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -28,8 +28,8 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/cluster/control"
 	"quorumta/delivery/oauth/oauthtest"
-	"quorumta/internal/filter/filtertest"
-	"quorumta/internal/need"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
 	"quorumta/node/keys/authority"
 	"quorumta/smtp/smtptest"
 )
@@ -255,7 +255,7 @@ func (w *world) until(run, end func()) {
 // sign runs a CA in the place of Let's Encrypt, at its address.
 func (w *world) sign() {
 	w.t.Helper()
-	program := need.Program(w.t, "pebble", "pebble")
+	program := testenv.Program(w.t, "pebble", "pebble")
 	config := filepath.Join(w.dir, "pebble.json")
 	text := fmt.Sprintf(`{"pebble": {"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000", "httpPort": 80, "tlsPort": 443, "certificate": %q, "privateKey": %q}}`,
 		filepath.Join(w.dir, "outside.pem"), filepath.Join(w.dir, "outside.key"))
@@ -426,7 +426,7 @@ func TestRecipes(t *testing.T) {
 	if err := netns.Available(); err != nil {
 		t.Skip(err)
 	}
-	need.Program(t, "swaks", "swaks")
+	testenv.Program(t, "swaks", "swaks")
 	all := recipes(t)
 	for i := 1; i < len(all); {
 		first := i

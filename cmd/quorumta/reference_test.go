@@ -20,10 +20,10 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/cmd/quorumta/messages/tables"
-	"quorumta/internal/alarm"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/config/alias"
-	"quorumta/internal/config/keytable"
-	"quorumta/internal/known"
+	"quorumta/internal/config/keydocs"
+	"quorumta/internal/policy/providers"
 )
 
 var update = flag.Bool("update", false, "regenerate docs/reference.md")
@@ -70,7 +70,7 @@ func writeKeys(b *strings.Builder) {
 		"In a key's path, `[]` marks a list entry and `NAME` stands for a name that you choose. " +
 		"[Value types](configuration.md#value-types) describes the syntax of each type. " +
 		"A *network name* is a name defined under `nets`, and a *keyword* is one of the values listed in the description.\n")
-	for _, k := range keytable.Keys() {
+	for _, k := range keydocs.Keys() {
 		if title, ok := keySections[k.Path]; ok {
 			fmt.Fprintf(b, "\n### %s\n\n| Key | Type | Default | Description |\n| --- | --- | --- | --- |\n", title)
 		}
@@ -88,7 +88,7 @@ func sentence(text string) string { return strings.TrimSuffix(text, ".") + "." }
 
 func writeWords(b *strings.Builder) {
 	b.WriteString("\n## Expression language\n\nConditions and expressions are written in CEL. See [Conditions and expressions](policy.md#conditions-and-expressions) for an introduction.\n")
-	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", keytable.Variables, keytable.Functions)
+	fmt.Fprintf(b, "\n### Variables\n\n%s\n### Functions\n\n%s", keydocs.Variables, keydocs.Functions)
 }
 
 func writeCommands(t *testing.T, b *strings.Builder) {
@@ -114,9 +114,9 @@ type instrument struct{ name, labels, what string }
 func writeMetrics(t *testing.T, b *strings.Builder) {
 	t.Helper()
 	var all []instrument
-	for _, root := range []string{"cluster", "delivery", "internal", "node", "queue", "smtp"} {
+	for _, root := range []string{"cluster", "delivery", "internal", "mail", "node", "queue", "smtp"} {
 		err := filepath.WalkDir(filepath.Join("../..", root), func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "internal/alarm") || strings.Contains(path, "view/tally") {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "internal/admin/alert") || strings.Contains(path, "view/tally") {
 				return err
 			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
@@ -236,7 +236,7 @@ func writeAlarms(b *strings.Builder) {
 	b.WriteString("\n## Alerts\n\nEach node evaluates these alerts against its own metrics. " +
 		"`deploy/prometheus/alerts.yml` contains the same rules for Prometheus, plus two that detect unreachable nodes. " +
 		"In Prometheus, critical alerts have the severity `page` and warnings have `ticket`.\n\n| Alert | Summary | Severity | Condition |\n| --- | --- | --- | --- |\n")
-	for _, r := range slices.Concat(alarm.Rules, alarm.Lesser) {
+	for _, r := range slices.Concat(alert.Rules, alert.Lesser) {
 		severity := "warning"
 		if r.Urgent {
 			severity = "critical"
@@ -251,7 +251,7 @@ func writeAlarms(b *strings.Builder) {
 }
 
 func writeKnownSites(b *strings.Builder) {
-	table := known.Default()
+	table := providers.Default()
 	b.WriteString("\n## Provider profiles\n\nDelivery to large mailbox providers starts with these built-in limits. " +
 		"See [Provider profiles](providers.md#provider-profiles) for how they adapt. `quorumta site known` prints the profiles and the patterns of the reply rules.\n\n" +
 		"| Provider | Hosts (including subdomains) | Connections | Messages per minute | Messages per connection | Maximum growth | Sources |\n| --- | --- | --- | --- | --- | --- | --- |\n")
@@ -264,11 +264,11 @@ func writeKnownSites(b *strings.Builder) {
 			p.Name, strings.Join(p.Hosts, ", "), p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo, strings.Join(sources, " "))
 	}
 	b.WriteString("\n### Reply categories\n\n| Category (`means`) | Description | Default action (`do`) |\n| --- | --- | --- |\n")
-	for _, m := range known.Meanings {
+	for _, m := range providers.Meanings {
 		fmt.Fprintf(b, "| `%s` | %s | `%s` |\n", m.Name, m.Text, m.Do)
 	}
 	b.WriteString("\n### Reply actions\n\nRegardless of the action, a 5xx reply to a message bounces the recipient and a 4xx reply leads to a retry.\n\n| Action (`do`) | Effect |\n| --- | --- |\n")
-	for _, a := range known.Actions {
+	for _, a := range providers.Actions {
 		fmt.Fprintf(b, "| `%s` | %s |\n", a.Name, a.Text)
 	}
 	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Action | Note |\n| --- | --- | --- | --- | --- |\n")

@@ -18,7 +18,7 @@ import (
 	"quorumta/bench/sink"
 	"quorumta/bench/trial"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/node/founding/salvage"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/unsettled"

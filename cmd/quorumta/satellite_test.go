@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -39,7 +39,7 @@ func TestSatelliteExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := need.Port(t)
+	in := testenv.Port(t)
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(in))
 	c := exampleNode(t, "satellite", map[string]string{
 		"smarthost.secret": "a thread\n", "mill.zone": millZone, "root.pem": string(root),

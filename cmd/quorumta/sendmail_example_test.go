@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 const quayZones = `$ORIGIN example.
@@ -66,7 +66,7 @@ func TestSendmailExample(t *testing.T) {
 	}
 	var mail, docks smarthost
 	routes := strings.NewReplacer("[mail.quay.example]", hopAt(t, &mail), "[docks.quay.example]", hopAt(t, &docks)).Replace(string(table))
-	address := need.Address(t).String()
+	address := testenv.Address(t).String()
 	c := exampleNode(t, "sendmail", map[string]string{
 		"example.zone": quayZones, "arpa.zone": quayClients, "mailertable": routes + "buyer.example " + "esmtp:" + hopAt(t, &docks) + "\n",
 	}, func(config string) string {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
@@ -138,7 +138,7 @@ func TestSubmissionExample(t *testing.T) {
 	}
 	hop := &smarthost{}
 	next := runSmarthost(t, hop, nil)
-	starttls, implicit := need.Address(t).String(), need.Address(t).String()
+	starttls, implicit := testenv.Address(t).String(), testenv.Address(t).String()
 	c := exampleNode(t, "submission", map[string]string{"logins": millLogins, "machines.pem": string(root)}, func(config string) string {
 		config = replaceOnce(t, config, `":587"`, `"`+starttls+`"`)
 		config = replaceOnce(t, config, `":465"`, `"`+implicit+`"`)

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestLocalTransports: a file leads mail into Maildirs, to a command, to a web
@@ -24,7 +24,7 @@ func TestLocalTransports(t *testing.T) {
 		t.Skip("needs root: commands do not run as the node's own user then")
 	}
 	dir := t.TempDir()
-	need.Reach(t, dir)
+	testenv.Reach(t, dir)
 	nobody, err := user.Lookup("nobody")
 	if err != nil {
 		t.Fatal(err)

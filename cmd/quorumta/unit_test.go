@@ -15,7 +15,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // unit are the settings of deploy/quorumta.service.
@@ -115,14 +115,14 @@ func rootsOf(t *testing.T, pid int) (roots []string, all int) {
 // commands as their users, and no process is root's.
 func TestUnit(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "to become others")
-	need.Program(t, "util-linux", "setpriv", "--version")
-	node, other := need.User(t, "base-passwd", "daemon"), need.User(t, "base-passwd", "nobody")
-	need.Reach(t, filepath.Dir(binary))
+	testenv.Root(t, "to become others")
+	testenv.Program(t, "util-linux", "setpriv", "--version")
+	node, other := testenv.User(t, "base-passwd", "daemon"), testenv.User(t, "base-passwd", "nobody")
+	testenv.Reach(t, filepath.Dir(binary))
 	for name, keyed := range map[string]bool{"unit": false, "user": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			need.Reach(t, dir)
+			testenv.Reach(t, dir)
 			uid, _ := strconv.Atoi(other.Uid)
 			if err := os.Chown(dir, uid, -1); err != nil {
 				t.Fatal(err)
@@ -152,7 +152,7 @@ routers:
 			if !keyed {
 				o.Launch = sandboxed(t, node.Username, dir)
 			}
-			c := startedIn(t, o, func(t *testing.T, dir string) { need.Reach(t, dir) })
+			c := startedIn(t, o, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
 			checkRights(t, c.Nodes[0], node)
 			for _, to := range []string{"a@lmtp.example", "b@box.example", "c@command.example", "d@rest.example"} {
 				if err := submit(c.Nodes[0].SMTP, "me@client.example", to, "Subject: letter\r\n\r\nto "+to+"\r\n"); err != nil {

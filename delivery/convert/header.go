@@ -5,8 +5,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // asciiHeader is a header without octets above 127.

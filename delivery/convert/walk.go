@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"quorumta/internal/mail/header"
+	"quorumta/mail/header"
 )
 
 const (

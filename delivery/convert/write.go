@@ -8,7 +8,7 @@ import (
 	"mime/quotedprintable"
 	"strings"
 
-	"quorumta/internal/mail/header"
+	"quorumta/mail/header"
 )
 
 // encodedLine is how long lines of what we encode are (RFC 2045, sections 6.7

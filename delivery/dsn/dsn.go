@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -150,7 +150,7 @@ var errTooLarge = errors.New("build DSN: too many recipients for one DSN")
 // recipients asks for it, a rule is against it, or the message is a double bounce.
 func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []Status, content io.Reader) (written *event.Accepted, err error) {
 	defer func() {
-		if fault := fault.Caught(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); fault != nil {
+		if fault := panics.Caught(b.log(), "building a DSN for "+string(m.Accepted.ID), recover()); fault != nil {
 			written, err = nil, fault
 		}
 	}()

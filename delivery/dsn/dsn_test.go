@@ -17,7 +17,7 @@ import (
 	_ "github.com/emersion/go-message/charset"
 	"github.com/google/go-cmp/cmp"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

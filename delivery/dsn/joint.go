@@ -15,9 +15,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )
@@ -43,7 +43,7 @@ func (a Action) kind() Kind {
 // first cannot be read.
 func (b *Builder) Join(about *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
 	defer func() {
-		if fault := fault.Caught(b.log(), "merging the DSNs for "+string(about.ID), recover()); fault != nil {
+		if fault := panics.Caught(b.log(), "merging the DSNs for "+string(about.ID), recover()); fault != nil {
 			joint, n, err = nil, 0, fault
 		}
 	}()

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

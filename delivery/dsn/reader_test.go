@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // reading is what another program makes of a report.
@@ -28,7 +28,7 @@ type reading struct {
 // readBy has Python's mail library and the grammar of RFC 3464 read a report.
 func readBy(t *testing.T, text []byte) reading {
 	t.Helper()
-	python := need.Python(t, "python3", "email")
+	python := testenv.Python(t, "python3", "email")
 	cmd := exec.Command(python, filepath.Join("testdata", "read.py"))
 	var complaint bytes.Buffer
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(text), &complaint

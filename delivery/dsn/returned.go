@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -3,7 +3,7 @@ package dsn
 import (
 	"strings"
 
-	"quorumta/internal/mail/encoded"
+	"quorumta/mail/encoded"
 )
 
 // words are what a template may use. All texts are clean: one line each, without

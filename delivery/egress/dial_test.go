@@ -16,7 +16,7 @@ import (
 
 	"github.com/pires/go-proxyproto"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // system is TCP as it is.
@@ -99,7 +99,7 @@ func TestSource(t *testing.T) {
 // it listens.
 func run(t *testing.T, listens netip.AddrPort, pkg, program string, args ...string) {
 	t.Helper()
-	path := need.Program(t, pkg, program)
+	path := testenv.Program(t, pkg, program)
 	cmd := exec.Command(path, args...)
 	out := &strings.Builder{}
 	cmd.Stdout, cmd.Stderr = out, out
@@ -140,13 +140,13 @@ func file(t *testing.T, name, content string) string {
 
 // TestMicrosocks: with a login, by weights, and past servers that do not answer.
 func TestMicrosocks(t *testing.T) {
-	server := need.Address(t)
+	server := testenv.Address(t)
 	run(t, server, "microsocks", "microsocks", "-i", "127.0.0.1", "-p", fmt.Sprint(server.Port()), "-u", "me", "-P", "geheim", "-b", "127.0.0.5")
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	password := file(t, "password", "geheim\n")
 	good := Socks{Server: server, User: "me", PasswordFile: password}
 	see(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, to, "127.0.0.5")
-	dead := Socks{Server: need.Address(t), Weight: 1000}
+	dead := Socks{Server: testenv.Address(t), Weight: 1000}
 	see(t, &Way{Settings: &Settings{Socks: []Socks{dead, good}}}, to, "127.0.0.5")
 	for want, s := range map[string]Socks{
 		"authentication method":    {Server: server},
@@ -158,7 +158,7 @@ func TestMicrosocks(t *testing.T) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
-	if _, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, need.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
+	if _, err := seen(t, &Way{Settings: &Settings{Socks: []Socks{good}}}, testenv.Address(t)); err == nil || !strings.Contains(err.Error(), "SOCKS server") {
 		t.Errorf("a host that refuses: %v", err)
 	}
 }
@@ -177,7 +177,7 @@ socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 // TestDante: a second SOCKS server, with rules of its own, reached from a source
 // address.
 func TestDante(t *testing.T) {
-	server, forbidden := need.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
+	server, forbidden := testenv.Address(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
 	w := &Way{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
 	see(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
@@ -204,7 +204,7 @@ listen out
 // one that connects in our place to the host that the header names.
 func TestHAProxy(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", true)
-	in, out := need.Address(t), need.Address(t)
+	in, out := testenv.Address(t), testenv.Address(t)
 	run(t, in, "haproxy", "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(haproxyConf, in.Port(), to.Port(), out.Port())))
 	for version := 1; version <= 2; version++ {
 		host := &Way{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}

@@ -9,7 +9,7 @@ import (
 
 	"quorumta/delivery/smtpc/sasl"
 	"quorumta/internal/policy"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Login is who logs in at a server.

@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"quorumta/delivery/warmup"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Pool is a set of addresses that share the mail.

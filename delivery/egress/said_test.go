@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // TestLoginsOfTexts: each user's mail goes apart, and so does that with another password of

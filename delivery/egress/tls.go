@@ -4,7 +4,7 @@ import (
 	"crypto/tls"
 	"fmt"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // TLS is what a transport shows and accepts in TLS sessions. Files are read for

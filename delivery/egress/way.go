@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Settings are how mail leaves by a transport. The zero Settings leave it to the

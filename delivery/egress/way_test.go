@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 func text(t *testing.T, expr string) *policy.Text {

@@ -3,7 +3,7 @@ package expand
 import (
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

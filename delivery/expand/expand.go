@@ -13,7 +13,7 @@ import (
 	"fmt"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

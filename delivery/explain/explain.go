@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
 	"quorumta/delivery/suspension"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -14,10 +14,10 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 // Trace is where a recipient's mail goes now, and by which rules, in its stable
@@ -76,7 +76,7 @@ type Tracer struct {
 	Retry    *retry.Rules
 	// Limits and Known have the rules for a place that nobody has been to.
 	Limits limit.Rules
-	Known  *known.Table
+	Known  *providers.Table
 	// Site finds a site that is known; Order is the order by which its mail waits.
 	Site  func(key string) *site.Site
 	Order func(s *site.Site) string

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

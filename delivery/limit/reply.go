@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Pattern says what follows from a server's answer: one of Suspend, Connections,

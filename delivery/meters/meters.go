@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/known"
+	"quorumta/internal/policy/providers"
 )
 
 // Meters are the instruments of delivery; safe for concurrent use.
@@ -112,9 +112,9 @@ func (x *Meters) Expect(transports ...string) {
 }
 
 // Refused counts a recipient by what the table of known sites makes of the host and its reply.
-func (x *Meters) Refused(provider string, means known.Meaning) {
+func (x *Meters) Refused(provider string, means providers.Meaning) {
 	x.Refusals.Add(context.Background(), 1, metric.WithAttributes(
-		attribute.String("provider", cmp.Or(provider, known.Others)), attribute.String("means", cmp.Or(string(means), "unknown"))))
+		attribute.String("provider", cmp.Or(provider, providers.Others)), attribute.String("means", cmp.Or(string(means), "unknown"))))
 }
 
 // Signed counts signatures.

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"quorumta/delivery/egress"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Providers that are known by name.

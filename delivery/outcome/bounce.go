@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"quorumta/delivery/dsn"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

@@ -6,7 +6,7 @@ import (
 
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

@@ -1,7 +1,7 @@
 package outcome
 
 import (
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

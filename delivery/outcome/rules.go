@@ -9,8 +9,8 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/thaw"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

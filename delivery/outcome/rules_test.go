@@ -11,7 +11,7 @@ import (
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/retry"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

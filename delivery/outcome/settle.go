@@ -7,7 +7,7 @@ import (
 
 	"quorumta/delivery/dsn"
 	"quorumta/delivery/expand"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

@@ -9,10 +9,10 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // draft is one letter being prepared.

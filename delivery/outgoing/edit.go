@@ -3,8 +3,8 @@ package outgoing
 import (
 	"io"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Edit makes the changes to the header that the message was accepted with. It comes

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"quorumta/delivery/egress"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // edits makes the changes that put a field on top, and take out one that is there.

@@ -7,7 +7,7 @@ import (
 
 	"quorumta/delivery/convert"
 	"quorumta/delivery/egress"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Fit converts what a server does not take, or says why it cannot have it, a

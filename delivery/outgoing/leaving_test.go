@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
 )
 
 // TestRewritesByTransport: rules for a transport change the header and the sender of what

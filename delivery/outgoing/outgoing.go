@@ -8,10 +8,10 @@ import (
 	"io"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mailauth/returnpath"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/mail"
 )
 
 // Rules say what is done to messages on their way out; safe for concurrent use.

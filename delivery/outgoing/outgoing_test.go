@@ -22,15 +22,15 @@ import (
 	msgauth "github.com/emersion/go-msgauth/dkim"
 
 	"quorumta/delivery/egress"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/mailauth/arc"
-	"quorumta/internal/mailauth/canon"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/keyfile"
-	"quorumta/internal/mailauth/returnpath"
-	"quorumta/internal/mailauth/srs"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/arc"
+	"quorumta/internal/security/mailauth/canon"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/security/mailauth/keyfile"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/security/mailauth/srs"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 const content = "Received: x\r\nFrom: A <a@corp.example>\r\nBcc: secret@x.example\r\nSubject: one\r\n two\r\nX-Spam-Score: 1\r\n\r\nHello.\r\n"

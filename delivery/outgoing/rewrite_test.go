@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 )
 
 func rewriting(t *testing.T, condition, to string) rewrite.Rules {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/mailauth/arc"
-	"quorumta/internal/mailauth/canon"
-	"quorumta/internal/mailauth/dkim"
+	"quorumta/internal/security/mailauth/arc"
+	"quorumta/internal/security/mailauth/canon"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Sealer is a seal of ARC: a Signer's key, and what it says.

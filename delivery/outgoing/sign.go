@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/mailauth/canon"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/keyfile"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/canon"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/security/mailauth/keyfile"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Keys are the private keys by their files.

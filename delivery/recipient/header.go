@@ -6,7 +6,7 @@ import (
 	"io"
 	"sync"
 
-	"quorumta/internal/mail/header"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
 )
 

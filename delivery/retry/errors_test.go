@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

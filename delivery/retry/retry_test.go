@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Assumption is a router that takes a recipient if the DNS has its hosts.

@@ -3,8 +3,8 @@ package route
 import (
 	"context"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 // Secure finds out what connections to the target's hosts must be like for a

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 // TestDemand: whose MX records name the hosts, and whether anybody vouches for

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"quorumta/internal/dns/dnstest"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // mailZones are the domains of TestAsEximRoutes, below example.
@@ -269,7 +269,7 @@ func routersLikeExims(t *testing.T) []Router {
 // TestAsEximRoutes: real name servers, and what Exim's routers make of their
 // answers beside what ours do. Where Exim says something else, exim has it.
 func TestAsEximRoutes(t *testing.T) {
-	need.Program(t, "exim4-daemon-light", "exim4")
+	testenv.Program(t, "exim4-daemon-light", "exim4")
 	servers := dnstest.Start(t, mailZones...)
 	table, err := New(Options{
 		Hostname: "relay.example", Resolver: resolver(t, "@ A 192.0.2.1", servers.Resolver), Routers: routersLikeExims(t),
@@ -421,7 +421,7 @@ func endAsExim(want string) string {
 // resolver.
 func eximSays(t *testing.T, servers *dnstest.Servers, addresses []string) map[string]string {
 	t.Helper()
-	program := need.Program(t, "exim4-daemon-light", "exim4")
+	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "exim.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, eximRouters, program, dir), 0o644); err != nil {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Find has the fine points of how a router finds hosts; its zero value is what

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // maxPreviewed bounds the addresses that one recipient is followed to: as many as a message may

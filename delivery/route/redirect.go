@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Redirect puts others in a recipient's place, as aliases(5) and virtual(5) do.

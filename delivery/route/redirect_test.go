@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 func environment(t *testing.T) *policy.Env {

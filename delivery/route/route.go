@@ -6,9 +6,9 @@ import (
 
 	"quorumta/delivery/egress"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 // Kind is what a Decision does with a recipient.

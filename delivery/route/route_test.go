@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // zones is a DNS: "MX NAME" and "NAME" to an answer or an error.

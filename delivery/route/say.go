@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Say is what a router says of the recipients that it takes, for those who carry

@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 // Resolver is the part of dns.Resolver that routing needs; called from many

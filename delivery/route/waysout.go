@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 // WayOut is hosts of a router that have a transport of their own: one provider among several.

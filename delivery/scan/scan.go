@@ -9,7 +9,7 @@ import (
 	"maps"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

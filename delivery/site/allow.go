@@ -9,8 +9,8 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 )
 
 // Permit is what this node holds of a limit that the cluster shares. It is
@@ -31,7 +31,7 @@ type Permit interface {
 // rules are what the operator allows, and what was learnt, as they were set.
 type rules struct {
 	find    limit.Rules
-	known   *known.Table
+	known   *providers.Table
 	lessons Lessons
 }
 
@@ -45,12 +45,12 @@ func (s *Set) SetRules(find limit.Rules) {
 }
 
 // SetKnown exchanges the table of known sites, as SetRules.
-func (s *Set) SetKnown(table *known.Table) {
+func (s *Set) SetKnown(table *providers.Table) {
 	s.change(func(r *rules) { r.known = table })
 }
 
 // Known is the table of known sites.
-func (s *Set) Known() *known.Table { return s.rules.Load().known }
+func (s *Set) Known() *providers.Table { return s.rules.Load().known }
 
 // SetLessons exchanges what was learnt, as SetRules; nil: nothing was.
 func (s *Set) SetLessons(lessons Lessons) {

@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 // permit gives a node so many connections, and a share of the rates.

@@ -9,9 +9,9 @@ import (
 	"quorumta/delivery/egress"
 	"quorumta/delivery/route"
 	"quorumta/delivery/warmup"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 )
 
 // Assign is a target with the way in which a recipient's mail leaves for it. If that is an
@@ -55,7 +55,7 @@ func (s *Set) leaving(t route.Target, f *policy.Facts, id mail.MessageID, hasRoo
 }
 
 func shareOf(a *egress.Address, provider string) warmup.Share {
-	return warmup.Share{Address: a.ID(), Provider: cmp.Or(provider, known.Others), Plan: *a.WarmUp}
+	return warmup.Share{Address: a.ID(), Provider: cmp.Or(provider, providers.Others), Plan: *a.WarmUp}
 }
 
 // Address is the ID of the pool's address that the site's mail leaves from; "" without a pool.

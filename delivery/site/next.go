@@ -6,7 +6,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 // HostOf is the host that a connection goes to; false where it goes to none.

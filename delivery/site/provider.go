@@ -7,8 +7,8 @@ import (
 
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 )
 
 // standing is what the table of known sites says of a site, and how well its limits fit.
@@ -23,8 +23,8 @@ type standing struct {
 
 // reader reads the replies of one site.
 type reader struct {
-	table    *known.Table
-	provider known.Provider
+	table    *providers.Table
+	provider providers.Provider
 	// named: the operator has named the hosts. scaled: the site has its provider's limits.
 	named, scaled bool
 	// last is the latest reply, which one attempt asks about several times.
@@ -33,13 +33,13 @@ type reader struct {
 
 type matched struct {
 	reply mail.Reply
-	row   known.Row
+	row   providers.Row
 }
 
 // ProviderRule has the limits of a target at a provider, multiplied by scale; 0 means 1. It is nil
 // if there are none. Hosts that the operator has named have none: they are ours, or we are their
 // customer.
-func ProviderRule(p known.Provider, t route.Target, scale float64) *limit.Rule {
+func ProviderRule(p providers.Provider, t route.Target, scale float64) *limit.Rule {
 	if p.Off || t.Named || p.Connections+p.MessagesPerMinute+p.MessagesPerConnection == 0 {
 		return nil
 	}
@@ -60,14 +60,14 @@ func providerKey(site string) string { return "known/" + site }
 func (s *Site) Provider() string { return s.reader.Load().provider.Name }
 
 // Match is the row of the table of known sites for a reply of the site; the zero Row if none fits.
-func (s *Site) Match(reply mail.Reply) known.Row {
+func (s *Site) Match(reply mail.Reply) providers.Row {
 	r := s.reader.Load()
 	if last := r.last.Load(); last != nil && last.reply == reply {
 		return last.row
 	}
 	row := r.table.Match(r.provider.Name, reply)
-	if row.Do == known.Pause && r.named && row.Provider != "" {
-		row.Do = known.Slow // all our mail may go there
+	if row.Do == providers.Pause && r.named && row.Provider != "" {
+		row.Do = providers.Slow // all our mail may go there
 	}
 	r.last.Store(&matched{reply, row})
 	return row

@@ -11,8 +11,8 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -15,7 +15,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/permits"
 )

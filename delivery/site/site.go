@@ -17,8 +17,8 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/delivery/warmup"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 
@@ -130,7 +130,7 @@ func New(o Options) *Set {
 		sites: map[string]*Site{}, allowed: map[string]*allowance{}, began: o.Now(),
 	}
 	s.SetTransports(nil)
-	s.rules.Store(&rules{known: known.Default()})
+	s.rules.Store(&rules{known: providers.Default()})
 	return s
 }
 
@@ -386,7 +386,7 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 		s.fewerLocked(s.open + 1)
 		return false
 	}
-	if s.active > 1 && s.Match(f.Reply).Do == known.FewerConnections { // others are being made
+	if s.active > 1 && s.Match(f.Reply).Do == providers.FewerConnections { // others are being made
 		s.fewerLocked(s.active)
 		if end := now.Add(closing); end.After(s.until) {
 			s.until = end
@@ -402,7 +402,7 @@ func (s *Site) Refused(f Failure) (suspended bool) {
 	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
 	s.failures++
 	s.limit, s.reached = s.set.o.Initial, false
-	if s.Match(f.Reply).Do != known.FewerConnections {
+	if s.Match(f.Reply).Do != providers.FewerConnections {
 		s.refused = 0 // what it refused beside open connections was the beginning of this outage
 	}
 	return true

@@ -5,7 +5,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/delivery/smtpc/sasl"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // maxCommand is the longest command line, with its CRLF (RFC 5321, section

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // blockSize is how much content is written at once, and what of it leaves

@@ -2,7 +2,7 @@ package smtpc
 
 import (
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // finals hears what became of the message for each recipient that was accepted,

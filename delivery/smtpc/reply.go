@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // What a server may say at once. RFC 5321, section 4.5.3.1.5, gives a line 512

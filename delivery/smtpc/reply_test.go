@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 func TestReadReply(t *testing.T) {

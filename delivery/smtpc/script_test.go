@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // script plays a server line by line: "S: text" is said, "C: text" is expected,

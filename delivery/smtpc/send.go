@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // window is how many commands are written before their replies are read: few

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Takes asks whether the server takes mail for an address from the null sender, and sends

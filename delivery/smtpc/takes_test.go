@@ -3,7 +3,7 @@ package smtpc
 import (
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // TestTakes: a server is asked up to RCPT, and the connection carries more after that.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // socket is a connection that can be asked what has come already.

@@ -7,9 +7,9 @@ import (
 
 	"quorumta/delivery/recipient"
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	"quorumta/delivery/site"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 )
 
 const (
@@ -72,17 +72,17 @@ func (w *Watcher) heedTable(s *site.Site, r mail.Reply) {
 		return
 	}
 	about := Lesson{Site: s.Key(), Rule: "known:" + row.Name, Pattern: row.Match, Reply: r.String()}
-	if row.Do == known.Pause {
+	if row.Do == providers.Pause {
 		l := about
 		l.Suspend = true
 		w.learn(l, pauseFor, pauseFor/2)
 	}
-	if (row.Do.Slows() || row.Do == known.FewerConnections) && s.GrowsTo() > 0 {
+	if (row.Do.Slows() || row.Do == providers.FewerConnections) && s.GrowsTo() > 0 {
 		l := about
 		l.Scale = max(w.scale(s)/2, leastScale)
 		w.learn(l, scaleFor, lowerEvery)
 	}
-	if row.Do == known.OtherAddress && s.Address() != "" {
+	if row.Do == providers.OtherAddress && s.Address() != "" {
 		l := about
 		l.Site, l.Avoid = s.Place(), s.Address()
 		w.learn(l, avoidFor, avoidFor/2)

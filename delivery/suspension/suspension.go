@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Subject is what an order is about.

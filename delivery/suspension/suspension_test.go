@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 func TestList(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

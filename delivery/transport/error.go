@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Phase is how far a session has come; 0 is before it, while connecting.

@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Opener is a transport of the configuration that needs no hosts.

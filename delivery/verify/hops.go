@@ -9,9 +9,9 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/mail"
 )
 
 const (

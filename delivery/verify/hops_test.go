@@ -19,8 +19,8 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport/lmtp"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // host is a next hop in memory. It answers RCPT by the local-part: "no…" is not there, "later…"

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // mostSteps is how many aliases of aliases are followed. Who is behind more is known.

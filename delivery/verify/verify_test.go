@@ -10,8 +10,8 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/route/aliases"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 func compile(t *testing.T, expr string) (*policy.Condition, *policy.Text) {

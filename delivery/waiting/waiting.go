@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Cause is what recipients wait for: the name of a host in lower case, or their domain where no

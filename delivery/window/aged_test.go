@@ -11,7 +11,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // door is a transport that may be shut.

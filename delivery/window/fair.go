@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // turn is who takes turns: a sender, apart for each office, and apart a message to

@@ -5,7 +5,7 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // ranks is a queue that serves messages of higher priority first, and those of

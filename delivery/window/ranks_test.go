@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // What is urgent goes first, and what is not is not forgotten.

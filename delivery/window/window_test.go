@@ -11,7 +11,7 @@ import (
 	"quorumta/delivery/limit"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 func TestFair(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/suspension"
 	"quorumta/delivery/window"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

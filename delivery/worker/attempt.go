@@ -17,8 +17,8 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/sorting"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

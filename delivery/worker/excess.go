@@ -6,13 +6,13 @@ import (
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/site"
 	"quorumta/delivery/window"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 )
 
 // actionAfter is what the table of known sites asks for where a host has deferred the message
 // for all recipients; otherwise "".
-func (w *worker) actionAfter(verdicts []outcome.Verdict) known.Action {
+func (w *worker) actionAfter(verdicts []outcome.Verdict) providers.Action {
 	for i := range verdicts {
 		if verdicts[i].What != outcome.Deferred {
 			return ""
@@ -23,13 +23,13 @@ func (w *worker) actionAfter(verdicts []outcome.Verdict) known.Action {
 
 // isOneTooMany reports whether the host may take the message over another connection: it had so
 // many while the message was sent.
-func isOneTooMany(do known.Action, open int) bool {
-	return (do == known.FewerConnections || do == known.FewerOrNextHost) && open > 1
+func isOneTooMany(do providers.Action, open int) bool {
+	return (do == providers.FewerConnections || do == providers.FewerOrNextHost) && open > 1
 }
 
 // slowDown has the site rest where a host of it says that it gets too much.
-func (w *worker) slowDown(do known.Action, a *Attempt, refused outcome.Verdict) {
-	if do.Slows() || do == known.FewerConnections || do == known.FewerOrNextHost {
+func (w *worker) slowDown(do providers.Action, a *Attempt, refused outcome.Verdict) {
+	if do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost {
 		w.lane.Site.Slow(site.Failure{Kind: refused.Kind, Host: a.Host, IP: a.IP, Reply: refused.Reply})
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 	"quorumta/queue/event"
 )
 

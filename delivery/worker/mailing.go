@@ -4,7 +4,7 @@ import (
 	"sync"
 	"weak"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

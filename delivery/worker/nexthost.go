@@ -8,7 +8,7 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // mostHosts is how many hosts of a site one attempt offers a message to, where

@@ -9,9 +9,9 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/delivery/site"
 	"quorumta/delivery/thaw"
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -22,7 +22,7 @@ import (
 func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	log, id := a.pool.o.Log, a.Message.Accepted.ID
 	defer func() {
-		if err := fault.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
+		if err := panics.Caught(log, "recording the outcome of "+string(id), recover()); err != nil {
 			again = a.office.Now().Add(outcome.RestAfterFault)
 			a.doubt(again)
 			a.hold(thaw.Holder, err.Error()) // it may have been delivered

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"quorumta/delivery/site"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"quorumta/delivery/outcome"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // A Returned verdict makes a recipient due at once and does not advance its retry schedule. These

@@ -13,7 +13,7 @@ import (
 	"quorumta/delivery/meters"
 	"quorumta/delivery/outcome"
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

@@ -18,9 +18,9 @@ import (
 	"quorumta/delivery/site"
 	"quorumta/delivery/transport"
 	"quorumta/delivery/window"
-	"quorumta/internal/fault"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -145,7 +145,7 @@ func (p *Pool) begin(j *window.Job) (t task) {
 // called.
 func (p *Pool) caught(j *window.Job, then func()) {
 	if panicked := recover(); panicked != nil {
-		_ = fault.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
+		_ = panics.Caught(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
 		p.o.Window.Done(j, p.o.Now().Add(outcome.RestAfterFault))
 		then()
 	}
@@ -228,7 +228,7 @@ func (w *worker) try(ctx context.Context, a *Attempt, j *window.Job) bool {
 		verdicts := outcome.Judge(a.recipients, res, err, cause)
 		do := w.actionAfter(verdicts)
 		closed := reused && err != nil && !res.Dot && !ours(err) && !do.SparesOtherHosts()
-		if closed || w.carried > 0 && do == known.NewConnection {
+		if closed || w.carried > 0 && do == providers.NewConnection {
 			w.sent = false
 			w.disconnect()
 			continue
@@ -338,7 +338,7 @@ func sameVerdict(recipients []uint32, what outcome.What, why site.Failure) []out
 // send carries out the transaction, while the claim is being committed.
 func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, err error) {
 	defer func() {
-		if fault := fault.Caught(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); fault != nil {
+		if fault := panics.Caught(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); fault != nil {
 			res, err = untriedResult(a), &transport.Error{Phase: transport.PhaseContent, Err: fault, Ours: true}
 			res.Dot = a.begun && a.claiming == nil && a.refusal == nil // the last look has been taken
 		}
@@ -429,7 +429,7 @@ func (w *worker) claim(ctx context.Context, a *Attempt) error {
 
 // judgeSite draws conclusions about the site, and leaves a connection that is of
 // no use any more.
-func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result, do known.Action) {
+func (w *worker) judgeSite(err error, failure site.Failure, res transport.Result, do providers.Action) {
 	switch {
 	case err == nil && w.conn == nil: // tryNextHost has left this host, and found no other
 	case err == nil:

@@ -19,8 +19,8 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
-	"quorumta/internal/sim"
+	"quorumta/internal/test/sim"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -16,7 +16,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/audit"
+	"quorumta/internal/admin/audit"
 	"quorumta/queue/search/words"
 )
 

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/audit"
-	"quorumta/internal/refusals"
-	"quorumta/internal/stats"
+	"quorumta/internal/admin/audit"
+	"quorumta/internal/admin/rejectlog"
+	"quorumta/internal/admin/stats"
 )
 
 // Records are what a node keeps beside the history of messages. A field that is nil is not kept.
 type Records struct {
 	Stats    *stats.Keeper
-	Refusals *refusals.Log
+	Refusals *rejectlog.Log
 	Audit    *audit.Trail
 }
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
@@ -103,7 +103,7 @@ func (c *chronicle) past(ctx context.Context, id mail.MessageID) error {
 	}
 	for some := range slices.Chunk(ids, readAhead) {
 		histories, errs := make([][]state.Record, len(some)), make([]error, len(some))
-		var wg fault.Group
+		var wg panics.Group
 		for i, id := range some {
 			wg.Go(func() { _, histories[i], errs[i] = c.server.queue.Show(ctx, id) })
 		}

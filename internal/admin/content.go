@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // mostContent bounds what is given of a message, bytes.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/encoded"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/clients"
+	"quorumta/internal/security/clientlimit"
 )
 
 // Options says where the API listens. An empty address is not listened on.
@@ -29,7 +29,7 @@ type Options struct {
 	Listen string
 	TLS    *tls.Config
 	// Guard is what the port has in common with others; the zero Guard: nothing.
-	Guard clients.Guard
+	Guard clientlimit.Guard
 	Log   *slog.Logger
 	// Authority signs for administrators.
 	Authority Authority
@@ -46,14 +46,14 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 		if err != nil {
 			return err
 		}
-		listeners = append(listeners, clients.Listen(l, clients.Options{Name: "admin socket", Most: mostConnections, Guard: o.Guard}))
+		listeners = append(listeners, clientlimit.Listen(l, clientlimit.Options{Name: "admin socket", Most: mostConnections, Guard: o.Guard}))
 	}
 	if o.Listen != "" {
 		l, err := net.Listen("tcp", o.Listen)
 		if err != nil {
 			return fmt.Errorf("cannot listen on the admin port: %w", errors.Join(err, closeAll(listeners)))
 		}
-		listeners = append(listeners, tls.NewListener(clients.Listen(l, clients.Options{Name: "admin", Most: mostConnections, Each: mostConnections / 4, Guard: o.Guard}), s.secured(o.TLS)))
+		listeners = append(listeners, tls.NewListener(clientlimit.Listen(l, clientlimit.Options{Name: "admin", Most: mostConnections, Each: mostConnections / 4, Guard: o.Guard}), s.secured(o.TLS)))
 	}
 	if s.log == nil {
 		s.log = o.Log

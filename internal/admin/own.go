@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/fault"
+	"quorumta/internal/system/panics"
 )
 
 const (
@@ -32,7 +32,7 @@ func (s *Server) askOwn(ctx context.Context, nodes []api.Node) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownBound)
 	defer cancel()
-	var asking fault.Group
+	var asking panics.Group
 	for i := range nodes {
 		x := &nodes[i]
 		switch {

@@ -14,8 +14,8 @@ import (
 	"connectrpc.com/connect"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/clients"
-	"quorumta/internal/fault"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/system/panics"
 )
 
 // everybody is what each account of this machine may ask, as mailq does: what waits, from whom
@@ -59,7 +59,7 @@ const (
 )
 
 // ServeEverybody answers on a socket that every account may use, until ctx ends.
-func (s *Server) ServeEverybody(ctx context.Context, path string, guard clients.Guard) error {
+func (s *Server) ServeEverybody(ctx context.Context, path string, guard clientlimit.Guard) error {
 	log := guard.Log
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return fmt.Errorf("cannot create the directory for the mailq socket: %w", err)
@@ -72,7 +72,7 @@ func (s *Server) ServeEverybody(ctx context.Context, path string, guard clients.
 		return fmt.Errorf("cannot listen on the mailq socket: %w", err)
 	}
 	h := &http.Server{
-		Handler: fault.Handler(func() *slog.Logger { return log }, s.everybody()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
+		Handler: panics.Handler(func() *slog.Logger { return log }, s.everybody()), ReadTimeout: 10 * time.Second, IdleTimeout: 10 * time.Second, WriteTimeout: time.Minute,
 		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
@@ -81,7 +81,7 @@ func (s *Server) ServeEverybody(ctx context.Context, path string, guard clients.
 		_ = l.Close()
 		return fmt.Errorf("cannot make the mailq socket accessible to all users: %w", err)
 	}
-	if err := h.Serve(clients.Listen(l, clients.Options{Name: "queue", Most: everybodys, Each: ofAccount, Guard: guard})); ctx.Err() == nil {
+	if err := h.Serve(clientlimit.Listen(l, clientlimit.Options{Name: "queue", Most: everybodys, Each: ofAccount, Guard: guard})); ctx.Err() == nil {
 		return fmt.Errorf("cannot serve the mailq socket: %w", err)
 	}
 	return nil

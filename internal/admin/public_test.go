@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/clients"
+	"quorumta/internal/security/clientlimit"
 )
 
 // TestEverybodySeesWhatWaits: the socket for mailq tells from whom and for whom mail waits, and
@@ -21,7 +21,9 @@ func TestEverybodySeesWhatWaits(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "queue")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- h.server.ServeEverybody(ctx, path, clients.Guard{Log: slog.New(slog.DiscardHandler)}) }()
+	go func() {
+		ended <- h.server.ServeEverybody(ctx, path, clientlimit.Guard{Log: slog.New(slog.DiscardHandler)})
+	}()
 	wait(t, func() bool { info, err := os.Stat(path); return err == nil && info.Mode().Perm() == 0o666 })
 	client := api.DialSocket(path)
 	defer client.Close()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/refusals"
+	"quorumta/internal/admin/rejectlog"
 	"quorumta/queue/search/words"
 )
 
@@ -41,7 +41,7 @@ func (s *Server) searchRefusals(ctx context.Context, q *api.SearchRequest) (*api
 	return out, nil
 }
 
-func refusalOf(r *refusals.Refusal) api.Refusal {
+func refusalOf(r *rejectlog.Refusal) api.Refusal {
 	return api.Refusal{
 		At: api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: maybe(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
 		RefusedClient: api.RefusedClient{Client: r.Client, ClientName: r.Name, Helo: r.Helo, Login: r.Login, Application: r.App, Listener: r.Listener},
@@ -50,7 +50,7 @@ func refusalOf(r *refusals.Refusal) api.Refusal {
 
 // refusalEvents tells refusals as events. Its zero value tells none.
 type refusalEvents struct {
-	reader *refusals.Reader
+	reader *rejectlog.Reader
 	send   func(*api.Event) error
 	// asked is when the nodes were last asked for new ones.
 	asked time.Time
@@ -78,7 +78,7 @@ func (r *refusalEvents) until(ctx context.Context, end time.Time) error {
 	if r.reader == nil {
 		return nil
 	}
-	return r.reader.Until(ctx, end, func(one *refusals.Refusal) error {
+	return r.reader.Until(ctx, end, func(one *rejectlog.Refusal) error {
 		e := api.Event{Event: "refused", At: api.Time{Time: one.At}, Node: one.Node, Refusal: new(refusalOf(one))}
 		if len(one.To) == 1 {
 			e.Recipient = one.To[0]

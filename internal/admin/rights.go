@@ -16,7 +16,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
-	"quorumta/internal/fault"
+	"quorumta/internal/system/panics"
 )
 
 // rights say which role a procedure needs. What is not here needs the highest.
@@ -71,7 +71,7 @@ func (s *Server) callerOf(r *http.Request) caller {
 // connections end when they lose a right.
 func (s *Server) guarded(next http.Handler, open *visitors) http.Handler {
 	refusals := connect.NewErrorWriter()
-	next = fault.Handler(func() *slog.Logger { return s.log }, api.Bounded(next))
+	next = panics.Handler(func() *slog.Logger { return s.log }, api.Bounded(next))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who, need := s.callerOf(r), needed(r.URL.Path)
 		if !who.role.Includes(need) {

@@ -16,7 +16,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/admin/token"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // lines collects what is logged.
@@ -51,7 +51,7 @@ func (l *lines) has(all ...string) bool {
 func remote(t *testing.T, h *house, log *lines) (address string, ca *authority) {
 	t.Helper()
 	ca = newAuthority(t)
-	address = need.Address(t).String()
+	address = testenv.Address(t).String()
 	s := &Server{node: h.node, queue: h.queue}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

@@ -6,7 +6,7 @@ import (
 	_ "time/tzdata" // a machine or a container may have no zones
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/search/words"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Messages are found by what their history says, whether they are open or have ended.

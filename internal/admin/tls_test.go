@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // authority signs certificates.
@@ -70,7 +70,7 @@ func TestMutualTLS(t *testing.T) {
 	h := open(t)
 	ours, theirs := newAuthority(t), newAuthority(t)
 	local := net.IPv4(127, 0, 0, 1)
-	address := need.Address(t).String()
+	address := testenv.Address(t).String()
 	s := &Server{node: h.node, queue: h.queue}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)

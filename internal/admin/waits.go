@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/fault"
+	"quorumta/internal/system/panics"
 )
 
 const (
@@ -20,7 +20,7 @@ func (s *Server) explainSome(ctx context.Context, messages []api.Message) {
 		return
 	}
 	turn := make(chan struct{}, askedAtOnce)
-	var wg fault.Group
+	var wg panics.Group
 	for i := range messages {
 		m := &messages[i]
 		turn <- struct{}{}

@@ -12,8 +12,8 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
-	faults "quorumta/internal/fault"
-	"quorumta/internal/mail"
+	faults "quorumta/internal/system/panics"
+	"quorumta/mail"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // sessionTime bounds how long the relay takes for a message: it answers by itself before.

@@ -12,7 +12,7 @@ import (
 
 	"quorumta/internal/admin"
 	adminapi "quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

@@ -14,7 +14,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/cluster"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

@@ -13,7 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )

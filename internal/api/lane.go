@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

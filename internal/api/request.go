@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	admin "quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // A decoded value can take 30 times the memory of its JSON, so values are counted before any of

@@ -15,8 +15,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"quorumta/internal/api/letter"
-	"quorumta/internal/mail"
+	"quorumta/internal/api/compose"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -156,7 +156,7 @@ func (b *limitedBuffer) Write(data []byte) (int, error) {
 }
 
 // letter checks the message, and makes all of it but the content that is written of the letter.
-func (q *Send) letter(hostname string, now time.Time) (*parcel, *letter.Letter, error) {
+func (q *Send) letter(hostname string, now time.Time) (*parcel, *compose.Letter, error) {
 	if n := q.inHeader(); n > longestHeader && len(q.Raw) == 0 {
 		return nil, nil, invalid("headers: the addresses, subject and headers total %d bytes; the limit is %d", n, longestHeader)
 	}
@@ -164,7 +164,7 @@ func (q *Send) letter(hostname string, now time.Time) (*parcel, *letter.Letter, 
 	if err != nil {
 		return nil, nil, err
 	}
-	l := &letter.Letter{
+	l := &compose.Letter{
 		ID: strings.ToLower(rand.Text()) + "@" + hostname, At: now, From: from.shown,
 		Subject: q.Subject, Text: q.Text, HTML: q.HTML,
 	}
@@ -229,13 +229,13 @@ func (q *Send) inHeader() int {
 }
 
 // fill puts files and further fields into the letter.
-func (q *Send) fill(l *letter.Letter) error {
+func (q *Send) fill(l *compose.Letter) error {
 	if q.Text == "" && q.HTML == "" && len(q.Attachments) == 0 {
 		return invalid("text: the message is empty; specify text, html, attachments or raw")
 	}
 	ids := map[string]bool{}
 	for i := range q.Attachments {
-		a := letter.Attachment(q.Attachments[i])
+		a := compose.Attachment(q.Attachments[i])
 		err := a.Check()
 		switch {
 		case a.ContentID != "" && q.HTML == "":
@@ -252,7 +252,7 @@ func (q *Send) fill(l *letter.Letter) error {
 		return errTooMany("headers", len(q.Headers), mostFields)
 	}
 	for _, name := range slices.Sorted(maps.Keys(q.Headers)) {
-		f := letter.Field{Name: name, Value: q.Headers[name]}
+		f := compose.Field{Name: name, Value: q.Headers[name]}
 		if err := f.Check(); err != nil {
 			return invalid("headers.%s: %w", mail.Printable(name), err)
 		}

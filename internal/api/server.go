@@ -20,9 +20,9 @@ import (
 	"go.opentelemetry.io/otel/metric"
 
 	admin "quorumta/internal/admin/api"
-	"quorumta/internal/clients"
-	"quorumta/internal/known"
-	"quorumta/internal/login/guesses"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/security/login/lockout"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -39,7 +39,7 @@ type Options struct {
 	// application. It reports false where that has too many under way; nil: there is no limit.
 	Enter func(client string) (leave func(), ok bool)
 	// Guesses are wrong passwords and keys; nil: none are counted.
-	Guesses *guesses.Table
+	Guesses *lockout.Table
 	// Spool is the folder for requests that are on their way; "" is the system's for temporary files.
 	Spool string
 	// Connect begins a session of SMTP at the relay's own listener for applications.
@@ -57,7 +57,7 @@ type Options struct {
 	// it goes on getting mail.
 	Suppress time.Duration
 	// Known is the table of known sites, which says what a refusal means; needed with Suppress.
-	Known    func() *known.Table
+	Known    func() *providers.Table
 	Webhooks Posting
 	// Applications are all that have keys.
 	Applications func() []string
@@ -270,7 +270,7 @@ func (s *Server) known(next http.Handler) http.Handler {
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			who.addr = at.Addr().Unmap().WithZone("")
 		}
-		if s.barred(clients.Asking(r), key, who.application) {
+		if s.barred(clientlimit.Asking(r), key, who.application) {
 			s.refuse(w, r, fault(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
@@ -316,7 +316,7 @@ func (s *Server) barred(from netip.Addr, key, application string) bool {
 	if s.o.Guesses == nil || !from.IsValid() {
 		return false
 	}
-	now, client, name := time.Now(), clients.At(from), "application "+application
+	now, client, name := time.Now(), clientlimit.At(from), "application "+application
 	if application == "" && key != "" {
 		hash := sha256.Sum256([]byte(key))
 		s.o.Guesses.Wrong(client, hex.EncodeToString(hash[:8]), now)
@@ -333,8 +333,8 @@ func (s *Server) barred(from netip.Addr, key, application string) bool {
 // clientsOf are the clients for whom a request counts: its address, where that is known, and the
 // application.
 func clientsOf(r *http.Request, application string) (all []string) {
-	if at := clients.Asking(r); at.IsValid() {
-		all = append(all, clients.At(at))
+	if at := clientlimit.Asking(r); at.IsValid() {
+		all = append(all, clientlimit.At(at))
 	}
 	if application != "" {
 		all = append(all, "application "+application)

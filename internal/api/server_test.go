@@ -15,8 +15,8 @@ import (
 	"connectrpc.com/connect"
 	"go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/login/guesses"
-	"quorumta/internal/mail"
+	"quorumta/internal/security/login/lockout"
+	"quorumta/mail"
 )
 
 // What takes memory waits for room, and nothing else does: who waits for events for a minute keeps
@@ -211,7 +211,7 @@ func TestKeyTakenBackWhileEventsAreAwaited(t *testing.T) {
 func TestWrongKeysAreGuesses(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
-		Application: func(key string) string { return owners[key] }, Guesses: new(guesses.Table), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(key string) string { return owners[key] }, Guesses: new(lockout.Table), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -224,7 +224,7 @@ func TestWrongKeysAreGuesses(t *testing.T) {
 		return w.Code
 	}
 	const guesser, stranger = "192.0.2.7", "192.0.2.8"
-	for range 3 * guesses.Most {
+	for range 3 * lockout.Most {
 		if code := ask(guesser, "old"); code != http.StatusUnauthorized {
 			t.Fatalf("an old key that is repeated gets %d", code)
 		}
@@ -232,7 +232,7 @@ func TestWrongKeysAreGuesses(t *testing.T) {
 	if code := ask(guesser, "right"); code != http.StatusOK {
 		t.Fatalf("a right key gets %d", code)
 	}
-	for i := range guesses.Most {
+	for i := range lockout.Most {
 		ask(guesser, fmt.Sprint("guess ", i))
 	}
 	for _, x := range []struct {

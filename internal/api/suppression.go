@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
+	"quorumta/internal/policy/providers"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -134,13 +134,13 @@ func EndSuppression(ctx context.Context, q *queue.Queue, application, address, b
 
 // unknownThere reports whether the host has said that there is no such mailbox, and not that it
 // does not like the message or its sender. A reply that the table lacks is judged by its codes (RFC 3463).
-func unknownThere(table *known.Table, f *event.Failed) bool {
+func unknownThere(table *providers.Table, f *event.Failed) bool {
 	r := f.Attempt.Reply
 	if !r.Permanent() || f.Error != event.ErrorRecipient {
 		return false
 	}
 	if row := table.Match(table.ProviderOf(f.Attempt.Host).Name, r); row.Name != "" {
-		return row.Do == known.Suppress
+		return row.Do == providers.Suppress
 	}
 	return r.Enhanced == "" || strings.HasPrefix(r.Enhanced, "5.1.") || r.Enhanced == "5.2.1"
 }

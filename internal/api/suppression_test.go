@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"quorumta/internal/known"
+	"quorumta/internal/policy/providers"
 	"quorumta/queue"
 	"quorumta/queue/event"
 )
@@ -29,7 +29,7 @@ func TestSuppressionsLeaveRoom(t *testing.T) {
 
 func TestWhichRefusalsSuppress(t *testing.T) {
 	const microsoft = "corp-example.mail.protection.outlook.com"
-	table := known.Default()
+	table := providers.Default()
 	for _, c := range []struct {
 		host, reply string
 		want        bool
@@ -43,7 +43,7 @@ func TestWhichRefusalsSuppress(t *testing.T) {
 		{"mx.example", "550 Client host blocked using zen.spamhaus.org", false},
 		{"mx.example", "552 mailbox full", false},
 	} {
-		reply, _ := known.ParseReply(c.reply)
+		reply, _ := providers.ParseReply(c.reply)
 		if got := unknownThere(table, &event.Failed{Error: event.ErrorRecipient, Attempt: event.Attempt{Host: c.host, Reply: reply}}); got != c.want {
 			t.Errorf("%s: %s: %v", c.host, c.reply, got)
 		}

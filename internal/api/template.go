@@ -5,7 +5,7 @@ import (
 	"html"
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 const (

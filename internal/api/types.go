@@ -2,7 +2,7 @@ package api
 
 import (
 	admin "quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Send is a message to be sent: in parts, or as raw.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"quorumta/internal/config/alias"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 )
 
 // standardNames uses every key that has an alias. It also uses the same words as map keys
@@ -80,11 +80,11 @@ func TestAliasErrors(t *testing.T) {
 
 // Older versions receive only legacy names, and this version writes the administrator's names.
 func TestSharedPartIsPortable(t *testing.T) {
-	node, shared, err := part.Read(write(t, standardNames))
+	node, shared, err := scope.Read(write(t, standardNames))
 	if err != nil {
 		t.Fatal(err)
 	}
-	legacyNode, legacy, err := part.Read(write(t, legacyNames(standardNames)))
+	legacyNode, legacy, err := scope.Read(write(t, legacyNames(standardNames)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,17 +92,17 @@ func TestSharedPartIsPortable(t *testing.T) {
 	if !ok || !strings.HasPrefix(comment, "#") || strings.Count(comment, "\n") != 1 || strings.Contains(string(legacy.Text), "roles") {
 		t.Errorf("want the legacy shared keys and one comment, got:\n%s", shared.Text)
 	}
-	received, err := part.Parse(shared.Text)
+	received, err := scope.Parse(shared.Text)
 	if err != nil || received.Digest != legacy.Digest || string(received.Text) != string(shared.Text) {
 		t.Fatalf("the part changed in transit: %v\n%s", err, received.Text)
 	}
-	if text, _ := part.Merge(node, received, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != standardNames {
+	if text, _ := scope.Merge(node, received, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != standardNames {
 		t.Errorf("standard names were not restored:\n%s", text)
 	}
-	if text, _ := part.Merge(legacyNode, legacy, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != legacyNames(standardNames) {
+	if text, _ := scope.Merge(legacyNode, legacy, "pushed"); strings.Replace(string(text), "# From here on pushed\n", "", 1) != legacyNames(standardNames) {
 		t.Errorf("legacy names were not preserved:\n%s", text)
 	}
-	both, err := part.Parse([]byte("lookups: [{keep: 1m, cache_ttl: 2m}]\n"))
+	both, err := scope.Parse([]byte("lookups: [{keep: 1m, cache_ttl: 2m}]\n"))
 	if err != nil || string(both.Text) != "lookups: [{keep: 1m, cache_ttl: 2m}]\n" {
 		t.Errorf("conflicting names must reach the decoder unchanged: %v\n%s", err, both.Text)
 	}

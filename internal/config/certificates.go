@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Certificate is a further certificate of the listeners: it is shown to who

@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config/fault"
-	"quorumta/internal/config/keytable"
+	"quorumta/internal/config/diagnostic"
+	"quorumta/internal/config/keydocs"
 )
 
 // documented is a row of the table of keys.
@@ -23,7 +23,7 @@ type documented struct{ kind, value, what string }
 func table(t *testing.T) map[string]documented {
 	t.Helper()
 	rows := map[string]documented{}
-	for _, k := range keytable.Keys() {
+	for _, k := range keydocs.Keys() {
 		if _, twice := rows[k.Path]; twice {
 			t.Errorf("%s has two rows", k.Path)
 		}
@@ -211,9 +211,9 @@ func name(row any) any {
 }
 
 // faults are all that is wrong in a file.
-func faults(t *testing.T, text string) fault.Faults {
+func faults(t *testing.T, text string) diagnostic.Faults {
 	t.Helper()
-	var found fault.Faults
+	var found diagnostic.Faults
 	if _, err := Load(write(t, text), ""); err != nil && !errors.As(err, &found) {
 		t.Fatal(err)
 	}

@@ -3,15 +3,15 @@ package config
 import (
 	"strings"
 
-	"quorumta/internal/config/fault"
+	"quorumta/internal/config/diagnostic"
 	"quorumta/internal/policy"
 )
 
 // Fault is one thing that is wrong in a file, and where; Faults are all of them,
 // in the file's order.
 type (
-	Fault  = fault.Fault
-	Faults = fault.Faults
+	Fault  = diagnostic.Fault
+	Faults = diagnostic.Faults
 )
 
 // suggest names the known word that is nearest to the given one, if one is

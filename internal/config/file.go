@@ -6,8 +6,8 @@ import (
 	"quorumta/internal/config/egress"
 	"quorumta/internal/config/lookups"
 	"quorumta/internal/config/value"
-	"quorumta/internal/known"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/providers"
 )
 
 // File is a node's configuration. Paths in it are absolute after Load.
@@ -54,8 +54,8 @@ type File struct {
 	// Sites say what those may be given to which routers lead.
 	Sites []Site `yaml:"sites"`
 	// KnownSites changes the table of large providers and of replies.
-	KnownSites known.Settings `yaml:"known_sites"`
-	Retry      []Retry        `yaml:"retry"`
+	KnownSites providers.Settings `yaml:"known_sites"`
+	Retry      []Retry            `yaml:"retry"`
 	// RetryLimits bound what Retry says.
 	RetryLimits RetryLimits `yaml:"retry_limits"`
 	DSN         DSN         `yaml:"dsn"`

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/egress"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // BySystemd begins the address of a listener whose socket systemd opens; its name follows.

@@ -11,10 +11,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config/alias"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/internal/config/source"
 	"quorumta/internal/config/strict"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Load reads and checks a file, with all that it includes. node, if not empty, is which node of the file
@@ -89,7 +89,7 @@ func decode(tree *source.Tree, d *strict.Decoder) *File {
 	f := defaults()
 	f.sources = sources{files: tree.Files, idle: tree.Idle, environment: d.Environment}
 	if tree.Root != nil {
-		f.digest = part.Digest(tree.Root)
+		f.digest = scope.Digest(tree.Root)
 		d.Decode(tree.Root, reflect.ValueOf(f).Elem(), "")
 	}
 	return f

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // listWarnings tell of entries of lists that nothing can be equal to, however it is

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 )
 
 // What all nodes share says the same in each file, and its mistakes are told where they were
 // written.
 func TestPartsOfAFile(t *testing.T) {
 	path := write(t, strings.NewReplacer("node: n1\n", "# mine\nnode: n1\n", "drain_grace: 1m30s", "drain_grace: 3s   # short").Replace(example))
-	node, shared, err := part.Read(path)
+	node, shared, err := scope.Read(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestPartsOfAFile(t *testing.T) {
 	if f.Digest() != shared.Digest {
 		t.Fatalf("the file runs %s, and its part is %s", f.Digest(), shared.Digest)
 	}
-	text, first := part.Merge(node, shared, "as the cluster has it")
+	text, first := scope.Merge(node, shared, "as the cluster has it")
 	other := filepath.Join(filepath.Dir(path), "other.yaml")
 	if err := os.WriteFile(other, text, 0o600); err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestPartsOfAFile(t *testing.T) {
 	if again, err := Load(other, ""); err != nil || again.Digest() != f.Digest() {
 		t.Errorf("the merged file says something else: %v\n%s", err, text)
 	}
-	_, again, err := part.Read(other)
+	_, again, err := scope.Read(other)
 	if err != nil || again.Digest != shared.Digest || strings.Contains(string(again.Text), "as the cluster has it") {
 		t.Errorf("%v: its own comment becomes a part of it:\n%s", err, again.Text)
 	}
@@ -49,11 +49,11 @@ func TestPartsOfAFile(t *testing.T) {
 			t.Errorf("drain_grace stood at %s, want line %d", place, want)
 		}
 	}
-	if sent, err := part.Parse(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
+	if sent, err := scope.Parse(append([]byte("node: n9\n"), shared.Text...)); err != nil || sent.Digest != shared.Digest || strings.Contains(string(sent.Text), "n9") {
 		t.Errorf("%v: a node's own key is shared:\n%s", err, sent.Text)
 	}
 	var faults Faults
-	if _, err := part.Parse([]byte("a: [\n")); !errors.As(err, &faults) {
+	if _, err := scope.Parse([]byte("a: [\n")); !errors.As(err, &faults) {
 		t.Errorf("what is no YAML: %v", err)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"quorumta/internal/config/value"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Policy holds the rules of each stage.

@@ -1,11 +1,11 @@
 package config
 
-import "quorumta/internal/config/part"
+import "quorumta/internal/config/scope"
 
 // Shared is the part of the file that another node's file can have word for word, as
 // YAML. What it includes stands in it, and variables by their names.
 func (f *File) Shared() ([]byte, error) {
-	_, shared, err := part.Read(f.path)
+	_, shared, err := scope.Read(f.path)
 	return shared.Text, err
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"quorumta/internal/config/egress"
 	"quorumta/internal/config/value"
-	"quorumta/internal/known"
+	"quorumta/internal/policy/providers"
 )
 
 // Site is a rule about sites, SiteReply a pattern of their answers.
@@ -17,14 +17,14 @@ type (
 )
 
 // Known is the table of known sites, with the changes of a file that was checked.
-func (f *File) Known() *known.Table {
-	table, _ := known.New(f.KnownSites)
+func (f *File) Known() *providers.Table {
+	table, _ := providers.New(f.KnownSites)
 	return table
 }
 
 func (c *checker) knownSites() {
 	if s := c.file.KnownSites; s.Use != "" || len(s.Providers)+len(s.Replies) > 0 {
-		_, faults := known.New(s)
+		_, faults := providers.New(s)
 		for _, f := range faults {
 			c.faultAt("known_sites."+f.Path, f.What, f.Hint)
 		}

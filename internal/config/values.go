@@ -3,7 +3,7 @@ package config
 import (
 	"fmt"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Address is a mail address.

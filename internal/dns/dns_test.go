@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"github.com/miekg/dns"
 )
@@ -121,7 +121,7 @@ func record(text string) dns.RR {
 // serve starts the zone on UDP and TCP of one loopback port.
 func serve(t testing.TB, z *remote) netip.AddrPort {
 	t.Helper()
-	packets, listener, err := need.BothPorts("127.0.0.1:0")
+	packets, listener, err := testenv.BothPorts("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

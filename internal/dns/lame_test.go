@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"github.com/miekg/dns"
 )
@@ -202,7 +202,7 @@ func TestEDNSDroppedOnTheWay(t *testing.T) {
 // serveHandler starts a server like serve.
 func serveHandler(t testing.TB, h dns.Handler) netip.AddrPort {
 	t.Helper()
-	packets, listener, err := need.BothPorts("127.0.0.1:0")
+	packets, listener, err := testenv.BothPorts("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // reread is how often a resolv.conf is looked at: machines that get their

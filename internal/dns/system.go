@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // LookupNamed finds the addresses of a host that an operator has written, as other

@@ -9,7 +9,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // maxZoneRecords bounds what a zone file may bring into memory.

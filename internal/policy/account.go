@@ -11,7 +11,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // An account may have several names: bob and bob@corp.example, where who checks its password looks at

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // accountTable has the keys of a map, as an operator has written them.

@@ -7,8 +7,8 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/interpreter"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
+	"quorumta/mail"
 )
 
 // AddressFacts is what expressions see that rewrite addresses: address, address.local,
@@ -96,7 +96,7 @@ func addressVariables() []variable {
 	}
 	for _, v := range factVariables {
 		group, _, _ := strings.Cut(v.name, ".")
-		if slices.Contains([]string{"client", "sender", "message", origin.Vars}, group) && v.name != "message.recipients" {
+		if slices.Contains([]string{"client", "sender", "message", taintflow.Vars}, group) && v.name != "message.recipients" {
 			list = append(list, v)
 		}
 	}

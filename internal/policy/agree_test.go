@@ -11,7 +11,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // conditions makes conditions at random, of facts that take their time or do not, and

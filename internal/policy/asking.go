@@ -13,8 +13,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/ext"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/mistake"
+	"quorumta/internal/policy/diagnose"
+	"quorumta/mail"
 )
 
 // What takes its time is asked only where the answer hangs on it, in whatever order an
@@ -51,7 +51,7 @@ func (q question) String() string {
 	key, _, _ := strings.Cut(q.key, "\x00")
 	switch q.what {
 	case askFind, askGet:
-		return fmt.Sprintf("lookups.%s.%s(%q)", mistake.Written(q.of), q.what, key)
+		return fmt.Sprintf("lookups.%s.%s(%q)", diagnose.Written(q.of), q.what, key)
 	case askListed:
 		return fmt.Sprintf("dnsbl(%q, %q)", q.of, key)
 	case askMail:
@@ -65,7 +65,7 @@ func (q question) String() string {
 	case askService:
 		return fmt.Sprintf("policy_service(%q)", q.of)
 	case askUsed:
-		return "rates." + mistake.Written(q.of) + ".used"
+		return "rates." + diagnose.Written(q.of) + ".used"
 	}
 	return q.what
 }

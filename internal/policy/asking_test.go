@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // counted is a table with the keys of a test; it counts what it is asked.

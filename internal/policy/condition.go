@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"quorumta/internal/policy/mistake"
-	"quorumta/internal/textfile"
+	"quorumta/internal/policy/diagnose"
+	"quorumta/internal/system/textfile"
 )
 
 const (
@@ -125,7 +125,7 @@ func (s scope) check(expr string, groups []string, want *cel.Type) (*cel.Ast, er
 		return nil, faultsOf(expr, issues)
 	}
 	if t := checked.OutputType(); want != nil && !t.IsExactType(want) {
-		return nil, Faults{{Line: 1, Column: 1, What: mistake.Result(cel.FormatCELType(t), cel.FormatCELType(want))}}
+		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Result(cel.FormatCELType(t), cel.FormatCELType(want))}}
 	}
 	return s.respell(expr, checked)
 }
@@ -138,7 +138,7 @@ func (s scope) program(checked *cel.Ast) (*program, error) {
 	}
 	p, err := s.env.Program(checked, options...)
 	if err != nil {
-		return nil, Faults{{Line: 1, Column: 1, What: mistake.Types(err.Error())}}
+		return nil, Faults{{Line: 1, Column: 1, What: diagnose.Types(err.Error())}}
 	}
 	return &program{p, s.of, needsLookup(checked.NativeRep().Expr())}, nil
 }

@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"quorumta/internal/mail/parts"
+	"quorumta/mail/parts"
 )
 
 // Content is what conditions see once the content of a message is here. Each function is

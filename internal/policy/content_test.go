@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/parts"
+	"quorumta/mail"
+	"quorumta/mail/parts"
 )
 
 // contentWorld has a message with an attachment, a filter and a rate; it counts how often

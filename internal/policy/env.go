@@ -15,10 +15,10 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/ext"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/parts"
-	"quorumta/internal/policy/foreign"
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taint"
+	"quorumta/internal/policy/taintflow"
+	"quorumta/mail"
+	"quorumta/mail/parts"
 )
 
 const (
@@ -100,8 +100,8 @@ func New(n Names) (*Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := slices.Concat(named, origin.Functions(), accounts(), tableFunctions(e.lookupType), foreign.ReplaceMatches(), []cel.EnvOption{
-		origin.Each(foldText, mail.Fold), origin.Each(senderKey, orNull),
+	options := slices.Concat(named, taintflow.Functions(), accounts(), tableFunctions(e.lookupType), taint.ReplaceMatches(), []cel.EnvOption{
+		taintflow.Each(foldText, mail.Fold), taintflow.Each(senderKey, orNull),
 		ext.Strings(),
 		ext.Network(),
 		cel.Function(operators.In,

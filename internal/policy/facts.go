@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/ext"
 	"cel.dev/cel-go/interpreter"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
+	"quorumta/mail"
 )
 
 // Facts is what conditions see; factVariables has the names, and the manual says what
@@ -109,7 +109,7 @@ var factVariables = []variable{
 	{"from.address", cel.StringType},
 	{"header", cel.MapType(cel.StringType, cel.StringType)},
 	{"site.hosts", cel.ListType(cel.StringType)},
-	{origin.Vars, cel.MapType(cel.StringType, cel.StringType)},
+	{taintflow.Vars, cel.MapType(cel.StringType, cel.StringType)},
 }
 
 // textFacts are the facts that are texts, and are there without asking.
@@ -129,7 +129,7 @@ var textFacts = map[string]func(*Facts) string{
 	"rcpt.prefix":        func(f *Facts) string { return f.Prefix },
 	"rcpt.suffix":        func(f *Facts) string { return f.Suffix },
 	"rcpt.data":          func(f *Facts) string { return Plain(f.Data) },
-	origin.Data:          func(f *Facts) string { return f.Data },
+	taintflow.Data:       func(f *Facts) string { return f.Data },
 }
 
 // activation shows Facts to the interpreter as they are, without a map.
@@ -158,9 +158,9 @@ func (f *activation) ResolveName(name string) (any, bool) {
 		return types.NewStringList(types.DefaultTypeAdapter, f.Hosts), true
 	case clientLogins:
 		return types.NewStringList(types.DefaultTypeAdapter, (*Facts)(f).logins()), true
-	case origin.Vars:
+	case taintflow.Vars:
 		return newVarMap(f.Vars, Plain), true
-	case origin.MarkedVars:
+	case taintflow.MarkedVars:
 		return newVarMap(f.Vars, asIs), true
 	}
 	if text := textFacts[name]; text != nil {

@@ -6,7 +6,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 
-	"quorumta/internal/policy/mistake"
+	"quorumta/internal/policy/diagnose"
 )
 
 // Fault is something wrong in an expression; Line and Column count from 1, in
@@ -35,9 +35,9 @@ func faultsOf(expr string, issues *cel.Issues) Faults {
 	for _, e := range issues.Errors() {
 		line, column := max(e.Location.Line(), 1), max(e.Location.Column(), 0)
 		if strings.HasPrefix(e.Message, "Syntax error: ") || strings.HasPrefix(e.Message, "reserved identifier") {
-			return Faults{Fault(mistake.Syntax(expr, line, column))}
+			return Faults{Fault(diagnose.Syntax(expr, line, column))}
 		}
-		faults = append(faults, Fault{line, column + 1, mistake.Types(e.Message)})
+		faults = append(faults, Fault{line, column + 1, diagnose.Types(e.Message)})
 	}
 	return faults
 }
@@ -45,7 +45,7 @@ func faultsOf(expr string, issues *cel.Issues) Faults {
 // checkNames finds names that are not known, before the type checker would
 // complain about the first part of them only.
 func (s scope) checkNames(parsed *cel.Ast, groups []string) (faults Faults) {
-	names := mistake.Names{Env: s.env, Known: s.names, Content: s.content, Groups: groups}
+	names := diagnose.Names{Env: s.env, Known: s.names, Content: s.content, Groups: groups}
 	for _, m := range names.Check(parsed) {
 		faults = append(faults, Fault(m))
 	}
@@ -54,4 +54,4 @@ func (s scope) checkNames(parsed *cel.Ast, groups []string) (faults Faults) {
 
 // Distance is how many letters are to be changed, added or dropped to make one
 // word of the other: what was probably meant by a misspelt name.
-func Distance(a, b string) int { return mistake.Distance(a, b) }
+func Distance(a, b string) int { return diagnose.Distance(a, b) }

@@ -5,24 +5,24 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/foreign"
+	"quorumta/internal/policy/taint"
+	"quorumta/mail"
 )
 
 // Mark marks what could mean something in a text of strangers. Who makes texts of
 // theirs and an administrator's, as a table does for $1, has theirs go through it.
-func Mark(text string) string { return foreign.Mark(text) }
+func Mark(text string) string { return taint.Mark(text) }
 
 // Foreign reports whether a text has characters that come from strangers and
 // could mean something.
-func Foreign(text string) bool { return foreign.Foreign(text) }
+func Foreign(text string) bool { return taint.Foreign(text) }
 
 // Plain is a text without marks, as people read it.
-func Plain(text string) string { return foreign.Plain(text) }
+func Plain(text string) string { return taint.Plain(text) }
 
 // ParseAddress reads a marked text as mail.ParseAddress does: what is marked is a
 // part of the local-part or of the domain, wherever it stands.
-func ParseAddress(text string) (mail.Address, error) { return foreign.ParseAddress(text) }
+func ParseAddress(text string) (mail.Address, error) { return taint.ParseAddress(text) }
 
 // ParseAddresses reads a marked text with addresses, between which there are commas.
 func ParseAddresses(text string) (list []mail.Address, err error) {
@@ -56,12 +56,12 @@ func (t *Template) Addresses(f *Facts) ([]mail.Address, error) {
 }
 
 // ErrPath is the error for what cannot be a part of a path.
-var ErrPath = foreign.ErrPath
+var ErrPath = taint.ErrPath
 
 // Path reads a marked text as a path: what is marked never leads from one folder
 // into another.
-func Path(text string) (string, error) { return foreign.Path(text) }
+func Path(text string) (string, error) { return taint.Path(text) }
 
 // Command reads a marked text as the line of a command, of words between white
 // space, in quotes or not: what is marked stays within its word.
-func Command(text string) string { return foreign.Command(text) }
+func Command(text string) string { return taint.Command(text) }

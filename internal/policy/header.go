@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // textMap is a map of texts in which "" stands for what is not there.

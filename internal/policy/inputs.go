@@ -11,7 +11,7 @@ import (
 
 	"cel.dev/cel-go/common/types"
 
-	"quorumta/internal/mail/parts"
+	"quorumta/mail/parts"
 )
 
 // Inputs are what rules were shown of some mail beside its client and its envelope, as it goes on

@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // MessageFacts is what expressions see that choose queued messages: sender

@@ -3,7 +3,7 @@ package policy
 import (
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // writtenNames is a set of texts and of whole subtrees of the domain name space.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/foreign"
+	"quorumta/internal/policy/taint"
+	"quorumta/mail"
 )
 
 // shown writes marks as people can see them: ‹x› for a marked x.
@@ -104,8 +104,8 @@ func TestAddressData(t *testing.T) {
 func TestReadersOfMarkedTexts(t *testing.T) {
 	for text, want := range map[string]mail.Address{
 		Mark("a@b,c") + "@new.example":                     {Local: "a@b,c", Domain: "new.example"},
-		foreign.MarkAddress(`"a\"@b\\"@old.example`):       {Local: `a"@b\`, Domain: "old.example"},
-		foreign.MarkAddress("a.b@[ipv6:::1]"):              {Local: "a.b", Domain: "[ipv6:::1]"},
+		taint.MarkAddress(`"a\"@b\\"@old.example`):         {Local: `a"@b\`, Domain: "old.example"},
+		taint.MarkAddress("a.b@[ipv6:::1]"):                {Local: "a.b", Domain: "[ipv6:::1]"},
 		"x-" + Mark("@one:two") + "@new.example":           {Local: "x-@one:two", Domain: "new.example"},
 		`"` + Mark(`a"b`) + `"@new.example`:                {Local: `a"b`, Domain: "new.example"},
 		"info@" + Mark("x.example"):                        {Local: "info", Domain: "x.example"},

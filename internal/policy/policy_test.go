@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 func testEnv(t testing.TB) *Env {

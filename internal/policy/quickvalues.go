@@ -10,8 +10,8 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
+	"quorumta/mail"
 )
 
 // quickText is a text in an expression, as quickBool is a condition.
@@ -48,7 +48,7 @@ func (e *Env) quickText(x ast.Expr) quickText {
 			return func(f *Facts) (string, bool) { return fact(f), true }
 		}
 	case ast.SelectKind:
-		if s := x.AsSelect(); origin.IsVars(s.Operand(), nil) && !s.IsTestOnly() {
+		if s := x.AsSelect(); taintflow.IsVars(s.Operand(), nil) && !s.IsTestOnly() {
 			name := s.FieldName()
 			return func(f *Facts) (string, bool) { return Plain(f.Vars.Get(name)), true }
 		}

@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/ext"
 	"cel.dev/cel-go/interpreter"
 
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
 )
 
 // ReportFacts is what conditions see that decide about delivery reports: client,
@@ -87,7 +87,7 @@ var reportVariables = []variable{
 	{"error", cel.StringType},
 	{"reply.code", cel.IntType},
 	{"reply.text", cel.StringType},
-	{origin.Vars, cel.MapType(cel.StringType, cel.StringType)},
+	{taintflow.Vars, cel.MapType(cel.StringType, cel.StringType)},
 }
 
 type reportActivation ReportFacts

@@ -1,6 +1,6 @@
 package policy
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // Decision is what a stage has decided, and by which rule; "" stands for none.
 type Decision struct {

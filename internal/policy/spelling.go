@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
+	"quorumta/mail"
 )
 
 // foldText compares texts as mail.Fold has them; no expression can name it.
@@ -87,7 +87,7 @@ func nullKeys(ctx *cel.OptimizerContext, e ast.Expr) {
 			nullKeys(ctx, element)
 		}
 	case e.Kind() == ast.IdentKind && wholeAddress(e.AsIdent()):
-		origin.Wrap(ctx, senderKey, e)
+		taintflow.Wrap(ctx, senderKey, e)
 	}
 }
 
@@ -111,7 +111,7 @@ func fold(ctx *cel.OptimizerContext, e ast.Expr) {
 			fold(ctx, element)
 		}
 	default:
-		origin.Wrap(ctx, foldText, e)
+		taintflow.Wrap(ctx, foldText, e)
 	}
 }
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // TestSpellings: conditions take an address or a domain for the same in all its

@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/ext"
 
-	"quorumta/internal/policy/foreign"
+	"quorumta/internal/policy/taint"
 )
 
 // Template is a text with ${expression}s, safe for concurrent use. All else in it stands
@@ -106,7 +106,7 @@ func (t *Template) Constant() bool {
 // Eval is the text with what its expressions give: numbers and others written out, each
 // on one line. An error is a run-time failure, as that of Text.
 func (t *Template) Eval(f *Facts) (string, error) {
-	return t.Fill(f, func(_, _, value string) (string, error) { return foreign.OneLine(value), nil })
+	return t.Fill(f, func(_, _, value string) (string, error) { return taint.OneLine(value), nil })
 }
 
 // Fill is the text with what each expression gives as escape writes it, which is told
@@ -117,7 +117,7 @@ func (t *Template) Fill(f *Facts, escape func(before, expr, value string) (strin
 
 // Marked is Eval with what comes from facts marked, as that of Text.
 func (t *Template) Marked(f *Facts) (string, error) {
-	return t.fill(f, func(p part) *program { return p.marking }, func(_, _, value string) (string, error) { return foreign.OneLine(value), nil })
+	return t.fill(f, func(p part) *program { return p.marking }, func(_, _, value string) (string, error) { return taint.OneLine(value), nil })
 }
 
 func (t *Template) fill(f *Facts, program func(part) *program, escape func(before, expr, value string) (string, error)) (string, error) {

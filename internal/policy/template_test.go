@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 func TestTemplates(t *testing.T) {

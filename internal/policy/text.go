@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
-	"quorumta/internal/policy/origin"
+	"quorumta/internal/policy/taintflow"
 )
 
 // Text is a compiled expression of type string, safe for concurrent use. A
@@ -37,7 +37,7 @@ func (s scope) texts(expr string, groups []string) (texts, error) {
 
 // marking makes both programs of a checked expression.
 func (s scope) marking(expr string, checked *cel.Ast) (texts, error) {
-	optimizer, err := cel.NewStaticOptimizer(origin.Marking{Address: wholeAddress})
+	optimizer, err := cel.NewStaticOptimizer(taintflow.Marking{Address: wholeAddress})
 	if err != nil {
 		return texts{}, Faults{{Line: 1, Column: 1, What: err.Error()}}
 	}

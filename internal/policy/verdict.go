@@ -1,9 +1,9 @@
 package policy
 
 import (
-	"quorumta/internal/mail"
 	"quorumta/internal/policy/access"
-	"quorumta/internal/policy/foreign"
+	"quorumta/internal/policy/taint"
+	"quorumta/mail"
 )
 
 // Verdict is what a rule decides; "" decides nothing, and later rules are asked.
@@ -45,7 +45,7 @@ type Action = access.Action
 // stands for what the text does not say. An error says what is expected, and means that
 // nobody can tell now.
 func ParseAction(text string) (Action, error) {
-	a, err := access.Parse(foreign.OneLine(text))
+	a, err := access.Parse(taint.OneLine(text))
 	own := Verdict(a.Do).Reply()
 	if a.Reply.Code == 0 {
 		a.Reply.Code = own.Code

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy/access"
+	"quorumta/mail"
 )
 
 // TestVerdictsOfTables: what stands in people's access tables means here what it means

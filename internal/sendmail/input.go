@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strings"
 
-	"quorumta/internal/mail/header"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/mail/header"
 )
 
 // input reads a message as programs write it: with all kinds of line ends, or none, and with

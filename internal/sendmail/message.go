@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Account is who calls.

@@ -10,7 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // timeFormat is RFC 3339 with milliseconds; times are in UTC.

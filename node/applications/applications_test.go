@@ -24,7 +24,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 
 	"quorumta/bench/proc"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // binary is the program, built once for all tests of this package.
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	if binary, err = need.Relay(dir); err != nil {
+	if binary, err = testenv.Relay(dir); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}

@@ -10,15 +10,15 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestExamplesOfTheAPI runs the examples of docs/api.md as they stand there, but that events are
 // posted to a server of this test.
 func TestExamplesOfTheAPI(t *testing.T) {
-	need.Program(t, "curl", "curl")
+	testenv.Program(t, "curl", "curl")
 	languages := map[string][]string{
-		"sh": {"sh", "-c"}, "python": {need.Program(t, "python3", "python3"), "-c"}, "js": {need.Program(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
+		"sh": {"sh", "-c"}, "python": {testenv.Program(t, "python3", "python3"), "-c"}, "js": {testenv.Program(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
 	}
 	page, err := os.ReadFile("../../docs/api.md")
 	if err != nil {

@@ -22,13 +22,13 @@ import (
 	adminapi "quorumta/internal/admin/api"
 	"quorumta/internal/api"
 	"quorumta/internal/api/keys"
-	"quorumta/internal/clients"
 	"quorumta/internal/config"
-	"quorumta/internal/known"
-	"quorumta/internal/login/guesses"
 	"quorumta/internal/policy"
-	"quorumta/internal/submission"
-	"quorumta/internal/textfile"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/policy/submission"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/rules"
 	"quorumta/node/sockets"
 	"quorumta/queue"
@@ -48,12 +48,12 @@ type Options struct {
 	// Env has the nets of the file, as that is read now.
 	Env func() *policy.Env
 	// Known is the table of known sites, as it is now.
-	Known func() *known.Table
+	Known func() *providers.Table
 	// TLS is what a listener shows.
 	TLS   func(*config.Listener) *tls.Config
-	Guard clients.Guard
+	Guard clientlimit.Guard
 	// Guesses are the wrong passwords that the node knows of.
-	Guesses *guesses.Table
+	Guesses *lockout.Table
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
@@ -65,8 +65,8 @@ type Port struct {
 	keys     *keys.File
 	listener net.Listener
 	// requests bounds those that a client has under way, and bounded the connections.
-	requests *clients.Limit
-	bounded  *clients.Listener
+	requests *clientlimit.Limit
+	bounded  *clientlimit.Listener
 	// tls is nil where the port speaks in the clear.
 	tls *tls.Config
 }
@@ -99,7 +99,7 @@ func Open(o Options) (*Port, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Port{o: o, keys: keyFile, requests: clients.NewLimit(0)}
+	p := &Port{o: o, keys: keyFile, requests: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.Security() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
 			return nil, o.File.Fault("api", "the API port needs a TLS certificate; configure one, or set tls: off if a proxy terminates TLS")
@@ -125,7 +125,7 @@ func Open(o Options) (*Port, error) {
 	if p.listener, err = sockets.Opener(o.File)(a.Listen); err != nil {
 		return nil, fmt.Errorf("listen on the API port: %w", err)
 	}
-	p.bounded = clients.Listen(p.listener, clients.Options{Name: "api", Guard: o.Guard})
+	p.bounded = clientlimit.Listen(p.listener, clientlimit.Options{Name: "api", Guard: o.Guard})
 	p.listener = p.bounded
 	p.SetLimits(o.File)
 	return p, nil

@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"time"
 
-	"quorumta/internal/clients"
-	"quorumta/internal/login"
-	"quorumta/internal/login/guesses"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/security/login"
+	"quorumta/internal/security/login/lockout"
 	"quorumta/smtp"
 	"quorumta/smtp/rates"
 )
@@ -20,14 +20,14 @@ import (
 type Guard struct {
 	smtp.Logins
 	rates   *rates.Table
-	guesses *guesses.Table
+	guesses *lockout.Table
 	name    func(context.Context, netip.Addr) (string, error)
 	log     *slog.Logger
 }
 
 // Guarded are logins under the limits of a table, and of guesses at the view. name finds the names of
 // clients.
-func Guarded(l smtp.Logins, t *rates.Table, g *guesses.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
+func Guarded(l smtp.Logins, t *rates.Table, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
 	return &Guard{l, t, g, name, log}
 }
 
@@ -38,7 +38,7 @@ var errBarred = errors.New("too many failed login attempts")
 func (g *Guard) Check(ctx context.Context, logins []string, name, password string) (string, error) {
 	client := smtp.ClientOf(ctx)
 	barred, err := g.Barred(ctx, client, name)
-	if err == nil && (barred || client.IsValid() && g.guesses.Barred(clients.At(client), time.Now())) {
+	if err == nil && (barred || client.IsValid() && g.guesses.Barred(clientlimit.At(client), time.Now())) {
 		err = errBarred
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 		return false, nil
 	}
 	over, err := g.over(ctx, client, name)
-	if err != nil || !over || !client.IsValid() || !g.guesses.Known(clients.At(client), login.Fold(name)) {
+	if err != nil || !over || !client.IsValid() || !g.guesses.Known(clientlimit.At(client), login.Fold(name)) {
 		return over, err
 	}
 	return g.over(ctx, client, "")
@@ -87,7 +87,7 @@ func (g *Guard) over(ctx context.Context, client netip.Addr, name string) (bool,
 // Tried notes whether a password was right.
 func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right bool) {
 	if client.IsValid() {
-		g.guesses.Tried(clients.At(client), login.Fold(name), right)
+		g.guesses.Tried(clientlimit.At(client), login.Fold(name), right)
 	}
 	if right || !g.rates.Counts(rates.FailedLogins) {
 		return

@@ -20,9 +20,9 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
-	"quorumta/internal/login/guesses"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/login/lockout"
+	"quorumta/mail"
 	"quorumta/node/dialogue"
 	"quorumta/node/rules"
 	"quorumta/smtp"
@@ -276,7 +276,7 @@ func TestFailedLoginsBar(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := received(t, f)
 	r.policy.Connect.(connections).logins["submission"] = true
-	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, new(guesses.Table), nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -299,7 +299,7 @@ func TestGuessesOfOthersBarNobody(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := received(t, f)
 	r.policy.Connect.(connections).logins["submission"] = true
-	var seen guesses.Table
+	var seen lockout.Table
 	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
@@ -318,7 +318,7 @@ func TestGuessesOfOthersBarNobody(t *testing.T) {
 	says("203.0.113.66", "b", "< 535 ")
 	says("203.0.113.66", "right", "< 454 ")
 	says("192.0.2.7", "right", "< 235 ")
-	for range guesses.Most {
+	for range lockout.Most {
 		seen.May("192.0.2.7", time.Now())
 	}
 	says("192.0.2.7", "right", "< 454 ")
@@ -472,7 +472,7 @@ func (knowing) Names(_ []string, login string, domains []string) []string {
 
 // What is known of accounts is known behind the limits, too.
 func TestGuardKnowsAccounts(t *testing.T) {
-	var guarded smtp.Logins = Guarded(knowing{}, nil, new(guesses.Table), nil, slog.New(slog.DiscardHandler))
+	var guarded smtp.Logins = Guarded(knowing{}, nil, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	accounts, ok := guarded.(smtp.Accounts)
 	if !ok {
 		t.Fatal("sessions cannot ask whether a login goes on")

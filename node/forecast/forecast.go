@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/config"
-	"quorumta/internal/fault"
-	"quorumta/internal/mail"
-	"quorumta/internal/refusals"
+	"quorumta/internal/system/panics"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/smtp"
@@ -22,7 +22,7 @@ import (
 // Options say what is played. All fields are needed but Details and Most.
 type Options struct {
 	Queue    *queue.Queue
-	Refusals *refusals.Log
+	Refusals *rejectlog.Log
 	// Today is the configuration in force, Tomorrow the other one.
 	Today, Tomorrow *Configuration
 	Since, Until    time.Time
@@ -120,7 +120,7 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 func together(ctx context.Context, steps ...func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	var all fault.Group
+	var all panics.Group
 	for _, step := range steps {
 		all.Go(func() {
 			err := context.Canceled // unless the step returns

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"quorumta/internal/admin/rejectlog"
 	"quorumta/internal/policy"
-	"quorumta/internal/refusals"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
@@ -43,7 +43,7 @@ type reader struct {
 func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	r.began, r.worked = time.Now(), time.Now()
 	refused := r.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: r.Since, Until: r.Until}}})
-	refusal := func(one *refusals.Refusal) error { return r.refusal(ctx, one) }
+	refusal := func(one *rejectlog.Refusal) error { return r.refusal(ctx, one) }
 	stale, err := r.Queue.Histories(ctx, queue.Span{From: queue.FirstID(r.Since), Before: queue.FirstID(r.Until)}, func(h *queue.History) error {
 		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), refusal); err != nil {
 			return err
@@ -91,7 +91,7 @@ func (r *reader) message(ctx context.Context, h *queue.History) error {
 }
 
 // refusal hands on one, unless no configuration would have changed it.
-func (r *reader) refusal(ctx context.Context, one *refusals.Refusal) error {
+func (r *reader) refusal(ctx context.Context, one *rejectlog.Refusal) error {
 	if one.Inputs == "" {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 
 	"quorumta/internal/config"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/node/rules"
 )
 
@@ -21,15 +21,15 @@ import (
 func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err error) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
-	shared, err := part.Parse(c.Text)
+	shared, err := scope.Parse(c.Text)
 	if err != nil {
 		return out, err
 	}
-	node, _, err := part.Read(r.o.File)
+	node, _, err := scope.Read(r.o.File)
 	if err != nil {
 		return out, fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
-	text, first := part.Merge(node, shared, "as it is being read over")
+	text, first := scope.Merge(node, shared, "as it is being read over")
 	path := r.pushedPath()
 	err = replace(r.o.File, path, text)
 	if err == nil {
@@ -55,21 +55,21 @@ func (r *Rollout) pushedPath() string {
 // Beside loads this node's file as it is, and as a push of a text would make it; nothing is written. diff is
 // how their shared parts differ, without secrets. A place in the text stands in an error as pushed:LINE:COLUMN.
 func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string, err error) {
-	shared, err := part.Parse(text)
+	shared, err := scope.Parse(text)
 	if err != nil {
 		return nil, nil, "", err
 	}
 	if len(shared.Text) == 0 {
 		return nil, nil, "", errNothingShared
 	}
-	node, own, err := part.Read(r.o.File)
+	node, own, err := scope.Read(r.o.File)
 	if err == nil {
 		today, err = config.Load(r.o.File, r.o.Node.Name())
 	}
 	if err != nil {
 		return nil, nil, "", fmt.Errorf("cannot read this node's configuration file: %w", err)
 	}
-	merged, first := part.Merge(node, shared, "as it is being played")
+	merged, first := scope.Merge(node, shared, "as it is being played")
 	if tomorrow, err = config.LoadText(merged, r.pushedPath(), r.o.Node.Name()); err != nil {
 		return nil, nil, "", errors.New(placed(err.Error(), r.pushedPath(), r.o.File, first, node))
 	}
@@ -93,7 +93,7 @@ func writable(path string) error {
 
 // placed gives a complaint about the merged file the place where that was written: in the
 // node's own file, or in the text that was pushed, whose first line is the first there.
-func placed(line, path, file string, first int, node part.Part) string {
+func placed(line, path, file string, first int, node scope.Part) string {
 	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
 	return place.ReplaceAllStringFunc(line, func(found string) string {
 		m := place.FindStringSubmatch(found)

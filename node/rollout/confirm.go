@@ -9,7 +9,7 @@ import (
 
 	"quorumta/cluster"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 )
 
 // A push may take itself back. Before its configuration is kept, an item of another name is, whose content is
@@ -114,8 +114,8 @@ func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, 
 	if before.Number != 0 {
 		_, former, err = r.text(ctx, before.Number)
 	} else {
-		var shared part.Part
-		_, shared, err = part.Read(r.o.File)
+		var shared scope.Part
+		_, shared, err = scope.Read(r.o.File)
 		former = shared.Text
 	}
 	if err == nil {
@@ -181,7 +181,7 @@ func (r *Rollout) takeBack(ctx context.Context, w watched) error {
 	if err != nil {
 		return err
 	}
-	shared, err := part.Parse(text)
+	shared, err := scope.Parse(text)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/node/keys/durable"
 )
 
@@ -95,7 +95,7 @@ func (r *Rollout) unread() bool {
 	seen, runs := r.file, r.runs
 	r.mu.Unlock()
 	if seen.digest == "" || seen.size != info.Size() || seen.at != info.ModTime().UnixNano() {
-		_, shared, err := part.Read(r.o.File)
+		_, shared, err := scope.Read(r.o.File)
 		if err != nil {
 			return true
 		}

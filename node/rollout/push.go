@@ -10,7 +10,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/node/rules"
 )
 
@@ -109,8 +109,8 @@ func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	out := &api.ShownConfiguration{}
 	x, text, err := r.text(ctx, number)
 	if number == 0 && x.Number == 0 {
-		var shared part.Part
-		_, shared, err = part.Read(r.o.File)
+		var shared scope.Part
+		_, shared, err = scope.Read(r.o.File)
 		text = shared.Text
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 			return nil, err
 		}
 	}
-	shared, err := part.Parse(text)
+	shared, err := scope.Parse(text)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/jsoncall"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/node/keys/durable"
 )
 
@@ -151,7 +151,7 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 	if err != nil {
 		return err
 	}
-	shared, err := part.Parse(text)
+	shared, err := scope.Parse(text)
 	if err != nil {
 		return err
 	}
@@ -193,14 +193,14 @@ func (r *Rollout) last() (t taken) {
 
 // write puts the shared part into the node's file, and has it read again. If the node cannot run
 // with it, the file is as before. A file that no push has written is kept beside it.
-func (r *Rollout) write(ctx context.Context, shared part.Part, last taken, from string) error {
+func (r *Rollout) write(ctx context.Context, shared scope.Part, last taken, from string) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	before, err := os.ReadFile(r.o.File)
 	if err != nil {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
-	node, now, err := part.Read(r.o.File)
+	node, now, err := scope.Read(r.o.File)
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (r *Rollout) write(ctx context.Context, shared part.Part, last taken, from 
 				return fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 			}
 		}
-		text, _ := part.Merge(node, shared, from)
+		text, _ := scope.Merge(node, shared, from)
 		if err := replace(r.o.File, r.o.File, text); err != nil {
 			return fmt.Errorf("cannot write the configuration file: %w", err)
 		}

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config/alias"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 )
 
 // hidden stands for what is not shown.
@@ -53,7 +53,7 @@ func Conceal(text []byte) ([]byte, error) {
 	if len(doc.Content) == 0 {
 		return nil, nil // there are comments alone
 	}
-	root := alias.ToStandard(doc.Content[0], part.RenamedKeys(text))
+	root := alias.ToStandard(doc.Content[0], scope.RenamedKeys(text))
 	conceal(shownKeys(), root, "")
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)

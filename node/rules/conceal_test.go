@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/config/keytable"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/keydocs"
+	"quorumta/internal/config/scope"
 )
 
 // Each key of the manual takes a side: whoever adds one has to say whether its values can be shown.
 func TestEveryKeyIsShownOrHidden(t *testing.T) {
 	documented := map[string]bool{}
-	for _, k := range keytable.Keys() {
+	for _, k := range keydocs.Keys() {
 		documented[k.Path] = true
 	}
 	sides := map[string]bool{}
@@ -100,7 +100,7 @@ func TestConcealAliases(t *testing.T) {
 		if err != nil || string(shown) != want {
 			t.Errorf("got %v\n%s\nwant\n%s", err, shown, want)
 		}
-		shared, err := part.Parse([]byte(routers))
+		shared, err := scope.Parse([]byte(routers))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -3,10 +3,10 @@ package rules
 import (
 	"strings"
 
+	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/api/keys"
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
-	"quorumta/internal/view/access"
+	"quorumta/internal/system/textfile"
 )
 
 // Unread tells of lines that are left out of the files that say who gets in, the keys of

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/delivery/dsn"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Reports compiles what a file says of delivery reports. The error is a

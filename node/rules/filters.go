@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"quorumta/internal/config"
-	"quorumta/internal/filter"
-	"quorumta/internal/filter/clamd"
-	"quorumta/internal/filter/milter"
-	"quorumta/internal/filter/rspamd"
-	"quorumta/internal/filter/spamd"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/clamd"
+	"quorumta/internal/policy/filter/milter"
+	"quorumta/internal/policy/filter/rspamd"
+	"quorumta/internal/policy/filter/spamd"
 )
 
 // usualSpamd is the largest message that SpamAssassin sees where nothing is said, as with

@@ -4,11 +4,11 @@ import (
 	"log/slog"
 	"testing"
 
-	"quorumta/internal/filter/clamd"
-	"quorumta/internal/filter/milter"
-	"quorumta/internal/filter/rspamd"
-	"quorumta/internal/filter/spamd"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter/clamd"
+	"quorumta/internal/policy/filter/milter"
+	"quorumta/internal/policy/filter/rspamd"
+	"quorumta/internal/policy/filter/spamd"
 )
 
 func TestFiltersOfAFile(t *testing.T) {

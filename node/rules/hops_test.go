@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 const withRoutes = `node: n1

@@ -8,7 +8,7 @@ import (
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Included reads over what files with aliases include, and finds those without any

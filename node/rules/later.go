@@ -13,9 +13,9 @@ import (
 	"quorumta/delivery/oauth"
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
-	"quorumta/internal/lookup/ldapdir"
-	"quorumta/internal/lookup/sqldb"
-	"quorumta/internal/textfile"
+	"quorumta/internal/policy/lookup/ldapdir"
+	"quorumta/internal/policy/lookup/sqldb"
+	"quorumta/internal/system/textfile"
 )
 
 // Later finds what a node starts with, and mail fails by: files that are read, and

@@ -16,11 +16,11 @@ import (
 
 	"quorumta/delivery/transport/owner"
 	"quorumta/internal/config"
-	"quorumta/internal/login"
-	"quorumta/internal/lookup/ldapdir"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/textfile"
+	"quorumta/internal/policy/lookup/ldapdir"
+	"quorumta/internal/security/login"
+	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 // Logins check the passwords of clients as the configuration says; they implement

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/smtp/smtptest"
 )
 

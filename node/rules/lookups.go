@@ -15,12 +15,12 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
-	"quorumta/internal/lookup"
-	"quorumta/internal/lookup/ldapdir"
-	"quorumta/internal/lookup/sqldb"
 	"quorumta/internal/policy"
-	"quorumta/internal/table"
-	"quorumta/internal/textfile"
+	"quorumta/internal/policy/lookup"
+	"quorumta/internal/policy/lookup/ldapdir"
+	"quorumta/internal/policy/lookup/sqldb"
+	"quorumta/internal/policy/table"
+	"quorumta/internal/system/textfile"
 )
 
 // Directories are the tables of a file: its lookups, and the sets that it has in files.

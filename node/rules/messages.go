@@ -3,8 +3,8 @@ package rules
 import (
 	"time"
 
-	"quorumta/internal/mail/encoded"
 	"quorumta/internal/policy"
+	"quorumta/mail/encoded"
 	"quorumta/queue"
 	"quorumta/queue/state"
 )

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	decide "quorumta/smtp/rules"
 )
 

@@ -14,11 +14,11 @@ import (
 	"quorumta/delivery/outgoing"
 	"quorumta/internal/config"
 	"quorumta/internal/dns"
-	"quorumta/internal/mailauth/arc"
-	"quorumta/internal/mailauth/canon"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/keyfile"
 	"quorumta/internal/policy"
+	"quorumta/internal/security/mailauth/arc"
+	"quorumta/internal/security/mailauth/canon"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/security/mailauth/keyfile"
 )
 
 // Keys are the private keys for signatures; log is told of a file that has

@@ -10,9 +10,9 @@ import (
 
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 )
 
 // places are routers whose expressions make of an address something that is read

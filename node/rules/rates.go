@@ -6,8 +6,8 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp/rates"
 )
 

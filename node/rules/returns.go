@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mailauth/batv"
-	"quorumta/internal/mailauth/keyfile"
-	"quorumta/internal/mailauth/returnpath"
-	"quorumta/internal/mailauth/srs"
+	"quorumta/internal/security/mailauth/batv"
+	"quorumta/internal/security/mailauth/keyfile"
+	"quorumta/internal/security/mailauth/returnpath"
+	"quorumta/internal/security/mailauth/srs"
 )
 
 // Returns compiles what a file says of reverse-paths, nil where it says

@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/mail"
 )
 
 // Rewrites compiles the rules of a file for addresses.

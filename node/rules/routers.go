@@ -13,7 +13,7 @@ import (
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
+	"quorumta/internal/security/tlspolicy"
 )
 
 // AliasFiles reads files with aliases for routers, and for those that a reload

@@ -16,10 +16,10 @@ import (
 	"quorumta/delivery/route/nexthop"
 	"quorumta/internal/config"
 	"quorumta/internal/config/lookups"
-	"quorumta/internal/lookup"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
-	"quorumta/internal/table"
+	"quorumta/internal/policy/lookup"
+	"quorumta/internal/policy/table"
+	"quorumta/mail"
 )
 
 // Table is a lookup that is open. Expressions ask it as a policy.Table, redirects by

@@ -15,8 +15,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 const withTables = `node: n1

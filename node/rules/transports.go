@@ -22,7 +22,7 @@ import (
 	"quorumta/delivery/transport/webhook"
 	"quorumta/internal/config"
 	"quorumta/internal/policy"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Transports are the ways in which mail goes that a file names. The error is a

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
-	"quorumta/internal/login/hash"
-	"quorumta/internal/table"
+	"quorumta/internal/policy/table"
+	"quorumta/internal/security/login/hash"
 )
 
 // stored is an expression that takes hashes from a table as they are.

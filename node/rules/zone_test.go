@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"quorumta/delivery/route"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 const withZones = `node: n1

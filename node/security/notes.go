@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/tlspolicy/mtasts"
-	"quorumta/internal/tlspolicy/tlsrpt"
+	"quorumta/internal/security/tlspolicy/mtasts"
+	"quorumta/internal/security/tlspolicy/tlsrpt"
 	"quorumta/queue"
 )
 

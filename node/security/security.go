@@ -16,10 +16,10 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
-	"quorumta/internal/tlspolicy"
-	"quorumta/internal/tlspolicy/mtasts"
-	"quorumta/internal/tlspolicy/tlsrpt"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/security/tlspolicy/mtasts"
+	"quorumta/internal/security/tlspolicy/tlsrpt"
+	"quorumta/mail"
 	"quorumta/queue"
 )
 

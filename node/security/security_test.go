@@ -12,8 +12,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	"quorumta/cluster"
-	"quorumta/internal/tlspolicy/mtasts"
-	"quorumta/internal/tlspolicy/tlsrpt"
+	"quorumta/internal/security/tlspolicy/mtasts"
+	"quorumta/internal/security/tlspolicy/tlsrpt"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"quorumta/cluster"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/alarm"
 	"quorumta/queue/call"
 )
 
@@ -16,9 +16,9 @@ import (
 const callAlarms = "alarms"
 
 // alarms watches a node, and lets the admin API tell the alarms of all.
-func alarms(o Options) *alarm.Watcher {
+func alarms(o Options) *alert.Watcher {
 	c, away := o.Cluster, missing{}
-	w := alarm.New(alarm.Options{
+	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log,
 		Also: func() []api.Alarm { return away.alarms(c.Nodes(), time.Now()) },
 		Others: func(ctx context.Context) (all []api.Alarm) {

@@ -23,16 +23,16 @@ import (
 	"quorumta/cluster"
 	"quorumta/cluster/control"
 	"quorumta/internal/admin"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/alarm"
-	"quorumta/internal/audit"
-	"quorumta/internal/clients"
+	"quorumta/internal/admin/audit"
+	"quorumta/internal/admin/webui"
+	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
-	"quorumta/internal/login"
-	"quorumta/internal/login/guesses"
-	"quorumta/internal/textfile"
-	"quorumta/internal/view"
-	"quorumta/internal/view/access"
+	"quorumta/internal/security/clientlimit"
+	"quorumta/internal/security/login"
+	"quorumta/internal/security/login/lockout"
+	"quorumta/internal/system/textfile"
 	"quorumta/queue/call"
 )
 
@@ -46,10 +46,10 @@ type Options struct {
 	// Logins know the passwords of the configuration's logins.
 	Logins *login.Logins
 	// Guesses are the wrong passwords, and Bars say who may not log in anywhere.
-	Guesses *guesses.Table
+	Guesses *lockout.Table
 	Bars    func() access.Bars
 	// Ports is what this port has in common with others.
-	Ports clients.Guard
+	Ports clientlimit.Guard
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
 	// Applications are those that send mail by HTTP; nil where there is no port for them.
@@ -61,8 +61,8 @@ type Options struct {
 
 // Rooms are what runs for people: alarms, and the view where the configuration has one.
 type Rooms struct {
-	alarms *alarm.Watcher
-	view   *view.Server
+	alarms *alert.Watcher
+	view   *webui.Server
 }
 
 // Run runs them until ctx ends.
@@ -99,7 +99,7 @@ const (
 )
 
 // open makes the view.
-func open(o Options) (*view.Server, error) {
+func open(o Options) (*webui.Server, error) {
 	f := &o.File.View
 	keys := access.NewKeys(func(ctx context.Context, ours []access.Key) []access.Key {
 		ours = owned(ours, o.Cluster.Name())
@@ -124,7 +124,7 @@ func open(o Options) (*view.Server, error) {
 	o.Admin.Views(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
 	here := here(o)
 	elsewhere := &addresses{cluster: o.Cluster}
-	server, err := view.New(view.Options{
+	server, err := webui.New(webui.Options{
 		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.now, Forecast: o.Admin.Forecast,
 		Sites: func(ctx context.Context, name string) map[string]*api.Sites {
 			all := others[string, *api.Sites](ctx, o.Cluster, callSites, name)
@@ -144,13 +144,13 @@ func open(o Options) (*view.Server, error) {
 			}
 			return err
 		},
-		Work: func(ctx context.Context, node, id string) (*view.Work, error) {
-			return call.Do[string, *view.Work](ctx, o.Cluster.Call, node, callWork, id)
+		Work: func(ctx context.Context, node, id string) (*webui.Work, error) {
+			return call.Do[string, *webui.Work](ctx, o.Cluster.Call, node, callWork, id)
 		},
 		As: func(name, role string) *api.Client { return o.Admin.As(name, cluster.Role(role)) },
 	})
 	if err == nil {
-		o.Cluster.Handle(callWork, call.HandlerOf(func(_ context.Context, id string) (*view.Work, error) { return server.Work(id), nil }))
+		o.Cluster.Handle(callWork, call.HandlerOf(func(_ context.Context, id string) (*webui.Work, error) { return server.Work(id), nil }))
 	}
 	return server, err
 }

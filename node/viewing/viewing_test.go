@@ -7,8 +7,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"quorumta/internal/admin/webui/access"
 	"quorumta/internal/config"
-	"quorumta/internal/view/access"
 )
 
 // A session goes by TLS alone wherever browsers come by it, also where a proxy has the certificate.

@@ -3,7 +3,7 @@ package attempt
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Knowledge is what a process says about one of its attempts. The numbers

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event/codec"
 )
 

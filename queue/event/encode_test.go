@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"pgregory.net/rapid"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event/codec"
 )
 

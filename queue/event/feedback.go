@@ -1,6 +1,6 @@
 package event
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // BounceReceived says that a host took the message for a recipient, and that a bounce came
 // later. It changes nothing but the history, which may be that of a message that has ended.

@@ -1,7 +1,7 @@
 package event
 
 import (
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event/codec"
 )
 

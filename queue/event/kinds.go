@@ -1,6 +1,6 @@
 package event
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // kinds are name and maker of every kind, by number.
 var kinds = [...]struct {

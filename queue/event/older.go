@@ -3,7 +3,7 @@ package event
 import (
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // lateKinds is the level of the format to which the kinds of errors behind

@@ -3,7 +3,7 @@ package event
 import (
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // TestLateKindsOfErrors: what is recorded with one is read again, and while

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

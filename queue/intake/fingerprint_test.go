@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/queue/event"
 )
 

@@ -3,7 +3,7 @@ package intake
 import (
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // named is what makes two recipients of a client the same.

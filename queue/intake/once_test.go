@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // TestOnce: a recipient that is named again, in whatever spelling of its domain,

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // errNotKept: the content is larger than memory allows, and the spool directory fails.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

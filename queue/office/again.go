@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

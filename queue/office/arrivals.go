@@ -3,7 +3,7 @@ package office
 import (
 	"sync"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

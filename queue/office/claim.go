@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"

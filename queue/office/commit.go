@@ -10,7 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

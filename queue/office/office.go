@@ -8,7 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/batch"
 	"quorumta/queue/call"

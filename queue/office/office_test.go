@@ -14,7 +14,7 @@ import (
 
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/attempt"
 	"quorumta/queue/batch"
 	"quorumta/queue/call"

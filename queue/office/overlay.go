@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/clock"
 	"quorumta/queue/event"

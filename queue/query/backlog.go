@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

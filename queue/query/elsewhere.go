@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/state"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/event"
 	"quorumta/queue/feed"

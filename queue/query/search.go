@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/search"
 	"quorumta/queue/search/index"
 	"quorumta/queue/search/words"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

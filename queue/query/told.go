@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"

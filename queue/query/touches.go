@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 )

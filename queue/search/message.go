@@ -3,8 +3,8 @@ package search
 import (
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/encoded"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/search/words"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 	"quorumta/queue/state/roster"

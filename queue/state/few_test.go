@@ -3,7 +3,7 @@ package state
 import (
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

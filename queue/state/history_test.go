@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
 	"quorumta/queue/state/recent"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state/keys"
 )
 

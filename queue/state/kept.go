@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state/keys"
 )

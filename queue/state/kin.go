@@ -1,6 +1,6 @@
 package state
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // Ancestors lists the recipients in whose place the n-th one is, nearest first.
 func (m *Message) Ancestors(n uint32) []uint32 {

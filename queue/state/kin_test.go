@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

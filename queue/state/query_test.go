@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event/codec"
 	"quorumta/queue/state/keys"
 )

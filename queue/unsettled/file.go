@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

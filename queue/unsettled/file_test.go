@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/batch"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

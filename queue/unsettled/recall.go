@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/call"
 	"quorumta/queue/clock"
 )

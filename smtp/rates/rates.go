@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/smtp/rules"
 )
 

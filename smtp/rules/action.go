@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail/header"
 )
 
 // act does what the text of a verdict says.

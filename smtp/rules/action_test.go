@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // TestActionsOfTables: texts of access(5) do what they do in Postfix, beside the rules that follow.

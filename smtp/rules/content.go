@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

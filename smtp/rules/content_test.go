@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 	"quorumta/queue/event"
 )
 

@@ -3,8 +3,8 @@ package rules
 import (
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Counted are the facts as mail is counted and remembered by: nobody has a fresh account by

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // MostDelay is the longest time that the rules of a stage have a client wait: it gives up

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Greylist has clients come again: those whose network, sender and recipient were not there

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Restrictions are those of Postfix that access tables and policy services can name in the

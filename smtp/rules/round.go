@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/mail/parts"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/mail/parts"
 )
 
 // round goes through the rules of a stage, for one recipient or for several after each other.

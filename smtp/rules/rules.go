@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Rule is a row of a stage.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 type bench struct {

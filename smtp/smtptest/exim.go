@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 const eximConf = `
@@ -90,7 +90,7 @@ func without(conf, others string) string {
 func Exim(t testing.TB, relay string, more ...string) *Server {
 	t.Helper()
 	server := program(t, "exim4-daemon-light", "exim4")
-	need.User(t, "exim4-base", "Debian-exim")
+	testenv.User(t, "exim4-base", "Debian-exim")
 	dir := room(t, "spool", "log", "mail")
 	for _, folder := range []string{"spool", "log", "mail"} {
 		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, folder)).CombinedOutput(); err != nil {
@@ -101,7 +101,7 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	if relay != "" {
 		host, to, _ = net.SplitHostPort(relay)
 	}
-	port, conf := need.Port(t), filepath.Join(dir, "exim.conf")
+	port, conf := testenv.Port(t), filepath.Join(dir, "exim.conf")
 	more = append(more, "", "")
 	write(t, conf, without(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
 	start(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")

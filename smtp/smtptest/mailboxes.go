@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 const mailboxesConf = `
@@ -94,9 +94,9 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	const owner = 65534
 	d := &Mailboxes{UID: owner, program: program(t, "dovecot-core", "dovecot")}
 	for _, part := range []string{"imap", "lmtp", "pop3"} {
-		need.Program(t, "dovecot-"+part+"d", "/usr/lib/dovecot/"+part)
+		testenv.Program(t, "dovecot-"+part+"d", "/usr/lib/dovecot/"+part)
 	}
-	need.Python(t, "python3", "imaplib", "poplib")
+	testenv.Python(t, "python3", "imaplib", "poplib")
 	dir := room(t, "run", "state", "mail")
 	d.Dir, d.Socket = filepath.Join(dir, "mail"), filepath.Join(dir, "run", "lmtp")
 	var rows strings.Builder
@@ -115,8 +115,8 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 			t.Fatal(err)
 		}
 	}
-	lmtp := need.Port(t)
-	d.imap, d.pop3, d.Address = need.Port(t), need.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
+	lmtp := testenv.Port(t)
+	d.imap, d.pop3, d.Address = testenv.Port(t), testenv.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
 	d.conf, d.said = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
 	write(t, filepath.Join(dir, "users"), "%s", rows.String())
 	write(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 const postfixMain = `
@@ -87,7 +87,7 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	if host, port, err := net.SplitHostPort(relay); err == nil {
 		relay = "[" + host + "]:" + port
 	}
-	port, conf := need.Port(t), filepath.Join(dir, "etc")
+	port, conf := testenv.Port(t), filepath.Join(dir, "etc")
 	write(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
 	write(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
 	stop := func() { _ = exec.Command("postfix", "-c", conf, "stop").Run() }

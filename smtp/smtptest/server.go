@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // Domain is what the servers take mail for, into their mailbox.
@@ -69,8 +69,8 @@ func Body(content string) string {
 // program is where a program stands that takes root to run.
 func program(t testing.TB, debian, name string) string {
 	t.Helper()
-	need.Root(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
-	return need.Program(t, debian, name)
+	testenv.Root(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
+	return testenv.Program(t, debian, name)
 }
 
 // start runs a program in the foreground until the test ends; end, if not nil,

@@ -5,7 +5,7 @@ import (
 	"bytes"
 	"strings"
 
-	"quorumta/internal/mail/encoded"
+	"quorumta/mail/encoded"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	"quorumta/cluster/store/backup"
 	"quorumta/cluster/store/stream"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/event"
 	"quorumta/queue/state"
 )

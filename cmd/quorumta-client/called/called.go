@@ -17,10 +17,10 @@ import (
 	"strings"
 	"syscall"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/sendmail"
 	"quorumta/internal/sendmail/drop"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/mail"
 )
 
 const usage = `usage: quorumta-client sendmail [OPTIONS] [RECIPIENT …] <MESSAGE

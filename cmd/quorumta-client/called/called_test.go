@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
 	"quorumta/internal/sendmail"
 	"quorumta/internal/sendmail/drop"
 	"quorumta/internal/sendmail/nodetest"
+	"quorumta/internal/test/testenv"
 )
 
 // host is where the command is called.
@@ -153,7 +153,7 @@ func TestConfig(t *testing.T) {
 // TestConfigOfAnotherAccount: whoever can change the file could have the caller write mail into any
 // folder.
 func TestConfigOfAnotherAccount(t *testing.T) {
-	need.Root(t, "gives files to another account")
+	testenv.Root(t, "gives files to another account")
 	h := newHost(t)
 	path := os.Getenv(configVariable)
 	link := filepath.Join(h.dir, "link")
@@ -191,7 +191,7 @@ func TestConfigOfAnotherAccount(t *testing.T) {
 // TestPackagedConfigOfAnotherAccount: a chown of the node's folder takes the package's file along,
 // which has no setting, and must not stop the mail of the host.
 func TestPackagedConfigOfAnotherAccount(t *testing.T) {
-	need.Root(t, "gives files to another account")
+	testenv.Root(t, "gives files to another account")
 	packaged, err := os.ReadFile("../../../deploy/client.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -236,7 +236,7 @@ func TestNodesElsewhere(t *testing.T) {
 	h := newHost(t)
 	node := &nodetest.Node{Most: 9}
 	address, _ := node.Start(t, "tcp", "127.0.0.1:0")
-	dead := need.Address(t).String()
+	dead := testenv.Address(t).String()
 	h.configure("nodes: [" + dead + ", \"" + address + "\"]\ndomain: web1.corp.example\ndrop: drop\n")
 	for range 8 {
 		if status, _, said := h.call("sendmail -i -f ann bob", text); status != 0 {

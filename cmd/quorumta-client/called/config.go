@@ -22,9 +22,9 @@ import (
 
 	"quorumta/internal/config/strict"
 	"quorumta/internal/config/value"
-	"quorumta/internal/mail"
 	"quorumta/internal/sendmail/submit"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
+	"quorumta/mail"
 )
 
 const (

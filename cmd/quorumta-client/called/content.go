@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // content prints what a message says: its header (vh), its body (vb) or both (vc).

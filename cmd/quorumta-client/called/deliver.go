@@ -11,10 +11,10 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/sendmail"
 	"quorumta/internal/sendmail/drop"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/mail"
 )
 
 // deliver takes a message from standard input to a node. Where that fails for no fault of the

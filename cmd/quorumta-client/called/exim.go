@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/sendmail"
+	"quorumta/mail"
 )
 
 // exim writes a message as Exim's -bp does.

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/sendmail"
 	"quorumta/internal/sendmail/drop"
+	"quorumta/mail"
 )
 
 // waiting is a message that waits, as nodes tell it.

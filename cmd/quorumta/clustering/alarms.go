@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
+	"quorumta/internal/admin/alert"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/alarm"
 )
 
 // tellAlarms prints each active alert with its advice, under a heading for its severity. Scripts match
 // the prefixes "ALARM:" and "look:".
 func tellAlarms(w io.Writer, alarms []api.Alarm) {
 	previous := ""
-	for _, a := range alarm.Merge(alarms) {
+	for _, a := range alert.Merge(alarms) {
 		heading, prefix := "Warnings:", "look"
 		if a.Urgent {
 			heading, prefix = "Critical alerts:", "ALARM"

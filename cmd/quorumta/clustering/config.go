@@ -14,7 +14,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/internal/config/value"
 )
 
@@ -38,7 +38,7 @@ type pushCmd struct {
 
 // Run pushes a file.
 func (c *pushCmd) Run(ctx context.Context, s console.Streams) error {
-	_, shared, err := part.Read(c.File)
+	_, shared, err := scope.Read(c.File)
 	if err != nil {
 		return err
 	}
@@ -80,14 +80,14 @@ func (c *backCmd) Run(ctx context.Context, s console.Streams) error {
 		}
 		c.Number = all[len(all)-2].Number
 	}
-	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, part.Part{})
+	return push(ctx, &c.Target, s, api.PushRequest{Number: c.Number, Force: c.Force, By: console.Whoami()}, scope.Part{})
 }
 
 // pushedPlace is a place in the text that was pushed.
 var pushedPlace = regexp.MustCompile(`\bpushed:(\d+):(\d+)`)
 
 // placed names the places in a pushed text by the files that it was made of.
-func placed(line string, shared part.Part) string {
+func placed(line string, shared scope.Part) string {
 	return pushedPlace.ReplaceAllStringFunc(line, func(found string) string {
 		m := pushedPlace.FindStringSubmatch(found)
 		at, _ := strconv.Atoi(m[1])
@@ -100,7 +100,7 @@ func placed(line string, shared part.Part) string {
 }
 
 // push pushes a configuration and tells what the members say; its text is that of shared.
-func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared part.Part) error {
+func push(ctx context.Context, t *console.Target, s console.Streams, q api.PushRequest, shared scope.Part) error {
 	whole := true
 	ask := func(client *api.Client, ctx context.Context) (*api.PushAnswer, error) {
 		done, err := client.Push(ctx, q)

@@ -14,7 +14,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/config/part"
+	"quorumta/internal/config/scope"
 	"quorumta/node/rules"
 )
 
@@ -29,7 +29,7 @@ type diffCmd struct {
 
 // Run prints the difference. Secrets stay away, so that a difference in them alone is told.
 func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
-	_, shared, err := part.Read(c.File)
+	_, shared, err := scope.Read(c.File)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (c *diffCmd) Run(ctx context.Context, s console.Streams) error {
 const progressEvery = 5 * time.Second
 
 // forecast has mail played through a shared part, and prints what would change.
-func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared part.Part) error {
+func (c *diffCmd) forecast(ctx context.Context, s console.Streams, shared scope.Part) error {
 	since, until, err := console.Between(c.Since, c.Until, time.Now())
 	if err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 
 	"quorumta/bench/proc"
 	"quorumta/bench/sink"
@@ -27,7 +27,7 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	binary, err := need.Relay(t.TempDir())
+	binary, err := testenv.Relay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Exit statuses: a contract with scripts.

@@ -15,7 +15,7 @@ import (
 
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Target is which node a command asks, and in what form it prints.

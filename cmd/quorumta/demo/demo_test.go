@@ -9,12 +9,12 @@ import (
 
 	"quorumta/bench/load"
 	"quorumta/bench/verdict"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // A run with one kill reports each step once, in order, and ends with the tally.
 func TestChaosTimeline(t *testing.T) {
-	binary, err := need.Relay(t.TempDir())
+	binary, err := testenv.Relay(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 
 	"quorumta/bench/trial"
 	"quorumta/cmd/quorumta/demo/scene"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // shared is the cluster of all tests here, which takes some seconds to start.
@@ -51,7 +51,7 @@ func stage(t *testing.T) *Stage {
 		if shared.dir, shared.err = os.MkdirTemp("", "quorumta-view-"); shared.err != nil {
 			return
 		}
-		if shared.binary, shared.err = need.Relay(shared.dir); shared.err != nil {
+		if shared.binary, shared.err = testenv.Relay(shared.dir); shared.err != nil {
 			return
 		}
 		shared.stage, shared.err = Begin(context.Background(), shared.binary, filepath.Join(shared.dir, "nodes"), 3)
@@ -81,7 +81,7 @@ type browser struct {
 
 func browse(t *testing.T) *browser {
 	t.Helper()
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(need.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience),
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(testenv.Program(t, "chromium", "chromium")), chromedp.NoSandbox, chromedp.WSURLReadTimeout(patience),
 		chromedp.DisableGPU, chromedp.Flag("disable-lcd-text", true), chromedp.Flag("disable-features", unneeded))
 	allocated, cancel := chromedp.NewExecAllocator(t.Context(), options...)
 	t.Cleanup(cancel)

@@ -17,7 +17,7 @@ import (
 	"quorumta/cmd/quorumta/clustering"
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/token"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/node/founding/setup"
 	"quorumta/queue/event"
 )

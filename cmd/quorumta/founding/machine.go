@@ -14,7 +14,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/node/founding/setup"
 )
 

@@ -11,13 +11,13 @@ import (
 	"sync"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/filter"
-	"quorumta/internal/filter/clamd"
-	"quorumta/internal/filter/milter"
-	"quorumta/internal/filter/rspamd"
-	"quorumta/internal/filter/spamd"
-	"quorumta/internal/login"
-	"quorumta/internal/policyservice"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/clamd"
+	"quorumta/internal/policy/filter/milter"
+	"quorumta/internal/policy/filter/rspamd"
+	"quorumta/internal/policy/filter/spamd"
+	"quorumta/internal/policy/policyservice"
+	"quorumta/internal/security/login"
 )
 
 // replyReaders are the readers of what the programs answer that a relay asks.

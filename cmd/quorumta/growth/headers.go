@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"quorumta/delivery/convert"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/mail/parts"
-	"quorumta/internal/mailauth/arc"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/vouch"
 	"quorumta/internal/policy"
-	"quorumta/internal/rewrite"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/rewrite"
+	"quorumta/internal/policy/submission"
+	"quorumta/internal/security/mailauth/arc"
+	"quorumta/internal/security/mailauth/authresults"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/mail"
+	"quorumta/mail/header"
+	"quorumta/mail/parts"
 	"quorumta/smtp/watch"
 )
 
@@ -76,7 +76,7 @@ func messages(rewrites rewrite.Rules) func(text string) {
 		completed := rules.Header(h, submission.Origin{ID: "1", From: mail.Address{Local: "a", Domain: "b.example"}})
 		changed, _, _ := rewrites.Header(&policy.Facts{}, completed, false)
 		_, _ = io.Copy(io.Discard, header.Edited(strings.NewReader(text), header.Edits(h, changed)))
-		r := vouch.Results{Hostname: "b.example", ARC: vouch.ARC{Result: vouch.Fail}}
+		r := authresults.Results{Hostname: "b.example", ARC: authresults.ARC{Result: authresults.Fail}}
 		signatures(r.Stamp(h))
 	}
 }

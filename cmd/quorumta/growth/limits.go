@@ -15,7 +15,7 @@ import (
 
 	"quorumta/delivery/smtpc"
 	admin "quorumta/internal/admin/api"
-	"quorumta/internal/mail/header"
+	"quorumta/mail/header"
 )
 
 // limit is the largest text that a reader takes.

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/known"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/encoded"
-	"quorumta/internal/mail/feedback"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy/mtasts"
-	"quorumta/internal/tlspolicy/tlsrpt"
+	"quorumta/internal/policy/providers"
+	"quorumta/internal/security/tlspolicy/mtasts"
+	"quorumta/internal/security/tlspolicy/tlsrpt"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
+	"quorumta/mail/feedback"
 	"quorumta/queue/search/words"
 )
 
@@ -34,7 +34,7 @@ const planted = "planted"
 
 // readers are all that read what strangers send, or operators write.
 func readers() []reader {
-	table := known.Default()
+	table := providers.Default()
 	list := []reader{
 		{name: planted, shapes: []string{"a"}, read: func(s string) {
 			for i := range s {
@@ -52,7 +52,7 @@ func readers() []reader {
 		}},
 		{name: "search words", shapes: nasty, read: func(s string) { _, _ = words.Parse(s, time.Time{}) }},
 		{name: "replies of hosts", shapes: append([]string{"too many ", `"a"@`, "a@b "}, nasty...), before: "421 4.7.0 ", read: func(s string) {
-			reply, _ := known.ParseReply(s)
+			reply, _ := providers.ParseReply(s)
 			table.Match("gmail", reply)
 		}},
 		{name: "verdicts", shapes: nasty, before: "550 5.7.1 ", read: func(s string) { _, _, _ = policy.ParseVerdict(s) }},

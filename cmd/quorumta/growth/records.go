@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 
 	"quorumta/internal/dns"
-	"quorumta/internal/mailauth/dkim"
-	"quorumta/internal/mailauth/dmarc"
-	"quorumta/internal/mailauth/spf"
+	"quorumta/internal/security/mailauth/dkim"
+	"quorumta/internal/security/mailauth/dmarc"
+	"quorumta/internal/security/mailauth/spf"
 )
 
 // records are the readers of what domains publish.

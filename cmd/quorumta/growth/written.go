@@ -11,17 +11,17 @@ import (
 
 	"quorumta/delivery/route/aliases"
 	"quorumta/internal/api"
+	"quorumta/internal/api/compose"
 	"quorumta/internal/api/keys"
-	"quorumta/internal/api/letter"
 	"quorumta/internal/config"
-	"quorumta/internal/migrate/exim"
-	"quorumta/internal/migrate/logs"
-	"quorumta/internal/migrate/postfix"
-	sendmailconf "quorumta/internal/migrate/sendmail"
+	"quorumta/internal/config/migrate/exim"
+	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/config/migrate/postfix"
+	sendmailconf "quorumta/internal/config/migrate/sendmail"
 	"quorumta/internal/policy"
+	"quorumta/internal/policy/table"
 	"quorumta/internal/sendmail"
-	"quorumta/internal/table"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // written are the readers of what operators, programs on a host and applications write.
@@ -65,7 +65,7 @@ func written() []reader {
 		}},
 		{name: "letters of applications", shapes: append([]string{"x "}, nasty...), read: func(s string) {
 			a := &netmail.Address{Name: s, Address: "a@b.example"}
-			_ = (&letter.Letter{From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []letter.Field{{Name: "X", Value: s}}}).Write(io.Discard)
+			_ = (&compose.Letter{From: a, ReplyTo: []*netmail.Address{a, a}, Subject: s, Text: s, HTML: s, Fields: []compose.Field{{Name: "X", Value: s}}}).Write(io.Discard)
 		}},
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/config/keytable"
-	"quorumta/internal/mail"
+	"quorumta/internal/config/keydocs"
+	"quorumta/mail"
 )
 
 // pages are the manual pages by name, in roff: one for the program, and one for each of its
@@ -62,7 +62,7 @@ func configuration(program string) string {
 	fmt.Fprintf(p, "%s \\- %s\n", escape(program+".yaml"), escape("configuration file of the quorumta mail relay"))
 	p.section("KEYS")
 	link := regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`)
-	for _, k := range keytable.Keys() {
+	for _, k := range keydocs.Keys() {
 		fmt.Fprintf(p, ".TP\n.B %s\n%s\n", escape(k.Path), escape(link.ReplaceAllString(fmt.Sprintf("%s. Type: %s. Default: %s.", strings.TrimSuffix(k.What, "."), k.Type, k.Default), "$1")))
 	}
 	p.section("SEE ALSO")

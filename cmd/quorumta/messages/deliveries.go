@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // delivery is what came of one attempt for one recipient, in the words of cPanel's reports

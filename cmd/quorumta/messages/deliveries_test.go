@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // TestDeliveries: a report has who sent what with each outcome, also where the message was

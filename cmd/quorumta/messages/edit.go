@@ -8,7 +8,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/delivery/route"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 type rerouteCmd struct {

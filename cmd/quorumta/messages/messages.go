@@ -14,7 +14,7 @@ import (
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config/value"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Commands are the commands about messages.

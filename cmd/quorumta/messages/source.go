@@ -10,7 +10,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/node/archive/inspect"
 )
 

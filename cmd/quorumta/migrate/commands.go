@@ -15,11 +15,11 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/migrate"
-	"quorumta/internal/migrate/exim"
-	"quorumta/internal/migrate/postfix"
-	"quorumta/internal/migrate/sendmail"
-	"quorumta/internal/textfile"
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim"
+	"quorumta/internal/config/migrate/postfix"
+	"quorumta/internal/config/migrate/sendmail"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/rules"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
-	"quorumta/internal/migrate/logs"
+	"quorumta/internal/config/migrate/logs"
+	"quorumta/mail"
 )
 
 // compareCmd proves a new configuration by yesterday's mail.

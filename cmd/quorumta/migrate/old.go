@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"quorumta/internal/migrate/logs"
+	"quorumta/internal/config/migrate/logs"
 )
 
 // questionTime bounds a question to the old program.

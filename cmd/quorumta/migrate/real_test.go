@@ -17,16 +17,16 @@ import (
 	"time"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/migrate/logs"
-	"quorumta/internal/need"
+	"quorumta/internal/config/migrate/logs"
+	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
 )
 
 // sink takes all mail, as the next hop of a relay, and returns its address.
 func sink(t *testing.T) string {
 	t.Helper()
-	program := need.Program(t, "postfix", "smtp-sink")
-	address := need.Address(t).String()
+	program := testenv.Program(t, "postfix", "smtp-sink")
+	address := testenv.Address(t).String()
 	cmd := exec.CommandContext(t.Context(), program, "-u", "nobody", address, "100")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -229,7 +229,7 @@ func TestPostfixItself(t *testing.T) {
 func TestEximItself(t *testing.T) {
 	t.Parallel()
 	hop, logs := sink(t), t.TempDir()
-	need.User(t, "exim4-base", "Debian-exim")
+	testenv.User(t, "exim4-base", "Debian-exim")
 	for _, command := range [][]string{{"chown", "Debian-exim", logs}, {"chmod", "755", filepath.Dir(logs)}} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

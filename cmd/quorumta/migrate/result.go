@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/migrate/logs"
+	"quorumta/internal/config/migrate/logs"
 )
 
 // hop is where mail goes: a host, or the zero hop, a mailbox of this machine.

@@ -12,7 +12,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/known"
+	"quorumta/internal/policy/providers"
 )
 
 type knownCmd struct {
@@ -30,14 +30,14 @@ func (c *knownCmd) Run(s console.Streams) error {
 		return err
 	}
 	if c.Reply == "" {
-		all := known.Settings{Use: "none", Providers: table.Providers(), Replies: table.Rows()}
+		all := providers.Settings{Use: "none", Providers: table.Providers(), Replies: table.Rows()}
 		if c.JSON {
 			return console.PrintJSON(s.Out, all)
 		}
 		fmt.Fprintln(s.Out, "# All provider profiles and reply rules, as a configuration that replaces the built-in ones.")
-		return printYAML(s.Out, map[string]known.Settings{"known_sites": all})
+		return printYAML(s.Out, map[string]providers.Settings{"known_sites": all})
 	}
-	reply, ok := known.ParseReply(c.Reply)
+	reply, ok := providers.ParseReply(c.Reply)
 	if !ok {
 		return console.UsageError{Text: "the reply must begin with an SMTP reply code, for example '421 4.7.28 Too fast'"}
 	}
@@ -55,10 +55,10 @@ func (c *knownCmd) Run(s console.Streams) error {
 	return nil
 }
 
-func (c *knownCmd) table() (*known.Table, error) {
+func (c *knownCmd) table() (*providers.Table, error) {
 	const usual = "/etc/quorumta/quorumta.yaml"
 	if _, err := os.Stat(usual); c.Config == "" && errors.Is(err, fs.ErrNotExist) {
-		return known.Default(), nil
+		return providers.Default(), nil
 	}
 	f, err := config.LoadAny(cmp.Or(c.Config, usual), c.Node)
 	if err != nil {

@@ -18,9 +18,9 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/internal/config"
 	"quorumta/internal/dns"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/node/rules"
 )
 

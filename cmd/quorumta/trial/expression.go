@@ -5,7 +5,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // expressionCmd is Exim's -be.

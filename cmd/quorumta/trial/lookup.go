@@ -9,7 +9,7 @@ import (
 
 	"quorumta/cmd/quorumta/console"
 	"quorumta/internal/config"
-	"quorumta/internal/table"
+	"quorumta/internal/policy/table"
 	"quorumta/node/rules"
 )
 

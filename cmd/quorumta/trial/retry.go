@@ -10,7 +10,7 @@ import (
 	"quorumta/delivery/retry"
 	"quorumta/internal/admin/api"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/node/rules"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"quorumta/cmd/quorumta/console"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 const rewriting = file + `rewrites:
@@ -127,7 +127,7 @@ func (a *answer) leaves() []string {
 // a folder for it is put.
 func eximWith(t *testing.T, config string) func(args ...string) string {
 	t.Helper()
-	program := need.Program(t, "exim4-daemon-light", "exim4")
+	program := testenv.Program(t, "exim4-daemon-light", "exim4")
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "exim.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, config, dir), 0o644); err != nil {

@@ -17,11 +17,11 @@ import (
 	"quorumta/delivery/route"
 	"quorumta/delivery/site"
 	"quorumta/internal/config"
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
 	"quorumta/internal/policy"
-	"quorumta/internal/tlspolicy"
-	"quorumta/internal/tlspolicy/mtasts"
+	"quorumta/internal/security/tlspolicy"
+	"quorumta/internal/security/tlspolicy/mtasts"
+	"quorumta/mail"
+	"quorumta/mail/header"
 	"quorumta/node/rules"
 )
 

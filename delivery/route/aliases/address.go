@@ -4,8 +4,8 @@ import (
 	"errors"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // parseAddress reads an address as it stands in a header's field (RFC 5322,

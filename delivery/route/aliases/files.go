@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 const (

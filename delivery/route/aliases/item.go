@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Kind is what an item is.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // oddities is a file that Postfix, Exim and we read, with the lists that all
@@ -37,7 +37,7 @@ null: /dev/null
 
 // TestAsPostfixReadsThem: the same keys, with the same lists.
 func TestAsPostfixReadsThem(t *testing.T) {
-	postalias := need.Program(t, "postfix", "postalias")
+	postalias := testenv.Program(t, "postfix", "postalias")
 	dir := t.TempDir()
 	path := filepath.Join(dir, "aliases")
 	for name, text := range map[string]string{path: oddities, filepath.Join(dir, "main.cf"): "compatibility_level = 3.6\n"} {
@@ -104,8 +104,8 @@ nowhere:
 
 // TestAsEximReadsThem: the same addresses in the place of each.
 func TestAsEximReadsThem(t *testing.T) {
-	exim := need.Program(t, "exim4-daemon-light", "exim4")
-	need.Root(t, "Exim reads no configuration of another user's")
+	exim := testenv.Program(t, "exim4-daemon-light", "exim4")
+	testenv.Root(t, "Exim reads no configuration of another user's")
 	// An empty line and a comment end an entry of Exim's lsearch; in aliases(5),
 	// and here, it goes on behind them.
 	eximOddities := strings.NewReplacer("# in between\n", "", "\n\n", "\n").Replace(oddities)

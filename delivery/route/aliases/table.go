@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Entry is an entry of a file.

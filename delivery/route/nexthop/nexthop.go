@@ -14,8 +14,8 @@ import (
 	"strconv"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Hop is what a text says. The zero Hop says nothing.

@@ -4,8 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // badDomain is for what is said of where mail goes (RFC 3463, section 3.2).

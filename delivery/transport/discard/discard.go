@@ -9,7 +9,7 @@ import (
 	"context"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Transport implements transport.Opener and transport.Conn; it has no state.

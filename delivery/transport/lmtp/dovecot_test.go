@@ -12,7 +12,7 @@ import (
 	"quorumta/delivery/smtpc"
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/lmtp"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/smtp/smtptest"
 )
 

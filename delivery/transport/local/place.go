@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 var (

@@ -12,8 +12,8 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // source is a message with its content.

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestNotAsRoot: without a user nothing is written with root's rights. A mailbox is
 // written by who has it or the folder above it, and by nobody where that is root.
 func TestNotAsRoot(t *testing.T) {
-	need.Root(t, "the node runs as root")
+	testenv.Root(t, "the node runs as root")
 	dir := t.TempDir()
 	b := boxes(t, dir, Quota{Bytes: 10_000})
 	b.o.Owner = lookup(t, "")

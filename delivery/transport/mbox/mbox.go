@@ -12,8 +12,8 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Options say where mailboxes are. Spool is needed.

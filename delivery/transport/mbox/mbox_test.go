@@ -14,9 +14,9 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
-	"quorumta/internal/need"
 	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
+	"quorumta/mail"
 )
 
 // source is a message with its content.
@@ -78,7 +78,7 @@ func deliver(t *testing.T, c transport.Conn, m *transport.Message, code int) {
 // TestMailReads: Debian's mail shows people what was delivered to them, and takes it out, also where
 // another program has been cut off in the middle of a message.
 func TestMailReads(t *testing.T) {
-	program := need.Program(t, "mailutils", "mail", "--version")
+	program := testenv.Program(t, "mailutils", "mail", "--version")
 	dir := t.TempDir()
 	box := filepath.Join(dir, "ann")
 	c := boxes(t, dir, true)
@@ -157,7 +157,7 @@ func TestMailboxesAreLocked(t *testing.T) {
 // TestAMailboxIsItsOwners: each is written as the account that has its name, with the group of a
 // folder like /var/mail, and what others have put in its place is not touched.
 func TestAMailboxIsItsOwners(t *testing.T) {
-	need.Root(t, "mailboxes of several users")
+	testenv.Root(t, "mailboxes of several users")
 	dir := t.TempDir()
 	for at := dir; at != os.TempDir() && at != "/"; at = filepath.Dir(at) {
 		if err := os.Chmod(at, 0o755); err != nil {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // TestDo: what is done as another user is that user's, and may no more; what
@@ -24,7 +24,7 @@ func TestDo(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	need.Reach(t, dir)
+	testenv.Reach(t, dir)
 	secret, open := filepath.Join(dir, "secret"), filepath.Join(dir, "open")
 	if err := os.Mkdir(secret, 0o700); err != nil {
 		t.Fatal(err)

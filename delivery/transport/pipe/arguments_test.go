@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // TestDashes: what a stranger has written is no option of a command, wherever it

@@ -16,8 +16,8 @@ import (
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Options say what is run. Zero means a default only where it is said.

@@ -14,8 +14,8 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/owner"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // source is a message.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"quorumta/delivery/transport/local"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // words are what sysexits.h calls a status, and its code (RFC 3463) without the

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // verdict reads an answer.

@@ -16,8 +16,8 @@ import (
 
 	"quorumta/delivery/transport"
 	"quorumta/delivery/transport/local"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // Options say where messages are posted. Zero means a default only where it is

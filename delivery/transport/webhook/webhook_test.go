@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"quorumta/delivery/transport"
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // source is a message.

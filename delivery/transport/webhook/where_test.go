@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"quorumta/internal/mail"
 	"quorumta/internal/policy"
+	"quorumta/mail"
 )
 
 // TestWhere: a value is one value wherever it stands, as a server reads the URL.

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // ContentRequest asks for what an open message says. It takes the role administer, and is logged.

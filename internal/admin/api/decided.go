@@ -1,6 +1,6 @@
 package api
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // Decided is what became of a message when it came: which rules have decided, and how
 // its header was changed, "-Name" for a field that was taken out, and "+Name: value" for

@@ -1,6 +1,6 @@
 package api
 
-import "quorumta/internal/mail"
+import "quorumta/mail"
 
 // EventsRequest asks for histories.
 type EventsRequest struct {

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // ResendRequest has a message sent again that has ended, and whose content is kept.

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // SearchRequest asks for messages, open ones and those that have ended.

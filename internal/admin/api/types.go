@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Time is a point in time as RFC 3339 in UTC with milliseconds; the zero time

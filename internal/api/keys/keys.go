@@ -24,7 +24,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config/value"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // SMTP are the settings of a transport to the hosts of routers. Helo, Source and

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"quorumta/internal/config/value"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Lookup is a table: one of SQL, LDAP, File, Folder and Pairs is set.

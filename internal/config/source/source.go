@@ -16,7 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"quorumta/internal/config/strict"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"quorumta/internal/config/fault"
+	"quorumta/internal/config/diagnostic"
 )
 
 // scalar is a value that is written as one text.
@@ -48,7 +48,7 @@ type Decoder struct {
 	// Where has the place of each value by its path: "routers[0].hosts".
 	Where map[string]Position
 	// Faults are those found so far.
-	Faults fault.Faults
+	Faults diagnostic.Faults
 	// Suggest gives a hint for an unknown word among those that are known.
 	Suggest func(word string, known []string) string
 	// Files has the file of each node that does not stand in File.
@@ -88,7 +88,7 @@ func (d *Decoder) Fault(p Position, what, hint string) {
 	if m := shellVariable.FindStringSubmatch(what); m != nil {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
-	f := fault.Fault{File: p.File, Line: p.Line, Column: p.Column, What: what, Hint: hint}
+	f := diagnostic.Fault{File: p.File, Line: p.Line, Column: p.Column, What: what, Hint: hint}
 	if f.File == "" {
 		f.File = d.File
 	}

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // API is where applications send mail by HTTP, and ask what becomes of it.

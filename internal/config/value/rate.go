@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Reply is an SMTP reply written as "550 5.7.1 text".

@@ -17,7 +17,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // State is how a zone is signed.
@@ -54,16 +54,16 @@ type Servers struct {
 // where a program is missing, or fails it where CI is true.
 func Start(t testing.TB, zones ...Zone) *Servers {
 	t.Helper()
-	need.Program(t, "knot", "knotd")
-	need.Program(t, "unbound", "unbound")
-	need.Program(t, "ldnsutils", "ldns-signzone")
+	testenv.Program(t, "knot", "knotd")
+	testenv.Program(t, "unbound", "unbound")
+	testenv.Program(t, "ldnsutils", "ldns-signzone")
 	s := &Servers{dir: t.TempDir()}
 	port := uint16(53) // resolvers of C libraries ask no other
 	if os.Geteuid() != 0 {
-		port = need.Address(t).Port()
+		port = testenv.Address(t).Port()
 	}
 	s.Resolver = netip.AddrPortFrom(Address(), port)
-	source := need.Address(t).Port()
+	source := testenv.Address(t).Port()
 	delegations := ""
 	for _, z := range zones {
 		delegations += s.sign(t, z)
@@ -86,7 +86,7 @@ func Address() netip.Addr {
 // root: the program gets a resolv.conf of its own in a name space for mounts.
 func (s *Servers) Command(ctx context.Context, t testing.TB, program string, args ...string) *exec.Cmd {
 	t.Helper()
-	need.Root(t, "the program gets another resolv.conf")
+	testenv.Root(t, "the program gets another resolv.conf")
 	conf := filepath.Join(s.dir, "resolv.conf")
 	s.write(t, "resolv.conf", "nameserver "+s.Resolver.Addr().String()+"\noptions trust-ad\n")
 	script := `mount --bind "$0" /etc/resolv.conf && exec "$@"`

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // Web serves HTTPS until the test ends, at port 443 of an address of its own, which it
@@ -17,7 +17,7 @@ import (
 // It takes root.
 func Web(t testing.TB, handler http.Handler, certificates ...tls.Certificate) netip.Addr {
 	t.Helper()
-	need.Root(t, "policies are fetched at port 443")
+	testenv.Root(t, "policies are fetched at port 443")
 	addr := Address()
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(addr, 443).String())
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Action is what a text says is to be done with mail.

@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/need"
 	"quorumta/internal/sendmail/nodetest"
 	"quorumta/internal/sendmail/submit"
+	"quorumta/internal/test/testenv"
 )
 
 func letter(to ...string) *submit.Message {
@@ -282,8 +282,8 @@ func TestEverybodysFolder(t *testing.T) {
 		}
 		return
 	}
-	need.Root(t, "becomes another account")
-	nobody := need.User(t, "base-passwd", "nobody")
+	testenv.Root(t, "becomes another account")
+	nobody := testenv.User(t, "base-passwd", "nobody")
 	uid, _ := strconv.Atoi(nobody.Uid)
 	gid, _ := strconv.Atoi(nobody.Gid)
 	for _, mode := range []os.FileMode{os.ModeSticky | os.ModeSetgid | 0o733, os.ModeSticky | 0o733} {

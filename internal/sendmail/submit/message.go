@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
-	"quorumta/internal/submission"
+	"quorumta/internal/policy/submission"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // MostHeader is the longest header that is read, in octets, as it is in a node.

@@ -8,8 +8,8 @@ import (
 	"io"
 	"time"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Report tells the sender of a message for whom it was refused (RFC 3464); nil where the

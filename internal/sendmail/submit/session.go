@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"net"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/header"
+	"quorumta/mail"
+	"quorumta/mail/header"
 )
 
 // Node is where messages are handed in.

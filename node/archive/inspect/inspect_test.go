@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster/store/backup"
 	"quorumta/cluster/store/stream"
 	"quorumta/internal/admin/api"
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
 	"quorumta/queue/state"

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/authority"
 	"quorumta/node/keys/enroll"
 )

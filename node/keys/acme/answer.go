@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/crypto/acme"
 
-	"quorumta/internal/clients"
 	"quorumta/internal/config/value"
+	"quorumta/internal/security/clientlimit"
 )
 
 const (
@@ -125,7 +125,7 @@ func listen(address string, log *slog.Logger) net.Listener {
 		log.Error("cannot listen for ACME challenges", "error", fmt.Errorf("listen: %w", err))
 		return nil
 	}
-	return clients.Listen(l, clients.Options{Name: "acme", Most: mostCallers, Guard: clients.Guard{Log: log}})
+	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: mostCallers, Guard: clientlimit.Guard{Log: log}})
 }
 
 // shake does the handshake with all who come, which is all that they want.

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/crypto/acme"
 
 	"quorumta/internal/config"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 	"quorumta/node/keys/authority"
 )
 

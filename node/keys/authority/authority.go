@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // How long certificates live. The CA outlives what it signs; a node's expiry

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Certificate is a key pair that is read again when its files have changed: a

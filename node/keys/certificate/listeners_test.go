@@ -23,7 +23,7 @@ import (
 
 	"quorumta/internal/config"
 	"quorumta/internal/config/value"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 )
 
 // selfSigned writes a certificate for names.
@@ -59,7 +59,7 @@ func signedBy(t *testing.T, private crypto.Signer, dir, file string, names ...st
 // A client sees the certificate for the name that it asks for, whatever the
 // listener; without one it sees the listener's.
 func TestCertificatesByName(t *testing.T) {
-	need.Program(t, "openssl", "openssl")
+	testenv.Program(t, "openssl", "openssl")
 	dir := t.TempDir()
 	f := &config.File{}
 	f.TLS.Cert, f.TLS.Key = selfSigned(t, dir, "mx", "mx.example")

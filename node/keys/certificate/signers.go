@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // signers are the certificates of those who sign clients'. Their file is read again when it has

@@ -219,16 +219,16 @@ func TestWhoIsNotLetIn(t *testing.T) {
 	}
 	for what, change := range map[string]func(*Applicant){
 		"the token belongs to another cluster": func(a *Applicant) { a.CA = foreign.CA },
-		"cluster token":                func(a *Applicant) { a.Secret[0]++ },
-		`"admin" is taken`:             func(a *Applicant) { a.Member.Name = "admin" },
-		"letters, digits":              func(a *Applicant) { a.Member.Name = "n/1" },
-		"reach this one":               func(a *Applicant) { a.Member.Address = "0.0.0.0:7904" },
-		"n1 is the name of another":    func(a *Applicant) { a.Member.Address = "n1:7904" },
-		"this machine's own address":       func(a *Applicant) { a.Member.Address = "N1.:7904" },
-		"admin is the name of another": func(a *Applicant) { a.Member.Address = "admin:7904" },
-		"not issued by this cluster's":    func(a *Applicant) { a.Certificate = pair.Certificate[0] },
-		"choose another --port":           func(a *Applicant) { a.Member.Address = c.address },
-		"signed for another":           func(a *Applicant) { a.Member.Incarnation = "" },
+		"cluster token":                        func(a *Applicant) { a.Secret[0]++ },
+		`"admin" is taken`:                     func(a *Applicant) { a.Member.Name = "admin" },
+		"letters, digits":                      func(a *Applicant) { a.Member.Name = "n/1" },
+		"reach this one":                       func(a *Applicant) { a.Member.Address = "0.0.0.0:7904" },
+		"n1 is the name of another":            func(a *Applicant) { a.Member.Address = "n1:7904" },
+		"this machine's own address":           func(a *Applicant) { a.Member.Address = "N1.:7904" },
+		"admin is the name of another":         func(a *Applicant) { a.Member.Address = "admin:7904" },
+		"not issued by this cluster's":         func(a *Applicant) { a.Certificate = pair.Certificate[0] },
+		"choose another --port":                func(a *Applicant) { a.Member.Address = c.address },
+		"signed for another":                   func(a *Applicant) { a.Member.Incarnation = "" },
 	} {
 		a := c.applicant("n2")
 		change(a)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state/keys"
 )
 

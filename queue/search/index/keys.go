@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state/keys"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"quorumta/internal/mail"
-	"quorumta/internal/mail/encoded"
+	"quorumta/mail"
+	"quorumta/mail/encoded"
 	"quorumta/queue/event"
 	"quorumta/queue/search/words"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"
 )

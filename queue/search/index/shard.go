@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 	"quorumta/queue/feed"
 	"quorumta/queue/state"
 	"quorumta/queue/state/keys"

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 const (

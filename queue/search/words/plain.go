@@ -8,7 +8,7 @@ import (
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Plain is the form in which texts are compared: their words in lower case with a space between

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // The prefixes of a shard's key space. Numbers are big-endian, so that keys sort as what

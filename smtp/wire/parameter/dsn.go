@@ -3,7 +3,7 @@ package parameter
 import (
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // Return is what RET asks for.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)

@@ -8,7 +8,7 @@ import (
 
 	gosmtp "github.com/emersion/go-smtp"
 
-	"quorumta/internal/mail"
+	"quorumta/mail"
 )
 
 // longestHold is the largest interval that can be written (RFC 4865, section

@@ -14,7 +14,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"quorumta/internal/admin/api"
-	"quorumta/internal/textfile"
+	"quorumta/internal/system/textfile"
 )
 
 // Writer writes a table, which is whole after Close.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"quorumta/cluster/control"
-	"quorumta/internal/need"
+	"quorumta/internal/test/testenv"
 	"quorumta/node/keys/authority"
 )
 
@@ -33,8 +33,8 @@ type CA struct {
 // Start runs a CA. Names lead to 127.0.0.1, unless Lead says otherwise.
 func Start(t *testing.T) *CA {
 	t.Helper()
-	program := need.Program(t, "pebble", "pebble")
-	helper := need.Program(t, "pebble", "pebble-challtestsrv")
+	program := testenv.Program(t, "pebble", "pebble")
+	helper := testenv.Program(t, "pebble", "pebble-challtestsrv")
 	dir := t.TempDir()
 	ca, err := authority.New(time.Now())
 	if err == nil {

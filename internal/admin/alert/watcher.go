@@ -1,0 +1,344 @@
+package alert
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"quorumta/internal/admin/api"
+)
+
+// Options are what a Watcher watches. All fields are needed.
+type Options struct {
+	Node string
+	// Gather reads the node's metrics.
+	Gather func() ([]*dto.MetricFamily, error)
+	// Also tells of what no metric of this node says, as that another node is gone.
+	Also func() []api.Alarm
+	// Others asks other nodes for theirs. It ends with ctx.
+	Others func(ctx context.Context) []api.Alarm
+	Log    *slog.Logger
+}
+
+// every is how often a Watcher looks, asking how long it asks other nodes.
+const (
+	every  = 15 * time.Second
+	missed = 3 // seconds for which somebody has to be missed, or back, before it is told early
+	asking = 3 * time.Second
+)
+
+// Watcher raises and ends alarms.
+type Watcher struct {
+	o Options
+	// seen are since when conditions hold, counted the counters of the last minutes; both
+	// are Run's.
+	seen    map[string]time.Time
+	counted map[string][]reading
+
+	mu     sync.Mutex // guards all below
+	own    []api.Alarm
+	others []api.Alarm
+}
+
+// reading is what a counter was at a time.
+type reading struct {
+	at    time.Time
+	value float64
+}
+
+// New makes a watcher that has seen nothing yet.
+func New(o Options) *Watcher {
+	return &Watcher{o: o, seen: map[string]time.Time{}, counted: map[string][]reading{}}
+}
+
+// Run looks again and again until ctx ends.
+func (w *Watcher) Run(ctx context.Context) error {
+	tick := time.NewTicker(every)
+	defer tick.Stop()
+	for met := false; ; met = true {
+		away := len(w.o.Also())
+		w.Look(time.Now())
+		bounded, cancel := context.WithTimeout(ctx, asking)
+		others := w.o.Others(bounded)
+		cancel()
+		w.mu.Lock()
+		w.others = others
+		w.mu.Unlock()
+		if !w.rest(ctx, tick.C, met, away) {
+			return nil
+		}
+	}
+}
+
+// rest waits for the next look, and reports whether ctx goes on. So many members were away at the last
+// one. When that number has been another for some seconds the look comes early, since people look
+// then, too. A regular look waits for those seconds, so that a short silence raises no alarm. Before the
+// others had time to be met none is missed.
+func (w *Watcher) rest(ctx context.Context, next <-chan time.Time, met bool, away int) bool {
+	soon := time.NewTicker(time.Second)
+	defer soon.Stop()
+	for due, seconds := false, 0; seconds < missed; {
+		select {
+		case <-next:
+			due = true
+		case <-soon.C:
+			seconds++
+		case <-ctx.Done():
+			return false
+		}
+		if met && len(w.o.Also()) != away {
+			continue
+		}
+		if seconds = 0; due {
+			break
+		}
+	}
+	return true
+}
+
+// Own are the alarms of this node, the urgent ones first.
+func (w *Watcher) Own() []api.Alarm {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.own)
+}
+
+// All are those of all nodes that answer. What several nodes say of the cluster is told once.
+func (w *Watcher) All() []api.Alarm {
+	w.mu.Lock()
+	all := slices.Concat(w.own, w.others)
+	w.mu.Unlock()
+	told := map[string]bool{}
+	all = slices.DeleteFunc(all, func(a api.Alarm) bool {
+		key := a.Name + a.Node + a.What
+		was := told[key]
+		told[key] = true
+		return was
+	})
+	sort(all)
+	return all
+}
+
+// Merge makes one alarm of those that several nodes raise about the same thing, for people to read.
+// It has the place and the time of the first, the names of all these nodes, and the sum of their counts.
+func Merge(all []api.Alarm) (merged []api.Alarm) {
+	rules := slices.Concat(Rules, Lesser)
+	for _, a := range all {
+		i := slices.IndexFunc(merged, func(m api.Alarm) bool { return m.Name == a.Name && m.What == a.What })
+		if i < 0 {
+			merged = append(merged, a)
+			continue
+		}
+		m := &merged[i]
+		nodes := strings.Fields(m.Node + " " + a.Node)
+		slices.Sort(nodes)
+		m.Node, m.Count = strings.Join(nodes, " "), m.Count+a.Count
+		if r := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == m.Name }); r >= 0 && m.Count > 0 {
+			m.Do = strings.Replace(rules[r].advice(m.Count), "this node", "these nodes", 1)
+		}
+	}
+	return merged
+}
+
+func sort(all []api.Alarm) {
+	slices.SortStableFunc(all, func(a, b api.Alarm) int {
+		if a.Urgent != b.Urgent {
+			if a.Urgent {
+				return -1
+			}
+			return 1
+		}
+		return cmp.Or(a.Since.Compare(b.Since.Time), strings.Compare(a.Name, b.Name))
+	})
+}
+
+// Look compares the metrics with the rules at a time, and logs what has begun and ended.
+func (w *Watcher) Look(now time.Time) {
+	families, err := w.o.Gather()
+	if err != nil {
+		w.o.Log.Warn("the node cannot read its own metrics: alarms may be missing", "error", err)
+	}
+	byName := map[string]*dto.MetricFamily{}
+	for _, f := range families {
+		byName[f.GetName()] = f
+	}
+	holds := map[string]api.Alarm{}
+	for _, r := range slices.Concat(Rules, Lesser) {
+		for _, s := range w.met(&r.When, byName, now) {
+			key := r.Name + s.key()
+			if w.since(key, now); now.Sub(w.seen[key]) >= r.For {
+				node := w.o.Node
+				if r.Common {
+					node = ""
+				}
+				count := uint64(sum(find(byName, r.Counted.Metric, r.Counted.Where)))
+				holds[key] = api.Alarm{
+					Name: r.Name, Urgent: r.Urgent, Node: node, Since: api.Time{Time: w.seen[key]},
+					What: filled(r.What, s.label), Do: r.advice(count), See: r.See, Count: count,
+				}
+			} else {
+				holds[key] = api.Alarm{} // not yet
+			}
+		}
+	}
+	for _, a := range w.o.Also() {
+		key := a.Name + a.What
+		w.since(key, now)
+		a.Since = api.Time{Time: w.seen[key]}
+		if !w.begun(now) { // a node that has just started has met nobody yet
+			a = api.Alarm{}
+		}
+		holds[key] = a
+	}
+	maps.DeleteFunc(w.seen, func(key string, _ time.Time) bool { _, still := holds[key]; return !still })
+	maps.DeleteFunc(holds, func(_ string, a api.Alarm) bool { return a.Name == "" })
+	w.exchange(slices.Collect(maps.Values(holds)))
+}
+
+func (w *Watcher) since(key string, now time.Time) {
+	if w.seen[key].IsZero() {
+		w.seen[key] = now
+	}
+}
+
+// exchange puts new alarms in the place of the old, and tells the log.
+func (w *Watcher) exchange(now []api.Alarm) {
+	sort(now)
+	w.mu.Lock()
+	before := w.own
+	w.own = now
+	w.mu.Unlock()
+	same := func(a api.Alarm) func(api.Alarm) bool {
+		return func(b api.Alarm) bool { return a.Name == b.Name && a.What == b.What }
+	}
+	for _, a := range now {
+		if !slices.ContainsFunc(before, same(a)) {
+			level := slog.LevelWarn
+			if a.Urgent {
+				level = slog.LevelError
+			}
+			w.o.Log.Log(context.Background(), level, "alarm: "+a.What, "alarm", a.Name, "do", a.Do)
+		}
+	}
+	for _, a := range before {
+		if !slices.ContainsFunc(now, same(a)) {
+			w.o.Log.Info("alarm is over: "+a.What, "alarm", a.Name)
+		}
+	}
+}
+
+// series is a metric with its labels.
+type series struct {
+	labels []*dto.LabelPair
+	value  float64
+}
+
+func (s series) label(name string) string {
+	for _, l := range s.labels {
+		if l.GetName() == name {
+			return l.GetValue()
+		}
+	}
+	return ""
+}
+
+func (s series) key() string {
+	var b strings.Builder
+	for _, l := range s.labels {
+		b.WriteString("\x00" + l.GetName() + "=" + l.GetValue())
+	}
+	return b.String()
+}
+
+// met are the series that fulfil a condition.
+func (w *Watcher) met(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
+	all := find(families, c.Metric, c.Where)
+	if c.Is == Share {
+		part, whole := w.grown(c.Metric+selector(c.Where), sum(all), now, shareWindow), w.grown(c.Of, sum(find(families, c.Of, nil)), now, shareWindow)
+		if whole > 0 && part/whole > c.Limit {
+			return []series{{value: part / whole}}
+		}
+		return nil
+	}
+	of := 1.0
+	if c.Of != "" {
+		if of = sum(find(families, c.Of, nil)); of == 0 {
+			return nil
+		}
+	}
+	return slices.DeleteFunc(all, func(s series) bool {
+		switch v := s.value / of; c.Is {
+		case Below:
+			return v >= c.Limit
+		case Beyond:
+			return math.Abs(v) <= c.Limit
+		case Grew:
+			return w.grown(c.Metric+s.key(), v, now, window) == 0
+		default:
+			return v <= c.Limit
+		}
+	})
+}
+
+// grown notes what a counter is, and returns by how much it has grown within the time. One
+// that is new has grown from 0, unless the watcher is as new.
+func (w *Watcher) grown(key string, value float64, now time.Time, within time.Duration) float64 {
+	past, known := w.counted[key]
+	if !known && len(w.counted) > 0 && w.begun(now) {
+		past = []reading{{now.Add(-every), 0}}
+	}
+	for len(past) > 1 && now.Sub(past[1].at) >= within {
+		past = past[1:]
+	}
+	past = append(past, reading{now, value})
+	w.counted[key] = past
+	return max(0, value-past[0].value)
+}
+
+// begun reports whether the watcher has looked before.
+func (w *Watcher) begun(now time.Time) bool {
+	for _, past := range w.counted {
+		if past[0].at.Before(now) {
+			return true
+		}
+	}
+	return false
+}
+
+func sum(all []series) (total float64) {
+	for _, s := range all {
+		total += s.value
+	}
+	return total
+}
+
+// find are the series of a metric that match. A histogram is found by its count.
+func find(families map[string]*dto.MetricFamily, name string, where []Match) (found []series) {
+	f := families[name]
+	if f == nil {
+		f = families[strings.TrimSuffix(name, "_count")]
+	}
+	for _, m := range f.GetMetric() {
+		s := series{labels: m.GetLabel()}
+		switch {
+		case m.Counter != nil:
+			s.value = m.Counter.GetValue()
+		case m.Gauge != nil:
+			s.value = m.Gauge.GetValue()
+		case m.Histogram != nil:
+			s.value = float64(m.Histogram.GetSampleCount())
+		}
+		if !slices.ContainsFunc(where, func(w Match) bool { return slices.Contains(w.Values, s.label(w.Label)) == w.Not }) {
+			found = append(found, s)
+		}
+	}
+	return found
+}

@@ -1,0 +1,254 @@
+package alert
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	dto "github.com/prometheus/client_model/go"
+
+	"quorumta/internal/admin/api"
+)
+
+// watched is a node whose metrics a test writes.
+type watched struct {
+	*Watcher
+	t    *testing.T
+	page string
+	log  strings.Builder
+	now  time.Time
+}
+
+func watch(t *testing.T) *watched {
+	w := &watched{t: t, now: time.Unix(1_800_000_000, 0)}
+	w.Watcher = New(Options{
+		Node: "n1", Log: slog.New(slog.NewTextHandler(&w.log, nil)),
+		Gather: func() (all []*dto.MetricFamily, err error) {
+			p := expfmt.NewTextParser(model.UTF8Validation)
+			families, err := p.TextToMetricFamilies(strings.NewReader(w.page))
+			for _, f := range families {
+				all = append(all, f)
+			}
+			return all, err
+		},
+		Also: func() []api.Alarm { return nil },
+	})
+	return w
+}
+
+// after has time pass and another look taken; it returns what is wrong then.
+func (w *watched) after(d time.Duration, page string) string {
+	w.t.Helper()
+	w.now, w.page = w.now.Add(d), page
+	w.Look(w.now)
+	var all []string
+	for _, a := range w.All() {
+		all = append(all, a.What)
+	}
+	return strings.Join(all, "; ")
+}
+
+func TestAlarms(t *testing.T) {
+	w := watch(t)
+	const due, led = "# TYPE quorumta_queue_oldest_due_age_seconds gauge\nquorumta_queue_oldest_due_age_seconds ", "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"2\"} "
+	for _, step := range []struct {
+		after time.Duration
+		page  string
+		want  string
+	}{
+		{0, due + "3\n" + led + "1\n", ""},
+		{15 * time.Second, due + "3\n" + led + "0\n", ""}, // an election is no alarm
+		{15 * time.Second, due + "3\n" + led + "0\n", "Shard 2 has no leader: its mail is delayed"},
+		{15 * time.Second, due + "3\n" + led + "1\n", ""},
+		{5 * time.Minute, due + "1800\n" + led + "1\n", ""}, // a site has failed for long, and its mail came to another node
+		{15 * time.Second, due + "2101\n" + led + "1\n", ""},
+		{time.Minute, due + "2161\n" + led + "1\n", "Mail has been due for delivery for more than 35 minutes"},
+	} {
+		if got := w.after(step.after, step.page); got != step.want {
+			t.Errorf("at %v: %q, want %q", w.now, got, step.want)
+		}
+	}
+	if log := w.log.String(); !strings.Contains(log, "level=ERROR msg=\"alarm: Shard 2 has no leader") || !strings.Contains(log, "alarm is over: Shard 2") {
+		t.Errorf("the log says: %s", log)
+	}
+}
+
+// A counter that appears with its first event is an alarm at once, and one that has stood there
+// since before the watcher is none.
+func TestFirstEvents(t *testing.T) {
+	w := watch(t)
+	const full, dropped = "# TYPE quorumta_raft_disk_full_total counter\nquorumta_raft_disk_full_total ", "# TYPE quorumta_log_dropped_lines_total counter\nquorumta_log_dropped_lines_total "
+	if got := w.after(0, full+"7\n"); got != "" {
+		t.Errorf("at the start: %s", got)
+	}
+	if got := w.after(15*time.Second, full+"7\n"+dropped+"1\n"); !strings.Contains(got, "Log lines are being dropped") {
+		t.Errorf("after a first event: %q", got)
+	}
+	if got := w.after(15*time.Second, full+"8\n"+dropped+"1\n"); !strings.HasPrefix(got, "The disk is full; ") {
+		t.Errorf("urgent ones come first: %q", got)
+	}
+	if got := w.after(11*time.Minute, full+"8\n"+dropped+"1\n"); got != "" {
+		t.Errorf("long after: %s", got)
+	}
+}
+
+func TestShares(t *testing.T) {
+	w := watch(t)
+	page := func(well, later string) string {
+		return "# TYPE quorumta_smtp_replies_total counter\nquorumta_smtp_replies_total{class=\"2yz\"} " + well + "\nquorumta_smtp_replies_total{class=\"4yz\"} " + later + "\n"
+	}
+	w.after(0, page("1000", "0"))
+	w.after(time.Minute, page("1900", "100"))
+	if got := w.after(5*time.Minute, page("2800", "200")); !strings.HasPrefix(got, "More than 5%") {
+		t.Errorf("every tenth is told to try later: %q", got)
+	}
+	if got := w.after(6*time.Minute, page("9000", "200")); got != "" {
+		t.Errorf("when it is over: %q", got)
+	}
+}
+
+// TestNobodyIsGoneAtTheStart: a node that has just started has met nobody yet.
+func TestNobodyIsGoneAtTheStart(t *testing.T) {
+	w := watch(t)
+	w.o.Also = func() []api.Alarm { return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}} }
+	if got := w.after(0, ""); got != "" {
+		t.Errorf("at the start: %s", got)
+	}
+	if got := w.after(every, ""); got != "Node n2 is gone" {
+		t.Errorf("later: %q", got)
+	}
+}
+
+// Who looks at the view when a node dies is told so at once, and not with the next look at the
+// metrics.
+func TestAMissedNodeIsToldSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var gone atomic.Bool
+		w := watch(t)
+		w.o.Others = func(context.Context) []api.Alarm { return nil }
+		w.o.Also = func() []api.Alarm {
+			if gone.Load() {
+				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+			}
+			return nil
+		}
+		ctx, end := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer end()
+		go func() { _ = w.Run(ctx) }()
+		time.Sleep(2*every + time.Second)
+		gone.Store(true)
+		time.Sleep((missed + 1) * time.Second)
+		if len(w.Own()) != 1 {
+			t.Errorf("%d s later: %v", missed+1, w.Own())
+		}
+		gone.Store(false)
+		time.Sleep((missed + 1) * time.Second)
+		if len(w.Own()) != 0 {
+			t.Errorf("when it is back: %v", w.Own())
+		}
+	})
+}
+
+// A member that is silent for two seconds, as while all connections are made anew, is no alarm, also
+// where the regular look falls into that time.
+func TestAShortSilenceIsNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, began := watch(t), time.Now()
+		w.o.Others = func(context.Context) []api.Alarm { return nil }
+		w.o.Also = func() []api.Alarm {
+			if (time.Since(began) - 3*every).Abs() < time.Second {
+				return []api.Alarm{{Name: "QuorumtaNodeDown", What: "Node n2 is gone"}}
+			}
+			return nil
+		}
+		ctx, end := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer end()
+		go func() { _ = w.Run(ctx) }()
+		for range 5 * every / time.Second {
+			time.Sleep(time.Second)
+			if all := w.Own(); len(all) > 0 {
+				t.Fatalf("after %v: %v", time.Since(began), all)
+			}
+		}
+	})
+}
+
+// Nodes that start together meet one after the other. That is no alarm.
+func TestNobodyIsMissedWhileAClusterStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, began := watch(t), time.Now()
+		w.o.Others = func(context.Context) []api.Alarm { return nil }
+		w.o.Also = func() (gone []api.Alarm) {
+			for name, after := range map[string]time.Duration{"n2": time.Second, "n3": 10 * time.Second} {
+				if time.Since(began) < after {
+					gone = append(gone, api.Alarm{Name: "QuorumtaNodeDown", What: "Node " + name + " is gone"})
+				}
+			}
+			return gone
+		}
+		ctx, end := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer end()
+		go func() { _ = w.Run(ctx) }()
+		for range 2 * every / time.Second {
+			time.Sleep(time.Second)
+			if all := w.Own(); len(all) > 0 {
+				t.Fatalf("after %v: %v", time.Since(began), all)
+			}
+		}
+	})
+}
+
+// TestHowManyWait: the alarm for a host of ours that is away says how many messages wait, and stays the
+// same alarm while they become more.
+func TestHowManyWait(t *testing.T) {
+	w := watch(t)
+	const page = "# TYPE quorumta_delivery_site_failing_seconds gauge\nquorumta_delivery_site_failing_seconds{site=\"smart\",named=\"true\"} 200\n" +
+		"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"held\"} 7\nquorumta_queue_messages{state=\"due\"} 30\nquorumta_queue_messages{state=\"deferred\"} "
+	for _, x := range [][2]string{{"12", "42 messages are waiting"}, {"1200000", "1200030 messages are waiting"}} {
+		w.after(15*time.Second, page+x[0]+"\n")
+		if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Do, x[1]) {
+			t.Errorf("%+v, want %s", all, x[1])
+		}
+	}
+	if n := strings.Count(w.log.String(), "QuorumtaNextHostAway"); n != 1 {
+		t.Errorf("the log has it %d times", n)
+	}
+}
+
+// TestOneTroubleIsOneAlarm: a host that is away for all nodes is one alarm, with all mail that waits.
+func TestOneTroubleIsOneAlarm(t *testing.T) {
+	var all []api.Alarm
+	for _, x := range [][3]string{{"n3", "smart", "30"}, {"n1", "smart", "12"}, {"n2", "other", "5"}} {
+		w := watch(t)
+		w.o.Node = x[0]
+		w.after(15*time.Second, "# TYPE quorumta_delivery_site_failing_seconds gauge\n"+
+			"quorumta_delivery_site_failing_seconds{site=\""+x[1]+"\",named=\"true\"} 200\n"+
+			"# TYPE quorumta_queue_messages gauge\nquorumta_queue_messages{state=\"due\"} "+x[2]+"\n")
+		all = append(all, w.Own()...)
+	}
+	got := Merge(all)
+	if len(got) != 2 || got[0].Node != "n1 n3" || !strings.HasPrefix(got[0].Do, "42 messages are waiting on these nodes") || got[1] != all[2] {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestControlGroupIsNoShard: no mail waits for its leader, and nobody is woken for it.
+func TestControlGroupIsNoShard(t *testing.T) {
+	w := watch(t)
+	for range 3 {
+		w.after(every, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
+	}
+	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].What, "Shard 1 ") {
+		t.Errorf("%+v", all)
+	}
+}

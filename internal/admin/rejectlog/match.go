@@ -1,0 +1,87 @@
+package rejectlog
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/mail"
+	"quorumta/queue/search/words"
+)
+
+// possible reports whether any refusal can fit a query: none has an id, a subject or a host.
+func possible(q words.Query) bool {
+	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool {
+		switch t.Kind {
+		case words.Is:
+			return (t.Text == words.Refused) == t.Not
+		case words.ID, words.HeaderID, words.Subject, words.Host, words.Tag:
+			return !t.Not
+		}
+		return false
+	})
+}
+
+// needle is a text that the line of each refusal has, in lower case, that fits a query; "" where
+// there is none. Lines without it need not be read.
+func needle(q words.Query) (longest string) {
+	for _, t := range q.Terms {
+		if t.Not || t.Kind == words.Is {
+			continue
+		}
+		parts := []string{t.Text}
+		if t.Kind == words.Text || t.Kind == words.Reply {
+			parts = strings.Fields(t.Text)
+		}
+		for _, part := range parts {
+			if len(part) > len(longest) {
+				longest = part
+			}
+		}
+	}
+	return longest
+}
+
+// fits reports whether all terms hold of a refusal.
+func (r *Refusal) fits(q words.Query) bool {
+	return !slices.ContainsFunc(q.Terms, func(t words.Term) bool { return r.has(&t) == t.Not })
+}
+
+// has reports whether a term holds, whatever its Not says.
+func (r *Refusal) has(t *words.Term) bool {
+	names := func(address string) bool {
+		if address == "<>" || t.Text == "<>" {
+			return address == t.Text
+		}
+		address = mail.Fold(address)
+		at := strings.LastIndexByte(address, '@')
+		return address == t.Text || at > 0 && !strings.Contains(t.Text, "@") && (words.Below(address[at+1:], t.Text) || address[:at] == t.Text)
+	}
+	called := func() bool {
+		return r.Client == t.Text || words.Below(mail.Fold(r.Name), t.Text) || words.Below(mail.Fold(r.Helo), t.Text)
+	}
+	switch t.Kind {
+	case words.Accepted:
+		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
+	case words.Address:
+		return names(r.From) || slices.ContainsFunc(r.To, names)
+	case words.Place:
+		return names(r.From) || slices.ContainsFunc(r.To, names) || called()
+	case words.From:
+		return names(r.From)
+	case words.To:
+		return slices.ContainsFunc(r.To, names)
+	case words.Client:
+		return called()
+	case words.Login:
+		return mail.Fold(r.Login) == t.Text
+	case words.App:
+		return mail.Fold(r.App) == t.Text
+	case words.Reply:
+		return words.Within(words.Plain(r.Reply), t.Text)
+	case words.Text:
+		return words.Within(words.Plain(r.Reply), t.Text) || words.Within(words.Plain(r.Rule), t.Text)
+	case words.Is:
+		return t.Text == words.Refused
+	}
+	return false
+}

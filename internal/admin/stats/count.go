@@ -1,0 +1,338 @@
+package stats
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// entry is what an entry of a shard's log has recorded.
+type entry struct {
+	index   uint64
+	records []state.Record
+}
+
+// message is what the outcomes of one are counted by.
+type message struct {
+	// released is when its delivery began.
+	released time.Time
+	// from are its client, login, sender and application, as far as it has them.
+	from [4]Name
+	// domains are those of its recipients, by their numbers; about so many are open.
+	domains []string
+	open    int
+}
+
+// The counter remembers so many messages with so many recipients, and so many names. Of other
+// messages the state is asked.
+const (
+	mostMessages   = 1 << 14
+	mostRecipients = 1 << 20
+	mostNames      = 1 << 14
+)
+
+// counter counts records in the sheets of their minutes. One goroutine at a time uses it.
+type counter struct {
+	store *store
+	// open are the sheets that were counted in lately.
+	open map[openKey]*openSheet
+
+	messages   map[mail.MessageID]*message
+	recipients int
+	// names has each text once: a string of an event keeps its whole entry in memory.
+	names map[string]string
+}
+
+type openKey struct {
+	shard  uint16
+	minute int64
+}
+
+// openSheet is a sheet that is being written. It has all entries up to the index counted, and
+// perhaps a part of the next one.
+type openSheet struct {
+	sheet
+	id      sheetID
+	counted uint64
+}
+
+// count counts the entries of a shard, from a minute on. view opens the shard's state. That is done
+// once at most: each look at the state has what is in memory written first, which costs mail.
+func (c *counter) count(shard uint16, entries []entry, from int64, view func(func(state.Reader)) error) {
+	if rest := c.entries(shard, entries, from, nil, true); len(rest) > 0 {
+		if view(func(r state.Reader) { c.entries(shard, rest, from, r, false) }) != nil {
+			c.entries(shard, rest, from, nil, false)
+		}
+	}
+}
+
+// entries counts entries; with stop, up to the first about a message that is not known. It returns the rest.
+func (c *counter) entries(shard uint16, entries []entry, from int64, r state.Reader, stop bool) []entry {
+	for i, e := range entries {
+		if stop && !c.knows(e.records) {
+			return entries[i:]
+		}
+		for j := range e.records {
+			record := &e.records[j]
+			if !counts(record.Event) || minuteOf(record.At) < from {
+				c.learn(record)
+				continue
+			}
+			m := c.messageOf(record, r)
+			s := c.sheetOf(openKey{shard, minuteOf(record.At)})
+			if s.index < e.index {
+				s.counted, s.index = s.index, e.index
+			}
+			if e.index > s.counted && e.index == s.index {
+				s.weight++
+				c.record(&s.sheet, record, m)
+			}
+			if m.open -= closes(record.Event); m.open <= 0 {
+				delete(c.messages, record.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// counts reports whether an event is counted.
+func counts(e event.Event) bool {
+	switch e := e.(type) {
+	case *event.Accepted, *event.Delivered, *event.Failed, *event.Expired, *event.BounceReceived, *event.ComplaintReceived:
+		return true
+	case *event.Deferred:
+		return e.Error != event.ErrorNone // else it merely waits
+	}
+	return false
+}
+
+// closes is how many recipients an event ends.
+func closes(e event.Event) int {
+	switch e := e.(type) {
+	case *event.Delivered:
+		return len(e.Recipients)
+	case *event.Failed:
+		return len(e.Recipients)
+	case *event.Expired:
+		return len(e.Recipients)
+	}
+	return 0
+}
+
+// knows reports whether records can be counted without the state.
+func (c *counter) knows(records []state.Record) bool {
+	for i := range records {
+		if e := records[i].Event; counts(e) && e.Kind() != event.KindAccepted && c.messages[records[i].ID] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// sheetOf is the sheet to count in. It goes on with the stored one where that has seen more: that of
+// an earlier run, or another node's.
+func (c *counter) sheetOf(k openKey) *openSheet {
+	s := c.open[k]
+	if s == nil {
+		s = &openSheet{id: idOf(sourceMail+strconv.Itoa(int(k.shard)), k.minute)}
+		if old := c.store.read(s.id, everything); old != nil {
+			s.sheet, s.counted = *old, old.index
+		}
+		if c.open == nil {
+			c.open = map[openKey]*openSheet{}
+		}
+		c.open[k] = s
+	}
+	return s
+}
+
+// flush gives the store what was counted.
+func (c *counter) flush(now int64) {
+	for k, s := range c.open {
+		weight, _ := c.store.weight(s.id)
+		if s.weight > weight {
+			c.store.put(s.id, stored{s.weight, s.encode(ofMinute)})
+		}
+		if s.weight < weight || k.minute < now-1 {
+			delete(c.open, k)
+		}
+	}
+}
+
+// record counts a record of a message.
+func (c *counter) record(s *sheet, r *state.Record, m *message) {
+	switch e := r.Event.(type) {
+	case *event.Accepted:
+		m.each(s, func(row *Row) {
+			row[Messages]++
+			row[Recipients] += uint64(len(m.domains))
+			row[Bytes] += uint64(e.Size)
+		})
+		m.eachDomain(func(domain string, recipients int) {
+			row := s.row(Name{Domain, domain})
+			row[Messages]++
+			row[Recipients] += uint64(recipients)
+			row[Bytes] += uint64(e.Size)
+		})
+	case *event.Delivered:
+		c.outcome(s, m, e.Recipients, e.Attempt.Host, Delivered, timeClass(r.At.Sub(m.released)))
+	case *event.Deferred:
+		c.outcome(s, m, e.Recipients, e.Attempt.Host, Deferred)
+	case *event.Failed:
+		c.outcome(s, m, e.Recipients, e.Attempt.Host, Failed)
+	case *event.Expired:
+		c.outcome(s, m, e.Recipients, e.Attempt.Host, Failed)
+	case *event.BounceReceived:
+		c.outcome(s, m, []uint32{e.Recipient}, "", Bounces)
+	case *event.ComplaintReceived:
+		if len(e.Recipients) == 0 { // it names nobody
+			m.each(s, func(row *Row) { row[Complaints]++ })
+		}
+		c.outcome(s, m, e.Recipients, "", Complaints)
+	}
+}
+
+// outcome counts recipients in some numbers of all their rows.
+func (c *counter) outcome(s *sheet, m *message, recipients []uint32, host string, numbers ...int) {
+	add := func(row *Row, n int) {
+		for _, i := range numbers {
+			row[i] += uint64(n)
+		}
+	}
+	m.each(s, func(row *Row) { add(row, len(recipients)) })
+	if host != "" {
+		add(s.row(c.name(Host, host)), len(recipients))
+	}
+	for _, n := range recipients {
+		if int(n) < len(m.domains) && m.domains[n] != "" {
+			add(s.row(Name{Domain, m.domains[n]}), 1)
+		}
+	}
+}
+
+// each calls f with the row of all mail, and with those of whom the message is from.
+func (m *message) each(s *sheet, f func(*Row)) {
+	f(s.row(Name{}))
+	for _, n := range m.from {
+		if n.Text != "" {
+			f(s.row(n))
+		}
+	}
+}
+
+// eachDomain calls f once for each domain of the message.
+func (m *message) eachDomain(f func(domain string, recipients int)) {
+	if len(m.domains) == 1 && m.domains[0] != "" {
+		f(m.domains[0], 1)
+		return
+	}
+	each := map[string]int{}
+	for _, domain := range m.domains {
+		each[domain]++
+	}
+	delete(each, "")
+	for domain, n := range each {
+		f(domain, n)
+	}
+}
+
+// messageOf is what is known of a record's message. r is asked where that is not remembered; it may be nil.
+func (c *counter) messageOf(record *state.Record, r state.Reader) *message {
+	c.learn(record)
+	if c.messages[record.ID] == nil && r != nil {
+		history, _ := state.History(r, record.ID)
+		for i := range history {
+			c.learn(&history[i])
+		}
+	}
+	if m := c.messages[record.ID]; m != nil {
+		return m
+	}
+	return &message{released: record.ID.Time()}
+}
+
+// learn remembers what a record says of whom a message is from and for.
+func (c *counter) learn(r *state.Record) {
+	a, ok := r.Event.(*event.Accepted)
+	if !ok {
+		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
+			c.extend(r)
+		}
+		return
+	}
+	if c.recipients += len(a.Envelope.Recipients); c.messages == nil || len(c.messages) >= mostMessages || c.recipients > mostRecipients {
+		c.messages, c.recipients = map[mail.MessageID]*message{}, len(a.Envelope.Recipients)
+	}
+	m := &message{released: r.At, from: c.senders(a), open: len(a.Envelope.Recipients)}
+	if a.Due.After(r.At) {
+		m.released = a.Due
+	}
+	for i := range a.Envelope.Recipients {
+		m.domains = append(m.domains, c.name(Domain, a.Envelope.Recipients[i].Address.Domain).Text)
+	}
+	c.messages[mail.MessageID(strings.Clone(string(r.ID)))] = m
+}
+
+// extend adds recipients to a message that is known. One that was read from the state may have them
+// already: the event says how many there were before it.
+func (c *counter) extend(r *state.Record) {
+	m := c.messages[r.ID]
+	if m == nil {
+		return
+	}
+	var before uint32
+	var more []string
+	switch e := r.Event.(type) {
+	case *event.Expanded:
+		before = e.Count
+		for i := range e.Into {
+			more = append(more, c.name(Domain, e.Into[i].Address.Domain).Text)
+		}
+	case *event.Edited:
+		before = e.Count
+		for i := range e.Add {
+			more = append(more, c.name(Domain, e.Add[i].Address.Domain).Text)
+		}
+	}
+	if before > 0 && int(before) < len(m.domains) {
+		m.domains = m.domains[:before]
+	}
+	m.domains = append(m.domains, more...)
+	m.open += len(more)
+	c.recipients += len(more)
+}
+
+// senders are the names of whom a message is from.
+func (c *counter) senders(a *event.Accepted) [4]Name {
+	return [4]Name{c.name(Client, a.Client.IP), c.name(Login, a.Client.Login), c.name(Sender, a.Envelope.From.String()), c.name(App, a.Application.Name)}
+}
+
+// name is NameOf, in memory of its own.
+func (c *counter) name(k Kind, text string) Name {
+	if text == "" {
+		return Name{Kind: k}
+	}
+	known, ok := c.names[text]
+	if !ok {
+		if c.names == nil || len(c.names) >= mostNames {
+			c.names = map[string]string{}
+		}
+		text = strings.Clone(text)
+		known = NameOf(k, text).Text
+		c.names[text] = known
+	}
+	return Name{k, known}
+}
+
+// NameOf is a name as it is counted: in the one form of all its spellings.
+func NameOf(k Kind, text string) Name {
+	if k == All {
+		return Name{}
+	}
+	text = mail.Fold(text)
+	return Name{k, strings.ToValidUTF8(text[:min(len(text), longestName)], "")}
+}

@@ -1,0 +1,257 @@
+package stats
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// world is some keepers that ask each other, and their clock. None runs by itself.
+type world struct {
+	t       *testing.T
+	now     time.Time
+	keepers map[string]*Keeper
+	dir     string
+	runs    uint64
+}
+
+func newWorld(t *testing.T, names ...string) *world {
+	w := &world{t: t, now: time.Date(2026, 3, 4, 10, 30, 5, 0, time.UTC), keepers: map[string]*Keeper{}, dir: t.TempDir()}
+	for _, name := range names {
+		w.start(name)
+	}
+	return w
+}
+
+// start begins a process of a node, with the files that the one before has left.
+func (w *world) start(name string) *Keeper {
+	w.runs++
+	k := New(Options{
+		Dir: filepath.Join(w.dir, name), Process: w.runs, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		View: func(uint16, func(state.Reader)) error { return errors.New("no replica") },
+		Others: func() (others []string) {
+			for other := range w.keepers {
+				if other != name {
+					others = append(others, other)
+				}
+			}
+			return others
+		},
+		Call: func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
+			return w.keepers[node].Handlers()[method](ctx, name, request)
+		},
+	})
+	w.must(k.store.load())
+	close(k.loaded)
+	w.keepers[name] = k
+	return k
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// sent are two entries of a log: the n-th message comes from a sender, and is delivered to one of its two
+// recipients after a time; the other one fails.
+func (w *world) sent(n int, from string, took time.Duration) []entry {
+	id := mail.NewMessageID(w.now, 1, [5]byte{byte(n), byte(n >> 8)})
+	sender, err := mail.ParseAddress(from)
+	w.must(err)
+	a := &event.Accepted{ID: id, Size: 100, Client: event.Client{IP: "192.0.2.1", Login: "Lena"}, Envelope: mail.Envelope{From: sender, Recipients: []mail.Recipient{
+		{Address: mail.Address{Local: "a", Domain: "One.example"}}, {Address: mail.Address{Local: "b", Domain: "two.example"}},
+	}}}
+	return []entry{
+		{uint64(2 * n), []state.Record{{ID: id, At: w.now.Add(-took), Event: a}}},
+		{uint64(2*n + 1), []state.Record{
+			{ID: id, At: w.now, Event: &event.Deferred{Recipients: []uint32{1}}}, // which merely waits
+			{ID: id, At: w.now, Event: &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Host: "mx.one.example"}}},
+			{ID: id, At: w.now, Event: &event.Failed{Recipients: []uint32{1}}},
+		}},
+	}
+}
+
+// fold has a node fold the messages from first to last.
+func (w *world) fold(name string, first, last int) {
+	for n := first; n <= last; n++ {
+		for _, e := range w.sent(n, "shop@us.example", 300*time.Millisecond) {
+			w.keepers[name].Folded(1, e.index, e.records)
+		}
+	}
+	w.keepers[name].count(false)
+}
+
+// total is the sum of a name's series, as a node has it.
+func (w *world) total(node string, n Name, last string) (sum Row) {
+	w.t.Helper()
+	span, _ := SpanOf(last)
+	s, err := w.keepers[node].Series(w.t.Context(), n, span)
+	w.must(err)
+	for i := range s.Rows {
+		sum.Add(&s.Rows[i])
+	}
+	return sum
+}
+
+func TestMailIsCountedUnderItsNames(t *testing.T) {
+	w := newWorld(t, "n1")
+	w.fold("n1", 1, 3)
+	w.keepers["n1"].Refused(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
+	for name, want := range map[Name][5]uint64{
+		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1}, NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
+		NameOf(Domain, "one.example."): {3, 3, 3, 0, 0}, NameOf(Domain, "two.example"): {3, 3, 0, 3, 0}, NameOf(Host, "mx.one.example"): {0, 0, 3, 0, 0}, NameOf(App, "shop"): {},
+	} {
+		for _, last := range []string{"hour", "day", "week"} {
+			r := w.total("n1", name, last)
+			if got := [5]uint64{r[Messages], r[Recipients], r[Delivered], r[Failed], r[Refused]}; got != want || r[Deferred] != 0 {
+				t.Errorf("%v in the last %s: %v, want %v; %d deferred", name, last, got, want, r[Deferred])
+			}
+			if r[Delivered] > 0 && r.Within(0.5) != 320*time.Millisecond {
+				t.Errorf("%v: half within %v", name, r.Within(0.5))
+			}
+		}
+	}
+}
+
+// Each record counts once: though all replicas count it, though a log is folded again after a restart,
+// and though a replica misses some.
+func TestEachRecordCountsOnce(t *testing.T) {
+	w := newWorld(t, "n1", "n2", "n3")
+	w.fold("n1", 1, 10)
+	w.fold("n2", 1, 6)
+	w.must(w.keepers["n2"].save())
+	w.fold("n2", 7, 8)
+	w.start("n2")
+	w.fold("n2", 4, 10)
+	w.fold("n3", 1, 2)
+	w.fold("n3", 9, 10)
+	delete(w.keepers, "n1")
+	for _, node := range []string{"n3", "n2"} {
+		if r := w.total(node, Name{}, "hour"); r[Messages] != 10 || r[Delivered] != 10 {
+			t.Errorf("%s has counted %d messages and %d deliveries", node, r[Messages], r[Delivered])
+		}
+	}
+	w.fold("n3", 11, 12)
+	w.fold("n2", 11, 12)
+	if r := w.total("n3", Name{}, "day"); r[Messages] != 12 {
+		t.Errorf("%d messages after two more", r[Messages])
+	}
+}
+
+func TestCountsOutliveNodes(t *testing.T) {
+	w := newWorld(t, "n1", "n2")
+	w.fold("n1", 1, 4)
+	w.keepers["n1"].Refused()
+	w.must(w.keepers["n2"].copyFrom(t.Context(), "n1", 0))
+	delete(w.keepers, "n1")
+	w.must(w.keepers["n2"].save())
+	w.now = w.now.Add(30 * time.Hour) // it was stopped before the hour was over
+	w.must(w.start("n2").save())
+	w.must(w.start("n4").copyFrom(t.Context(), "n2", 0))
+	delete(w.keepers, "n2")
+	if week, day := w.total("n4", Name{}, "week"), w.total("n4", Name{}, "day"); week[Messages] != 4 || week[Refused] != 1 || day[Messages] != 0 {
+		t.Errorf("%d messages and %d refusals in the week, %d messages in the day", week[Messages], week[Refused], day[Messages])
+	}
+	span, _ := SpanOf("day")
+	totals, err := w.keepers["n4"].Totals(t.Context(), Sender, span)
+	if before := totals.Before["shop@us.example"]; err != nil || len(totals.Now) != 0 || before == nil || before[Messages] != 4 {
+		t.Errorf("%+v, %v", totals, err)
+	}
+	w.must(w.keepers["n4"].save())
+	w.now = w.now.Add(9 * 24 * time.Hour)
+	w.must(w.keepers["n4"].save())
+	if left, err := os.ReadDir(filepath.Join(w.dir, "n4")); len(left) > 0 || err != nil {
+		t.Errorf("after nine days there are %v, %v", left, err)
+	}
+}
+
+func TestRefusalsOutliveAKill(t *testing.T) {
+	w := newWorld(t, "n1")
+	for range 2 {
+		w.keepers["n1"].Refused()
+		w.keepers["n1"].SaveRefused()
+		w.start("n1")
+	}
+	if r := w.total("n1", Name{}, "hour"); r[Refused] != 2 {
+		t.Errorf("%d of 2", r[Refused])
+	}
+}
+
+// Who sends most is found among any number of others, and a sheet stays small.
+func TestNamesAreBounded(t *testing.T) {
+	w := newWorld(t, "n1")
+	k := w.keepers["n1"]
+	for n := 1; n <= 12_000; n++ {
+		from := fmt.Sprintf("bounce-%d@list.example", n)
+		if n > 6000 && n%10 == 0 {
+			from = "late@us.example"
+		}
+		for _, e := range w.sent(n, from, 0) {
+			k.Folded(1, e.index, e.records)
+		}
+	}
+	span, _ := SpanOf("hour")
+	totals, err := k.Totals(t.Context(), Sender, span)
+	if late := totals.Now["late@us.example"]; err != nil || !totals.Partial || len(totals.Now) > ofMinute || late == nil || late[Messages] != 600 {
+		t.Errorf("%d names, partial %t, the late one %v, %v", len(totals.Now), totals.Partial, late, err)
+	}
+	if size := len(k.store.data(idOf("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {
+		t.Errorf("the sheet has %d octets, and %d messages", size, w.total("n1", Name{}, "hour")[Messages])
+	}
+}
+
+func TestQueuesOfShardsAreAdded(t *testing.T) {
+	w := newWorld(t, "n1")
+	note := func(shard, ago int, length uint64) {
+		s := sheet{weight: 1}
+		*s.row(Name{}) = Row{Queue: length, Sampled: 1}
+		w.keepers["n1"].store.put(idOf(fmt.Sprint(sourceQueue, shard), minuteOf(w.now)-int64(ago)), stored{1, s.encode(ofMinute)})
+	}
+	note(1, 6, 50)
+	note(1, 1, 5)
+	note(2, 1, 7)
+	note(1, 0, 6) // the other shard's is not noted yet
+	span, _ := SpanOf("hour")
+	s, err := w.keepers["n1"].Series(t.Context(), Name{}, span)
+	w.must(err)
+	var got []string
+	for _, r := range s.Rows[52:] {
+		got = append(got, fmt.Sprint(r[Queue], "/", r[Sampled]))
+	}
+	if want := []string{"0/0", "50/1", "50/1", "50/1", "0/0", "0/0", "12/1", "13/1"}; !slices.Equal(got, want) || w.total("n1", Name{}, "day")[Queue] != 50 {
+		t.Errorf("%v, want %v; the fullest of the day has %d", got, want, w.total("n1", Name{}, "day")[Queue])
+	}
+}
+
+func TestDamagedSheetIsCopiedAgain(t *testing.T) {
+	w := newWorld(t, "n1", "n2")
+	w.fold("n1", 1, 3)
+	w.fold("n2", 1, 3)
+	w.must(w.keepers["n1"].save())
+	file := filepath.Join(w.dir, "n1", string(idOf("mail-1", minuteOf(w.now))))
+	data, err := os.ReadFile(file)
+	w.must(err)
+	for i := range data {
+		if _, err := decode(data[:i], everything); err == nil {
+			t.Errorf("the first %d octets pass for a sheet", i)
+		}
+	}
+	data[len(data)/2]++
+	w.must(os.WriteFile(file, data, 0o600))
+	w.start("n1")
+	if r := w.total("n1", Name{}, "hour"); r[Messages] != 3 {
+		t.Errorf("%d messages", r[Messages])
+	}
+}

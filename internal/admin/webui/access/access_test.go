@@ -1,0 +1,410 @@
+package access
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/security/login/lockout"
+)
+
+// Of "secret" and "other", as openssl passwd -6 writes them.
+const (
+	secret = "$6$saltsalt$TVLlQcbpFVof5W3Yz4DTP6gRstiNuHwwTt6GLc1E5n0U0aDehy0S5knV8wiOQSpT0Y77vwPZN.Pq.H91p5hVO1"
+	other  = "$6$saltsalt$r4j7z8gOqxO9zYH/VSQ4MPgAu/GTg0.tIK5o0K3dXowoILt/JRmXmiqFa26mKioMH3Fwhg6qaU0XTibPpoJ8z."
+)
+
+// nobody are no other nodes.
+func nobody(context.Context, []Key) []Key { return nil }
+
+// visitor keeps cookies as a browser does.
+type visitor struct{ jar []*http.Cookie }
+
+func (v *visitor) request() *http.Request {
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	for _, c := range v.jar {
+		r.AddCookie(c)
+	}
+	return r
+}
+
+func (v *visitor) keep(w *httptest.ResponseRecorder) {
+	v.jar = append(v.jar, w.Result().Cookies()...)
+}
+
+func TestWaysIn(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "people")
+	write := func(text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("# who may look\nlena:" + secret + "\ntom:" + secret + "\n")
+	file, err := OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := New(Options{
+		Passwords: file, Roles: Roles{Look: []string{"tom", "ann"}, Operate: []string{"Lena"}}, Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler),
+		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
+			switch {
+			case name == "down":
+				return "", errors.New("no answer")
+			case password == "elsewhere":
+				return name, nil
+			}
+			return "", nil
+		},
+	})
+	login := func(name, password string) (*visitor, error) {
+		v, w := &visitor{}, httptest.NewRecorder()
+		err := d.Login(w, v.request(), name, password)
+		v.keep(w)
+		return v, err
+	}
+	for _, x := range []struct {
+		name, password, role string
+		err                  error
+	}{
+		{"LENA", "secret", Operate, nil}, {"tom", "secret", Look, nil}, {"ann", "elsewhere", Look, nil},
+		{"tom", "wrong", "", ErrWrong}, {"eve", "secret", "", ErrWrong}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrNobody}, {"", "", "", ErrWrong},
+	} {
+		v, err := login(x.name, x.password)
+		if who := d.Who(v.request()); !errors.Is(err, x.err) || who.Role != x.role {
+			t.Errorf("%s with %q: %v, %+v", x.name, x.password, err, who)
+		}
+	}
+	lena, err := login("lena", "secret")
+	if err != nil {
+		t.Fatal(err)
+	}
+	write("lena:" + other + "\nunfinished\n")
+	if who := d.Who(lena.request()); who.Role != "" {
+		t.Errorf("a session outlives its password: %+v", who)
+	}
+	for range lockout.Most {
+		_, _ = login("tom", "wrong")
+	}
+	if _, err = login("lena", "other"); !errors.Is(err, ErrOften) {
+		t.Errorf("after many guesses: %v", err)
+	}
+}
+
+// Hashing a megabyte five thousand times takes a processor for seconds.
+func TestLongPasswordsAreNotHashed(t *testing.T) {
+	d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
+		t.Error("somebody is asked about it")
+		return "", nil
+	}})
+	for name, password := range map[string]string{"lena": strings.Repeat("x", 1<<20), strings.Repeat("x", 1<<20): "x"} {
+		if err := d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), name, password); !errors.Is(err, ErrWrong) {
+			t.Errorf("%v", err)
+		}
+	}
+}
+
+// Guesses shut out who guesses: a machine with all of its addresses, and behind a proxy nobody but
+// whose name it is.
+func TestWhoGuesses(t *testing.T) {
+	for _, x := range []struct {
+		a, b string // address and name
+		same bool
+	}{
+		{"192.0.2.1 tom", "192.0.2.1 lena", true}, {"192.0.2.1 tom", "192.0.2.2 tom", false},
+		{"2001:db8::1 tom", "2001:db8::2:3 lena", true}, {"2001:db8::1 tom", "2001:db8:0:1::1 tom", false},
+		{" tom", " lena", false}, {" tom", " Tom", true}, // a proxy does not say who asks
+	} {
+		var g lockout.Table
+		who := func(text string) string {
+			address, name, _ := strings.Cut(text, " ")
+			client, _ := netip.ParseAddr(address)
+			return guesser(client, name)
+		}
+		now := time.Now()
+		for range lockout.Most {
+			g.May(who(x.a), now)
+		}
+		if g.May(who(x.b), now) == x.same {
+			t.Errorf("after guesses of %s, %s may try: %t", x.a, x.b, !x.same)
+		}
+	}
+}
+
+// Whoever tries many passwords at once has no more guesses than one after the other gives.
+func TestGuessesAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var asked atomic.Int32
+		answer := make(chan struct{})
+		d := New(Options{Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Check: func(context.Context, netip.Addr, string, string) (string, error) {
+			asked.Add(1)
+			<-answer
+			return "", nil
+		}})
+		var all sync.WaitGroup
+		for range 3 * lockout.Most {
+			all.Go(func() {
+				_ = d.Login(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/login", nil), "lena", "guess")
+			})
+		}
+		synctest.Wait()
+		close(answer)
+		if all.Wait(); asked.Load() != lockout.Most {
+			t.Errorf("%d passwords were tried, want %d", asked.Load(), lockout.Most)
+		}
+	})
+}
+
+// A stranger behind the same proxy shuts out nobody, and who is barred at ports for mail is barred here.
+func TestGuessesOfOthers(t *testing.T) {
+	known := &bars{}
+	d := New(Options{
+		Keys: NewKeys(nobody), Log: slog.New(slog.DiscardHandler), Roles: Roles{Look: []string{"*"}}, Bars: func() Bars { return known },
+		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
+			if password == "right" {
+				return name, nil
+			}
+			return "", nil
+		},
+	})
+	login := func(client, password string) error {
+		r := httptest.NewRequest(http.MethodPost, "/login", nil)
+		r.RemoteAddr = "127.0.0.1:4000"
+		r.Header.Set("X-Forwarded-For", "192.0.2.7, "+client) // the first one is the client's own word
+		return d.Login(httptest.NewRecorder(), r, "otto", password)
+	}
+	for range lockout.Most + 1 {
+		_ = login("203.0.113.66", "guess")
+	}
+	if err := login("203.0.113.66", "right"); !errors.Is(err, ErrOften) {
+		t.Errorf("who has guessed gets %v", err)
+	}
+	if err := login("192.0.2.7", "right"); err != nil {
+		t.Errorf("another client gets %v", err)
+	}
+	if known.wrong != lockout.Most {
+		t.Errorf("ports for mail hear of %d wrong passwords", known.wrong)
+	}
+	known.barred = netip.MustParseAddr("192.0.2.7")
+	if err := login("192.0.2.7", "right"); !errors.Is(err, ErrOften) {
+		t.Errorf("who is barred at ports for mail gets %v", err)
+	}
+}
+
+// bars bar one address.
+type bars struct {
+	barred netip.Addr
+	wrong  int
+}
+
+func (b *bars) Barred(_ context.Context, client netip.Addr, _ string) (bool, error) {
+	return client == b.barred, nil
+}
+
+func (b *bars) Tried(_ context.Context, _ netip.Addr, _ string, right bool) {
+	if !right {
+		b.wrong++
+	}
+}
+
+// A session that one node has begun holds at another, which asks for the key, and also when the
+// first one has gone.
+func TestSessionsHoldAtOtherNodes(t *testing.T) {
+	var first, second *Keys
+	first = NewKeys(func(_ context.Context, ours []Key) []Key { return second.Hear(ours) })
+	second = NewKeys(func(_ context.Context, ours []Key) []Key {
+		if first == nil {
+			return nil
+		}
+		return first.Hear(ours)
+	})
+	log := slog.New(slog.DiscardHandler)
+	v, w := &visitor{}, httptest.NewRecorder()
+	a, b := New(Options{Keys: first, Log: log}), New(Options{Keys: second, Log: log})
+	r := httptest.NewRequest(http.MethodGet, a.Link("root", Administer), nil)
+	if !a.Enter(w, r) {
+		t.Fatal("a link does not let in")
+	}
+	v.keep(w)
+	if who := b.Who(v.request()); who.Role != Administer || who.Name != "root" {
+		t.Errorf("at another node: %+v", who)
+	}
+	first = nil
+	if who := b.Who(v.request()); who.Role != Administer {
+		t.Errorf("after the node's death: %+v", who)
+	}
+	v.jar[0].Value = v.jar[0].Value[:len(v.jar[0].Value)-4] + "AAAA"
+	if who := b.Who(v.request()); who.Role != "" {
+		t.Errorf("with a forged signature: %+v", who)
+	}
+	// What is signed as a link is no session.
+	v.jar[0].Value = r.URL.Query().Get("key")
+	if who := b.Who(v.request()); who.Role != "" {
+		t.Errorf("with a link for a cookie: %+v", who)
+	}
+}
+
+// members are nodes that tell each other their keys, by their names.
+type members map[string]*Keys
+
+func (m members) add(name string) *Door {
+	m[name] = NewKeys(func(_ context.Context, ours []Key) (all []Key) {
+		for other, k := range m {
+			if other != name && m[name] != nil {
+				all = append(all, k.Hear(ours)...)
+			}
+		}
+		return all
+	})
+	return New(Options{Keys: m[name], Roles: Roles{Look: []string{"lena"}}, Log: slog.New(slog.DiscardHandler)})
+}
+
+// A node that was removed makes no sessions that the others believe, whoever's keys it has heard.
+func TestSessionsOfRemovedMembers(t *testing.T) {
+	all := members{}
+	n1, n2 := all.add("n1"), all.add("n2")
+	begin := func(d *Door) *visitor {
+		v, w := &visitor{}, httptest.NewRecorder()
+		d.admit(w, v.request(), ticket{Name: "nobody", Role: Administer})
+		v.keep(w)
+		return v
+	}
+	before := begin(n2)
+	if who := n1.Who(before.request()); who.Role != Administer {
+		t.Fatalf("a member's session: %+v", who)
+	}
+	for _, key := range all["n1"].Hear(nil) {
+		text, err := json.Marshal(key)
+		if err != nil || strings.Contains(string(text), base64.StdEncoding.EncodeToString(all["n1"].own.private[:32])) {
+			t.Errorf("a node tells what signs: %s, %v", text, err)
+		}
+	}
+	delete(all, "n2")
+	all["n1"].exchange(t.Context())
+	for _, v := range []*visitor{before, begin(n2)} {
+		if who := n1.Who(v.request()); who.Role != "" {
+			t.Errorf("after the node was removed: %+v", who)
+		}
+	}
+}
+
+// Whoever logs out has done so at all nodes, and ends no other session of theirs.
+func TestLeave(t *testing.T) {
+	all := members{}
+	n1, n2 := all.add("n1"), all.add("n2")
+	var sessions []*visitor
+	for range 2 {
+		v, w := &visitor{}, httptest.NewRecorder()
+		n1.admit(w, v.request(), ticket{Name: "lena"})
+		v.keep(w)
+		if who := n2.Who(v.request()); who.Role != Look {
+			t.Fatalf("%+v", who)
+		}
+		sessions = append(sessions, v)
+	}
+	w := httptest.NewRecorder()
+	n2.Leave(w, sessions[0].request())
+	if c := w.Result().Cookies(); len(c) != 1 || c[0].MaxAge >= 0 {
+		t.Errorf("the browser keeps %v", c)
+	}
+	n3 := all.add("n3")
+	for name, d := range map[string]*Door{"n1": n1, "n2": n2, "n3, which has come later": n3} {
+		if who := d.Who(sessions[0].request()); who.Role != "" {
+			t.Errorf("%s: the session goes on: %+v", name, who)
+		}
+		if who := d.Who(sessions[1].request()); who.Role != Look {
+			t.Errorf("%s: another session has ended: %+v", name, who)
+		}
+	}
+}
+
+func TestFilesOfPasswords(t *testing.T) {
+	const unread = "line 2: expected NAME:HASH; generate a hash with openssl passwd -6"
+	for text, want := range map[string]struct{ known, err string }{
+		"lena:$6$x\n\n# tom\n": {"lena", ""}, "lena $6$x": {"lena", ""},
+		"Lena:1\ntom\nann:2": {"ann lena", unread}, "a:1\nA:2\nA:3\nb:1": {"b", "line 2: duplicate user a\nline 3: duplicate user a"},
+	} {
+		hashes, err := ReadHashes([]byte(text))
+		if known := strings.Join(slices.Sorted(maps.Keys(hashes)), " "); known != want.known || errorText(err) != want.err {
+			t.Errorf("%q: %s, %v", text, known, err)
+		}
+	}
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
+// TestSessionsEndWithRights: who is taken out of the logins, and an administrator whose right is taken
+// away, is out within a minute, at nodes as well that have not let them in.
+func TestSessionsEndWithRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stored, entitled := "first", true
+		keys := NewKeys(nobody)
+		door := func() *Door {
+			return New(Options{
+				Keys: keys, Roles: Roles{Look: []string{"ann", "eve"}}, Log: slog.New(slog.DiscardHandler),
+				Check: func(_ context.Context, _ netip.Addr, name, _ string) (string, error) { return name, nil },
+				Proof: func(name string) string {
+					if name == "eve" {
+						return "" // of a server that tells nothing without the password
+					}
+					return stored
+				},
+				Proven:   func(_ context.Context, _, proof string) bool { return proof == stored },
+				Entitled: func(string, time.Time) bool { return entitled },
+			})
+		}
+		here, there := door(), door()
+		begin := func(name string) *visitor {
+			v, w := &visitor{}, httptest.NewRecorder()
+			if err := here.Login(w, v.request(), name, "x"); err != nil {
+				t.Fatal(err)
+			}
+			v.keep(w)
+			return v
+		}
+		ann, eve, linked, w := begin("ann"), begin("eve"), &visitor{}, httptest.NewRecorder()
+		if !here.Enter(w, httptest.NewRequest(http.MethodGet, here.Link("certificate tom", Administer), nil)) {
+			t.Fatal("the link does not hold")
+		}
+		linked.keep(w)
+		in := func(v *visitor) bool {
+			a, b := here.Who(v.request()).Role, there.Who(v.request()).Role
+			if a != b {
+				t.Errorf("%q here, %q there", a, b)
+			}
+			return a != ""
+		}
+		time.Sleep(50 * time.Minute)
+		if !in(ann) || !in(eve) || !in(linked) {
+			t.Error("a session has ended before its time")
+		}
+		time.Sleep(20 * time.Minute)
+		if !in(ann) || in(eve) || !in(linked) {
+			t.Error("after an hour those are out alone of whom nobody can tell")
+		}
+		stored, entitled = "second", false
+		time.Sleep(time.Minute)
+		if in(ann) || in(linked) {
+			t.Error("a session outlives the right")
+		}
+	})
+}

@@ -1,0 +1,70 @@
+package webui
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+)
+
+// mostCounted is how many applications have their mail counted on the page that lists them.
+const mostCounted = 20
+
+// apps tells of the applications that send mail by HTTP.
+func (s *Server) apps(v *visit) (page, error) {
+	known, answered := s.known(v)
+	for i := range known[:min(len(known), mostCounted)] {
+		known[i].Mail = s.sent(v, known[i].Name)
+	}
+	return page{name: "apps", title: "Applications", here: "Apps", main: presenter.AppsOf(v.clock, known, answered), live: true}, nil
+}
+
+// app tells of one.
+func (s *Server) app(v *visit) (page, error) {
+	name := v.PathValue("name")
+	known, _ := s.known(v)
+	for i := range known {
+		if one := &known[i]; one.Name == name {
+			one.Mail = s.sent(v, name)
+			main := struct {
+				presenter.App
+				// Lift is where suppressions are lifted; "" for who may not.
+				Lift string
+			}{App: presenter.AppOf(v.clock, one)}
+			if v.may() {
+				main.Lift = presenter.AppURL(name) + "/lift"
+			}
+			return page{name: "app", title: name, here: "Apps", main: main, live: true}, nil
+		}
+	}
+	return problem(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
+}
+
+// lift has a suppressed recipient get the mail of an application again.
+func (s *Server) lift(v *visit) (page, error) {
+	name := v.PathValue("name")
+	if err := s.o.Unsuppress(v.Context(), name, strings.TrimSpace(v.PostFormValue("address")), v.who.Name); err != nil {
+		return page{}, err
+	}
+	return page{to: presenter.AppURL(name)}, nil
+}
+
+// known are the applications; answered: some node has a port for them.
+func (s *Server) known(v *visit) (all []presenter.AppKnown, answered bool) {
+	ctx, cancel := context.WithTimeout(v.Context(), nodesTime)
+	defer cancel()
+	found := s.o.Apps(ctx)
+	for _, a := range found {
+		all = append(all, presenter.AppKnown{Application: a})
+	}
+	return all, found != nil
+}
+
+// sent is what an application has sent in a day.
+func (s *Server) sent(v *visit, name string) *api.Search {
+	return later(s, v, "sent "+name, seldom, func(ctx context.Context) (*api.Search, error) {
+		return v.api.Search(ctx, api.SearchRequest{Query: "app:" + name + " since:1d", Limit: 1000})
+	})
+}

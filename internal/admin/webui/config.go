@@ -1,0 +1,203 @@
+package webui
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+	"quorumta/internal/system/panics"
+)
+
+const (
+	// forecastTime bounds a forecast, and forecastKept is for how long its text can be pushed from its page.
+	forecastTime = time.Hour
+	forecastKept = time.Hour
+	// pushTime bounds a push: the nodes read large tables over.
+	pushTime = 50 * time.Second
+)
+
+// forecasts has the last configuration that somebody has tried at this node. It is that person's alone, for
+// it has secrets.
+type forecasts struct {
+	mu   sync.Mutex
+	last *forecast
+}
+
+// forecast is one, as far as it is.
+type forecast struct {
+	id, by, text string
+	// base is the number of the newest configuration when it began.
+	base    uint64
+	reached time.Time
+	result  *api.Forecast
+	err     error
+	ended   time.Time
+	cancel  context.CancelFunc
+}
+
+// get is a copy of somebody's forecast; nil where it is forgotten.
+func (all *forecasts) get(id, by string) *forecast {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	f := all.last
+	if f == nil || f.id != id || f.by != by || !f.ended.IsZero() && time.Since(f.ended) > forecastKept {
+		return nil
+	}
+	return new(*f)
+}
+
+func (all *forecasts) change(f func()) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	f()
+}
+
+func newest(status *api.Status) uint64 {
+	if n := len(status.Configurations); n > 0 {
+		return status.Configurations[n-1].Number
+	}
+	return 0
+}
+
+// config shows the configurations that were pushed, and asks for a new one.
+func (s *Server) config(v *visit) (page, error) {
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	return page{name: "config", title: "Configuration", here: "Cluster", main: presenter.ConfigurationsOf(v.clock, status)}, nil
+}
+
+// beginForecast has mail played through the text of a form. That goes on without its page.
+func (s *Server) beginForecast(v *visit) (page, error) {
+	back, err := time.ParseDuration(v.PostFormValue("since"))
+	text := strings.ReplaceAll(v.PostFormValue("text"), "\r\n", "\n")
+	if err != nil || back <= 0 || strings.TrimSpace(text) == "" {
+		return problem(http.StatusBadRequest, "No configuration to preview", "Go back and paste the new configuration."), nil
+	}
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	ctx, cancel := s.lasting(v, forecastTime)
+	f := &forecast{id: strings.ToLower(rand.Text()), by: v.who.Name, text: text, base: newest(status), cancel: cancel}
+	var other *forecast
+	s.forecasts.change(func() {
+		if other = s.forecasts.last; other == nil || !other.ended.IsZero() {
+			s.forecasts.last, other = f, nil
+		}
+	})
+	if other != nil {
+		if cancel(); other.by == v.who.Name {
+			other.cancel()
+			return problem(http.StatusConflict, "Your previous preview was still running", "It has been canceled. Go back and submit the new configuration again."), nil
+		}
+		return problem(http.StatusConflict, "This node is already running a preview for "+other.by, "Wait for it to finish, or use another node."), nil
+	}
+	s.o.Log.Info("operator", "method", "/v1/ConfigurationForecast", "by", v.who.Name)
+	q, over := api.ForecastRequest{Text: text, Since: api.Time{Time: v.clock.Now.Add(-back)}}, make(chan struct{})
+	if s.works.begin(&Work{Act: "forecast", Over: true}, func() { defer close(over); s.runForecast(ctx, f, q) }) == "" {
+		cancel()
+		return problem(http.StatusServiceUnavailable, "This node is shutting down", "Open this page on another node."), nil
+	}
+	select {
+	case <-over:
+	case <-time.After(workSoon):
+	}
+	return page{to: "/config/try/" + f.id}, nil
+}
+
+func (s *Server) runForecast(ctx context.Context, f *forecast, q api.ForecastRequest) {
+	defer f.cancel()
+	var result *api.Forecast
+	err := errors.New("internal error; see the node’s log for details")
+	_ = panics.Try(s.o.Log, "configuration preview", func() {
+		result, err = s.o.Forecast(ctx, q, func(p *api.ForecastPart) error {
+			s.forecasts.change(func() { f.reached = p.Reached.Time })
+			return nil
+		})
+	})
+	s.forecasts.change(func() { f.result, f.err, f.ended = result, err, time.Now() })
+}
+
+func forgottenForecast() page {
+	return problem(http.StatusNotFound, "Preview not found", "Each node keeps only its latest preview, for one hour, and shows it only to the user who started it. Submit the configuration again.")
+}
+
+// forecast shows how far one is, or the change and its effects.
+func (s *Server) forecast(v *visit) (page, error) {
+	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
+	switch {
+	case f == nil:
+		return forgottenForecast(), nil
+	case f.err != nil:
+		lines := strings.Split(strings.ReplaceAll(f.err.Error(), "pushed:", "line "), "\n")
+		main := presenter.Forecast{Headline: presenter.Of("Cannot preview this configuration"), Notes: append(lines, "Go back, correct the configuration and submit it again.")}
+		return page{name: "forecast", title: "Configuration", here: "Cluster", main: main, live: true}, nil
+	case f.result == nil:
+		main := presenter.Forecast{Headline: presenter.Of("Replaying recorded mail"), Summary: "The preview continues if you leave this page."}
+		if !f.reached.IsZero() {
+			main.Summary = "Replayed up to " + v.clock.At(f.reached) + ". " + main.Summary
+		}
+		return page{name: "forecast", title: "Configuration", here: "Cluster", main: main, live: true, going: true}, nil
+	}
+	main := presenter.ForecastOf(v.clock, f.result)
+	main.Push = v.URL.EscapedPath()
+	return page{name: "forecast", title: main.Headline.String(), here: "Cluster", main: main, live: true}, nil
+}
+
+// push pushes the configuration that was tried.
+func (s *Server) push(v *visit) (page, error) {
+	f := s.forecasts.get(v.PathValue("id"), v.who.Name)
+	if f == nil || f.result == nil {
+		return forgottenForecast(), nil
+	}
+	ctx, cancel := s.lasting(v, pushTime)
+	defer cancel()
+	status, err := v.api.Status(ctx)
+	if err != nil {
+		return page{}, err
+	}
+	if newest(status) != f.base {
+		return problem(http.StatusConflict, "The configuration has changed",
+			fmt.Sprintf("Configuration %d was pushed after you started this preview.", newest(status)), "Your configuration was not pushed. Review the newer one, then preview yours again."), nil
+	}
+	within, _ := time.ParseDuration(v.PostFormValue("confirm")) // none: it stays
+	done, err := v.api.Push(ctx, api.PushRequest{Text: f.text, ConfirmSeconds: int64(within / time.Second)})
+	if err != nil {
+		return page{}, err
+	}
+	if done.Pushed.Number != 0 {
+		s.slow.forget()
+		return page{to: "/config"}, nil
+	}
+	var said []string
+	for _, n := range done.Nodes {
+		for _, line := range append(n.Said, n.Error) {
+			if line != "" {
+				said = append(said, n.Name+": "+strings.ReplaceAll(line, "pushed:", "line "))
+			}
+		}
+	}
+	return problem(http.StatusBadRequest, "The configuration was not pushed", said...), nil
+}
+
+// confirm has a push stay, or takes it back.
+func (s *Server) confirm(v *visit) (page, error) {
+	q := api.ConfirmRequest{Back: v.PostFormValue("back") != ""}
+	if _, err := fmt.Sscan(v.PostFormValue("number"), &q.Number); err != nil {
+		return noSuchPage(), nil
+	}
+	if _, err := v.api.Confirm(v.Context(), q); err != nil {
+		return page{}, err
+	}
+	s.slow.forget()
+	return page{to: "/config"}, nil
+}

@@ -1,0 +1,108 @@
+package webui
+
+import (
+	"encoding/csv"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+	"quorumta/internal/system/textfile"
+)
+
+// mostSaved is how many messages are in a file.
+const mostSaved = 10_000
+
+// csv saves what was found. It ends with a row "incomplete" where that is not all.
+func (s *Server) csv(v *visit) {
+	query := v.FormValue("q")
+	s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query, "form", "csv")
+	ask := api.SearchRequest{Query: query, Limit: 1000, Zone: v.clock.Zone.String()}
+	found, err := v.api.Search(v.Context(), ask)
+	switch {
+	case unanswered(v, err):
+		s.write(v, failed(v, err))
+		return
+	case err != nil:
+		http.Error(v.w, sentence(err.Error()), http.StatusBadRequest)
+		return
+	}
+	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
+	v.w.Header().Set("Content-Disposition", `attachment; filename="messages.csv"`)
+	if found.OnlyRefused {
+		v.w.Header().Set("Content-Disposition", `attachment; filename="refusals.csv"`)
+	}
+	_, _ = io.WriteString(v.w, "\ufeff") // or Excel takes the file for one of its code page
+	out := csv.NewWriter(v.w)
+	defer out.Flush()
+	if found.OnlyRefused {
+		saveRefusals(v, out, ask)
+		return
+	}
+	_ = out.Write([]string{"id", "accepted", "state", "from", "to", "recipients", "subject", "host", "reply", "next"})
+	for rows := 0; ; {
+		for i := range found.Messages {
+			_ = out.Write(record(v, &found.Messages[i]))
+		}
+		for _, missing := range found.Missing {
+			_ = out.Write([]string{"incomplete", cell(missing)})
+		}
+		rows, ask.Cursor = rows+len(found.Messages), found.Cursor
+		switch {
+		case ask.Cursor == "":
+			return
+		case rows >= mostSaved:
+			_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d messages", mostSaved)})
+			return
+		}
+		if found, err = v.api.Search(v.Context(), ask); err != nil {
+			_ = out.Write([]string{"incomplete", cell(err.Error())})
+			return
+		}
+	}
+}
+
+// saveRefusals writes the rows of refusals.
+func saveRefusals(v *visit, out *csv.Writer, ask api.SearchRequest) {
+	_ = out.Write([]string{"refused", "times", "node", "stage", "client", "client_name", "helo", "login", "from", "to", "rule", "reply"})
+	for rows := 0; rows < mostSaved; {
+		found, err := v.api.Refusals(v.Context(), ask)
+		if err != nil {
+			_ = out.Write([]string{"incomplete", cell(err.Error())})
+			return
+		}
+		for i := range found.Refusals {
+			r := &found.Refusals[i]
+			row := []string{r.At.In(v.clock.Zone).Format(time.RFC3339), fmt.Sprint(r.Count)}
+			for _, text := range []string{r.Node, r.Stage, r.Client, r.ClientName, r.Helo, r.Login, r.From, strings.Join(r.To, " "), r.Rule, r.Reply} {
+				row = append(row, cell(text))
+			}
+			_ = out.Write(row)
+		}
+		if rows, ask.Cursor = rows+len(found.Refusals), found.Cursor; ask.Cursor == "" {
+			for _, missing := range found.Missing {
+				_ = out.Write([]string{"incomplete", cell(missing)})
+			}
+			return
+		}
+	}
+	_ = out.Write([]string{"incomplete", fmt.Sprintf("the export is limited to %d rejections", mostSaved)})
+}
+
+// record is a message as a row of a file.
+func record(v *visit, m *api.Found) []string {
+	next := ""
+	if m.Next != nil {
+		next = m.Next.In(v.clock.Zone).Format(time.RFC3339)
+	}
+	return []string{
+		string(m.ID), m.At.In(v.clock.Zone).Format(time.RFC3339), m.State, cell(m.From), cell(strings.Join(m.To, " ")),
+		fmt.Sprint(m.Recipients), cell(m.Subject), cell(m.Host), cell(m.Reply), next,
+	}
+}
+
+// cell is a text that a spreadsheet does not take for a formula.
+func cell(text string) string { return textfile.Cell(presenter.Visible(text)) }

@@ -1,0 +1,189 @@
+package webui
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/access"
+)
+
+// visitor opens pages of a view whose node answers by a handler.
+type visitor struct {
+	*Server
+	cookies []*http.Cookie
+}
+
+func visiting(t *testing.T, role string, node http.HandlerFunc, sites map[string]*api.Sites) *visitor {
+	t.Helper()
+	keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
+	s, err := New(Options{
+		Node: "n1", Door: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
+		Elsewhere: func() map[string]string { return nil }, As: func(string, string) *api.Client { return api.Within(node) },
+		Sites: func(_ context.Context, name string) map[string]*api.Sites {
+			if sites[name] == nil {
+				return map[string]*api.Sites{"n1": {}}
+			}
+			return map[string]*api.Sites{"n1": sites[name]}
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	in := httptest.NewRecorder()
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", role), nil))
+	return &visitor{s, in.Result().Cookies()}
+}
+
+func (v *visitor) open(path string) *httptest.ResponseRecorder {
+	r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+	for _, c := range v.cookies {
+		r.AddCookie(c)
+	}
+	v.Handler().ServeHTTP(w, r)
+	return w
+}
+
+// Beside a full load other nodes take their time to answer. Who comes in waits for them once, and
+// nobody who comes within the next seconds does; what is old is not shown.
+func TestTheFirstPageDoesNotWaitForOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var version atomic.Int64
+		v := visiting(t, access.Look, func(w http.ResponseWriter, _ *http.Request) {
+			time.Sleep(300 * time.Millisecond)
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
+		}, nil)
+		defer v.slow.wait()
+		open := func(least, most time.Duration) string {
+			t.Helper()
+			began := time.Now()
+			w := v.open("/")
+			if took := time.Since(began); w.Code != http.StatusOK || took < least || took > most {
+				t.Errorf("%d after %v, want %v to %v", w.Code, took, least, most)
+			}
+			return regexp.MustCompile(`>v\d+`).FindString(w.Body.String())
+		}
+		time.Sleep(200 * time.Millisecond) // the browser is on its way
+		open(100*time.Millisecond, 100*time.Millisecond)
+		before := open(0, 0)
+		time.Sleep(3 * time.Second)
+		open(0, 0) // and a newer one is asked for
+		time.Sleep(time.Second)
+		if now := open(0, 0); now == before || now == "" {
+			t.Errorf("nothing is asked anew: %q, then %q", before, now)
+		}
+		time.Sleep(time.Hour)
+		open(300*time.Millisecond, 300*time.Millisecond)
+	})
+}
+
+// Who has stopped a node is not shown what was before.
+func TestNothingOldIsShownAfterAStop(t *testing.T) {
+	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{}`))
+	}, nil)
+	defer v.slow.wait()
+	v.open("/")
+	r := httptest.NewRequest(http.MethodPost, "/node/n1/stop", nil)
+	r.SetPathValue("name", "n1")
+	if _, err := v.stop(&visit{Request: r, api: v.o.As("lena", access.Operate)}); err != nil {
+		t.Fatal(err)
+	}
+	v.slow.mu.Lock()
+	defer v.slow.mu.Unlock()
+	if len(v.slow.by) > 0 {
+		t.Errorf("%d answers are remembered", len(v.slow.by))
+	}
+}
+
+// A question that fails once takes nothing from the page while the answer before is good.
+func TestAnAnswerOutlivesAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := visiting(t, access.Look, func(http.ResponseWriter, *http.Request) {}, nil)
+		defer v.slow.wait()
+		visit := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
+		fails := false
+		ask := func() *int {
+			return later(v.Server, visit, "x", often, func(context.Context) (*int, error) {
+				if fails {
+					return nil, errors.New("no leader")
+				}
+				return new(int), nil
+			})
+		}
+		if ask() == nil {
+			t.Error("there is no answer")
+		}
+		fails = true
+		for _, x := range []struct {
+			after time.Duration
+			told  bool
+		}{{2 * time.Second, true}, {2 * time.Second, true}, {2 * time.Second, false}, {time.Hour, false}} {
+			time.Sleep(x.after)
+			if got := ask() != nil; got != x.told {
+				t.Errorf("%v later: told %v, want %v", x.after, got, x.told)
+			}
+			synctest.Wait()
+		}
+	})
+}
+
+// A fault of the program on a page, in what it asks, or in an act ends that alone.
+func TestAPanicEndsItsPageAlone(t *testing.T) {
+	v := visiting(t, access.Operate, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
+	defer v.slow.wait()
+	defer v.works.wait()
+	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
+		if w := v.open(path); !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+		}
+	}
+	work, over := &Work{Act: "retry", Left: map[string]int{}}, make(chan struct{})
+	v.works.begin(work, func() {
+		defer close(over)
+		v.work(&visit{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, deeds["retry"], work, []string{"06h9agcppr01frnsjry9"})
+	})
+	<-over
+	if work.Left[errBroken.Error()] != 1 || !work.Over {
+		t.Errorf("%+v", work)
+	}
+}
+
+// A name may be that of a domain, and of a host by which the mail of others goes as well.
+func TestWhichMailIsSuspended(t *testing.T) {
+	host := map[string]*api.Sites{
+		"mx1.campus.example": {Sites: []api.Site{{Key: "mx1.campus.example:25 smtp try", Hosts: []string{"mx1.campus.example"}}}},
+		"discard":            {Sites: []api.Site{{Key: "discard"}}},
+	}
+	v := visiting(t, access.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{}`))
+	}, host)
+	defer v.slow.wait()
+	for name, want := range map[string]string{
+		"campus.example": "domain site", "mx1.campus.example": "site domain", "192.0.2.14": "", "mx1.campus.example:25%20smtp%20try": "", "discard": "", "corp": "domain site",
+	} {
+		page := v.open("/site/" + name + "/suspend").Body.String()
+		got := []string{}
+		for _, option := range strings.Split(page, `<option value="`)[1:] {
+			if value, _, _ := strings.Cut(option, `"`); value == "site" || value == "domain" {
+				got = append(got, value)
+			}
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: %q, want %q\n%s", name, got, want, page)
+		}
+	}
+}

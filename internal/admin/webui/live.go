@@ -1,0 +1,108 @@
+package webui
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const (
+	// again is how often a page that is open is made anew, atMost how long one stream lasts:
+	// browsers begin another.
+	again  = 2 * time.Second
+	atMost = time.Hour
+)
+
+// live sends a page's own part when it has changed (server-sent events), and always what time
+// it is as of.
+func (s *Server) live(w http.ResponseWriter, r *http.Request) {
+	at, err := url.Parse(within(r.FormValue("page")))
+	who := s.o.Door.Who(r)
+	if err != nil || who.Role == "" {
+		http.Error(w, "not logged in", http.StatusUnauthorized)
+		return
+	}
+	leave, ok := s.each.Enter(who.Name)
+	if !ok {
+		w.Header().Set("Retry-After", "60")
+		http.Error(w, "live updates are unavailable because you have too many pages open", http.StatusServiceUnavailable)
+		return
+	}
+	defer leave()
+	select {
+	case s.streams <- struct{}{}:
+		defer func() { <-s.streams }()
+	default:
+		w.Header().Set("Retry-After", "60")
+		http.Error(w, "live updates are unavailable because this node has too many pages open", http.StatusServiceUnavailable)
+		return
+	}
+	out := http.NewResponseController(w)
+	_ = out.SetReadDeadline(time.Time{}) // nothing more is read
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("X-Accel-Buffering", "no")
+	tell := func(event, data string) bool {
+		_ = out.SetWriteDeadline(time.Now().Add(10 * time.Second)) // a writer without deadlines needs none
+		_, err := fmt.Fprintf(w, "event: %s\ndata: %s\n\n", event, data)
+		return err == nil && out.Flush() == nil
+	}
+	tick := time.NewTicker(again)
+	defer tick.Stop()
+	over := time.After(atMost)
+	for last := []byte(nil); ; {
+		now, known := s.part(r, at)
+		if !known {
+			tell("over", "")
+			return
+		}
+		if now != nil && !bytes.Equal(now, last) {
+			text, _ := json.Marshal(string(now)) // a text can be encoded
+			if !tell("main", string(text)) {
+				return
+			}
+		}
+		clock := clockOf(r)
+		switch {
+		case now == nil: // nobody could tell: what is shown is as of before
+			if !tell("wait", "") {
+				return
+			}
+		case !tell("asof", clock.Exactly(clock.Now)):
+			return
+		default:
+			last = now
+		}
+		select {
+		case <-tick.C:
+		case <-over:
+			return
+		case <-r.Context().Done():
+			return
+		}
+	}
+}
+
+// part is a page's own part as it is now, for who has begun the stream; known is false when the
+// session has ended.
+func (s *Server) part(r *http.Request, at *url.URL) (part []byte, known bool) {
+	if s.o.Door.Who(r).Role == "" {
+		return nil, false
+	}
+	ctx := context.WithValue(r.Context(), partKey{}, &part)
+	inner := r.Clone(ctx)
+	inner.Method, inner.URL, inner.RequestURI, inner.Form, inner.PostForm = http.MethodGet, at, at.RequestURI(), nil, nil
+	inner.Header.Del("Sec-Fetch-Site")
+	s.pages.ServeHTTP(nowhere{http.Header{}}, inner)
+	return part, true
+}
+
+// nowhere is where answers go that nobody reads.
+type nowhere struct{ header http.Header }
+
+func (n nowhere) Header() http.Header         { return n.header }
+func (n nowhere) WriteHeader(int)             {}
+func (n nowhere) Write(b []byte) (int, error) { return len(b), nil }

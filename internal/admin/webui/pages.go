@@ -1,0 +1,145 @@
+package webui
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+	"quorumta/mail"
+)
+
+func (s *Server) overview(v *visit) (page, error) {
+	return page{name: "overview", title: "Overview", here: "Overview", main: presenter.OverviewOf(v.clock, s.first(v)), live: true, ready: true}, nil
+}
+
+func (s *Server) messages(v *visit) (page, error) {
+	query := strings.TrimSpace(v.FormValue("q"))
+	if query != "" {
+		s.o.Log.InfoContext(v.Context(), "search", "by", v.who.Name, "query", query)
+	}
+	p := page{name: "messages", title: "Messages", here: "Messages", query: query, ready: query == ""}
+	if query == "" {
+		p.main = presenter.Unsearched("Search messages", "")
+		return p, nil
+	}
+	ask := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: 100, Zone: v.clock.Zone.String()}
+	found, err := v.api.Search(v.Context(), ask)
+	switch {
+	case unanswered(v, err):
+		return p, err
+	case err != nil:
+		p.status, p.main = http.StatusBadRequest, presenter.Unsearched("Invalid search", sentence(err.Error()))
+		return p, nil
+	}
+	if p.title = presenter.Visible(query); found.OnlyRefused {
+		refused, err := v.api.Refusals(v.Context(), ask)
+		if err == nil {
+			p.main = presenter.RefusalsOf(v.clock, query, found.Understood, refused)
+		}
+		return p, err
+	}
+	if len(found.Messages) == 1 && found.Cursor == "" && isID(query, found.Messages[0].ID) {
+		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
+	}
+	main := presenter.FoundOf(v.clock, query, found, v.may())
+	if ask.Limit = fewRefusals; ask.Cursor == "" {
+		refused, err := v.api.Refusals(v.Context(), ask)
+		if err != nil {
+			refused = &api.Refusals{Missing: []string{"rejected mail: " + err.Error()}}
+		}
+		main.Beside(v.clock, query, refused)
+	}
+	if len(found.Messages)+len(main.Refused.Rows) == 0 && found.Cursor == "" {
+		main.Meant(s.alike(v, query))
+	}
+	p.main = main
+	return p, nil
+}
+
+// fewRefusals is how many stand beside the messages that a search finds.
+const fewRefusals = 5
+
+// isID reports whether somebody has looked for one message by an id: it is opened at once.
+func isID(query string, id mail.MessageID) bool {
+	return strings.EqualFold(query, string(id)) || strings.HasPrefix(query, "<") && strings.HasSuffix(query, ">")
+}
+
+func (s *Server) message(v *visit) (page, error) {
+	id, err := mail.ParseMessageID(v.PathValue("id"))
+	if err != nil {
+		return problem(http.StatusNotFound, "Invalid queue ID", err.Error()), nil
+	}
+	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
+	if err != nil {
+		if strings.Contains(err.Error(), "no such message") {
+			return problem(http.StatusNotFound, "Message not found", "It may be older than the history retention period."), nil
+		}
+		return page{}, err
+	}
+	m := presenter.MessageOf(v.clock, id, show, v.FormValue("each") != "")
+	first, _ := strconv.Atoi(v.FormValue("recipients")) // what is no number is the beginning
+	m.ListFrom(first)
+	main := struct {
+		presenter.Message
+		Acts []presenter.Button
+	}{Message: m}
+	if m.Open {
+		s.route(v, &main.Message)
+	}
+	if m.Open && v.may() {
+		main.Acts = actsOn(m)
+	}
+	if show.KeptUntil != nil && v.may() {
+		main.Acts = []presenter.Button{{Name: "Resend…", To: presenter.MessageURL(string(id)) + "/resend"}}
+	}
+	if !m.Open {
+		main.Facts = append(main.Facts, resent(v)...)
+	}
+	if m.Lost.Sender != "" {
+		s.heard(v, &main.Message)
+	}
+	if m.Lost.Unknown != "" {
+		s.meant(v, &main.Message)
+	}
+	title := m.Subject
+	if title == "" {
+		title = string(id)
+	}
+	return page{name: "message", title: presenter.Visible(title), here: "Messages", main: main, live: true}, nil
+}
+
+func (s *Server) sites(v *visit) (page, error) {
+	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
+		return page{to: presenter.SiteURL(mail.Fold(name))}, nil
+	}
+	return page{name: "sites", title: "Destinations", here: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.may()), live: true}, nil
+}
+
+func (s *Server) site(v *visit) (page, error) {
+	k := presenter.SiteKnown{Name: v.PathValue("name")}
+	k.Nodes = s.everywhere(v, k.Name)
+	k.Term, k.Backlog = presenter.Term("to", k.Name), s.backlog(v)
+	k.Open = s.search(v, k.Term+" is:open")
+	if k.Nodes.Known() && (k.Open == nil || len(k.Open.Messages) == 0) { // a host, and no domain of waiting mail
+		k.Term = presenter.Term("host", k.Name)
+		k.Open = s.search(v, k.Term+" is:open")
+	}
+	if !strings.ContainsAny(k.Name, " :") {
+		k.Outcomes = s.outcomes(v, k.Name)
+	}
+	k.Day = s.chart(v, api.ChartRequest{Of: k.Of(), Name: k.Name}, seldom)
+	if !k.Nodes.Known() && k.Open != nil && len(k.Open.Messages) > 0 {
+		s.behind(v, &k) // a domain, whose mail shares a site with others
+	}
+	return page{name: "site", title: presenter.Visible(k.Name), here: "Destinations", main: presenter.SiteOf(v.clock, &k, v.may()), live: true}, nil
+}
+
+func (s *Server) cluster(v *visit) (page, error) {
+	status, err := v.api.Status(v.Context())
+	if err != nil {
+		return page{}, err
+	}
+	return page{name: "cluster", title: "Cluster", here: "Cluster", main: presenter.ClusterOf(v.clock, status, v.may()), live: true}, nil
+}

@@ -1,0 +1,181 @@
+package presenter
+
+import (
+	"strings"
+
+	"quorumta/internal/admin/api"
+)
+
+// AppKnown is an application, and its mail of a day as a search finds it; nil: not known yet.
+type AppKnown struct {
+	api.Application
+	Mail *api.Search
+}
+
+// Apps is what their page says.
+type Apps struct {
+	Headline, More Line
+	Todo           []Todo
+	Rows           []AppRow
+}
+
+// AppRow is an application in a list.
+type AppRow struct {
+	Name, Sent, Failed, Webhooks Line
+	Suppressed                   string
+	Keys                         int
+}
+
+// App is what the page of one says.
+type App struct {
+	Headline, More Line
+	Acts           []Button
+	Facts          []Fact
+	Webhooks       []WebhookRow
+	Suppressions   []SuppressionRow
+	// Others is how many suppressions are not listed.
+	Others int
+}
+
+// WebhookRow is where events are posted to.
+type WebhookRow struct {
+	Name, Host, Events, At string
+	Answer                 Line
+	State                  State
+}
+
+// SuppressionRow is a recipient who gets nothing.
+type SuppressionRow struct {
+	// Plain is the address as a form sends it.
+	Plain        string
+	Address      Line
+	Why          Line
+	Since, Until string
+}
+
+// AppURL is the page of an application.
+func AppURL(name string) string { return "/app/" + escape(name) }
+
+// AppsOf tells which applications hear nothing, and what each sends. answered: a node was found that
+// knows them.
+func AppsOf(c Clock, all []AppKnown, answered bool) Apps {
+	out := Apps{Headline: Of("Applications that use the HTTP API")}
+	for i := range all {
+		a := &all[i]
+		for j := range a.Webhooks {
+			if w := &a.Webhooks[j]; refusesEvents(w) {
+				out.Todo = append(out.Todo, Todo{
+					Class: "failed", What: Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing"),
+					Text: Of(": ", lastAnswer(w), ". Events are retried, and none are skipped."), Link: Of(To(AppURL(a.Name), "View application")),
+				})
+			}
+		}
+		sent, failed := a.mail()
+		out.Rows = append(out.Rows, AppRow{
+			Name: Of(Leading(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.hears(),
+			Suppressed: Count(uint64(a.Suppressed)), Keys: a.Keys,
+		})
+	}
+	switch n := len(out.Todo); {
+	case len(all) == 0 && !answered:
+		out.Headline = Of("The HTTP API is not enabled")
+		out.More = Of("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
+	case len(all) == 0:
+		out.Headline, out.More = Of("No application has an API key"), Of("Create a key with “quorumta api key”.")
+	case n == 1:
+		out.Headline = Of("1 webhook is failing")
+	case n > 1:
+		out.Headline = Of(n, " webhooks are failing")
+	}
+	return out
+}
+
+// AppOf tells what an application sends, and why it hears nothing.
+func AppOf(c Clock, a *AppKnown) App {
+	out := App{Headline: Of(Named(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
+	if len(a.Webhooks) == 0 {
+		out.Headline, out.More = Of(Named(a.Name), " has no webhook"), Of("The application can poll the API for delivery events instead.")
+	}
+	for i := range a.Webhooks {
+		w := &a.Webhooks[i]
+		row := WebhookRow{Name: w.Name, Host: w.Host, Events: strings.Join(w.Events, ", "), Answer: lastAnswer(w), State: State("OK/delivered")}
+		switch {
+		case w.At == nil:
+			row.State, row.At = State("No events yet/next"), "–"
+		case refusesEvents(w):
+			row.State = State("Failing/failed")
+			out.Headline = Of("Webhook ", Named(w.Name), " of ", Named(a.Name), " is failing")
+			out.More = Of(Named(w.Host), ": ", lastAnswer(w), ". Events are retried, and none are skipped.")
+		}
+		if w.At != nil {
+			row.At = c.At(w.At.Time)
+		}
+		out.Webhooks = append(out.Webhooks, row)
+	}
+	sent, failed := a.mail()
+	out.Facts = []Fact{{"Sent in the last 24 hours", sent}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
+	out.Acts = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
+	for i := range a.Suppressions {
+		x := &a.Suppressions[i]
+		row := SuppressionRow{Plain: x.Address, Address: Of(Leading(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
+		if x.Why != "" {
+			row.Why = Of(Quoted(x.Why))
+		}
+		if x.Until != nil {
+			row.Until = c.At(x.Until.Time)
+		}
+		out.Suppressions = append(out.Suppressions, row)
+	}
+	return out
+}
+
+// mail counts what was sent in a day, and what of it failed. Where there is more than a search gives
+// at once it says so.
+func (a *AppKnown) mail() (sent, failed Line) {
+	if a.Mail == nil {
+		return Of("…"), Of("…")
+	}
+	lost := 0
+	for i := range a.Mail.Messages {
+		switch a.Mail.Messages[i].State {
+		case "failed", "expired", "bounced":
+			lost++
+		}
+	}
+	query, more := "app:"+a.Name+" since:1d", ""
+	if a.Mail.Cursor != "" || len(a.Mail.Missing) > 0 {
+		more = "more than "
+	}
+	sent, failed = Of(To(SearchURL(query), more+Count(uint64(len(a.Mail.Messages))))), Of(more, "0")
+	if lost > 0 {
+		failed = Of(To(SearchURL(query+" is:failed"), more+Count(uint64(lost))))
+	}
+	return sent, failed
+}
+
+// hears says how the webhooks of an application are.
+func (a *AppKnown) hears() Line {
+	if len(a.Webhooks) == 0 {
+		return Of("none")
+	}
+	for i := range a.Webhooks {
+		if w := &a.Webhooks[i]; refusesEvents(w) {
+			return Of(Named(w.Name), ": ", lastAnswer(w))
+		}
+	}
+	return Of(Some(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
+}
+
+// refusesEvents reports whether a webhook did not take what was posted last.
+func refusesEvents(w *api.ApplicationWebhook) bool { return w.At != nil && !w.Taken }
+
+// lastAnswer is what a webhook's server said last, or what happened instead.
+func lastAnswer(w *api.ApplicationWebhook) Line {
+	if said, silent := strings.CutPrefix(w.Answered, "no answer: "); silent {
+		return Of(replyText("", said))
+	}
+	if w.Answered == "" {
+		return nil
+	}
+	return Of(Quoted(w.Answered))
+}

@@ -1,0 +1,43 @@
+package presenter
+
+import (
+	"testing"
+
+	"quorumta/internal/admin/api"
+)
+
+// The headline answers why an application hears nothing, and a number that is not the whole says so.
+func TestApplications(t *testing.T) {
+	then := at("11:58:00")
+	app := func(hooks ...api.ApplicationWebhook) AppKnown {
+		return AppKnown{Application: api.Application{Name: "shop", Keys: 1, Webhooks: hooks}}
+	}
+	silent := api.ApplicationWebhook{Name: "orders", Host: "shop.example", Answered: "no answer: dial tcp 192.0.2.1:443: connect: connection refused", At: &then}
+	refuses := api.ApplicationWebhook{Name: "orders", Host: "shop.example", Answered: "500 <b>no</b>", At: &then}
+	takes := api.ApplicationWebhook{Name: "orders", Host: "shop.example", Answered: "200 OK", At: &then, Taken: true}
+	for _, x := range []struct {
+		app        AppKnown
+		list, page string
+	}{
+		{app(silent), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: connection refused. Events are retried, and none are skipped."},
+		{app(takes, refuses), "1 webhook is failing", "Webhook orders of shop is failing | shop.example: 500 <b>no</b>. Events are retried, and none are skipped."},
+		{app(takes), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
+		{app(api.ApplicationWebhook{Name: "new"}), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
+		{app(), "Applications that use the HTTP API", "shop has no webhook | The application can poll the API for delivery events instead."},
+	} {
+		list, page := AppsOf(noon(), []AppKnown{x.app}, true), AppOf(noon(), &x.app)
+		if got := page.Headline.String() + " | " + page.More.String(); got != x.page || list.Headline.String() != x.list {
+			t.Errorf("%q and %q, want %q and %q", list.Headline, got, x.list, x.page)
+		}
+	}
+	for answered, want := range map[bool]string{true: "No application has an API key", false: "The HTTP API is not enabled"} {
+		if got := AppsOf(noon(), nil, answered).Headline.String(); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+	busy := app()
+	busy.Mail = &api.Search{Messages: []api.Found{{State: "failed"}, {State: "delivered"}}, Cursor: "x"}
+	if sent, failed := busy.mail(); sent.String() != "more than 2" || failed.String() != "more than 1" {
+		t.Errorf("%q sent, %q failed", sent, failed)
+	}
+}

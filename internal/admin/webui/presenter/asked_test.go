@@ -1,0 +1,18 @@
+package presenter
+
+import "testing"
+
+func TestASearchIsASentence(t *testing.T) {
+	for query, want := range map[string]string{
+		"is:held": "No held messages", "is:in-doubt": "No messages in doubt", "is:open to:x.example": "No messages in the queue to x.example", "is:failed since:1d": "No failed messages",
+		"maria@x.example": "No messages matching maria@x.example", "9:30 from:a@x.example": "No messages around 9:30 from a@x.example", `"mailbox is full" is:open`: `No messages matching "mailbox is full" is:open`,
+		"-is:delivered": "No messages matching -is:delivered", "login:lena host:mx": "No messages matching host:mx from user lena", "to:": "No messages matching to:", "is:held is:due": "No held messages matching is:due",
+	} {
+		if got := these(0, query).String(); got != want {
+			t.Errorf("%s: %q, want %q", query, got, want)
+		}
+	}
+	if got := these(1, "is:failed").String() + "; " + these(2, "is:sending").String() + "; " + Those("is:due").String(); got != "1 failed message; 2 messages being sent; the messages due now" {
+		t.Errorf("%q", got)
+	}
+}

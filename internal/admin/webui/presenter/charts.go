@@ -1,0 +1,110 @@
+package presenter
+
+import (
+	"net/url"
+
+	"quorumta/internal/admin/api"
+)
+
+// Charts is the page that has all of them, about all mail or about that of a name.
+type Charts struct {
+	Headline Line
+	Spans    []Filter
+	Acts     []Button
+	Charts   []*Chart
+	Note     Line
+}
+
+// spans are the times that are counted, with what they are called on buttons and in sentences.
+var spans = []struct{ last, button, words string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
+
+// spansOf are the buttons that choose a time, and the words for the one that is chosen.
+func spansOf(last string, to func(last string) string) (list []Filter, words string) {
+	for _, s := range spans {
+		list = append(list, Filter{Name: s.button, To: to(s.last), Here: s.last == last})
+		if s.last == last {
+			words = s.words
+		}
+	}
+	return list, words
+}
+
+// whose say whose mail it is, and by which key a search finds it.
+var whose = map[string]struct{ words, key string }{
+	"domain": {"Mail to ", "to"}, "host": {"Mail through host ", "host"}, "client": {"Mail from client ", "client"},
+	"login": {"Mail from user ", "login"}, "sender": {"Mail from ", "from"}, "app": {"Mail from application ", "app"},
+}
+
+// ChartsURL is the page with the charts of a name; of all mail without one.
+func ChartsURL(of, name, last string) string {
+	if of == "" {
+		return "/charts?last=" + last
+	}
+	return "/charts?" + url.Values{"of": {of}, "name": {name}, "last": {last}}.Encode()
+}
+
+// ChartsOf draws what was asked for. may: the reader may act.
+func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, may bool) Charts {
+	var out Charts
+	var during string
+	out.Spans, during = spansOf(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
+	out.Headline = Of("All mail in ", during)
+	out.Acts = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
+	if w, named := whose[q.Of]; named {
+		term := Term(w.key, q.Name)
+		out.Headline = Of(w.words, Named(spelt(q.Name)), " in ", during)
+		out.Acts = []Button{{Name: "View messages", To: SearchURL(term)}}
+		if q.Of != "host" {
+			out.Acts = append(out.Acts, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
+		}
+		if q.Of == "domain" || q.Of == "host" {
+			out.Acts = append(out.Acts, Button{Name: "View destination", To: SiteURL(q.Name)})
+		} else if may {
+			out.Acts = append(out.Acts, suspends(term)...)
+		}
+	}
+	f := frameOf(c, data)
+	out.Charts = []*Chart{f.queue(), f.flow(q.Of), f.counts("Deferred and failed recipients", deferrals, failures), f.times(&data.Total)}
+	if q.Of != "host" {
+		out.Charts = append(out.Charts, f.counts("Rejections", refusals))
+	}
+	out.Note = Of("Data as of ", c.Exactly(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partial(data.Partial))
+	return out
+}
+
+func partial(is bool) string {
+	if is {
+		return " Some intervals had too many distinct names to track, so small counts may be too low."
+	}
+	return ""
+}
+
+// day is the chart of what came and went in the last 24 hours, for a page about something else; nil
+// where that is not known, or nothing.
+func day(c Clock, of string, data *api.Chart) *Chart {
+	if data == nil || len(data.Points) == 0 || data.Total.Recipients+data.Total.Delivered == 0 {
+		return nil
+	}
+	f := frameOf(c, data)
+	chart := f.flow(of)
+	chart.Sentence += " Data as of " + c.Exactly(data.AsOf.Time) + "."
+	return chart
+}
+
+// outcomes are sentences about how fast mail went in the last 24 hours, and how much did not.
+func outcomes(data *api.Chart) (all []Outcome) {
+	if data == nil {
+		return nil
+	}
+	t := &data.Total
+	if t.HalfWithinMS > 0 {
+		all = append(all, Outcome{delivered, Of("with a median latency of ", Took(uint64(t.HalfWithinMS)), ", p95 ", Took(uint64(t.MostWithinMS)))})
+	}
+	if t.Failed > 0 {
+		all = append(all, Outcome{hasFailed, Of("for ", To(SearchURL("is:failed since:1d"), Some(t.Failed, "recipient", "recipients")))})
+	}
+	if t.Refused > 0 {
+		all = append(all, Outcome{refused, Of(To(SearchURL("is:refused since:1d"), Some(t.Refused, "time", "times")))})
+	}
+	return all
+}

@@ -1,0 +1,170 @@
+package presenter
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Clock tells times as the reader has them.
+type Clock struct {
+	Now  time.Time
+	Zone *time.Location
+}
+
+// At is when something was or will be: "9:31", "Wed 9:31", "10 Dec 9:31".
+func (c Clock) At(t time.Time) string { return c.on(t) + c.at(t) }
+
+// In is At as it stands in a sentence: "at 9:31", "on Wednesday at 9:31".
+func (c Clock) In(t time.Time) string { return c.sentence(t, "at ") }
+
+// Since is a beginning as it stands in a sentence: "since 9:31", "since Wednesday, 9:31".
+func (c Clock) Since(t time.Time) string {
+	switch day := c.day(t); {
+	case day == 0:
+		return "since " + c.at(t)
+	case day == -1:
+		return "since yesterday, " + c.at(t)
+	case day < 0 && day > -7:
+		return "since " + t.In(c.Zone).Format("Monday, ") + c.at(t)
+	}
+	return "since " + t.In(c.Zone).Format("2 January, ") + c.at(t)
+}
+
+func (c Clock) sentence(t time.Time, at string) string {
+	switch day := c.day(t); {
+	case day == 0:
+		return at + c.at(t)
+	case day == -1:
+		return "yesterday " + at + c.at(t)
+	case day == 1:
+		return "tomorrow " + at + c.at(t)
+	case day > -7 && day < 7:
+		return "on " + t.In(c.Zone).Format("Monday ") + at + c.at(t)
+	}
+	return "on " + t.In(c.Zone).Format("2 January ") + at + c.at(t)
+}
+
+// Exactly is the time of day with its seconds.
+func (c Clock) Exactly(t time.Time) string {
+	return c.at(t) + t.In(c.Zone).Format(":05")
+}
+
+func (c Clock) at(t time.Time) string {
+	if t = t.In(c.Zone); t.Hour() == 0 {
+		return t.Format("15:04") // 0:09 reads like a length of time
+	}
+	return strconv.Itoa(t.Hour()) + t.Format(":04")
+}
+
+// on names the day where it is not today.
+func (c Clock) on(t time.Time) string {
+	local := t.In(c.Zone)
+	switch d := c.day(t); {
+	case d == 0:
+		return ""
+	case d > -7 && d < 7:
+		return local.Format("Mon ")
+	case local.Year() == c.Now.In(c.Zone).Year():
+		return local.Format("2 Jan ")
+	}
+	return local.Format("2 Jan 2006 ")
+}
+
+// day is how many days from today a time is.
+func (c Clock) day(t time.Time) int {
+	midnight := func(t time.Time) time.Time {
+		y, m, d := t.In(c.Zone).Date()
+		return time.Date(y, m, d, 0, 0, 0, 0, time.UTC)
+	}
+	return int(midnight(t).Sub(midnight(c.Now)) / (24 * time.Hour))
+}
+
+// Day is the day of a time, for a heading: "Today, 17 December".
+func (c Clock) Day(t time.Time) string {
+	local := t.In(c.Zone)
+	switch c.day(t) {
+	case 0:
+		return local.Format("Today, 2 January")
+	case -1:
+		return local.Format("Yesterday, 2 January")
+	}
+	return local.Format("Monday, 2 January 2006")
+}
+
+// Called is what the zone is called: "Times are Berlin’s, UTC+1."
+func (c Clock) Called() string {
+	name := c.Zone.String()
+	if i := strings.LastIndexByte(name, '/'); i >= 0 {
+		name = name[i+1:]
+	}
+	offset := c.Now.In(c.Zone).Format("-07:00")
+	offset = strings.TrimSuffix(offset, ":00")
+	offset = offset[:1] + strings.TrimPrefix(offset[1:], "0")
+	if name == "UTC" || name == "Local" || name == "" {
+		if offset == "+0" {
+			return "Times are in UTC."
+		}
+		return "Times are in UTC" + offset + "."
+	}
+	return "Times are in " + strings.ReplaceAll(name, "_", " ") + " time, UTC" + offset + "."
+}
+
+// Ago is how long something has lasted, as "2 h 51 min".
+func (c Clock) Ago(t time.Time) string { return For(c.Now.Sub(t)) }
+
+// For is a length of time in its two largest units.
+func For(d time.Duration) string {
+	switch {
+	case d < 10*time.Second:
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", max(0, d.Seconds())), ".0") + " s"
+	case d < time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	case d < 24*time.Hour:
+		return two(int(d.Hours()), "h", int(d.Minutes())%60, "min")
+	}
+	return two(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
+}
+
+func two(a int, ua string, b int, ub string) string {
+	if b == 0 {
+		return fmt.Sprintf("%d %s", a, ua)
+	}
+	return fmt.Sprintf("%d %s %d %s", a, ua, b, ub)
+}
+
+// Count is a number with commas: "1,204".
+func Count(n uint64) string {
+	s := strconv.FormatUint(n, 10)
+	for i := len(s) - 3; i > 0; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
+
+// Some is a number of things: "1 message", "1,204 messages".
+func Some(n uint64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return Count(n) + " " + many
+}
+
+// Messages counts messages.
+func Messages(n uint64) string { return Some(n, "message", "messages") }
+
+// Size is a length in bytes: "18 KB".
+func Size(n int64) string {
+	units := []string{"B", "KB", "MB", "GB", "TB"}
+	v, i := float64(n), 0
+	for v >= 1000 && i < len(units)-1 {
+		v, i = v/1000, i+1
+	}
+	if v < 10 && i > 0 && v != float64(int(v)) {
+		return fmt.Sprintf("%.1f %s", v, units[i])
+	}
+	return fmt.Sprintf("%.0f %s", v, units[i])
+}

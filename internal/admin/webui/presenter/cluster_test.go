@@ -1,0 +1,131 @@
+package presenter
+
+import (
+	"strings"
+	"testing"
+
+	"quorumta/internal/admin/api"
+)
+
+// cluster is one of three nodes and two shards; those named in gone do not live, and the replica
+// of late is behind.
+func cluster(gone, late string) *api.Status {
+	s := &api.Status{}
+	shard := api.Shard{Leader: "n1", Applied: 5000}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: !strings.Contains(gone, name)})
+		r := api.Replica{Node: name, Voter: true, Applied: 5000}
+		if name == late {
+			r.Applied = 10
+		}
+		shard.Replicas = append(shard.Replicas, r)
+	}
+	s.Control = shard
+	for id := range uint16(2) {
+		shard.ID = id + 1
+		s.Shards = append(s.Shards, shard)
+	}
+	return s
+}
+
+func TestMayANodeBeStopped(t *testing.T) {
+	for _, x := range []struct{ gone, late, want string }{
+		{"", "", "Any one node can be stopped safely"},
+		{"n3", "", "No node can be stopped safely"},
+		// With n2 behind, n1 and n3 are the majority that is up to date.
+		{"", "n2", "n2 can be stopped safely, but n1 and n3 cannot"},
+	} {
+		if got := ClusterOf(noon(), cluster(x.gone, x.late), true).Headline.String(); got != x.want {
+			t.Errorf("gone %q, late %q: %q, want %q", x.gone, x.late, got, x.want)
+		}
+	}
+}
+
+// Where new mail has to be in two zones, the only node of one cannot be missed.
+func TestMayTheLastNodeOfAZoneBeStopped(t *testing.T) {
+	s := cluster("", "")
+	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Refusing: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
+	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.More.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
+		t.Errorf("%q, %q", got.Headline, got.More)
+	}
+}
+
+func TestIsMailAllRight(t *testing.T) {
+	headless := cluster("n2 n3", "")
+	headless.Shards[0].Leader, headless.Shards[1].Leader = "", ""
+	one := cluster("n2", "")
+	one.Shards[1].Leader = ""
+	stuck := cluster("", "")
+	stuck.Alarms = []api.Alarm{{Name: "QuorumtaMailDoesNotMove", What: "Mail does not move", Urgent: true}}
+	alone := cluster("n3", "")
+	alone.Shards[0].OneZone, alone.Shards[1].OneZone = true, true
+	for want, s := range map[string]*api.Status{
+		"The cluster is not accepting new mail: it cannot replicate to a second zone": alone,
+		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
+		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
+	} {
+		o := OverviewOf(noon(), &Known{Status: s, Totals: &api.Totals{}})
+		if got := o.Headline.String(); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+// What has not answered is named: no number stands for a nothing that nobody has seen.
+func TestWhatIsMissingIsSaid(t *testing.T) {
+	o := OverviewOf(noon(), &Known{Status: cluster("", ""), Sites: Everywhere{"n1": {}, "n3": nil}})
+	var notes []string
+	for _, n := range o.Notes {
+		notes = append(notes, n.String())
+	}
+	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.Nowhere != "Counting queued mail…" {
+		t.Errorf("%q, %v, %q", got, o.Figures, o.Nowhere)
+	}
+	f := FoundOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
+	if got := f.Headline.String() + " " + f.Complete.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
+		t.Errorf("a search that lacks a shard says %q", got)
+	}
+	site := SiteOf(noon(), &SiteKnown{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
+	if got := site.More.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
+		t.Errorf("a site whose mail is not known says %q", got)
+	}
+}
+
+// No button has mail wait by what no order is about.
+func TestWhoseMailCanBeSuspended(t *testing.T) {
+	for query, want := range map[string]string{
+		"from:junk@x.example is:open": "/of/sender/junk@x.example/suspend", "from:x.example": "/of/sender/x.example/suspend", "login:lena": "/of/login/lena/suspend",
+		"from:<>": "", "from:lena": "", "lena@x.example": "", `login:"a b"`: "",
+	} {
+		got := ""
+		for _, b := range suspends(query) {
+			got += b.To
+		}
+		if got != want {
+			t.Errorf("%s: %q, want %q", query, got, want)
+		}
+	}
+}
+
+// One site at two nodes is one row, and an order is told once.
+func TestSitesAreTheClusters(t *testing.T) {
+	next := at("12:06:00")
+	order := []api.Order{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Why: "they move"}}
+	all := Everywhere{
+		"n1": {Orders: order, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, Suspended: &next, Why: "mx.x.example: connection refused"}}},
+		"n2": {Orders: order, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 4}}},
+	}
+	var todo []string
+	for _, x := range SitesOf(noon(), Everywhere{"n1": {Orders: []api.Order{{Subject: "login", Name: "lena"}}}}, nil, false).Todo {
+		if to := x.Link[0].To; to != "/messages?q=login%3Alena+is%3Aopen" {
+			t.Errorf("who may not act is led to %s", to)
+		}
+	}
+	for _, x := range SitesOf(noon(), all, nil, true).Todo {
+		todo = append(todo, x.What.String()+x.Text.String())
+	}
+	want := "mx.x.example is refusing connections. At least 7 messages are queued. Next attempt at 12:06.|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
+	if got := strings.Join(todo, "|"); got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

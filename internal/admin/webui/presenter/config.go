@@ -1,0 +1,119 @@
+package presenter
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/admin/api"
+)
+
+// Configurations is the page of those that were pushed.
+type Configurations struct {
+	Headline, More Line
+	// Waits is the number of the one that is to be confirmed; 0: none is.
+	Waits uint64
+	Rows  []PushedRow
+}
+
+// PushedRow is one of them.
+type PushedRow struct {
+	Number        uint64
+	At, By, Nodes string
+}
+
+// ConfigurationsOf lists them, the newest first.
+func ConfigurationsOf(c Clock, status *api.Status) Configurations {
+	out := Configurations{Headline: Of("Configuration")}
+	switch u := status.Unconfirmed; {
+	case u != nil && u.TakenBack != "":
+		out.Headline, out.More = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Named(u.TakenBack), ".")
+	case u != nil:
+		out.Headline, out.Waits = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
+		out.More = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients are rejected or more than %.0f%% of first delivery attempts fail.",
+			c.In(u.Until.Time), 100*u.Most.Refused, 100*u.Most.Undelivered))
+	}
+	for _, p := range slices.Backward(status.Configurations) {
+		var nodes []string
+		for _, n := range status.Nodes {
+			if n.Configuration != nil && n.Configuration.Number == p.Number {
+				nodes = append(nodes, n.Name)
+			}
+		}
+		out.Rows = append(out.Rows, PushedRow{p.Number, c.At(p.At.Time), Visible(p.By), strings.Join(nodes, ", ")})
+	}
+	return out
+}
+
+// Forecast is the page of what a configuration would change.
+type Forecast struct {
+	Headline Line
+	Summary  string
+	Sections []Effects
+	Notes    []string
+	Diff     []DiffLine
+	// Push is where the button leads; "" while there is none.
+	Push string
+}
+
+// Effects are some under a heading.
+type Effects struct {
+	Title string
+	List  []Effect
+}
+
+// Effect is a sentence, and mail to look at.
+type Effect struct {
+	Class    string
+	Text     Line
+	Examples []Line
+}
+
+// DiffLine is a line of the text, of the class "in", "out" or "".
+type DiffLine struct{ Class, Text string }
+
+// ForecastOf tells a forecast.
+func ForecastOf(c Clock, f *api.Forecast) Forecast {
+	out := Forecast{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary, Notes: f.Notes}
+	switch {
+	case f.Changed > 0:
+		out.Headline = Of(Some(uint64(f.Changed), "decision", "decisions"), " would change")
+	case f.Decisions == 0:
+		out.Headline = Of("No mail was recorded in this period")
+	case f.Unknown > 0:
+		out.Headline = Of("No changes found, but some decisions cannot be predicted")
+	default:
+		out.Headline = Of("Nothing would change for this mail")
+	}
+	for _, section := range []struct {
+		title, class string
+		list         []api.Effect
+	}{{"What would change", "deferred", f.Changes}, {"What cannot be predicted", "doubt", f.Unknowns}} {
+		told := Effects{Title: section.title}
+		for i := range section.list {
+			told.List = append(told.List, effectOf(c, &section.list[i], section.class))
+		}
+		if len(told.List) > 0 {
+			out.Sections = append(out.Sections, told)
+		}
+	}
+	for i, line := range slices.Collect(strings.Lines(f.Diff)) {
+		if i >= 2 { // behind the names of the texts
+			out.Diff = append(out.Diff, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], Visible(strings.TrimSuffix(line, "\n"))})
+		}
+	}
+	return out
+}
+
+func effectOf(c Clock, e *api.Effect, class string) Effect {
+	out := Effect{Class: class, Text: Of(Named(e.Text))}
+	for i := range e.Examples {
+		d := &e.Examples[i]
+		link := Leading(MessageURL(d.ID), d.ID)
+		if d.ID == "" {
+			link = To("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "rejected "+c.In(d.At.Time))
+		}
+		out.Examples = append(out.Examples, Of(link, " ", Named(d.Words(e.Kind))))
+	}
+	return out
+}

@@ -1,0 +1,443 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+)
+
+// Message is what a page says of one.
+type Message struct {
+	ID             mail.MessageID
+	Subject        string
+	Headline, More Line
+	Rows, Next     []Row
+	Recipients     []Recipient
+	// Others says which recipients are listed, and leads to the others.
+	Others       Line
+	Facts, Route []Fact
+	// RouteOf is whose mail takes the Route.
+	RouteOf string
+	// Open: something will still be done. Held: not before somebody says so.
+	Open, Held bool
+	// Answer is what somebody can be told who asks after the message.
+	Answer string
+	Lost   Lost
+}
+
+// Lost is what can still be found out about a message that has failed.
+type Lost struct {
+	// Sender is whose message it is, as long as no report to them is known; At is when it failed.
+	Sender string
+	At     time.Time
+	// Unknown is a recipient whose host knows no such mailbox.
+	Unknown string
+	// Addresses are all for whom it has failed.
+	Addresses []string
+}
+
+// Recipient is who gets a message, and how far that is.
+type Recipient struct {
+	Address, For string
+	State        State
+}
+
+// Fact is a word and what it is.
+type Fact struct {
+	Word string
+	Text Line
+}
+
+// mostListed is how many recipients a page lists.
+const mostListed = 50
+
+// MessageOf tells what has become of a message. each tells every attempt.
+func MessageOf(c Clock, id mail.MessageID, show *api.Show, each bool) Message {
+	f := fatesOf(id, show.History)
+	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
+	m.Rows = Timeline(c, id, show.History, each)
+	if show.Message != nil {
+		f.correct(show.Message)
+		m.Next = comes(c, show.Message)
+		m.Headline, m.More = openHead(c, show.Message, f)
+		m.More = Of(again(c, show.History), m.More)
+	} else {
+		m.Headline, m.More = endedHead(c, f, show.History)
+		m.unheard(f, birth(id, show))
+		switch {
+		case show.KeptUntil != nil:
+			m.More = Of(closed(m.More), "It can be resent until ", c.At(show.KeptUntil.Time), ".")
+		case len(m.Lost.Addresses) > 0:
+			m.More = Of(closed(m.More), "Only the sender, ", Named(birth(id, show).From), ", can resend it, because its content was not retained.")
+		}
+	}
+	for _, one := range f.worstFirst() {
+		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.instead, State: StateOf(one.state)})
+	}
+	if b := birth(id, show); b != nil {
+		m.Subject, m.Facts = b.Subject, facts(id, b)
+	}
+	m.Answer = summary(c, id, show, f)
+	return m
+}
+
+// closed is a line behind which another sentence can begin.
+func closed(l Line) Line {
+	switch text := l.String(); {
+	case text == "", strings.HasSuffix(text, ". "):
+		return l
+	case strings.HasSuffix(text, "."):
+		return Of(l, " ")
+	}
+	return Of(l, ". ")
+}
+
+// ListFrom keeps one page of the recipients, which begins behind so many.
+func (m *Message) ListFrom(first int) {
+	all := len(m.Recipients)
+	if all <= mostListed {
+		return
+	}
+	first = min(max(first, 0), all-1)
+	end := min(first+mostListed, all)
+	page := func(first int) string {
+		return MessageURL(string(m.ID)) + "?recipients=" + strconv.Itoa(first) + "#recipients"
+	}
+	m.Recipients = m.Recipients[first:end]
+	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed recipients first.")
+	if first > 0 {
+		m.Others = Of(m.Others, " ", To(page(max(first-mostListed, 0)), "Previous"))
+	}
+	if end < all {
+		m.Others = Of(m.Others, " ", To(page(end), "Next"))
+	}
+}
+
+// unheard notes whose message has failed, and for whom.
+func (m *Message) unheard(f *fates, b *api.Event) {
+	lost := f.some("failed", "expired")
+	if len(lost) == 0 || b == nil || b.From == "" || b.From == "<>" {
+		return
+	}
+	if i := slices.IndexFunc(lost, func(one *fate) bool { return one.why() == because["1.1"] }); i >= 0 {
+		m.Lost.Unknown = lost[i].address
+	}
+	last := lost[len(lost)-1]
+	if last.report == "" && last.last != nil {
+		m.Lost.Sender, m.Lost.At = b.From, last.last.At.Time
+	}
+	for _, one := range lost {
+		m.Lost.Addresses = append(m.Lost.Addresses, one.address)
+	}
+}
+
+// Meant proposes addresses that somebody may have meant instead of the one that is unknown.
+func (m *Message) Meant(addresses []string) {
+	var all []Piece
+	for _, a := range addresses {
+		all = append(all, Leading(SearchURL(a), a))
+	}
+	if len(all) > 0 {
+		m.More = Of("Mail has been delivered to a similar address: ", list(len(all), all), ". ", m.More)
+	}
+}
+
+// Heard says what is known of the report to the sender; "" is for none.
+func (m *Message) Heard(report mail.MessageID) {
+	if report == "" {
+		m.More = Of("The sender was not notified. ", m.More)
+		return
+	}
+	m.More = Of(Named(m.Lost.Sender), " was notified with a ", To(MessageURL(string(report)), "bounce message"), ". ", m.More)
+}
+
+// birth is how the message came; nil where its history has begun later.
+func birth(id mail.MessageID, show *api.Show) *api.Event {
+	for i := range show.History {
+		if e := &show.History[i]; e.Event == "accepted" && e.ID == id && e.Born != nil {
+			return e
+		}
+	}
+	return nil
+}
+
+func facts(id mail.MessageID, e *api.Event) []Fact {
+	b := e.Born
+	all := []Fact{{"Subject", Of(Named(b.Subject))}, {"From", Of(Named(sender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
+	if b.HeaderID != "" {
+		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
+	}
+	all = append(all, Fact{"Size", Of(Size(b.Size))})
+	if b.Client != "" {
+		l := client(b)
+		if b.Protocol != "" {
+			l = Of(l, ", ", Named(b.Protocol))
+		}
+		all = append(all, Fact{"Client", l})
+	}
+	if len(b.Rules) > 0 {
+		all = append(all, Fact{"Rules", Of(Named(strings.Join(b.Rules, ", ")))})
+	}
+	if b.JournalReport != "" {
+		all = append(all, Fact{"Journal", Of(To(MessageURL(string(b.JournalReport)), "View journal report"))})
+	}
+	return all
+}
+
+// sender is a reverse-path as people know it.
+func sender(from string) string {
+	if from == "" || from == "<>" {
+		return "<> (null sender)"
+	}
+	return from
+}
+
+// correct has the state of an open message go before its history, of which a part may be
+// forgotten.
+func (f *fates) correct(m *api.Message) {
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		f.add(r.Address, "")
+		one := f.by[r.Address]
+		switch {
+		case r.State == "pending" && r.Doubts > 0 && one.state == "in_doubt":
+		case r.State == "delivered" && one.state == "bounce_received":
+		case r.State == "pending" && r.Error != "":
+			one.state = "deferred"
+		case r.State == "in_flight":
+			one.state = "sending"
+		default:
+			one.state = r.State
+		}
+	}
+}
+
+// comes is what happens next to an open message: the earliest of each kind.
+func comes(c Clock, m *api.Message) []Row {
+	var attempt, warning, failure *api.Time
+	var who []Piece
+	for i := range m.Recipients {
+		r := &m.Recipients[i]
+		if r.Waits == nil || m.Held {
+			continue
+		}
+		until := cmp.Or(r.Waits.Until, r.Due)
+		if r.State == "pending" && until != nil && until.After(c.Now) {
+			who = append(who, Named(r.Address))
+			attempt = earlier(attempt, until)
+		}
+		warning, failure = earlier(warning, r.Waits.Warns), earlier(failure, r.Waits.Expires)
+	}
+	var rows []Row
+	add := func(t *api.Time, word string, text Line) {
+		if t != nil && t.After(c.Now) {
+			rows = append(rows, Row{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
+		}
+	}
+	add(attempt, "Retry", Of("For ", list(fewNames, who)))
+	if m.From != "" && m.From != "<>" {
+		add(warning, "Warning", Of(Named(m.From), " is sent a delay warning"))
+		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Named(m.From)))
+	} else {
+		add(failure, "Expiry", Of("If still undelivered, the message is discarded"))
+	}
+	return rows
+}
+
+func earlier(a, b *api.Time) *api.Time {
+	if a == nil || b != nil && b.Before(a.Time) {
+		return b
+	}
+	return a
+}
+
+// openHead is the headline of a message that is not over.
+func openHead(c Clock, m *api.Message, f *fates) (head, more Line) {
+	if m.Held {
+		return Of("Held by ", Named(cmp.Or(m.HeldBy, "a rule"))), reason(m.HeldWhy)
+	}
+	if m.Restored {
+		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
+	}
+	var open []*api.Recipient
+	for i := range m.Recipients {
+		switch m.Recipients[i].State {
+		case "pending", "in_flight", "held":
+			open = append(open, &m.Recipients[i])
+		}
+	}
+	if len(open) == 0 {
+		return Of("Delivery is finishing"), nil
+	}
+	first := open[0]
+	who := Of(Named(first.Address))
+	if len(open) > 1 {
+		who = Of(Some(uint64(len(open)), "recipient", "recipients"))
+	}
+	return waits(c, first, who), Of(others(f), coming(c, open))
+}
+
+// again says what came of it that somebody had a message tried a moment ago.
+func again(c Clock, history []api.Event) Line {
+	const moment = 2 * time.Minute
+	var tried, came *api.Event
+	for i := range history {
+		switch e := &history[i]; {
+		case e.Event == "retried":
+			tried, came = e, nil
+		case e.Event == "deferred" && came == nil:
+			came = e
+		}
+	}
+	if tried == nil || came == nil || c.Now.Sub(tried.At.Time) > moment {
+		return nil
+	}
+	return Of("It was retried at ", c.Exactly(came.At.Time), " and deferred again. ")
+}
+
+// reason is why something is as it is, as a sentence of its own.
+func reason(why string) Line {
+	if why == "" {
+		return nil
+	}
+	return Of("Reason: ", Quoted(why), ".")
+}
+
+// waits says what an open recipient waits for.
+func waits(c Clock, r *api.Recipient, who Line) Line {
+	what := ""
+	if r.Waits != nil {
+		what = r.Waits.For
+	}
+	switch {
+	case r.State == "held":
+		return Of("Held by a rule for ", who)
+	case r.State == "in_flight":
+		return Of("Being sent to ", who)
+	case what == "order":
+		return Of("Queued for ", who, ": delivery is suspended")
+	case what == "date" && r.Waits.Until != nil:
+		return Of("Scheduled for ", c.At(r.Waits.Until.Time), " at the sender’s request")
+	case what == "site":
+		return Of("Queued for ", who, ": ", resting(r.Waits.Why))
+	case r.Error != "" || r.Reply != "":
+		return Of("Deferred for ", who, ": ", Why(r.Error, r.Reply))
+	case r.Doubts > 0:
+		return Of("In doubt: ", who, " may already have received it")
+	}
+	return Of("Queued for delivery to ", who)
+}
+
+// resting is why a site gets nothing for now, or one attempt alone, by its last failure.
+func resting(why string) string {
+	why = strings.TrimPrefix(why, "a connection attempt is in progress; last error: ")
+	if _, reply, _ := strings.Cut(why, ": "); code.MatchString(reply) {
+		return Why("", reply)
+	}
+	return "the server " + refuses(why)
+}
+
+// others says what became of those that nothing waits for.
+func others(f *fates) Line {
+	if lost := len(f.some("failed", "expired")); lost > 0 {
+		return Of(delivery(len(f.some("delivered"))), "Delivery failed for ", Some(uint64(lost), "other recipient", "other recipients"), ". ")
+	}
+	return delivery(len(f.some("delivered")))
+}
+
+// delivery says how many others have the message.
+func delivery(have int) Line {
+	switch have {
+	case 0:
+		return nil
+	case 1:
+		return Of("Delivered to 1 other recipient. ")
+	}
+	return Of("Delivered to ", Count(uint64(have)), " other recipients. ")
+}
+
+// coming says when it goes on.
+func coming(c Clock, open []*api.Recipient) Line {
+	var next, last *api.Time
+	for _, r := range open {
+		if r.Waits == nil {
+			continue
+		}
+		if r.State == "pending" {
+			next = earlier(next, cmp.Or(r.Waits.Until, r.Due))
+		}
+		last = earlier(last, r.Waits.Expires)
+	}
+	switch {
+	case next == nil || !next.After(c.Now):
+		return nil
+	case last == nil:
+		return Of("The next attempt is ", c.In(next.Time), ".")
+	}
+	return Of("The next attempt is ", c.In(next.Time), ". The message expires ", c.In(last.Time), ".")
+}
+
+// endedHead is the headline of a message that is over.
+func endedHead(c Clock, f *fates, history []api.Event) (head, more Line) {
+	have, lost := f.some("delivered"), f.some("failed", "expired")
+	all := f.final()
+	var end time.Time
+	for i := range history {
+		if history[i].Event != "complaint_received" {
+			end = history[i].At.Time
+		}
+	}
+	switch acts := f.some("removed", "bounced"); {
+	case len(history) == 0:
+		return Of("Message not found"), nil
+	case len(lost) > 0:
+		head = Of("Failed for ", Some(uint64(len(lost)), "recipient", "recipients"))
+		if len(lost) == 1 {
+			head = Of("Failed for ", Named(lost[0].address), ": ", lost[0].why())
+		}
+		return head, Of(delivery(len(have)), lost[0].senderStatus())
+	case len(f.some("bounce_received")) > 0:
+		return bouncedHead(f.some("bounce_received"), len(have))
+	case len(acts) > 0:
+		return endedBy(history)
+	case len(have) == 1 && all == 1:
+		return Of("Delivered to ", Named(have[0].address), " ", c.In(have[0].last.At.Time)),
+			Of(Named(cmp.Or(host(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
+	case len(have) == all && all > 0:
+		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of("The last delivery was ", c.In(end), ".")
+	}
+	return Of("No longer in the queue"), nil
+}
+
+// endedBy is the headline of a message that a person has ended.
+func endedBy(history []api.Event) (head, more Line) {
+	for i := len(history) - 1; i >= 0; i-- {
+		switch e := &history[i]; e.Event {
+		case "removed":
+			return Of("Removed by ", Named(e.By)), Of(reason(e.Why), " The sender was not notified.")
+		case "bounced":
+			return Of("Bounced by ", Named(e.By)), Of(reason(e.Why), " The sender was notified.")
+		}
+	}
+	return Of("No longer in the queue"), nil
+}
+
+func (f *fate) why() string {
+	if f.last == nil || f.last.Attempted == nil {
+		return "delivery failed"
+	}
+	return Why(f.last.Error, f.last.Reply)
+}
+
+// senderStatus says whether the sender knows.
+func (f *fate) senderStatus() Line {
+	if f.report == "" {
+		return nil
+	}
+	return Of("The sender was notified with a ", To(MessageURL(string(f.report)), "bounce message"), ". ")
+}

@@ -1,0 +1,135 @@
+package presenter
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+)
+
+// Everywhere is what each node knows of sites, by its name. A node that has not answered is
+// there with nil.
+type Everywhere map[string]*api.Sites
+
+// together is what all nodes know: a site's connections and waiting mail are those of all.
+func (e Everywhere) together() *api.Sites {
+	out := &api.Sites{}
+	places, works := map[string]int{}, map[string]bool{}
+	for _, node := range slices.Sorted(maps.Keys(e)) {
+		s := e[node]
+		if s == nil {
+			continue
+		}
+		if len(out.Orders) == 0 {
+			out.Orders = s.Orders // all nodes know them
+		}
+		if len(out.Reroutes) == 0 {
+			out.Reroutes = s.Reroutes
+		}
+		if len(out.Lessons) == 0 {
+			out.Lessons = s.Lessons
+		}
+		for _, x := range s.Sites {
+			works[x.Key] = works[x.Key] || !fails(&x) && x.Connections > 0
+			i, known := places[x.Key]
+			if !known {
+				places[x.Key] = len(out.Sites)
+				out.Sites = append(out.Sites, x)
+				continue
+			}
+			all := &out.Sites[i]
+			all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
+			all.Ordered = all.Ordered || x.Ordered
+			if x.Suspended != nil && (all.Suspended == nil || x.Suspended.Before(all.Suspended.Time)) {
+				all.Suspended, all.Why = x.Suspended, x.Why
+			}
+			all.Failing, all.Why = earlier(all.Failing, x.Failing), cmp.Or(all.Why, x.Why)
+		}
+	}
+	for i := range out.Sites {
+		if x := &out.Sites[i]; works[x.Key] && x.Suspended == nil {
+			x.Failing, x.Why = nil, "" // a node that has had no mail for it since remembers that
+		}
+	}
+	return out
+}
+
+// fails reports whether a site rests, or has not been reached since its rest.
+func fails(x *api.Site) bool { return x.Suspended != nil || x.Failing != nil }
+
+// sitePage leads to the page of a site, by the name of its first host.
+func sitePage(key string, hosts []string) string {
+	if len(hosts) > 0 && hosts[0] != "" {
+		return SiteURL(hosts[0])
+	}
+	return SiteURL(key)
+}
+
+// waitsAt is for how many recipients mail waits whose domain was last tried at a site; 0 where that is
+// not known, or less than the nodes have in memory for it. A host may belong to several of all sites, by
+// its ports: the mail is that of the one which fails with the same answer, or else of the one that works.
+func waitsAt(x *api.Site, all []api.Site, b *api.Backlog) (recipients uint64) {
+	if b == nil {
+		return 0
+	}
+	for _, w := range b.Domains {
+		if !slices.Contains(x.Hosts, w.Host) {
+			continue
+		}
+		there := slices.DeleteFunc(slices.Clone(all), func(s api.Site) bool { return !slices.Contains(s.Hosts, w.Host) })
+		if len(there) > 1 {
+			explains := func(s api.Site) bool { return fails(&s) && strings.HasSuffix(s.Why, w.Reply) }
+			failing := slices.ContainsFunc(there, explains)
+			there = slices.DeleteFunc(there, func(s api.Site) bool { return failing && !explains(s) || !failing && fails(&s) })
+		}
+		if len(there) == 1 && there[0].Key == x.Key {
+			recipients += uint64(w.Recipients)
+		}
+	}
+	if recipients < uint64(x.Waiting) {
+		return 0
+	}
+	return recipients
+}
+
+// counted says when a backlog was counted, if that was not just now.
+func counted(c Clock, b *api.Backlog) Line {
+	const fresh = 5 * time.Second
+	if b == nil || b.AsOf == nil || c.Now.Sub(b.AsOf.Time) < fresh {
+		return nil
+	}
+	return Of(" Recipients were counted at ", c.Exactly(b.AsOf.Time), ".")
+}
+
+// silent are the nodes that have not answered.
+func (e Everywhere) silent() Line {
+	var all []Piece
+	for _, node := range slices.Sorted(maps.Keys(e)) {
+		if e[node] == nil {
+			all = append(all, Piece{Text: node})
+		}
+	}
+	switch len(all) {
+	case 0:
+		return nil
+	case 1:
+		return Of(all[0], " is not responding, so its data is missing.")
+	}
+	return Of(list(9, all), " are not responding, so their data is missing.")
+}
+
+// Known reports whether some node knows a site.
+func (e Everywhere) Known() bool { return len(e.together().Sites) > 0 }
+
+// Ordered adds the orders of others.
+func (e Everywhere) Ordered(others Everywhere) {
+	more := others.together()
+	for _, s := range e {
+		if s != nil {
+			s.Orders, s.Reroutes = append(s.Orders, more.Orders...), more.Reroutes
+		}
+	}
+}

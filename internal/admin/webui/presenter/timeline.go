@@ -1,0 +1,191 @@
+package presenter
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/mail"
+)
+
+// Row is a line of a timeline.
+type Row struct {
+	At time.Time
+	// Time is At as it is shown, Day a heading before the row, or "".
+	Time, Day string
+	State     State
+	Text      Line
+	Node      string
+}
+
+// telling makes rows of a history.
+type telling struct {
+	clock Clock
+	id    mail.MessageID
+	each  bool
+	rows  []Row
+	// same finds the last row about the same recipients, to fold what repeats itself.
+	same map[string]*repeated
+	// leads is the node that tried last.
+	leads string
+}
+
+// repeated is an outcome that comes again and again.
+type repeated struct {
+	key   string
+	row   int // of those that repeat it; -1 for none yet
+	times uint64
+	since time.Time
+}
+
+// Timeline tells a message's history, oldest first; each tells every attempt, where equal
+// ones are folded otherwise.
+func Timeline(c Clock, id mail.MessageID, history []api.Event, each bool) []Row {
+	t := &telling{clock: c, id: id, each: each, same: map[string]*repeated{}}
+	for i := 0; i < len(history); {
+		n := alike(history[i:])
+		t.addRow(history[i : i+n])
+		i += n
+	}
+	slices.SortStableFunc(t.rows, func(a, b Row) int { return a.At.Compare(b.At) })
+	day := ""
+	for i := range t.rows {
+		r := &t.rows[i]
+		r.Time = c.Exactly(r.At)
+		if d := c.Day(r.At); d != day {
+			r.Day, day = d, d
+		}
+	}
+	return t.rows
+}
+
+// alike is how many events say the same of one recipient each.
+func alike(events []api.Event) int {
+	first := &events[0]
+	n := 1
+	for first.Recipient != "" && n < len(events) {
+		e := &events[n]
+		if e.Event != first.Event || !e.At.Equal(first.At.Time) || e.Attempt != first.Attempt || e.Recipient == "" || len(e.Into) > 0 || replyOf(e) != replyOf(first) {
+			break
+		}
+		n++
+	}
+	return n
+}
+
+// replyOf is what came back, and from where.
+func replyOf(e *api.Event) string {
+	if e.Attempted == nil {
+		return ""
+	}
+	return e.Host + " " + e.Reply + " " + e.Error + e.FinalRecipient
+}
+
+// fewNames is how many recipients a row names.
+const fewNames = 3
+
+// addRow makes a row of events that say the same of several recipients.
+func (t *telling) addRow(group []api.Event) {
+	e := &group[0]
+	var who []Piece
+	key := ""
+	for i := range group {
+		who = append(who, About(group[i].Recipient))
+		key += group[i].Recipient + " "
+	}
+	about := list(fewNames, who)
+	switch e.Event {
+	case "claimed":
+		t.claimed(e)
+	case "delivered":
+		t.row(e, delivered, Of(about, " via ", Named(cmp.Or(host(e), "the local mailbox")), took(e), ": ", replyText(e.Error, e.Reply)))
+	case "deferred":
+		if !t.again(key, e) {
+			t.row(e, deferred, t.failure(about, e))
+		}
+	case "failed":
+		t.row(e, hasFailed, t.failure(about, e))
+	case "expired":
+		t.row(e, expired, Of(about, ": gave up after ", For(e.At.Sub(t.born())), ". Last error: ", replyText(e.Error, e.Reply)))
+	case "in_doubt":
+		if e.Node == "" { // no attempt was cut off
+			t.row(e, doubtful, Of(about, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
+			return
+		}
+		t.row(e, doubtful, Of(about, ": ", Named(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+	case "bounce_received", "complaint_received":
+		t.feedback(e, about)
+	case "warned":
+		t.row(e, warned, Of("The sender was notified that delivery to ", about, " is delayed"))
+	default:
+		t.act(e, about)
+	}
+}
+
+func (t *telling) born() time.Time {
+	if len(t.rows) > 0 {
+		return t.rows[0].At
+	}
+	return t.clock.Now
+}
+
+func host(e *api.Event) string {
+	if e.Attempted == nil {
+		return ""
+	}
+	return cmp.Or(e.Host, e.IP, e.Transport)
+}
+
+func took(e *api.Event) string {
+	if e.TookMS < 50 {
+		return ""
+	}
+	return " in " + For(time.Duration(e.TookMS)*time.Millisecond)
+}
+
+func (t *telling) failure(about Line, e *api.Event) Line {
+	if e.Attempted == nil {
+		return about
+	}
+	if h := host(e); h != "" {
+		return Of(about, " at ", Named(h), ": ", replyText(e.Error, e.Reply))
+	}
+	return Of(about, ": ", replyText(e.Error, e.Reply))
+}
+
+// again folds a deferral that says what the last one of the same recipients said, and
+// reports whether it did.
+func (t *telling) again(who string, e *api.Event) bool {
+	key := replyOf(e)
+	last := t.same[who]
+	if t.each || last == nil || last.key != key {
+		t.same[who] = &repeated{key: key, row: -1}
+		return false
+	}
+	if last.row < 0 {
+		last.row, last.since = len(t.rows), e.At.Time
+		t.row(e, deferred, nil)
+	}
+	last.times++
+	row := &t.rows[last.row]
+	row.At, row.Node = e.At.Time, e.Node
+	times := "once more, with the same result"
+	if last.times > 1 {
+		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same result"
+	}
+	row.Text = Of(About(e.Recipient), ", ", times, ". ", To("?each=1", "Show all attempts"))
+	return true
+}
+
+// claimed tells when another node goes on: after its death, or because shards were moved.
+func (t *telling) claimed(e *api.Event) {
+	if t.leads != "" && e.Node != t.leads {
+		t.row(e, moved, Of(Named(e.Node), " took over delivery from ", Named(t.leads)))
+	}
+	t.leads = e.Node
+}
+
+func (t *telling) row(e *api.Event, s State, text Line) {
+	t.rows = append(t.rows, Row{At: e.At.Time, State: s, Text: text, Node: e.Node})
+}

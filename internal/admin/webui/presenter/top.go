@@ -1,0 +1,185 @@
+package presenter
+
+import (
+	"cmp"
+	"net/url"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/idna"
+
+	"quorumta/internal/admin/api"
+)
+
+// Top is the page of who had most mail.
+type Top struct {
+	Headline     Line
+	Kinds, Spans []Filter
+	// Todo are the names whose mail is not as it was before.
+	Todo []Todo
+	// Kind heads the names.
+	Kind    string
+	Legend  string
+	Columns []Column
+	Rows    []TopRow
+	Note    Line
+}
+
+// Column heads numbers, and leads to the list in their order. Wide ones are left out on a phone.
+type Column struct {
+	Name, To   string
+	Here, Wide bool
+}
+
+// TopRow is a name with its numbers.
+type TopRow struct {
+	Name  Line
+	Cells []Cell
+}
+
+// Cell is a number, perhaps with the one of the time before.
+type Cell struct {
+	Text, Before string
+	Wide         bool
+}
+
+// countedKinds are what mail is counted by: the names in requests, on buttons, and over the table.
+var countedKinds = []struct{ by, button, head string }{
+	{"sender", "Senders", "Sender"}, {"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"app", "Applications", "Application"},
+	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
+}
+
+// column is a number of a name. compared: that of the time before stands below it.
+type column struct {
+	name, order string
+	value       func(*api.Counts) uint64
+	compared    bool
+}
+
+// columns are all of them; each kind has those that say something of it.
+var columns = []column{
+	{"Recipients", "recipients", func(c *api.Counts) uint64 { return c.Recipients }, true},
+	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
+	{"Delivered", "", func(c *api.Counts) uint64 { return c.Delivered }, false},
+	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.HalfWithinMS) }, true},
+	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
+	{"Deferred", "deferred", func(c *api.Counts) uint64 { return c.Deferred }, false},
+	{"Failed", "failed", func(c *api.Counts) uint64 { return c.Failed }, false},
+	{"Bounced later", "bounces", func(c *api.Counts) uint64 { return c.Bounces }, false},
+	{"Complaints", "complaints", func(c *api.Counts) uint64 { return c.Complaints }, false},
+}
+
+func columnsOf(by string) []column {
+	left := []string{"Delivered", "Median latency"}
+	switch by {
+	case "domain":
+		left = []string{"Messages", "Delivered"}
+	case "host":
+		left = []string{"Recipients", "Messages", "Rejected", "Bounced later", "Complaints"}
+	}
+	return slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return slices.Contains(left, c.name) })
+}
+
+func (c *column) text(counts *api.Counts) string {
+	switch n := c.value(counts); {
+	case c.order != "time":
+		return Count(n)
+	case n > 0:
+		return Took(n)
+	}
+	return "–"
+}
+
+// TopURL is the page of who had most mail.
+func TopURL(q api.TopRequest) string {
+	values := url.Values{"by": {q.By}, "last": {q.Last}}
+	if q.Order != "" {
+		values.Set("order", q.Order)
+	}
+	return "/senders?" + values.Encode()
+}
+
+// mostTop is how many names the page lists.
+const mostTop = 100
+
+// TopOf lists them.
+func TopOf(c Clock, q api.TopRequest, top *api.Top) Top {
+	var out Top
+	var during string
+	out.Spans, during = spansOf(q.Last, func(last string) string { return TopURL(api.TopRequest{By: q.By, Last: last, Order: q.Order}) })
+	for _, k := range countedKinds {
+		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{By: k.by, Last: q.Last}), Here: k.by == q.By})
+		if k.by == q.By {
+			out.Kind = k.head
+		}
+	}
+	out.Headline = Of("Top senders in ", during)
+	if q.By == "domain" || q.By == "host" {
+		out.Headline = Of("Top destinations in ", during)
+	}
+	list := columnsOf(q.By)
+	for i, col := range list {
+		here := cmp.Or(col.order, "recipients") == cmp.Or(q.Order, "recipients")
+		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Here: here, Wide: i > 0 && !here && !col.compared || i > 1 && !here && q.Order != ""})
+	}
+	// Where nothing was counted before, the cluster may not have been there.
+	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Before != nil && *r.Before != api.Counts{} })
+	for i := range top.Rows[:min(len(top.Rows), mostTop)] {
+		r := &top.Rows[i]
+		row := TopRow{Name: Of(Leading(ChartsURL(q.By, r.Name, q.Last), spelt(r.Name)))}
+		for j, col := range list {
+			cell := Cell{Text: col.text(&r.Counts), Wide: out.Columns[j].Wide}
+			if earlier && col.compared && r.Before != nil {
+				cell.Before = col.text(r.Before)
+			}
+			row.Cells = append(row.Cells, cell)
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.Exactly(top.AsOf.Time), ".")
+	if earlier {
+		out.Todo, out.Legend = unusual(q, top), "The smaller figures are for the previous "+q.Last+"."
+	}
+	if top.Names > mostTop {
+		out.Note = Of(out.Note, " Showing the top ", mostTop, " of ", Count(uint64(top.Names)), ".")
+	}
+	out.Note = Of(out.Note, partial(top.Partial))
+	return out
+}
+
+// unusual are the names that send twice as much as before, and those whose mail takes four times as long.
+// Small numbers say nothing.
+func unusual(q api.TopRequest, top *api.Top) (all []Todo) {
+	const some, noticed, most = 20, 1000, 5
+	goes, total := q.By == "domain" || q.By == "host", uint64(0)
+	for i := range top.Rows {
+		total += top.Rows[i].Recipients
+	}
+	for i := range top.Rows {
+		r := &top.Rows[i]
+		t := Todo{Class: "deferred", Link: Of(To(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "View charts"))}
+		switch b := r.Before; {
+		case b == nil || len(all) == most:
+			continue
+		case goes && b.HalfWithinMS > 0 && r.HalfWithinMS >= max(4*b.HalfWithinMS, noticed):
+			t.What = Of(Named(spelt(r.Name)), " is slower than in the previous ", q.Last)
+			t.Text = Of(": median latency is ", Took(uint64(r.HalfWithinMS)), ", up from ", Took(uint64(b.HalfWithinMS)), ".")
+		case !goes && r.Recipients >= 2*b.Recipients+max(some, total/100):
+			t.What = Of(Named(spelt(r.Name)), " sent more than in the previous ", q.Last)
+			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")
+		default:
+			continue
+		}
+		all = append(all, t)
+	}
+	return all
+}
+
+// spelt is a name with its domain as people write it. Names are counted as the DNS has them.
+func spelt(name string) string {
+	at := strings.LastIndexByte(name, '@') + 1
+	if domain, err := idna.Display.ToUnicode(name[at:]); err == nil && strings.Contains(name[at:], "xn--") {
+		return name[:at] + domain
+	}
+	return name
+}

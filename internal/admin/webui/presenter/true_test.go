@@ -1,0 +1,111 @@
+package presenter
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"quorumta/internal/admin/api"
+)
+
+// A site that fails never takes mail: not between its rests, and not where nothing waits.
+func TestAFailingSiteNeverTakesMail(t *testing.T) {
+	since := at("09:00:00")
+	site := api.Site{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Failing: &since, Why: "mx.x.example: connection refused"}
+	nodes := Everywhere{"n1": {Sites: []api.Site{site}}}
+	day := func(all ...api.Outcomes) *api.OutcomeList {
+		list := &api.OutcomeList{}
+		for _, o := range append(all, api.Outcomes{}) {
+			list.Hours = append(list.Hours, api.HourOutcomes{Outcomes: o})
+		}
+		return list
+	}
+	for want, k := range map[string]SiteKnown{
+		"x is refusing connections (since 9:00)":      {Nodes: nodes, Open: &api.Search{}},
+		"Information about x is currently incomplete": {},
+		"No mail is queued for x":                     {Open: &api.Search{}},
+		"Recent mail to x failed":                     {Open: &api.Search{}, Outcomes: day(api.Outcomes{Delivered: 9}, api.Outcomes{Failed: 2})},
+		"x is accepting mail":                         {Open: &api.Search{}, Outcomes: day(api.Outcomes{Failed: 2}, api.Outcomes{Delivered: 9})},
+	} {
+		k.Name = "x"
+		if got := SiteOf(noon(), &k, true).Headline.String(); got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+	counted := at("11:59:00")
+	all := SitesOf(noon(), nodes, &api.Backlog{AsOf: &counted, Domains: []api.Waiting{{Domain: "x.example", Host: "mx.x.example", Recipients: 30234}}}, true)
+	row := all.Rows[0]
+	if row.State.Word() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 recipients" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestRepliesThatDifferByAnAddressAreOneRow(t *testing.T) {
+	k := &SiteKnown{Term: "to:x.example", Open: &api.Search{}}
+	for _, reply := range []string{"450 4.2.0 <ann@x.example>: Greylisted", "450 4.2.0 <bob@x.example>: Greylisted", "452 4.2.2 <eve@x.example>: Full"} {
+		k.Open.Messages = append(k.Open.Messages, api.Found{Reply: reply})
+	}
+	rows := grouped(noon(), k)
+	if len(rows) != 2 || rows[0].Text.String() != "450 4.2.0 <…@…>: Greylisted" || rows[1].Text.String() != "452 4.2.2 <eve@x.example>: Full" {
+		t.Fatalf("%+v", rows)
+	}
+	if got, want := rows[0].Times[0].To, SearchURL(`to:x.example is:open reply:"450 4.2.0 <" reply:">: Greylisted"`); got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+// long is the history of a message to a list of 120, which has failed for the last of them.
+func long() *api.Show {
+	show := &api.Show{History: []api.Event{
+		{Event: "accepted", ID: id, Born: &api.Born{From: "ann@shop.example", To: []string{"all@club.example"}}},
+		{Event: "expanded", Recipient: "all@club.example"},
+	}}
+	for i := range 120 {
+		to := fmt.Sprint("member", i, "@private.example")
+		show.History[1].Into = append(show.History[1].Into, to)
+		e := api.Event{Event: "delivered", Recipient: to, Attempted: &api.Attempted{Reply: "250 " + to}}
+		if i == 119 {
+			e.Event, e.Reply = "failed", "550 5.1.1 "+to
+		}
+		show.History = append(show.History, e)
+	}
+	return show
+}
+
+func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
+	var seen []Recipient
+	for first, more := 0, true; more; first += mostListed {
+		m := MessageOf(noon(), id, long(), false)
+		m.ListFrom(first)
+		seen, more = append(seen, m.Recipients...), m.Others[len(m.Others)-1].Text == "Next"
+	}
+	if len(seen) != 121 || seen[0].Address != "member119@private.example" {
+		t.Errorf("%d recipients, %+v first", len(seen), seen[0])
+	}
+}
+
+func TestAnAnswerKeepsWhatIsOurs(t *testing.T) {
+	answer := MessageOf(noon(), id, long(), false).Answer
+	if strings.Contains(answer, "private.example") ||
+		!strings.Contains(answer, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
+		t.Error(answer)
+	}
+	away := long()
+	away.History = append(away.History[:1], api.Event{
+		Event: "deferred", Recipient: "all@club.example", Attempted: &api.Attempted{Error: "refused", Reply: "dial tcp 10.0.0.7:25: connect: connection refused"},
+	})
+	if answer = MessageOf(noon(), id, away, false).Answer; strings.Contains(answer, "10.0.0.7") || !strings.Contains(answer, "not delivered yet, connection refused") {
+		t.Error(answer)
+	}
+}
+
+// Two sites may have one host, at two ports.
+func TestMailWaitsAtOneSite(t *testing.T) {
+	all := []api.Site{
+		{Key: "mx:25", Hosts: []string{"mx"}, Failing: &api.Time{}, Why: "mx: connection refused"}, {Key: "mx:26", Hosts: []string{"mx"}},
+	}
+	b := &api.Backlog{Domains: []api.Waiting{{Host: "mx", Reply: "connection refused", Recipients: 900}, {Host: "mx", Reply: "452 full", Recipients: 7}}}
+	if failing, working, alone := waitsAt(&all[0], all, b), waitsAt(&all[1], all, b), waitsAt(&all[0], all[:1], b); failing != 900 || working != 7 || alone != 907 {
+		t.Errorf("%d wait at the one that fails, %d at the other, %d where it is alone", failing, working, alone)
+	}
+}

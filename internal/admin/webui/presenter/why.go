@@ -1,0 +1,75 @@
+package presenter
+
+import (
+	"regexp"
+	"strings"
+)
+
+// because are reasons by the subject and detail of an enhanced status code (RFC 3463).
+// They stand behind the name of a recipient: "maria@campus.example: mailbox is full".
+var because = map[string]string{
+	"1.0": "the address is not accepted", "1.1": "no such mailbox", "1.2": "no such domain", "1.3": "the address is not valid",
+	"1.6": "the mailbox has moved", "1.7": "the sender’s address is not valid", "1.8": "the sender’s domain is not accepted", "1.10": "the domain does not accept mail",
+	"2.0": "the mailbox is not accepting mail", "2.1": "the mailbox is disabled", "2.2": "the mailbox is full", "2.3": "the message is too big for the mailbox",
+	"3.1": "the server’s disk is full", "3.2": "the server is not accepting mail", "3.4": "the message is too big",
+	"4.1": "the host is not responding", "4.2": "the connection was lost", "4.4": "no route to the destination", "4.5": "the server is busy", "4.7": "the delivery time limit was exceeded",
+	"5.3": "too many recipients", "6.1": "the server does not support this content type",
+	"7.0": "refused by the server’s policy", "7.1": "refused by the server’s policy", "7.5": "a cryptographic check failed",
+	"7.23": "SPF does not allow this sender", "7.26": "the message is not authenticated", "7.28": "the server is rate limiting mail",
+}
+
+// failed are reasons by the kind of an error, where no server has given one.
+var failed = map[string]string{
+	"refused": "connection refused", "timeout_connect": "connection timed out", "connect": "the server is unreachable", "timeout": "the server stopped responding",
+	"lost": "the server closed the connection", "tls": "TLS failed", "tls_required": "the server does not offer TLS", "routing": "no route was found",
+	"auth_failed": "the server does not know our login", "the server rejected the relay credentials": "internal error", "quota": "the mailbox is full",
+}
+
+var enhanced = regexp.MustCompile(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
+
+// Why is the reason for a failure in a few words; reply is the server's, kind that of the
+// error as the API has it.
+func Why(kind, reply string) string {
+	if m := enhanced.FindStringSubmatch(reply); m != nil {
+		if why := because[m[1]]; why != "" {
+			return why
+		}
+	}
+	if why := failed[kind]; why != "" {
+		return why
+	}
+	switch {
+	case strings.HasPrefix(reply, "5"):
+		return "rejected permanently"
+	case strings.HasPrefix(reply, "4"):
+		return "the server reported a temporary failure"
+	}
+	return "delivery failed"
+}
+
+var code = regexp.MustCompile(`^[2-5]\d\d\b`)
+
+// broken are ends of what a network says, and what they mean.
+var broken = map[string]string{
+	"connection refused": "connection refused", "i/o timeout": "connection timed out", "no route to host": "no route to host",
+	"network is unreachable": "network is unreachable", "connection reset by peer": "the connection was lost", "EOF": "the connection was lost",
+}
+
+// replyText is what came back: a server's reply as it stands, or what happened instead.
+func replyText(kind, reply string) any {
+	if code.MatchString(reply) {
+		return Quoted(reply)
+	}
+	if why := failed[kind]; why != "" {
+		return why
+	}
+	for end, means := range broken {
+		if strings.HasSuffix(reply, end) {
+			return means
+		}
+	}
+	if reply == "" {
+		return "no response"
+	}
+	return Quoted(reply)
+}

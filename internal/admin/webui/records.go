@@ -1,0 +1,83 @@
+package webui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+)
+
+// noSuchPage is the answer to a link that somebody has made up.
+func noSuchPage() page { return problem(http.StatusNotFound, "Page not found") }
+
+// Names that a page about counts takes.
+var (
+	countedBy   = []string{"sender", "login", "client", "app", "domain", "host"}
+	countedLast = []string{"hour", "day", "week"}
+	countedIn   = []string{"", "recipients", "messages", "refused", "deferred", "failed", "bounces", "complaints", "time"}
+)
+
+// chart asks for counts over time.
+func (s *Server) chart(v *visit, q api.ChartRequest, p pace) *api.Chart {
+	return later(s, v, fmt.Sprintf("chart %q %d", q, p), p, func(ctx context.Context) (*api.Chart, error) { return v.api.Chart(ctx, q) })
+}
+
+// notCounted is the page where counts cannot be had.
+func notCounted() page {
+	return problem(http.StatusServiceUnavailable, "Statistics are temporarily unavailable", "Try again in a moment, or use another node.")
+}
+
+func (s *Server) charts(v *visit) (page, error) {
+	q := api.ChartRequest{Of: v.FormValue("of"), Name: v.FormValue("name"), Last: cmp.Or(v.FormValue("last"), "day")}
+	if !slices.Contains(countedLast, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(countedBy, q.Of) {
+		return noSuchPage(), nil
+	}
+	data := s.chart(v, q, counts)
+	if data == nil {
+		return notCounted(), nil
+	}
+	main := presenter.ChartsOf(v.clock, q, data, v.may())
+	return page{name: "charts", title: main.Headline.String(), here: "Charts", main: main, live: true}, nil
+}
+
+func (s *Server) senders(v *visit) (page, error) {
+	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), "sender"), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: 1000}
+	if !slices.Contains(countedBy, q.By) || !slices.Contains(countedLast, q.Last) || !slices.Contains(countedIn, q.Order) {
+		return noSuchPage(), nil
+	}
+	top := later(s, v, fmt.Sprint("top ", q), counts, func(ctx context.Context) (*api.Top, error) { return v.api.Top(ctx, q) })
+	if top == nil {
+		return notCounted(), nil
+	}
+	main := presenter.TopOf(v.clock, q, top)
+	return page{name: "senders", title: main.Headline.String(), here: "Senders", main: main, live: true}, nil
+}
+
+func (s *Server) audit(v *visit) (page, error) {
+	day, q := v.FormValue("day"), api.AuditRequest{Words: strings.TrimSpace(v.FormValue("words"))}
+	y, m, d := v.clock.Now.In(v.clock.Zone).Date()
+	midnight := func(days int) *api.Time { return &api.Time{Time: time.Date(y, m, d+days, 0, 0, 0, 0, v.clock.Zone)} }
+	switch day {
+	case "":
+	case "today":
+		q.Since = midnight(0)
+	case "yesterday":
+		q.Since, q.Until = midnight(-1), midnight(0)
+	default:
+		return noSuchPage(), nil
+	}
+	if before, err := time.Parse(presenter.TimeInURL, v.FormValue("before")); err == nil {
+		q.Until = &api.Time{Time: before}
+	}
+	acts, err := v.api.Audit(v.Context(), q)
+	if err != nil {
+		return page{}, err
+	}
+	return page{name: "audit", title: "Audit log", here: "Audit", main: presenter.AuditOf(v.clock, day, q.Words, acts)}, nil
+}

@@ -1,0 +1,63 @@
+package webui
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+)
+
+// rerouted is the order that names hosts for the domain of a page; nil where there is none.
+func rerouted(v *visit) (*api.Reroute, error) {
+	sites, err := v.api.Sites(v.Context(), v.PathValue("name"))
+	if err != nil || len(sites.Reroutes) == 0 {
+		return nil, err
+	}
+	return &sites.Reroutes[0], nil
+}
+
+// previewReroute asks by which hosts the mail of a domain is to go.
+func (s *Server) previewReroute(v *visit) (page, error) {
+	name, seen := v.PathValue("name"), seenNow()
+	before, err := rerouted(v)
+	if err != nil {
+		return page{}, err
+	}
+	hosts := field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add a port if it is not 25.", Needed: before == nil}
+	if before != nil {
+		hosts.Value, hosts.Hint = strings.Join(before.Hosts, " "), hosts.Hint+" Leave this empty to restore normal routing."
+	}
+	f := form{
+		Question: presenter.Of("Reroute mail to ", presenter.Named(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Leave: "Cancel", Button: "Reroute mail",
+		Means:  "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt.",
+		Fields: []field{hosts, {Name: "for", Label: "Duration", Choices: lasts}, {Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true}},
+		Hidden: []field{seen}, Record: auditNotice(v),
+	}
+	return page{name: "act", title: f.Question.String(), here: "Destinations", main: f}, nil
+}
+
+// reroute gives that order, or ends it.
+func (s *Server) reroute(v *visit) (page, error) {
+	q := api.Reroute{Domain: v.PathValue("name"), Hosts: strings.Fields(strings.ReplaceAll(v.PostFormValue("hosts"), ",", " ")), Why: v.PostFormValue("why")}
+	if strings.TrimSpace(q.Why) == "" {
+		return problem(http.StatusBadRequest, "A reason is required", "Go back and enter a reason for the audit log."), nil
+	}
+	other, err := rerouted(v)
+	if err != nil {
+		return page{}, err
+	}
+	if seen, ok := seenAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
+		return problem(http.StatusConflict, "Another operator made a change first",
+			other.By+" rerouted this domain after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
+	}
+	if d, err := time.ParseDuration(v.PostFormValue("for")); err == nil && d > 0 {
+		q.Until = &api.Time{Time: v.clock.Now.Add(d)}
+	}
+	if err := v.api.RerouteDomain(v.Context(), q); err != nil {
+		return page{}, err
+	}
+	s.slow.forget()
+	return page{to: presenter.SiteURL(q.Domain)}, nil
+}

@@ -1,0 +1,83 @@
+package webui
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/presenter"
+	"quorumta/mail"
+)
+
+// previewResend asks whether a message that has ended is to be sent again, and to whom.
+func (s *Server) previewResend(v *visit) (page, error) {
+	id, seen := mail.MessageID(v.PathValue("id")), seenNow()
+	show, err := v.api.Show(v.Context(), api.ShowRequest{ID: id})
+	if err != nil {
+		return page{}, err
+	}
+	if show.KeptUntil == nil {
+		return problem(http.StatusConflict, "This message cannot be resent", "It is still in the queue, or its content was not retained."), nil
+	}
+	born := show.History[0].Born // or nothing would be kept
+	to, hint := presenter.MessageOf(v.clock, id, show, false).Lost.Addresses, "The recipients for which delivery failed, one per line."
+	if len(to) == 0 {
+		to, hint = born.To, "The original recipients, one per line. Recipients that already received the message get a duplicate."
+	}
+	f := form{
+		Question: presenter.Of("Resend this message?"), Means: "A new message is queued with the same content and sender. This cannot be undone.",
+		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), Leave: "Cancel", Button: "Resend", Hidden: []field{seen},
+		Facts: []presenter.Fact{{Word: "Subject", Text: presenter.Of(presenter.Named(cmp.Or(born.Subject, "none")))}, {Word: "From", Text: presenter.Of(presenter.Named(born.From))}},
+		Fields: []field{
+			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Long: true, Needed: true, Value: strings.Join(to, "\n")},
+			{Name: "why", Label: "Reason", Hint: "Other operators can read this later.", Needed: true},
+		},
+		Record: auditNotice(v),
+	}
+	f.Facts = append(f.Facts, resent(v)...)
+	return page{name: "act", title: "Resend", here: "Messages", main: f}, nil
+}
+
+// resent says who has sent the message of a page again, if somebody has.
+func resent(v *visit) []presenter.Fact {
+	last := resentLast(v, nil)
+	if last == nil {
+		return nil
+	}
+	made := presenter.MessageURL(last.Touched[len(last.Touched)-1])
+	return []presenter.Fact{{Word: "Resent", Text: presenter.Of("by ", presenter.Named(last.By), " ", v.clock.In(last.At.Time), ": ", presenter.To(made, "view the new message"))}}
+}
+
+// resentLast is the last time that somebody sent the message of a page again, since a time if that is
+// not nil.
+func resentLast(v *visit, since *api.Time) *api.AuditedAct {
+	id := v.PathValue("id")
+	all, err := v.api.Audit(v.Context(), api.AuditRequest{Since: since, Words: "resend " + id})
+	for i := 0; err == nil && i < len(all.Acts); i++ {
+		if a := &all.Acts[i]; a.Error == "" && len(a.Touched) > 0 && a.Touched[0] == id {
+			return a
+		}
+	}
+	return nil
+}
+
+// resend sends it again, and goes on to the new message. A form that is sent twice does so once.
+func (s *Server) resend(v *visit) (page, error) {
+	q := api.ResendRequest{ID: mail.MessageID(v.PathValue("id")), To: lines(v.PostFormValue("recipients")), Why: v.PostFormValue("why")}
+	if len(q.To) == 0 || strings.TrimSpace(q.Why) == "" {
+		return problem(http.StatusBadRequest, "Recipients and a reason are required", "Go back and fill in both fields."), nil
+	}
+	s.resending.Lock()
+	defer s.resending.Unlock()
+	if seen, ok := seenAt(v); ok {
+		if other := resentLast(v, &api.Time{Time: seen}); other != nil {
+			return problem(http.StatusConflict, "This message has already been resent", other.By+" resent it after you opened the form. Reason: "+other.Why, "Your request was not applied. Review the change, then try again if necessary."), nil
+		}
+	}
+	made, err := v.api.Resend(v.Context(), q)
+	if err != nil {
+		return page{}, err
+	}
+	return page{to: presenter.MessageURL(string(made.ID))}, nil
+}

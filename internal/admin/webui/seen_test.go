@@ -1,0 +1,60 @@
+package webui
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/access"
+)
+
+// What tom has changed since lena's page was made is left alone, and named.
+func TestTwoWhoActAtOnce(t *testing.T) {
+	const before, since = "06h9agcppr01frnsjry9", "06h9agcppr01frnsjry8"
+	seen := time.Now().Truncate(time.Second)
+	times := map[string]time.Time{before: seen.Add(-time.Second), since: seen.Add(time.Second)}
+	var acts atomic.Int64
+	s := server(t, nil)
+	s.o.As = func(string, string) *api.Client {
+		return api.Within(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var q struct{ ID string }
+			_ = json.NewDecoder(r.Body).Decode(&q)
+			w.Header().Set("Content-Type", "application/json")
+			if strings.HasSuffix(r.URL.Path, "QueueAct") || strings.HasSuffix(r.URL.Path, "SiteOrder") {
+				acts.Add(1)
+			}
+			_ = json.NewEncoder(w).Encode(api.Show{History: []api.Event{{Event: "released", By: "tom", At: api.Time{Time: times[q.ID]}}}})
+		}))
+	}
+	s.o.Sites = func(context.Context, string) map[string]*api.Sites {
+		return map[string]*api.Sites{"n1": {Orders: []api.Order{{Subject: "domain", Name: "x.example", By: "tom", At: api.Time{Time: times[since]}}}}}
+	}
+	in := httptest.NewRecorder()
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", access.Administer), nil))
+	send := func(method, path string) *httptest.ResponseRecorder {
+		form := url.Values{"ids": {before + " " + since}, "why": {"junk"}, "seen": {seen.Format(time.RFC3339Nano)}}
+		r, w := httptest.NewRequest(method, path, strings.NewReader(form.Encode())), httptest.NewRecorder()
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		r.AddCookie(in.Result().Cookies()[0])
+		s.Handler().ServeHTTP(w, r)
+		return w
+	}
+	done := send(http.MethodPost, "/act/remove").Header().Get("Location")
+	s.works.going.Wait()
+	if page := send(http.MethodGet, done).Body.String(); !strings.Contains(page, "Removed: 1 message") || !strings.Contains(page, "released by tom after") {
+		t.Error(page)
+	}
+	if w := send(http.MethodPost, "/site/x.example/resume"); w.Code != http.StatusConflict || !strings.Contains(w.Body.String(), "tom suspended") {
+		t.Error(w.Code, w.Body)
+	}
+	if acts.Load() != 1 {
+		t.Errorf("%d acts were done", acts.Load())
+	}
+}

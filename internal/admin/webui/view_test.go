@@ -1,0 +1,284 @@
+package webui
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/access"
+)
+
+// node is an admin API that answers each search with the next of its answers, or the last one
+// again. Nil is one that nobody can give now.
+type node struct{ found []*api.Search }
+
+// ServeHTTP implements http.Handler.
+func (n *node) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	answer := n.found[0]
+	if len(n.found) > 1 {
+		n.found = n.found[1:]
+	}
+	if answer == nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = w.Write([]byte(`{"code":"unavailable","message":"no leader"}`))
+		return
+	}
+	_ = json.NewEncoder(w).Encode(answer)
+}
+
+// server is the view of a node that answers so.
+func server(t *testing.T, found []*api.Search) *Server {
+	t.Helper()
+	keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
+	door := access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)})
+	s, err := New(Options{
+		Node: "n1", Door: door, Keys: keys, Log: slog.New(slog.DiscardHandler), Elsewhere: func() map[string]string { return nil },
+		As: func(string, string) *api.Client { return api.Within(&node{found}) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// opened opens a page as somebody who may do everything.
+func opened(t *testing.T, path string, found ...*api.Search) *httptest.ResponseRecorder {
+	t.Helper()
+	s, in := server(t, found), httptest.NewRecorder()
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", access.Administer), nil))
+	r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
+	for _, c := range in.Result().Cookies() {
+		r.AddCookie(c)
+	}
+	s.Handler().ServeHTTP(w, r)
+	return w
+}
+
+// one is a message that waits.
+func one() []api.Found {
+	return []api.Found{{ID: "06h9agcppr01frnsjry9", State: "deferred", From: "a@x.example", To: []string{"b@y.example"}, Recipients: 1}}
+}
+
+// Nothing stands for what nobody could tell, and a mistake is told from a cluster that cannot
+// answer.
+func TestWhatHasNotAnswered(t *testing.T) {
+	silent := &api.Search{Missing: []string{"shard 2 does not answer: gone"}}
+	some := &api.Search{Messages: one(), Missing: silent.Missing}
+	for _, x := range []struct {
+		path   string
+		found  *api.Search
+		status int
+		says   string
+	}{
+		{"/messages?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/messages.csv?q=x", nil, http.StatusServiceUnavailable, "is not responding"},
+		{"/act/retry?q=x", nil, http.StatusServiceUnavailable, "is not responding"}, {"/act/retry", silent, http.StatusBadRequest, "search for the messages first"},
+		{"/act/retry?q=x", silent, http.StatusOK, "the search is incomplete"}, {"/act/retry?q=x", some, http.StatusOK, "shard 2 does not answer"},
+		{"/messages.csv?q=x", silent, http.StatusOK, "incomplete,shard 2 does not answer"},
+	} {
+		if w := opened(t, x.path, x.found); w.Code != x.status || !strings.Contains(strings.ToLower(w.Body.String()), x.says) {
+			t.Errorf("%s with %+v: %d %s", x.path, x.found, w.Code, w.Body)
+		}
+	}
+}
+
+// A browser that is told so goes to no port of the host without TLS any more, for a year: neither to
+// the node's metrics, nor to what else runs there.
+func TestOtherPortsStayOpen(t *testing.T) {
+	s, w := server(t, nil), httptest.NewRecorder()
+	s.o.TLS = new(tls.Config)
+	if s.Handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/login", nil)); w.Header().Get("Strict-Transport-Security") != "" {
+		t.Errorf("%v", w.Header())
+	}
+}
+
+// A search that takes long answers with nothing at first, and goes on.
+func TestAFileHasOneHead(t *testing.T) {
+	w := opened(t, "/messages.csv?q=x", &api.Search{Cursor: "06h9agcppr01frnsjrz0"}, &api.Search{Messages: one(), Cursor: "06h9agcppr01frnsjry9"}, nil)
+	rows := strings.Split(strings.TrimSpace(w.Body.String()), "\n")
+	if len(rows) != 3 || !strings.HasPrefix(rows[0], "\ufeffid,") || !strings.HasPrefix(rows[1], "06h9agcppr01frnsjry9,") || !strings.HasPrefix(rows[2], "incomplete,") {
+		t.Errorf("%q", rows)
+	}
+}
+
+// No link to a preview has another site behind its buttons.
+func TestNoButtonLeadsElsewhere(t *testing.T) {
+	if w := opened(t, "/act/retry?q=x&back=https://evil.example/", &api.Search{Messages: one()}); w.Code != http.StatusOK || strings.Contains(w.Body.String(), "evil") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+// Who has not come in cannot have the node keep long forms.
+func TestLongFormsOfStrangers(t *testing.T) {
+	h := server(t, nil).Handler()
+	for _, announced := range []bool{true, false} {
+		read := 0
+		r := httptest.NewRequest(http.MethodPost, "/login", io.TeeReader(strings.NewReader("password="+strings.Repeat("x", mostPosted)), writer(func(b []byte) { read += len(b) })))
+		if announced {
+			r.ContentLength = mostPosted
+		}
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, r); w.Code == http.StatusOK || read > 2*mostUnknown {
+			t.Errorf("announced %t: %d, and %d octets are read", announced, w.Code, read)
+		}
+	}
+}
+
+// writer is called with what is written.
+type writer func([]byte)
+
+func (w writer) Write(b []byte) (int, error) {
+	w(b)
+	return len(b), nil
+}
+
+// crowd is a listener to which twice as many come as may be there at once.
+type crowd struct {
+	came   int
+	open   atomic.Int32
+	full   chan struct{}
+	closed context.Context
+	close  context.CancelFunc
+}
+
+// guest is a connection that is counted while it is open.
+type guest struct {
+	net.Conn
+	leave func()
+}
+
+func (g *guest) Close() error {
+	g.leave()
+	return g.Conn.Close()
+}
+
+// Accept implements net.Listener.
+func (c *crowd) Accept() (net.Conn, error) {
+	if c.came == 2*MostConnections {
+		close(c.full)
+		<-c.closed.Done()
+		return nil, net.ErrClosed
+	}
+	c.came++
+	c.open.Add(1)
+	here, there := net.Pipe()
+	context.AfterFunc(c.closed, func() { _ = there.Close() })
+	return &guest{here, sync.OnceFunc(func() { c.open.Add(-1) })}, nil
+}
+
+// Close implements net.Listener.
+func (c *crowd) Close() error {
+	c.close()
+	return nil
+}
+
+// Addr implements net.Listener.
+func (*crowd) Addr() net.Addr { return &net.TCPAddr{} }
+
+func TestConnectionsHaveALimit(t *testing.T) {
+	ctx, end := context.WithCancel(t.Context())
+	c := &crowd{full: make(chan struct{})}
+	c.closed, c.close = context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- server(t, nil).Serve(ctx, c) }()
+	<-c.full
+	if open := c.open.Load(); open == 0 || open > MostConnections {
+		t.Errorf("%d are let in", open)
+	}
+	end()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// What a page did not wait for ends with the server: the node closes its store behind it.
+func TestNothingIsAskedAfterTheEnd(t *testing.T) {
+	s, asked, ended := server(t, nil), make(chan struct{}), false
+	v := &visit{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
+	later(s, v, "slow", seldom, func(ctx context.Context) (*int, error) {
+		close(asked)
+		<-ctx.Done()
+		ended = true
+		return nil, ctx.Err()
+	})
+	<-asked
+	ctx, end := context.WithCancel(t.Context())
+	end()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Serve(ctx, l); err != nil || !ended {
+		t.Errorf("a question outlives the server, %v", err)
+	}
+	later(s, v, "new", seldom, func(context.Context) (*int, error) {
+		t.Error("it asks on")
+		return nil, nil
+	})
+}
+
+// broken is a listener that has failed.
+type broken struct{ crowd }
+
+// Accept implements net.Listener.
+func (*broken) Accept() (net.Conn, error) { return nil, errors.New("broken") }
+
+// Close implements net.Listener.
+func (*broken) Close() error { return nil }
+
+func TestABrokenListenerIsTold(t *testing.T) {
+	ended := make(chan error, 1)
+	go func() { ended <- server(t, nil).Serve(t.Context(), &broken{}) }()
+	select {
+	case err := <-ended:
+		if err == nil || !strings.Contains(err.Error(), "broken") {
+			t.Errorf("%v", err)
+		}
+	case <-time.After(time.Minute):
+		t.Error("nobody learns that the view is gone")
+	}
+}
+
+func TestOperatorsLiftSuppressions(t *testing.T) {
+	for role, want := range map[string]string{access.Look: "", access.Operate: "shop max@y.example lena"} {
+		s, in, lifted := server(t, []*api.Search{{}}), httptest.NewRecorder(), ""
+		s.o.Apps = func(context.Context) []api.Application {
+			return []api.Application{{Name: "shop", Suppressed: 1, Suppressions: []api.Suppression{{Address: "max@y.example"}}}}
+		}
+		s.o.Unsuppress = func(_ context.Context, application, address, by string) error {
+			lifted = application + " " + address + " " + by
+			return nil
+		}
+		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Door.Link("lena", role), nil))
+		page := httptest.NewRecorder()
+		for _, r := range []*http.Request{
+			httptest.NewRequest(http.MethodGet, "/app/shop", nil), httptest.NewRequest(http.MethodPost, "/app/shop/lift", strings.NewReader("address=max@y.example")),
+		} {
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.AddCookie(in.Result().Cookies()[0])
+			s.Handler().ServeHTTP(page, r)
+		}
+		if offered := strings.Contains(page.Body.String(), `value="max@y.example">Remove`); lifted != want || offered != (want != "") {
+			t.Errorf("%s: offered %v, lifted %q", role, offered, lifted)
+		}
+	}
+}
+
+func TestADomainWithoutMailHasAPage(t *testing.T) {
+	if to := opened(t, "/sites?name=+@Campus.example.").Header().Get("Location"); to != "/site/campus.example" {
+		t.Errorf("it leads to %q", to)
+	}
+}

@@ -1,0 +1,85 @@
+package webui
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/admin/api"
+	"quorumta/internal/admin/webui/access"
+)
+
+// An act that takes longer than a browser waits goes on, and its result is found at any node.
+func TestALongActIsFoundAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		release := make(chan struct{})
+		slow := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			<-release
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write([]byte(`{}`))
+		})
+		keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
+		o := Options{
+			Door: access.New(access.Options{Keys: keys, Log: slog.New(slog.DiscardHandler)}), Keys: keys, Log: slog.New(slog.DiscardHandler),
+			Elsewhere: func() map[string]string { return nil }, As: func(string, string) *api.Client { return api.Within(slow) },
+		}
+		var here *Server
+		open := func(node string) *Server {
+			o.Node = node
+			s, err := New(o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return s
+		}
+		o.Work = func(_ context.Context, node, id string) (*Work, error) {
+			if node != "n1" {
+				return nil, errors.New("gone")
+			}
+			return here.Work(id), nil
+		}
+		here = open("n1")
+		there := open("n2")
+		in := httptest.NewRecorder()
+		here.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, o.Door.Link("lena", access.Operate), nil))
+		ask := func(s *Server, method, path string, form url.Values) *httptest.ResponseRecorder {
+			r, w := httptest.NewRequest(method, path, strings.NewReader(form.Encode())), httptest.NewRecorder()
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			for _, c := range in.Result().Cookies() {
+				r.AddCookie(c)
+			}
+			s.Handler().ServeHTTP(w, r)
+			return w
+		}
+		began := time.Now()
+		w := ask(here, http.MethodPost, "/act/retry", url.Values{"ids": {"06h9agcppr01frnsjry9 06h9agcppr01frnsjry8"}, "back": {"/messages?q=x"}})
+		at := w.Header().Get("Location")
+		if w.Code != http.StatusSeeOther || !strings.HasPrefix(at, "/done/n1/") || time.Since(began) > 10*time.Second {
+			t.Fatalf("%d %s after %v: %s", w.Code, at, time.Since(began), w.Body)
+		}
+		for _, s := range []*Server{here, there} {
+			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried so far: 0 of 2 messages") || !strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+				t.Errorf("%s: %d %s", s.o.Node, w.Code, w.Body)
+			}
+		}
+		close(release)
+		synctest.Wait()
+		for _, s := range []*Server{here, there} {
+			if w := ask(s, http.MethodGet, at, nil); !strings.Contains(w.Body.String(), "Retried: 2 messages") || strings.Contains(w.Body.String(), `http-equiv="refresh"`) {
+				t.Errorf("%s: %d %s", s.o.Node, w.Code, w.Body)
+			}
+		}
+		for path, status := range map[string]int{"/done/n1/x": http.StatusNotFound, "/done/n3/x": http.StatusServiceUnavailable} {
+			if w := ask(here, http.MethodGet, path, nil); w.Code != status || strings.Contains(w.Body.String(), "<h1>n3") {
+				t.Errorf("%s: %d %s", path, w.Code, w.Body)
+			}
+		}
+	})
+}

@@ -1,0 +1,103 @@
+package compose
+
+import (
+	"errors"
+	"io"
+	"mime"
+	"path"
+	"slices"
+
+	"github.com/emersion/go-message"
+)
+
+// part is a part of a message: content, or more parts.
+type part struct {
+	header  message.Header
+	content []byte
+	parts   []*part
+}
+
+// body is all parts of the letter, as mail programs expect them: the pictures beside the HTML, that
+// behind the plain text (RFC 2046, section 5.1.4), and the files behind both.
+func (l *Letter) body() *part {
+	var pictures, files []*part
+	for i := range l.Attachments {
+		if a := &l.Attachments[i]; a.ContentID != "" && l.HTML != "" {
+			pictures = append(pictures, a.part("inline"))
+		} else {
+			files = append(files, a.part("attachment"))
+		}
+	}
+	var texts []*part
+	if l.Text != "" || l.HTML == "" && len(files) == 0 {
+		texts = append(texts, text("text/plain", l.Text))
+	}
+	if l.HTML != "" {
+		texts = append(texts, text("text/html", l.HTML))
+	}
+	if last := len(texts) - 1; len(pictures) > 0 {
+		texts[last] = multipart("related", map[string]string{"type": "text/html"}, append([]*part{texts[last]}, pictures...))
+	}
+	if len(texts) > 1 {
+		texts = []*part{multipart("alternative", nil, texts)}
+	}
+	if len(files) == 0 {
+		return texts[0]
+	}
+	return multipart("mixed", nil, slices.Concat(texts, files))
+}
+
+func text(kind, content string) *part {
+	p := &part{content: []byte(content)}
+	p.header.SetContentType(kind, map[string]string{"charset": "utf-8"})
+	p.header.Set("Content-Disposition", "inline")
+	p.header.Set("Content-Transfer-Encoding", "quoted-printable")
+	return p
+}
+
+func multipart(kind string, parameters map[string]string, parts []*part) *part {
+	p := &part{parts: parts}
+	p.header.SetContentType("multipart/"+kind, parameters)
+	return p
+}
+
+func (a *Attachment) part(disposition string) *part {
+	p := &part{content: a.Data}
+	typed := *a
+	if a.ContentID != "" {
+		p.header.Set("Content-Id", "<"+a.ContentID+">")
+		if a.Type == "" { // or mail programs do not show it
+			typed.Type = mime.TypeByExtension(path.Ext(a.Name))
+		}
+	}
+	p.header.SetContentType(typed.kind())
+	parameters := map[string]string{}
+	if a.Name != "" {
+		parameters["filename"] = a.Name
+	}
+	p.header.SetContentDisposition(disposition, parameters)
+	p.header.Set("Content-Transfer-Encoding", "base64")
+	return p
+}
+
+// writeMessage writes a part as a whole message, whose header has more fields.
+func (p *part) writeMessage(w io.Writer, h message.Header) error {
+	for f := p.header.Fields(); f.Next(); {
+		h.Set(f.Key(), f.Value())
+	}
+	return p.write(message.CreateWriter(w, h))
+}
+
+// write writes what is behind the header of a part, unless that has failed.
+func (p *part) write(w *message.Writer, err error) error {
+	if err != nil {
+		return err
+	}
+	if len(p.parts) == 0 {
+		_, err = w.Write(p.content)
+	}
+	for i := 0; err == nil && i < len(p.parts); i++ {
+		err = p.parts[i].write(w.CreatePart(p.parts[i].header))
+	}
+	return errors.Join(err, w.Close())
+}

@@ -1,0 +1,40 @@
+package compose
+
+import (
+	"bytes"
+	netmail "net/mail"
+	"strings"
+	"testing"
+
+	"github.com/emersion/go-message"
+)
+
+func TestPicturesStandBesideTheHTML(t *testing.T) {
+	l := &Letter{
+		From: &netmail.Address{Address: "shop@x.example"}, Text: "plain", HTML: `<img src="cid:logo">`,
+		Attachments: []Attachment{{Name: "a.pdf", Type: "application/pdf"}, {Name: "logo.png", ContentID: "logo", Data: []byte("PNG")}},
+	}
+	var b bytes.Buffer
+	if err := l.Write(&b); err != nil {
+		t.Fatal(err)
+	}
+	m, err := message.Read(&b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var all []string
+	err = m.Walk(func(path []int, e *message.Entity, err error) error {
+		kind, _, _ := e.Header.ContentType()
+		all = append(all, strings.Repeat(" ", len(path))+kind+e.Header.Get("Content-Id"))
+		return err
+	})
+	want := "multipart/mixed| multipart/alternative|  text/plain|  multipart/related|   text/html|   image/png<logo>| application/pdf"
+	if got := strings.Join(all, "|"); err != nil || got != want {
+		t.Errorf("%s, %v", got, err)
+	}
+	for _, id := range []string{"<logo>", "a b", "a\r\nBcc: x", "ü", strings.Repeat("x", longestID+1)} {
+		if (&Attachment{ContentID: id}).Check() == nil {
+			t.Errorf("%q is taken", id)
+		}
+	}
+}

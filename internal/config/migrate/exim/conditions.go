@@ -1,0 +1,267 @@
+package exim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// subjects are conditions that look for a fact in a list.
+var subjects = map[string]struct {
+	of   sort
+	fact string
+}{
+	"hosts": {hosts, "client.ip"}, "domains": {domains, "rcpt.domain"}, "local_parts": {localParts, "rcpt.local"},
+	"sender_domains": {domains, "sender.domain"}, "senders": {addresses, "sender.address"}, "recipients": {addresses, "rcpt.address"},
+}
+
+// condition is one of a statement. An empty expression adds nothing: something else sees
+// to it.
+func (b *building) condition(o settings.Option) (migrate.Expression, error) {
+	s := b.scope()
+	if subject, ok := subjects[o.Name]; ok {
+		t, err := expansion.Parse(o.Value)
+		if err != nil {
+			return migrate.Expression{}, err
+		}
+		return s.list(subject.of, migrate.Member(subject.fact), t)
+	}
+	switch o.Name {
+	case "condition":
+		return b.conditionText(o, s)
+	case "authenticated":
+		if o.Value != "*" && slices.ContainsFunc(b.file.Drivers["authenticators"], func(d settings.Driver) bool {
+			_, client := settings.Get(d.Options, "client_send")
+			return !client && !slices.Contains(split(o.Value, ':'), d.Name)
+		}) {
+			return migrate.Expression{}, errors.New("rules cannot test which authenticator a client used")
+		}
+		return migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), nil
+	case "encrypted":
+		return migrate.Member("client.tls"), nil
+	case "verify":
+		return b.verify(o)
+	case "dnslists":
+		return b.dnslists(o)
+	case "spf":
+		var results []migrate.Expression
+		for _, result := range split(strings.NewReplacer("err_temp", "temperror", "err_perm", "permerror").Replace(o.Value), ':') {
+			if strings.ContainsAny(result, "!$") {
+				return migrate.Expression{}, errors.New("an SPF result list with negations or variables cannot be converted")
+			}
+			results = append(results, migrate.Text(result))
+		}
+		return migrate.Relation(migrate.Member("spf.result"), "in", migrate.List(results...)), nil
+	case "malware":
+		return b.malware()
+	case "spam":
+		return b.spam(o.Value)
+	case "ratelimit":
+		return b.rate(o)
+	case "acl":
+		return b.nested(o)
+	}
+	return migrate.Expression{}, fmt.Errorf("the condition %s cannot be converted", o.Name)
+}
+
+// conditionText is condition = text. One that finds the login among those that may use an
+// address belongs to the logins, which ask it about the envelope and From.
+func (b *building) conditionText(o settings.Option, s scope) (migrate.Expression, error) {
+	t, err := expansion.Parse(o.Value)
+	if err != nil {
+		return migrate.Expression{}, err
+	}
+	e, err := s.truth(t)
+	if err != nil || b.Verb != "deny" || !o.Not || len(b.result.Logins) == 0 {
+		return e, err
+	}
+	table, _, isList := strings.Cut(e.Text, `.split(",").exists(x, x.trim()`)
+	if !isList || !strings.HasPrefix(table, "lookups.") || !strings.HasSuffix(e.Text, "== client.login.lowerAscii())") && !strings.HasSuffix(e.Text, "== client.login)") {
+		return e, nil
+	}
+	for _, whose := range []string{"sender", "from"} {
+		if strings.Contains(table, whose+".address") {
+			b.senders = migrate.Member(strings.NewReplacer(whose+".address", "address.address", whose+".domain", "address.domain", whose+".local", "address.local").Replace(table))
+			b.quiet = true
+			for i := range b.result.Logins {
+				b.result.Logins[i] = without(b.result.Logins[i], "senders").With("senders", b.senders.Text)
+			}
+			b.note(o, migrate.Taken, "converted to logins[].senders, which applies to the envelope sender and the From header")
+			return migrate.Expression{}, nil
+		}
+	}
+	return e, nil
+}
+
+func without(r migrate.Row, name string) migrate.Row {
+	var rest migrate.Row
+	for _, k := range r {
+		if k.Name != name {
+			rest = append(rest, k)
+		}
+	}
+	return rest
+}
+
+// verify is what Exim looks up about an address or a client.
+func (b *building) verify(o settings.Option) (migrate.Expression, error) {
+	what, options, _ := strings.Cut(o.Value, "/")
+	callout := strings.Contains(options, "callout")
+	b.skips = b.skips || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
+	switch what = strings.TrimSpace(what); what {
+	case "recipient":
+		if callout {
+			return migrate.Member("rcpt.verified"), nil
+		}
+		switch {
+		case o.Not && b.step.Do == "reject" && b.Verb != "require": // the routers' refusal decides
+			b.refused = true
+		case !o.Not && (b.Verb == "require" || b.before != nil) && len(b.wrong) == 0:
+			when := b.when
+			if b.before != nil {
+				when = *b.before
+			}
+			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.No), If: when, Verdict: migrate.Member("rcpt.refusal")})
+		default:
+			return migrate.Member("rcpt.known"), nil
+		}
+		return migrate.Expression{}, nil
+	case "sender":
+		if callout {
+			return migrate.Member("sender.verified"), nil
+		}
+		return migrate.Member("sender.known"), nil
+	case "certificate":
+		return migrate.Relation(migrate.Member("client.certificate"), "!=", migrate.Text("")), nil
+	case "reverse_host_lookup":
+		return migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), nil
+	case "helo":
+		return migrate.Relation(migrate.Member("client.helo"), "==", migrate.Member("client.name")), nil
+	}
+	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be converted", o.Value)
+}
+
+// dnslists are lists in the DNS, of clients or of a domain.
+func (b *building) dnslists(o settings.Option) (migrate.Expression, error) {
+	is := migrate.Never()
+	for _, member := range split(o.Value, ':') {
+		zone, key, keyed := strings.Cut(member, "/")
+		if strings.HasPrefix(zone, "+") { // what a failed lookup counts as
+			continue
+		}
+		zone, replies, picked := strings.Cut(zone, "=")
+		if strings.ContainsAny(zone, "&!,$") || strings.HasPrefix(replies, "=") {
+			return is, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
+		}
+		about := migrate.Member("client.ip")
+		if keyed {
+			var err error
+			if about, err = b.scope().string(key); err != nil {
+				return about, err
+			}
+		}
+		for reply := range strings.SplitSeq(replies, ",") {
+			list := zone
+			if picked {
+				list += "=" + strings.TrimSpace(reply)
+			}
+			is = migrate.Or(is, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), about), "!=", migrate.Text("")))
+		}
+	}
+	return is, nil
+}
+
+// rate is a limit for what comes in, which has a section of its own.
+func (b *building) rate(o settings.Option) (migrate.Expression, error) {
+	parts := strings.Split(o.Value, "/")
+	if len(parts) < 2 || o.Not || len(b.wrong) > 0 || b.Verb != "deny" && b.Verb != "drop" && b.Verb != "defer" {
+		return migrate.Expression{}, fmt.Errorf("ratelimit = %s cannot be converted", o.Value)
+	}
+	counts, per := "messages", migrate.Member("string(client.ip)")
+	for _, part := range parts[2:] {
+		switch part = strings.TrimSpace(part); part {
+		case "strict", "leaky", "per_mail", "readonly", "noupdate":
+		case "per_rcpt":
+			counts = "recipients"
+		case "per_conn":
+			counts = "connections"
+		default:
+			var err error
+			if strings.HasPrefix(part, "per_") {
+				return per, fmt.Errorf("the ratelimit option %s cannot be converted", part)
+			}
+			if per, err = b.scope().string(part); err != nil {
+				return per, err
+			}
+		}
+	}
+	row := migrate.Row{}.With("name", fmt.Sprintf("rate_%d", o.No)).From(migrate.Line{File: o.File, Line: o.No, What: o.Text}).Condition(migrate.And(b.open, b.when)).With("per", per.Text).
+		With(counts, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
+	if b.step.Do == "reject" {
+		row = row.With("do", "reject")
+	}
+	for _, m := range b.Said {
+		if m.Name != "message" {
+			continue
+		}
+		limited := b.scope()
+		limited.names = map[string]migrate.Expression{"sender_rate": migrate.Member("rates." + row.Get("name").(string) + ".used")}
+		if e, err := limited.string(m.Value); err == nil {
+			row = row.With("reply", reply(b.step.Do, e))
+		}
+	}
+	b.result.Rates = append(b.result.Rates, row)
+	b.quiet = true
+	b.note(o, migrate.Taken, "rates")
+	return migrate.Expression{}, nil
+}
+
+// deepest is how deep ACLs may name each other, as in Exim.
+const deepest = 20
+
+// nested is an ACL within another: what it accepts.
+func (b *building) nested(o settings.Option) (migrate.Expression, error) {
+	name, _, _ := strings.Cut(o.Value, " ")
+	a := b.acl(name)
+	if a == nil || b.depth > deepest {
+		return migrate.Expression{}, fmt.Errorf("the ACL %s does not exist or is recursive", name)
+	}
+	b.depth++
+	defer func() { b.depth-- }()
+	is := migrate.Never()
+	for i := len(a.Statements) - 1; i >= 0; i-- {
+		s := &building{conversion: b.conversion, Statement: a.Statements[i], stage: b.stage, when: migrate.Always(), open: migrate.Always()}
+		for _, said := range s.Said {
+			if modifier, _ := s.modify(said); modifier {
+				continue
+			}
+			e, err := s.condition(said)
+			if err == nil && e.Text == "" {
+				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", said.Name)
+			}
+			if err != nil {
+				return is, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
+			}
+			s.add(said, e)
+			s.took(said, "policy."+b.stage)
+		}
+		if s.before != nil {
+			return is, fmt.Errorf("the nested ACL %s uses endpass, which cannot be converted", name)
+		}
+		b.took(settings.Option{Line: s.Line}, "inlined in the rule that calls the ACL "+name)
+		switch s.Verb {
+		case "accept", "discard":
+			is = migrate.Or(s.when, is)
+		case "deny", "defer", "drop":
+			is = migrate.And(migrate.Not(s.when), is)
+		case "require":
+			is = migrate.And(s.when, is)
+		}
+	}
+	return is, nil
+}

@@ -1,0 +1,346 @@
+package exim
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// Source says what is read.
+type Source struct {
+	// Path is the configuration's file.
+	Path string
+	// Hostname is the machine's, where the file has no primary_hostname.
+	Hostname string
+	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
+	// they are about.
+	LeaveOut bool
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
+}
+
+// conversion is one configuration on its way.
+type conversion struct {
+	Source
+	file   *settings.File
+	result *migrate.Result
+	// set are the ACLs' variables whose text is known where they are used.
+	set map[string]migrate.Expression
+	// unset are those whose text cannot be said, and why.
+	unset map[string]error
+	// submission is what control = submission asks for; nil where nothing does.
+	submission migrate.Row
+	// senders says which logins may use an address.
+	senders migrate.Expression
+	told    map[settings.Line]bool
+	// lost are drivers that nothing was made of.
+	lost map[settings.Line]bool
+	// there says which files were there that conditions ask for.
+	there map[string]bool
+	// data has $domain_data and $local_part_data, where the router that is read has them from a table.
+	data map[string]func() migrate.Expression
+	// owners name the driver or the statement that a line is a part of.
+	owners map[settings.Line]string
+	// depth is how many ACLs have led to the one that is read.
+	depth int
+}
+
+// Convert reads Exim's configuration and says the same in ours.
+func Convert(s Source) (*migrate.Result, error) {
+	f, err := settings.Read(s.Path)
+	if err != nil {
+		return nil, err
+	}
+	c := &conversion{Source: s, file: f, result: &migrate.Result{}, set: map[string]migrate.Expression{}, unset: map[string]error{}, told: map[settings.Line]bool{}, there: map[string]bool{}, lost: map[settings.Line]bool{}}
+	c.owners = owners(f)
+	c.general()
+	c.logins()
+	c.acls()
+	c.listeners()
+	c.programs()
+	c.rewrites()
+	c.transports()
+	c.routers()
+	c.retries()
+	c.rest()
+	return c.result, nil
+}
+
+// owners name the driver or the statement that each line is a part of.
+func owners(f *settings.File) map[settings.Line]string {
+	all := map[settings.Line]string{}
+	for _, d := range slices.Concat(f.Drivers["routers"], f.Drivers["transports"]) {
+		for _, o := range d.Options {
+			all[o.Line] = d.Name
+		}
+	}
+	for _, a := range f.ACLs {
+		for _, s := range a.Statements {
+			for _, o := range s.Said {
+				if o.Line != s.Line {
+					all[o.Line] = s.Verb
+				}
+			}
+		}
+	}
+	return all
+}
+
+func (c *conversion) note(o settings.Option, fate migrate.Fate, why string) {
+	if o.File == "" {
+		o.Line = settings.Line{Text: o.Name, File: c.Path, No: 1}
+	}
+	c.told[o.Line] = true
+	c.result.Note(migrate.Line{File: o.File, Line: o.No, What: o.Text, Fate: fate, Why: why, Of: c.owners[o.Line]})
+}
+
+func (c *conversion) took(o settings.Option, why string) {
+	if o.File != "" && !c.told[o.Line] {
+		c.note(o, migrate.Taken, why)
+	}
+}
+
+// here is the scope of what is asked of recipients.
+func (c *conversion) here() scope { return scope{conversion: c} }
+
+// option is a main option's text, and whether it is set.
+func (c *conversion) option(name string) (string, bool) {
+	o, ok := settings.Get(c.file.Main, name)
+	return o.Value, ok
+}
+
+// host is the relay's own name: that of the configuration, or another that an option
+// gives.
+func (c *conversion) host(name string) migrate.Expression {
+	value, set := c.option(name)
+	if name == "primary_hostname" && !set {
+		return migrate.Member("hostname")
+	}
+	if !set {
+		return c.host("primary_hostname")
+	}
+	e, err := c.here().string(value)
+	if err != nil || c.result.Sections.Get("hostname") == e.Template() {
+		return migrate.Member("hostname")
+	}
+	return e
+}
+
+// domain is that of recipients without one.
+func (c *conversion) domain() string {
+	for _, name := range []string{"qualify_recipient", "qualify_domain"} {
+		if value, ok := c.option(name); ok {
+			if e, err := c.here().string(value); err == nil {
+				if text, known := e.Constant(); known {
+					return text
+				}
+			}
+		}
+	}
+	name, _ := c.result.Sections.Get("hostname").(string)
+	return name
+}
+
+// general are the sections about the node as a whole.
+func (c *conversion) general() {
+	name := c.Hostname
+	for _, option := range []string{"primary_hostname", "smtp_active_hostname"} {
+		if o, ok := settings.Get(c.file.Main, option); ok {
+			if e, err := c.here().string(o.Value); err == nil {
+				name = e.Template()
+				c.took(o, "hostname")
+			} else {
+				c.note(o, migrate.LeftOut, err.Error())
+			}
+		}
+	}
+	r := migrate.Row{}.With("hostname", name)
+	c.result.Sections = r
+	domain := name
+	if o, ok := settings.Get(c.file.Main, "qualify_domain"); ok {
+		if e, err := c.here().string(o.Value); err == nil {
+			domain = strings.ReplaceAll(e.Template(), "${hostname}", name)
+		}
+	}
+	r = r.With("postmaster", "postmaster@"+domain)
+	for _, option := range []string{"qualify_domain", "qualify_recipient"} {
+		if o, ok := settings.Get(c.file.Main, option); ok {
+			c.took(o, "used in the postmaster address and to qualify addresses that have no domain")
+		}
+	}
+	if cert, ok := settings.Get(c.file.Main, "tls_certificate"); ok {
+		tls := migrate.Row{}.With("cert", c.onePath(cert))
+		c.took(cert, "tls.cert")
+		key, there := settings.Get(c.file.Main, "tls_privatekey")
+		if !there {
+			key = cert
+		}
+		tls = tls.With("key", c.onePath(key))
+		c.took(key, "tls.key")
+		for _, asked := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
+			ca, has := settings.Get(c.file.Main, "tls_verify_certificates")
+			if o, ok := settings.Get(c.file.Main, asked); ok && has && o.Value != "" {
+				tls = tls.With("clients", ca.Value)
+				c.took(o, "tls.clients")
+				c.took(ca, "tls.clients")
+				break
+			}
+		}
+		r = r.With("tls", tls)
+	}
+	if freeze := c.frozen(); len(freeze) > 0 {
+		r = r.With("freeze", freeze)
+	}
+	limits := migrate.Row{}
+	for _, l := range [][2]string{{"message_size_limit", "message"}, {"recipients_max", "recipients"}, {"smtp_accept_max", "connections"}, {"smtp_accept_max_per_host", "per_client"}, {"received_headers_max", "received"}} {
+		o, ok := settings.Get(c.file.Main, l[0])
+		if !ok || o.Value == "0" {
+			continue
+		}
+		e, err := c.here().string(o.Value)
+		if err != nil {
+			c.note(o, migrate.LeftOut, err.Error())
+			continue
+		}
+		limits = limits.With(l[1], size(e.Template()))
+		c.took(o, "limits."+l[1])
+	}
+	if len(limits) > 0 {
+		r = r.With("limits", limits)
+	}
+	c.result.Sections = r
+}
+
+// onePath is the file of an option. Of one that depends on the client it is the last that it names.
+func (c *conversion) onePath(o settings.Option) string {
+	if !strings.Contains(o.Value, "$") {
+		return o.Value
+	}
+	paths := lastPath.FindAllStringSubmatch(o.Value, -1)
+	if len(paths) == 0 {
+		c.note(o, migrate.Stricter, "the file name depends on the client and cannot be converted; set the file in the tls section")
+		return "/" + o.Name
+	}
+	path := paths[len(paths)-1][1]
+	c.note(o, migrate.Partly, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
+	return path
+}
+
+// lastPath finds a whole path between braces.
+var lastPath = regexp.MustCompile(`\{\s*(/[^{}$\s]+)\s*\}`)
+
+// frozen is what becomes of frozen messages.
+func (c *conversion) frozen() migrate.Row {
+	freeze := migrate.Row{}
+	for _, name := range []string{"ignore_bounce_errors_after", "timeout_frozen_after", "auto_thaw"} {
+		if o, ok := settings.Get(c.file.Main, name); ok && strings.Trim(o.Value, "0smhdw") != "" {
+			freeze = freeze.With(name, o.Value)
+			c.took(o, "freeze."+name)
+		}
+	}
+	return freeze
+}
+
+// size is a number with Exim's K, M and G, which are powers of 1024.
+func size(text string) string {
+	m := regexp.MustCompile(`^(\d+)([KkMmGg])$`).FindStringSubmatch(text)
+	if m == nil {
+		return text
+	}
+	return m[1] + strings.ToUpper(m[2]) + "B"
+}
+
+// silent are main options that need nothing here, and why.
+var silent = map[string]string{
+	"exim_path": "quorumta is a single binary", "exim_user": "the user key sets the account that the node runs as", "exim_group": "the user key sets the account that the node runs as",
+	"spool_directory": "the queue is stored in the directory set by the data key", "log_file_path": "the log is written to standard error", "pid_file_path": "the service manager tracks the process, so there is no PID file",
+	"log_selector": "every step of a message is logged", "syslog_timestamp": "the log is written to standard error", "write_rejectlog": "the log is written to standard error",
+	"disable_ipv6": "transports[].smtp.ip selects the IP version", "rfc1413_hosts": "ident (RFC 1413) lookups are never made", "rfc1413_query_timeout": "ident (RFC 1413) lookups are never made",
+	"never_users": "each pipe and mailbox transport specifies its own user", "keep_environment": "only environment variables that the configuration refers to are read",
+	"add_environment": "only environment variables that the configuration refers to are read", "host_lookup": "the client's host name is looked up when a rule needs it",
+	"daemon_smtp_ports": "listeners", "local_interfaces": "listeners", "tls_on_connect_ports": "listeners[].tls", "tls_advertise_hosts": "listeners[].tls",
+	"auth_advertise_hosts": "listeners[].logins", "pipelining_connect_advertise_hosts": "early pipelining is not offered",
+	"sender_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain", "recipient_unqualified_hosts": "listeners[].submission qualifies addresses that have no domain",
+	"helo_allow_chars": "any name is accepted in HELO", "smtp_banner": "the greeting contains only the host name", "smtp_enforce_sync": "clients that send commands out of turn are always rejected",
+	"openssl_options": "clients must use TLS 1.2 or later by default", "tls_require_ciphers": "weak ciphers are disabled by default", "gnutls_compat_mode": "weak ciphers are disabled by default",
+	"gecos_pattern": "full names from the password file are not used", "gecos_name": "full names from the password file are not used", "local_sender_retain": "users who submit mail may set the sender address",
+	"untrusted_set_sender": "users who submit mail may set the sender address", "local_from_check": "logins[].senders controls which sender addresses each user may use",
+	"prdr_enable": "each recipient is accepted or rejected separately", "dns_dnssec_ok": "DNSSEC is configured with dns.trust_ad", "split_spool_directory": "the queue is stored in the directory set by the data key",
+	"smtp_return_error_details": "a rejection uses the reply text of its rule", "accept_8bitmime": "8BITMIME is always offered", "trusted_users": "the listeners and logins sections control who may submit mail",
+}
+
+// ways are options of drivers that need nothing here.
+var ways = []string{
+	"debug_print", "driver", "verify_only", "expn", "multi_domain", "delivery_date_add", "envelope_to_add", "return_path_add", "maildir_format",
+	"mode", "directory_mode", "mode_fail_narrower", "create_directory", "return_output", "return_fail_output", "log_output", "check_ancestor",
+	"retry_use_local_part", "same_domain_copy_routing", "repeat_use", "hosts_try_fastopen", "hosts_try_chunking", "hosts_try_prdr", "dnssec_request_domains", "group", "message_prefix", "message_suffix",
+}
+
+// leading are options that change where mail goes.
+var leading = []string{
+	"system_filter", "hold_domains", "queue_only", "queue_domains", "queue_smtp_domains", "percent_hack_domains", "errors_to", "address_data",
+	"redirect_router", "pass_router", "fallback_hosts", "hosts", "widen_domains", "check_srv", "shadow_transport", "transport_filter", "return_path",
+}
+
+// without names an option that nothing was made of, by what that costs.
+func (c *conversion) without(o settings.Option) {
+	switch {
+	case slices.Contains(leading, o.Name):
+		c.note(o, migrate.Elsewhere, migrate.NoEffect)
+	case strings.HasPrefix(o.Name, "acl_") && !strings.Contains(o.Name, "quit") || o.Name == "host_reject_connection" || o.Name == "helo_verify_hosts":
+		c.note(o, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
+	default:
+		c.note(o, migrate.LeftOut, migrate.NoEffect)
+	}
+}
+
+// rest names what nothing was made of.
+func (c *conversion) rest() {
+	for _, o := range c.file.Main {
+		switch {
+		case c.told[o.Line]:
+		case silent[o.Name] != "":
+			c.took(o, silent[o.Name])
+		case o.Value == "" || o.Value == "false":
+			c.took(o, "not needed: the option is disabled, which is the default in quorumta")
+		default:
+			c.without(o)
+		}
+	}
+	for _, l := range c.file.Lists {
+		if !c.told[l.Line] {
+			c.took(l, "not needed: no converted setting refers to this list")
+		}
+	}
+	for _, path := range slices.Sorted(maps.Keys(c.there)) {
+		is := map[bool]string{true: "exists", false: "does not exist"}[c.there[path]]
+		c.result.Note(migrate.Line{File: path, Line: 1, What: "exists", Fate: migrate.Partly, Why: "the file " + is + " at import time, and the generated rules assume that this does not change"})
+	}
+	for _, all := range c.file.Drivers {
+		for _, d := range all {
+			for _, o := range d.Options {
+				switch {
+				case c.told[o.Line] || c.lost[d.Line]:
+				case o.Name == "verify" && o.Value == "false":
+					c.note(o, migrate.Partly, "the router is also used for address verification")
+				case slices.Contains(ways, o.Name) || o.Name == "verify":
+					c.took(o, "not needed: it does not affect routing")
+				default:
+					c.without(o)
+				}
+			}
+		}
+	}
+	for section, rows := range c.file.Rows {
+		if slices.Contains([]string{"rewrite", "retry"}, section) {
+			continue
+		}
+		for _, l := range rows {
+			c.note(settings.Option{Line: l}, migrate.LeftOut, "the section "+section+" is not converted")
+		}
+	}
+}

@@ -1,0 +1,377 @@
+package exim
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/system/textfile"
+)
+
+// sort is what a list has.
+type sort int
+
+const (
+	domains sort = iota
+	localParts
+	addresses
+	hosts
+)
+
+// kinds are the words that name lists of each sort.
+var kinds = map[sort]string{domains: "domainlist", localParts: "localpartlist", addresses: "addresslist", hosts: "hostlist"}
+
+// separated takes <; off the front of a list. Without it a colon separates.
+func separated(t expansion.Text) (byte, expansion.Text) {
+	if len(t) == 0 || t[0].Kind != expansion.Literal {
+		return ':', t
+	}
+	rest := strings.TrimLeft(t[0].Text, " ")
+	if len(rest) < 2 || rest[0] != '<' || strings.IndexByte("!+*@^", rest[1]) >= 0 || expansion.IsWord(rest[1]) {
+		return ':', t
+	}
+	first := expansion.Node{Kind: expansion.Literal, Text: strings.TrimLeft(rest[2:], " ")}
+	if first.Text == "" {
+		return rest[1], t[1:]
+	}
+	return rest[1], append(expansion.Text{first}, t[1:]...)
+}
+
+// split divides a text; a separator that stands twice is one of the member's own.
+func split(s string, separator byte) []string {
+	const own = "\x00"
+	var list []string
+	for part := range strings.SplitSeq(strings.ReplaceAll(s, string([]byte{separator, separator}), own), string(separator)) {
+		if part = strings.TrimSpace(strings.ReplaceAll(part, own, string(separator))); part != "" {
+			list = append(list, part)
+		}
+	}
+	return list
+}
+
+// members are those of a list, each with what is expanded in it.
+func members(t expansion.Text) (list []expansion.Text, separator byte) {
+	const own = "\x00"
+	separator, t = separated(t)
+	current := expansion.Text{}
+	end := func() {
+		if len(current) > 0 {
+			list = append(list, current)
+		}
+		current = nil
+	}
+	for _, n := range t {
+		if n.Kind != expansion.Literal {
+			current = append(current, n)
+			continue
+		}
+		parts := strings.Split(strings.ReplaceAll(n.Text, string([]byte{separator, separator}), own), string(separator))
+		for i, part := range parts {
+			if i > 0 {
+				end()
+			}
+			if part = strings.ReplaceAll(part, own, string(separator)); strings.TrimSpace(part) != "" {
+				current = append(current, expansion.Node{Kind: expansion.Literal, Text: strings.TrimSpace(part)})
+			}
+		}
+	}
+	end()
+	return list, separator
+}
+
+// list asks whether a subject is in a list. The first member that fits decides; after
+// one with an exclamation mark at the end all others are in it.
+func (s scope) list(of sort, subject migrate.Expression, t expansion.Text) (migrate.Expression, error) {
+	return s.within(of, subject, t, "")
+}
+
+// within does it for a list that may have a name, under which its constant members are
+// kept.
+func (s scope) within(of sort, subject migrate.Expression, t expansion.Text, name string) (migrate.Expression, error) {
+	list, separator := members(t)
+	is := migrate.Never()
+	null := migrate.Never()
+	if _, rest := separated(t); of == addresses && len(rest) > 0 && strings.HasPrefix(strings.TrimSpace(rest[0].Text), string(separator)) {
+		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty member is the null sender
+	}
+	var constants []string
+	flush := func() {
+		if len(constants) > 0 {
+			is = migrate.Or(s.constants(of, subject, constants, name), is)
+		}
+		constants = nil
+	}
+	for i := len(list) - 1; i >= 0; i-- {
+		m := list[i]
+		negated := false
+		if m[0].Kind == expansion.Literal {
+			if bare, ok := strings.CutPrefix(m[0].Text, "!"); ok {
+				negated = true
+				m = append(expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}}, m[1:]...)
+			}
+		}
+		if fixed, ok := s.fixed(of, m, separator, name != ""); ok && !negated {
+			if fixed == "" {
+				continue // what is expanded to nothing
+			}
+			constants = append([]string{fixed}, constants...)
+			continue
+		}
+		flush()
+		fits, err := s.fits(of, subject, m)
+		if err != nil {
+			return fits, err
+		}
+		if !negated {
+			is = migrate.Or(fits, is)
+			continue
+		}
+		if i == len(list)-1 {
+			is = migrate.Always()
+		}
+		is = migrate.And(migrate.Not(fits), is)
+	}
+	flush()
+	return migrate.Or(null, is), nil
+}
+
+// fixed is a member that is known before there is mail: a text, or what the environment
+// says.
+func (s scope) fixed(of sort, m expansion.Text, separator byte, named bool) (string, bool) {
+	e, err := s.text(m)
+	if err != nil {
+		return "", false
+	}
+	e, separator = blankSeparated(e, separator)
+	if !named && separator != ' ' && environment.MatchString(e.Text) {
+		return "", false // one text is compared
+	}
+	if text, ok := e.Constant(); ok {
+		if text == "" {
+			return "", true
+		}
+		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && of != addresses || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		if of == hosts && !isNet(text) || of == addresses && !oneAddress.MatchString(text) {
+			return "", false
+		}
+		return text, !special
+	}
+	template := e.Template()
+	return template, !strings.Contains(environments.ReplaceAllString(template, ""), "${")
+}
+
+var (
+	// environment is a variable of the environment alone.
+	environment = regexp.MustCompile(`^env\.\w+$`)
+	// environments are such variables in a text.
+	environments = regexp.MustCompile(`\$\{env\.\w+\}`)
+	// oneAddress is an address without a pattern.
+	oneAddress = regexp.MustCompile(`^[^*@+^][^*@]*@[^*@]+$`)
+)
+
+func isNet(text string) bool {
+	if _, err := netip.ParseAddr(text); err == nil {
+		return true
+	}
+	_, err := netip.ParsePrefix(text)
+	return err == nil
+}
+
+// constants asks whether the subject is one of several members that are known.
+func (s scope) constants(of sort, subject migrate.Expression, list []string, name string) migrate.Expression {
+	var value any = list
+	if joined := strings.Join(list, " "); strings.Contains(joined, "${") {
+		value = joined
+	}
+	if of == hosts {
+		if name == "" {
+			name = "hosts"
+		}
+		return migrate.Relation(valueOf(subject), "in", s.result.Net(name, value))
+	}
+	if name == "" && len(list) == 1 && !strings.ContainsAny(list[0], "*$") {
+		return migrate.Relation(subject, "==", migrate.Text(list[0]))
+	}
+	if name == "" {
+		name = map[sort]string{domains: "domains", localParts: "local_parts", addresses: "addresses"}[of]
+	}
+	return migrate.Relation(subject, "in", s.result.List(name, value))
+}
+
+// fits asks whether the subject is the one member.
+func (s scope) fits(of sort, subject migrate.Expression, m expansion.Text) (migrate.Expression, error) {
+	if how := queried.FindStringSubmatch(m[0].Text); how != nil {
+		q, err := s.question(how[1], append(expansion.Text{{Kind: expansion.Literal, Text: m[0].Text[len(how[0]):]}}, m[1:]...))
+		if err != nil {
+			return q.key, err
+		}
+		s.remember(of, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
+		return present(q.table, q.key), nil
+	}
+	e, err := s.text(m)
+	if err != nil {
+		return e, err
+	}
+	text, ok := e.Constant()
+	if !ok && of != hosts && m[len(m)-1].Name == "lookup" { // it gives a list
+		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
+		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
+	}
+	if !ok {
+		return migrate.Relation(subject, "==", e), nil
+	}
+	kind, path, isTable := strings.Cut(text, ";")
+	if strings.HasPrefix(text, "/") { // a file with members
+		kind, path, isTable = "file", text, true
+	}
+	switch {
+	case text == "*":
+		return migrate.Always(), nil
+	case text == "":
+		return migrate.Never(), nil
+	case of == hosts && isNet(text):
+		return migrate.Relation(valueOf(subject), "in", s.result.Net("hosts", []string{text})), nil
+	case strings.HasPrefix(text, "+"):
+		return s.named(of, subject, text[1:])
+	case strings.HasPrefix(text, "^"):
+		pattern, err := goPattern("(?i)" + text)
+		return textOf(subject).Call("matches", migrate.Text(pattern)), err
+	case isTable:
+		return s.inTable(of, subject, strings.TrimPrefix(kind, "@@"), strings.TrimSpace(path))
+	case strings.HasPrefix(text, "@mx_"):
+		return e, fmt.Errorf("the list item %s cannot be converted", text)
+	case text == "@" && of == domains:
+		return migrate.Relation(subject, "==", s.host("primary_hostname")), nil
+	case of == addresses && strings.HasSuffix(subject.Text, ".address"):
+		return s.address(strings.TrimSuffix(subject.Text, ".address"), text)
+	case of == hosts && (text == "@" || text == "@[]"):
+		return migrate.Relation(valueOf(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
+	case text == "localhost" && of == hosts:
+		return migrate.Relation(valueOf(subject), "in", s.result.Net("machine", []string{"127.0.0.0/8", "::1"})), nil
+	case of == domains || of == localParts:
+		if below, wild := strings.CutPrefix(text, "*"); wild {
+			return subject.Call("endsWith", migrate.Text(below)), nil
+		}
+		return migrate.Relation(subject, "==", migrate.Text(text)), nil
+	case of == hosts:
+		if below, wild := strings.CutPrefix(text, "*"); wild {
+			return migrate.Member("client.name").Call("endsWith", migrate.Text(below)), nil
+		}
+		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
+	}
+	return e, fmt.Errorf("the list item %s cannot be converted", text)
+}
+
+// address asks whether one fits a pattern, as "ann@corp.example", "*-list@*.example" or a domain.
+func (s scope) address(fact, pattern string) (migrate.Expression, error) {
+	local, domain, whole := strings.Cut(pattern, "@")
+	is := migrate.Always()
+	if !whole {
+		domain = pattern
+	} else if local != "" && local != "*" {
+		var err error
+		if is, err = s.fits(localParts, migrate.Member(fact+".local"), expansion.Text{{Kind: expansion.Literal, Text: local}}); err != nil {
+			return is, err
+		}
+	}
+	at, err := s.fits(domains, migrate.Member(fact+".domain"), expansion.Text{{Kind: expansion.Literal, Text: domain}})
+	return migrate.And(is, at), err
+}
+
+// textOf is a subject as a text, for patterns.
+func textOf(subject migrate.Expression) migrate.Expression {
+	if subject.Text == "client.ip" {
+		return migrate.Member("client.name")
+	}
+	return subject
+}
+
+// inTable asks whether a table has the subject as a key.
+func (s scope) inTable(of sort, subject migrate.Expression, how, path string) (migrate.Expression, error) {
+	if of == hosts && (how == "net-lsearch" || how == "file") || how == "net-iplsearch" || how == "iplsearch" {
+		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Row{}.With("file", path))), nil
+	}
+	if strings.HasPrefix(how, "dsearch") {
+		return present(s.folder(path), subject), nil
+	}
+	if how != "file" {
+		s.remember(of, subject, func(otherwise migrate.Expression) migrate.Expression {
+			table, method, err := s.table(how, path, subject)
+			if err != nil { // the list fails below, for the same reason
+				return otherwise
+			}
+			return table.Call(method, subject, otherwise)
+		})
+	}
+	if of == addresses && (how == "file" || how == "lsearch") {
+		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
+		return migrate.Relation(valueOf(subject), "in", s.result.Lookup(name, migrate.Row{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+	}
+	if of == domains && how == "lsearch" || how == "file" {
+		return s.excluding(of, subject, path, migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Row{}.With("file", path))))
+	}
+	table, method, err := s.table(how, path, subject)
+	if err != nil {
+		return table, err
+	}
+	if method == "get" {
+		return present(table, subject), nil
+	}
+	return migrate.Relation(valueOf(subject), "in", table), nil
+}
+
+// remember notes a table that a recipient's domain or local part is looked for in: its text is
+// $domain_data or $local_part_data.
+func (s scope) remember(of sort, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
+	name := map[string]string{"rcpt.domain": "domain_data", "rcpt.local": "local_part_data"}[subject.Text]
+	if name == "" || of > localParts || s.data == nil {
+		return
+	}
+	later := s.data[name] // lists are read from their end
+	s.data[name] = func() migrate.Expression {
+		if later == nil {
+			return text(subject)
+		}
+		return text(later())
+	}
+}
+
+// excluding takes those out of a file's list whom its lines with an exclamation mark except.
+func (s scope) excluding(of sort, subject migrate.Expression, path string, is migrate.Expression) (migrate.Expression, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return is, nil
+	}
+	for line := range strings.Lines(string(text)) {
+		bare, not := strings.CutPrefix(strings.TrimSpace(line), "!")
+		if !not {
+			continue
+		}
+		fits, err := s.fits(of, subject, expansion.Text{{Kind: expansion.Literal, Text: strings.TrimSpace(bare)}})
+		if err != nil {
+			return fits, err
+		}
+		is = migrate.And(migrate.Not(fits), is)
+		s.result.Note(migrate.Line{File: path, Line: 1, What: strings.TrimSpace(line), Fate: migrate.Partly, Why: "this exclusion is copied into the conditions that use the list; if you change it in the file, change those conditions too"})
+	}
+	return is, nil
+}
+
+// named asks a list by its name.
+func (s scope) named(of sort, subject migrate.Expression, name string) (migrate.Expression, error) {
+	for _, l := range s.file.Lists {
+		if l.Name != name || !strings.HasPrefix(l.Text, kinds[of]) {
+			continue
+		}
+		t, err := expansion.Parse(l.Value)
+		if err != nil {
+			return migrate.Expression{}, err
+		}
+		s.took(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
+		return s.within(of, subject, t, name)
+	}
+	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", kinds[of], name)
+}

@@ -1,0 +1,174 @@
+package exim
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// logins are the authenticators that clients log in by.
+func (c *conversion) logins() {
+	for _, d := range c.file.Drivers["authenticators"] {
+		kind, _ := settings.Get(d.Options, "driver")
+		c.took(settings.Option{Line: d.Line}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
+		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
+			if o, ok := settings.Get(d.Options, name); ok {
+				c.took(o, "PLAIN and LOGIN are offered to clients, only over TLS; outbound authentication uses the credentials from client_send")
+			}
+		}
+		if kind.Value == "dovecot" {
+			if o, ok := settings.Get(d.Options, "server_socket"); ok {
+				c.login(migrate.Row{}.With("dovecot", o.Value), "dovecot")
+				c.took(o, "logins[].dovecot")
+			}
+			continue
+		}
+		o, ok := settings.Get(d.Options, "server_condition")
+		if !ok {
+			continue
+		}
+		mechanism, _ := settings.Get(d.Options, "public_name")
+		user, password := "auth2", "auth3"
+		if strings.EqualFold(mechanism.Value, "LOGIN") {
+			user, password = "auth1", "auth2"
+		}
+		if kind.Value != "plaintext" {
+			c.note(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
+			continue
+		}
+		row, name := c.back(o.Value, user, password)
+		if row == nil {
+			c.note(o, migrate.Stricter, "the password check cannot be converted; SMTP AUTH is unavailable until you add a backend to logins")
+			continue
+		}
+		c.login(row, name)
+		c.took(o, "logins")
+	}
+}
+
+// offered are the logins that a listener takes.
+func (c *conversion) offered(hasTLS bool) (names []string) {
+	o, set := settings.Get(c.file.Main, "auth_advertise_hosts")
+	switch {
+	case len(c.result.Logins) == 0 || set && o.Value == "":
+		return nil
+	case !hasTLS:
+		c.note(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
+		return nil
+	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
+		c.note(o, migrate.Open, "SMTP AUTH is offered to clients on all networks, over TLS")
+	}
+	for _, l := range c.result.Logins {
+		names = append(names, l.Get("name").(string))
+	}
+	return names
+}
+
+// login adds a back end, unless it is there.
+func (c *conversion) login(row migrate.Row, name string) {
+	for _, there := range c.result.Logins {
+		if there[1].Name == row[0].Name && there[1].Value == row[0].Value {
+			return
+		}
+	}
+	c.result.Logins = append(c.result.Logins, append(migrate.Row{}.With("name", c.result.Name(name)), row...))
+}
+
+// saslauthd is a condition that asks that daemon, and nothing else.
+var saslauthd = regexp.MustCompile(`^\$\{if\s+saslauthd\s*\{(\s*\{[^{}]*\}){2,4}\s*\}\s*(\{(1|yes|true)\}\s*(\{(0|no|false)?\})?)?\s*\}$`)
+
+// back finds out how a password is compared; nil if it cannot.
+func (c *conversion) back(value, user, password string) (migrate.Row, string) {
+	if saslauthd.MatchString(value) {
+		return migrate.Row{}.With("saslauthd", "/run/saslauthd/mux"), "saslauthd"
+	}
+	t, err := expansion.Parse(value)
+	if err != nil || len(t) != 1 {
+		return nil, ""
+	}
+	s := scope{conversion: c, names: map[string]migrate.Expression{
+		user: migrate.Member("login"), password: migrate.Member("password"), user[4:]: migrate.Member("login"), password[4:]: migrate.Member("password"),
+	}}
+	n := t[0]
+	if n.Kind == expansion.Item && n.Name == "lookup" && len(n.Arguments) > 2 { // the comparison is within the lookup
+		if inner := n.Arguments[2]; len(inner) == 1 && inner[0].Kind == expansion.Choice {
+			bare := n
+			bare.Arguments = n.Arguments[:2]
+			if answer, err := s.lookup(bare); err == nil {
+				s.value = answer
+				n = inner[0]
+			}
+		}
+	}
+	if n.Kind != expansion.Choice {
+		return nil, ""
+	}
+	return s.compared(n.Condition)
+}
+
+// compared are conditions that compare a password with what is stored.
+func (s scope) compared(c *expansion.Condition) (migrate.Row, string) {
+	if c.Not {
+		return nil, ""
+	}
+	plain := false
+	switch c.Name {
+	case "and": // one compares; the others only ask whether there is something to compare
+		for _, inner := range c.Inner {
+			if row, name := s.compared(inner); row != nil && (inner.Name == "crypteq" || len(c.Inner) == 1) && !slices.ContainsFunc(c.Inner, func(other *expansion.Condition) bool {
+				return other != inner && !isNotEmpty(other)
+			}) {
+				return row, name
+			}
+		}
+		return nil, ""
+	case "inlist":
+		return s.pairs(c)
+	case "eq":
+		plain = true
+	case "crypteq":
+	default:
+		return nil, ""
+	}
+	for i := range 2 {
+		one, err := s.text(c.Arguments[i])
+		other, err2 := s.text(c.Arguments[1-i])
+		if err != nil || err2 != nil || one.Text != "password" || strings.Contains(other.Text, "password") {
+			continue
+		}
+		if _, known := other.Constant(); known {
+			return nil, ""
+		}
+		row := migrate.Row{}.With("password", other.Text)
+		if plain {
+			row = row.With("plain", true)
+		}
+		return row, "staff"
+	}
+	return nil, ""
+}
+
+// isNotEmpty reports whether a condition only asks that a text is not empty.
+func isNotEmpty(c *expansion.Condition) bool {
+	return c.Name == "def" && !c.Not || c.Name == "eq" && c.Not && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0)
+}
+
+// pairs are logins with their passwords in one text: name:password name:password.
+func (s scope) pairs(c *expansion.Condition) (migrate.Row, string) {
+	pair, err := s.text(c.Arguments[0])
+	separator, rest := separated(c.Arguments[1])
+	list, err2 := s.text(rest)
+	if err != nil || err2 != nil || pair.Text != `login + ":" + password` {
+		return nil, ""
+	}
+	list, separator = blankSeparated(list, separator)
+	if !environment.MatchString(list.Text) || separator != ' ' {
+		return nil, ""
+	}
+	table := s.result.Lookup(strings.TrimPrefix(list.Text, "env."), migrate.Row{}.With("pairs", list.Template()))
+	return migrate.Row{}.With("password", table.Call("get", migrate.Member("login")).Text).With("plain", true), "staff"
+}

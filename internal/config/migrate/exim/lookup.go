@@ -1,0 +1,194 @@
+package exim
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+)
+
+// table is what a lookup's type makes of a file: how it is read for a key, and whether what that
+// stands for is looked for, too.
+func (c *conversion) table(how, path string, key migrate.Expression) (table migrate.Expression, method string, err error) {
+	how, _, _ = strings.Cut(how, ",")
+	path = strings.TrimSuffix(path, ".db")
+	if !filepath.IsAbs(path) {
+		return table, "", fmt.Errorf("the lookup file %q is not an absolute path", path)
+	}
+	row := migrate.Row{}.With("file", path)
+	switch {
+	case how == "lsearch" || how == "dbm" || how == "dbmnz" || how == "cdb":
+		method = "get"
+	case how == "lsearch*@" || how == "lsearch*":
+		forms := []string{"domain", "*"} // a name, or a local-part
+		if valueOf(key).Text != key.Text || strings.Contains(key.Text, `"@`) {
+			forms = []string{"address", "@domain", "*"}
+			if how == "lsearch*" {
+				forms = []string{"address", "*"}
+			}
+		}
+		method, row = "find", row.With("find", forms)
+	case strings.HasPrefix(how, "partial"):
+		method, row = "find", row.With("find", []string{"domain", ".domain", ".parents"})
+	case how == "wildlsearch" || how == "nwildlsearch":
+		method, row = "find", row.With("find", []string{"address", "domain", ".parents", "*"})
+	case how == "iplsearch" || strings.HasPrefix(how, "net"):
+		method, row = "find", row.With("form", "nets")
+	default:
+		return table, "", fmt.Errorf("the lookup type %s cannot be converted (define the table in lookups)", how)
+	}
+	if strings.Contains(how, "*") {
+		method = "find"
+	}
+	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	return c.result.Lookup(name, row), method, nil
+}
+
+// lookup is ${lookup{key}type{file}{yes}{no}}.
+func (s scope) lookup(n expansion.Node) (migrate.Expression, error) {
+	if isQuery(n.How) {
+		return s.queryLookup(n)
+	}
+	if len(n.Arguments) < 2 || strings.HasPrefix(n.How, "dnsdb") {
+		return migrate.Expression{}, fmt.Errorf("${lookup %s{…}} cannot be converted", n.How)
+	}
+	path, ok := constant(n.Arguments[1])
+	if !ok {
+		return s.perDomain(n)
+	}
+	if strings.HasPrefix(n.How, "dsearch") {
+		key, err := s.text(n.Arguments[0])
+		if err != nil {
+			return key, err
+		}
+		return s.found(n, 2, key, present(s.folder(path), key))
+	}
+	key, err := s.text(n.Arguments[0])
+	if err != nil {
+		return key, err
+	}
+	table, method, err := s.table(n.How, strings.TrimSpace(path), key)
+	if err != nil {
+		return table, err
+	}
+	if key.Text == firstHost {
+		key = migrate.Member(nextHosts)
+	}
+	if method == "find" {
+		key = valueOf(key)
+		return s.found(n, 2, table.Call(method, key), migrate.Relation(key, "in", table))
+	}
+	return s.found(n, 2, table.Call(method, key), present(table, key))
+}
+
+// folder is a table of the files of a folder: a name that is there is its own answer.
+func (s scope) folder(path string) migrate.Expression {
+	path = strings.TrimSpace(path)
+	return s.result.Lookup(filepath.Base(path), migrate.Row{}.With("folder", path))
+}
+
+// perDomain is a lookup in a file of the recipient's domain, as /etc/virtual/$domain.
+func (s scope) perDomain(n expansion.Node) (migrate.Expression, error) {
+	path, err := s.text(n.Arguments[1])
+	if err != nil {
+		return path, err
+	}
+	key, err := s.text(n.Arguments[0])
+	if err != nil {
+		return key, err
+	}
+	template := strings.ReplaceAll(path.Template(), "${rcpt.domain}", "${domain}")
+	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.How, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
+		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
+	}
+	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Row{}.With("file", template))
+	if strings.Contains(n.How, "*") {
+		return s.found(n, 2, table.Call("find", migrate.Member("rcpt")), migrate.Relation(migrate.Member("rcpt"), "in", table))
+	}
+	address := migrate.Member("rcpt.address")
+	return s.found(n, 2, table.Call("get", address), present(table, address))
+}
+
+// nextHosts are those that the mail goes to, and firstHost is one of them.
+const (
+	nextHosts = "site.hosts"
+	firstHost = "site.hosts[0]"
+)
+
+// present asks whether a table has the key itself, whatever its text is; "in" takes what
+// the key stands for as well.
+func present(table, key migrate.Expression) migrate.Expression {
+	return migrate.Relation(table.Call("get", key, migrate.Text("?")), "!=", migrate.Text("?"))
+}
+
+// valueOf is an address or IP address as a value that tables know what it stands for,
+// where a text is one.
+func valueOf(key migrate.Expression) migrate.Expression {
+	if inner, ok := strings.CutPrefix(key.Text, "string("); ok && strings.Count(inner, ")") == 1 {
+		return migrate.Member(strings.TrimSuffix(inner, ")"))
+	}
+	if inner, ok := strings.CutSuffix(key.Text, ".address"); ok && !strings.ContainsAny(inner, " (.") {
+		return migrate.Member(inner)
+	}
+	return key
+}
+
+// takesMail recognises a question to the DNS for a domain's mail hosts or addresses.
+func (s scope) takesMail(t expansion.Text) (migrate.Expression, bool) {
+	domain := ""
+	for _, n := range t {
+		if n.Kind != expansion.Item || n.Name != "lookup" || !strings.HasPrefix(n.How, "dnsdb") || len(n.Arguments) != 1 {
+			return migrate.Expression{}, false
+		}
+		query := n.Arguments[0]
+		if len(query) != 2 || query[0].Kind != expansion.Literal || !dnsQuery.MatchString(query[0].Text) {
+			return migrate.Expression{}, false
+		}
+		e, err := s.node(query[1])
+		if err != nil || domain != "" && e.Text != domain {
+			return migrate.Expression{}, false
+		}
+		domain = e.Text
+	}
+	if domain == "" {
+		return migrate.Expression{}, false
+	}
+	return migrate.Function("dns.takes_mail", migrate.Member(domain)), true
+}
+
+var (
+	// dnsQuery is the part of one before the name.
+	dnsQuery = regexp.MustCompile(`^(?:\w+,\s*)*(?:mxh?|a|aaaa|a\+)=$`)
+	// lineBegins and lineEnds are what stands around the key in a pattern that finds its
+	// line in a file.
+	lineBegins = regexp.MustCompile(`^\(\?[im]*m[im]*\)\^([\w.-]*:?)(?:\\Q)?$`)
+	lineEnds   = regexp.MustCompile(`^(?:\\E)?\\s[+*](?:\(\\S\.\*\)\$?|(\S*))$`)
+)
+
+// inFile recognises a pattern that finds the line of a key in a file: a table whose keys
+// lsearch does not take.
+func (s scope) inFile(subject, pattern expansion.Text) (answer migrate.Expression, rest string, ok bool) {
+	if len(subject) != 1 || subject[0].Name != "readfile" || len(pattern) < 3 {
+		return answer, "", false
+	}
+	path, known := constant(subject[0].Arguments[0])
+	begins := lineBegins.FindStringSubmatch(pattern[0].Text)
+	ends := lineEnds.FindStringSubmatch(pattern[len(pattern)-1].Text)
+	if !known || begins == nil || ends == nil {
+		return answer, "", false
+	}
+	key, err := s.text(pattern[1 : len(pattern)-1])
+	if err != nil {
+		return answer, "", false
+	}
+	row := migrate.Row{}.With("file", path)
+	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	if begins[1] != "" {
+		row = row.With("tag", begins[1])
+		name = strings.TrimSuffix(begins[1], ":")
+	}
+	return s.result.Lookup(name, row).Call("get", key), ends[1], true
+}

@@ -1,0 +1,293 @@
+package exim
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// sent are the user and the password of client_send: "^user^password" for PLAIN, ": user : password"
+// for LOGIN.
+func sent(value string) ([]expansion.Text, error) {
+	t, err := expansion.Parse(strings.ReplaceAll(value, "^^", "\x00"))
+	if err != nil {
+		return nil, err
+	}
+	list, _ := members(t)
+	var fields []expansion.Text
+	for _, member := range list {
+		if len(member) == 1 && member[0].Kind == expansion.Choice && len(member[0].Arguments) > 0 {
+			if n := member[0]; asksForTLS(n.Condition) && len(n.Arguments) == 1 {
+				member = n.Arguments[0]
+			} else if slices.ContainsFunc(n.Arguments[0], func(n expansion.Node) bool { return strings.Contains(n.Text, "^") }) {
+				return nil, errors.New("a client_send that chooses between credentials cannot be converted")
+			}
+		}
+		if len(member) == 0 {
+			continue
+		}
+		fields = append(fields, nil)
+		for _, n := range member {
+			if n.Kind != expansion.Literal {
+				fields[len(fields)-1] = append(fields[len(fields)-1], uncareted(n))
+				continue
+			}
+			for i, piece := range strings.Split(n.Text, "^") {
+				if i > 0 {
+					fields = append(fields, nil)
+				}
+				if piece != "" {
+					fields[len(fields)-1] = append(fields[len(fields)-1], expansion.Node{Kind: expansion.Literal, Text: strings.ReplaceAll(piece, "\x00", "^")})
+				}
+			}
+		}
+	}
+	if len(fields) < 2 {
+		return nil, errors.New("client_send does not contain a user name and a password")
+	}
+	return fields[len(fields)-2:], nil
+}
+
+// asksForTLS reports whether a condition is about the connection's cipher.
+func asksForTLS(c *expansion.Condition) bool {
+	return slices.ContainsFunc(c.Inner, asksForTLS) || slices.ContainsFunc(c.Arguments, func(t expansion.Text) bool {
+		return isVariable(t, "tls_out_cipher") || isVariable(t, "tls_cipher")
+	})
+}
+
+// uncareted is a node without the doubling of carets that client_send wants.
+func uncareted(n expansion.Node) expansion.Node {
+	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
+		if with, known := constant(n.Arguments[2]); known && with == "\x00" {
+			return uncareted(n.Arguments[0][0])
+		}
+	}
+	for i, t := range n.Arguments {
+		n.Arguments[i] = slices.Clone(t)
+		for j := range t {
+			n.Arguments[i][j] = uncareted(t[j])
+		}
+	}
+	return n
+}
+
+// auth is a transport's login at next hops; nil where it has none.
+func (c *conversion) auth(d settings.Driver) migrate.Row {
+	var options []settings.Option
+	for _, name := range []string{"hosts_require_auth", "hosts_try_auth"} {
+		if o, ok := settings.Get(d.Options, name); ok && o.Value != "" {
+			options = append(options, o)
+		}
+	}
+	if len(options) == 0 {
+		return nil
+	}
+	login, user, secured, err := c.client()
+	when := migrate.Never()
+	for _, o := range options {
+		is := migrate.Never()
+		if err == nil {
+			is, err = c.atHosts(o.Value, user)
+		}
+		when = migrate.Or(when, is)
+	}
+	for _, o := range options {
+		if err != nil {
+			c.note(o, migrate.Stricter, err.Error()+"; outbound mail is sent without authentication until you set transports[].smtp.auth")
+		}
+		c.took(o, "transports[].smtp.auth")
+	}
+	if err != nil || when.IsNever() {
+		return nil
+	}
+	required, _ := settings.Get(d.Options, "hosts_require_tls")
+	verified, _ := settings.Get(d.Options, "tls_verify_hosts")
+	over := "clear"
+	switch {
+	case !secured && required.Value == "":
+	case c.verifies(verified):
+		over = ""
+	default:
+		over = "tls"
+	}
+	// Without hosts_require_auth Exim sends without a login where it cannot log in.
+	optional := options[0].Name == "hosts_try_auth"
+	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHosts) && login.Get("password") != nil {
+		// Mail for which the tables have no login waits, as a user without a password has it.
+		nobody := migrate.Relation(user, "==", migrate.Text(""))
+		login = append(migrate.Row{}.With("user", migrate.Choice(nobody, migrate.Text("unknown"), user).Template()), login[1:]...)
+	}
+	if optional {
+		c.note(options[0], migrate.Partly, "converted to transports[].smtp.auth; "+withoutLogin[over]+"; mail is deferred if the credentials are rejected")
+	}
+	return append(migrate.Row{}.Condition(when), login...).With("over", over).With("optional", optional).With("per_host", true)
+}
+
+// withoutLogin says where an optional login is not used, by what it goes over.
+var withoutLogin = map[string]string{
+	"clear": "mail is sent unauthenticated to a host that does not offer AUTH",
+	"tls":   "mail is sent unauthenticated to a host that does not offer both TLS and AUTH",
+	"":      "mail is sent unauthenticated (over TLS if available) to a host that lacks TLS, a valid certificate or AUTH",
+}
+
+// verifies reports whether tls_verify_hosts has any host.
+func (c *conversion) verifies(o settings.Option) bool {
+	names, known := c.hostNames(o.Value, 0)
+	return !known || len(names) > 0
+}
+
+// client is the login of client_send = ^user^password; secured: it is sent over TLS alone.
+func (c *conversion) client() (login migrate.Row, user migrate.Expression, secured bool, err error) {
+	err = errors.New("no authenticator has client_send")
+	for _, d := range c.file.Drivers["authenticators"] {
+		o, ok := settings.Get(d.Options, "client_send")
+		if !ok {
+			continue
+		}
+		if login != nil {
+			c.took(o, "the credentials of the earlier authenticator are used for all mechanisms")
+			continue
+		}
+		var fields []expansion.Text
+		here := scope{conversion: c, names: map[string]migrate.Expression{"host": migrate.Member(firstHost)}}
+		if fields, err = sent(o.Value); err != nil {
+			continue
+		}
+		var secret migrate.Expression
+		if user, err = here.text(fields[0]); err != nil {
+			continue
+		}
+		if password := fields[1]; len(password) == 1 && password[0].Name == "readfile" {
+			file, _ := constant(password[0].Arguments[0])
+			login = migrate.Row{}.With("user", user.Template()).With("password_file", file)
+		} else if secret, err = here.text(password); err == nil {
+			login = migrate.Row{}.With("user", user.Template()).With("password", secret.Template())
+		} else {
+			continue
+		}
+		condition, _ := settings.Get(d.Options, "client_condition")
+		if secured = strings.Contains(o.Value+condition.Value, "_cipher"); condition.Value != "" && !strings.Contains(condition.Value, "_cipher") {
+			return nil, user, false, errors.New("a client_condition that tests anything other than TLS cannot be converted")
+		}
+		c.took(condition, "transports[].smtp.auth.over")
+		c.took(o, "transports[].smtp.auth")
+	}
+	return login, user, secured, err
+}
+
+// atHosts holds where all next hosts are in a list: a password goes to no other.
+func (c *conversion) atHosts(value string, user migrate.Expression) (migrate.Expression, error) {
+	if value == "*" || value == "$host" || value == "$host_address" {
+		return migrate.Always(), nil
+	}
+	names, known := c.hostNames(value, 0)
+	switch {
+	case !known && strings.Contains(user.Text, nextHosts): // a table says which host has a login
+		return migrate.Always(), nil
+	case !known:
+		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
+	}
+	h, is := migrate.Member("h"), migrate.Never()
+	if len(names) > 0 && strings.HasPrefix(names[len(names)-1], "!") {
+		is = migrate.Always()
+	}
+	for _, name := range slices.Backward(names) {
+		name, not := strings.CutPrefix(name, "!")
+		fits := migrate.Relation(h, "==", migrate.Text(name))
+		if end, wild := strings.CutPrefix(name, "*"); wild {
+			fits = h.Call("endsWith", migrate.Text(end))
+		}
+		if not {
+			is = migrate.And(migrate.Not(fits), is)
+		} else {
+			is = migrate.Or(fits, is)
+		}
+	}
+	return migrate.Member(nextHosts).Call("all", h, is), nil
+}
+
+// hostNames are the members of a list of hosts, each with its exclamation mark and its star; known is
+// false where it has others, as networks or tables.
+func (c *conversion) hostNames(value string, depth int) (names []string, known bool) {
+	t, err := expansion.Parse(value)
+	if err != nil || depth > deepest {
+		return nil, false
+	}
+	list, _ := members(t)
+	for _, m := range list {
+		text, ok := constant(m)
+		if i := slices.IndexFunc(c.file.Lists, func(l settings.Option) bool { return "+"+l.Name == text }); ok && i >= 0 {
+			inner, known := c.hostNames(c.file.Lists[i].Value, depth+1)
+			if !known || slices.ContainsFunc(inner, func(name string) bool { return name[0] == '!' }) {
+				return nil, false
+			}
+			names = append(names, inner...)
+			continue
+		}
+		if !ok || strings.ContainsAny(text, "+^;/@[?") {
+			return nil, false
+		}
+		names = append(names, strings.ToLower(strings.ReplaceAll(text, " ", "")))
+	}
+	return names, true
+}
+
+// hasHost reports whether an option of a transport has one of a router's hosts. Of hosts that are not
+// known before there is mail it cannot, and the report says so.
+func (c *conversion) hasHost(d settings.Driver, option string, hosts []string) bool {
+	o, ok := settings.Get(d.Options, option)
+	if !ok {
+		return false
+	}
+	names, known := c.hostNames(o.Value, 0)
+	if known && (len(names) == 0 || len(names) == 1 && names[0] == "*") {
+		c.took(o, "routers[].tls")
+		return len(names) == 1
+	}
+	if !known || len(hosts) == 0 {
+		c.note(o, migrate.Open, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
+		return false
+	}
+	c.took(o, "routers[].tls")
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		for _, name := range names {
+			if fits, _ := path.Match(strings.TrimPrefix(name, "!"), host); fits {
+				return name[0] != '!'
+			}
+		}
+		return names[len(names)-1][0] == '!'
+	})
+}
+
+// secured is a router with the TLS that its transport demands.
+func (c *conversion) secured(row migrate.Row, d settings.Driver) migrate.Row {
+	var hosts []string
+	all, _ := row.Get("hosts").([]string)
+	for _, host := range all {
+		if host = strings.ToLower(strings.Split(host, ":")[0]); !strings.ContainsAny(host, "$[/") {
+			hosts = append(hosts, host)
+		}
+	}
+	if len(hosts) < len(all) {
+		hosts = nil
+	}
+	required, verified, avoided := c.hasHost(d, "hosts_require_tls", hosts), c.hasHost(d, "tls_verify_hosts", hosts), c.hasHost(d, "hosts_avoid_tls", hosts)
+	needsLogin, _ := settings.Get(d.Options, "hosts_require_auth")
+	switch {
+	case verified && (required || needsLogin.Value != ""):
+		return row.With("tls", "verify")
+	case required:
+		return row.With("tls", "require")
+	case avoided:
+		return row.With("tls", "off")
+	case verified:
+		o, _ := settings.Get(d.Options, "tls_verify_hosts")
+		c.note(o, migrate.Partly, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
+	}
+	return row
+}

@@ -1,0 +1,190 @@
+package exim
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// places are the flags of rewriting rules.
+var places = []struct{ flags, in string }{
+	{"E", "envelope"}, {"F", "envelope_from"}, {"T", "envelope_to"}, {"h", "headers"},
+	{"f", "from"}, {"s", "sender"}, {"r", "reply_to"}, {"t", "to"}, {"c", "cc"}, {"b", "bcc"}, {"S", "smtp"},
+}
+
+// row is a rule: pattern, replacement, flags.
+var rewriting = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|\S+)\s+("(?:[^"\\]|\\.)*"|\S+)(?:\s+(\w+))?$`)
+
+// rewrites is the section rewrite.
+func (c *conversion) rewrites() {
+	for _, l := range c.file.Rows["rewrite"] {
+		row, err := c.rewrite(l)
+		if err != nil {
+			c.note(settings.Option{Line: l}, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
+			continue
+		}
+		c.took(settings.Option{Line: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
+		c.result.Rewrites = append(c.result.Rewrites, row)
+	}
+}
+
+func (c *conversion) rewrite(l settings.Line) (migrate.Row, error) {
+	m := rewriting.FindStringSubmatch(l.Text)
+	if m == nil {
+		return nil, fmt.Errorf("expected a pattern, a replacement and optional flags")
+	}
+	s := scope{conversion: c, names: map[string]migrate.Expression{"local_part": migrate.Member("address.local"), "domain": migrate.Member("address.domain")}}
+	pattern, err := s.string(settings.Unquote(m[1]))
+	if err != nil {
+		return nil, err
+	}
+	when, err := s.fitting(pattern)
+	if err != nil {
+		return nil, err
+	}
+	to, err := s.string(settings.Unquote(m[2]))
+	if err != nil {
+		return nil, err
+	}
+	row := migrate.Row{}.With("name", fmt.Sprintf("rewrite %d", l.No)).Condition(when)
+	if m[2] != "*" { // {fail} in braces is a text, and nobody means the address "fail"
+		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
+	}
+	var in []string
+	for _, p := range places {
+		if strings.Contains(m[3], p.flags) {
+			in = append(in, p.in)
+		}
+	}
+	return row.With("in", in).With("whole", strings.Contains(m[3], "w")).With("stop", strings.Contains(m[3], "q")).With("repeat", strings.Contains(m[3], "R")), nil
+}
+
+// fitting is the pattern of a rule as a condition. $1 and $2 are what its stars stand
+// for.
+func (s *scope) fitting(pattern migrate.Expression) (migrate.Expression, error) {
+	text, ok := pattern.Constant()
+	if !ok {
+		name, domain, joined := strings.Cut(pattern.Text, ` + `)
+		if joined && name == `"*@"` {
+			return migrate.Relation(migrate.Member("address.domain"), "==", migrate.Member(domain)), nil
+		}
+		return pattern, fmt.Errorf("the rewrite rule cannot be converted because its pattern is not constant")
+	}
+	if strings.HasPrefix(text, "^") {
+		e, err := goPattern("(?i)" + text)
+		s.groups = func(n int) migrate.Expression {
+			return migrate.Member("address.address").Call("replaceMatches", migrate.Text(e), migrate.Text(fmt.Sprintf("$%d", n)))
+		}
+		return migrate.Member("address.address").Call("matches", migrate.Text(e)), err
+	}
+	local, domain, ok := strings.Cut(text, "@")
+	if !ok || strings.Contains(text, ";") || strings.Contains(strings.TrimPrefix(local, "*"), "*") {
+		return pattern, fmt.Errorf("the pattern %s cannot be converted", text)
+	}
+	when := migrate.Always()
+	stars := []migrate.Expression{}
+	if below, wild := strings.CutPrefix(local, "*"); !wild {
+		when = migrate.Relation(migrate.Member("address.local"), "==", migrate.Text(local))
+	} else {
+		stars = append(stars, migrate.Member("address.local"))
+		if below != "" {
+			when = migrate.Member("address.local").Call("endsWith", migrate.Text(below))
+		}
+	}
+	switch below, wild := strings.CutPrefix(domain, "*"); {
+	case domain == "*":
+		stars = append(stars, migrate.Member("address.domain"))
+	case wild:
+		when = migrate.And(when, migrate.Member("address.domain").Call("endsWith", migrate.Text(below)))
+		stars = append(stars, migrate.Member("address.domain").Call("replace", migrate.Text(below), migrate.Text("")))
+	case strings.HasPrefix(domain, "+"):
+		t, err := expansion.Parse(domain)
+		if err != nil {
+			return when, err
+		}
+		is, err := s.list(domains, migrate.Member("address.domain"), t)
+		if err != nil {
+			return is, err
+		}
+		when = migrate.And(when, is)
+	default:
+		when = migrate.And(when, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
+	}
+	s.groups = func(n int) migrate.Expression {
+		if n >= 1 && n <= len(stars) {
+			return stars[n-1]
+		}
+		return migrate.Member("address.address")
+	}
+	return when, nil
+}
+
+// retrying is a row of the section retry: pattern, error, rules.
+var retrying = regexp.MustCompile(`^(\S+)\s+(\S+)\s+(?:senders=\S+\s+)?([FGH].*)$`)
+
+// retries is the section retry, whose steps are the same here.
+func (c *conversion) retries() {
+	var rows []migrate.Row
+	for _, l := range c.file.Rows["retry"] {
+		m := retrying.FindStringSubmatch(l.Text)
+		if m == nil || strings.Contains(l.Text, "senders=") {
+			c.note(settings.Option{Line: l}, migrate.LeftOut, "this retry rule cannot be converted; the remaining retry rules apply")
+			continue
+		}
+		row := migrate.Row{}.With("name", fmt.Sprintf("retry %d", l.No))
+		t, err := expansion.Parse(m[1])
+		if err == nil {
+			var is migrate.Expression
+			if is, err = c.here().list(domains, migrate.Member("rcpt.domain"), t); err == nil {
+				row = row.Condition(is)
+			}
+		}
+		if err != nil {
+			c.note(settings.Option{Line: l}, migrate.LeftOut, err.Error())
+			continue
+		}
+		if m[2] != "*" {
+			row = row.With("errors", []string{m[2]})
+		}
+		var steps []string
+		for _, step := range split(m[3], ';') {
+			steps = append(steps, strings.Join(strings.Fields(strings.ReplaceAll(step, ",", " ")), " "))
+		}
+		rows = append(rows, row.With("steps", steps))
+		c.took(settings.Option{Line: l}, "retry")
+	}
+	c.result.Sections = c.result.Sections.With("retry", rows)
+}
+
+// rewritesOf are what a transport does to the addresses of mail that leaves by it.
+func (c *conversion) rewritesOf(d settings.Driver) {
+	if o, ok := settings.Get(d.Options, "headers_rewrite"); ok {
+		for i, rule := range split(o.Value, ':') {
+			row, err := c.rewrite(settings.Line{Text: rule, No: o.No})
+			if err != nil {
+				c.note(o, migrate.Partly, err.Error()+"; these addresses are not rewritten")
+				continue
+			}
+			row[0].Value = fmt.Sprintf("%s header %d", d.Name, i+1)
+			if row.Get("in") == nil {
+				row = row.With("in", []string{"headers"})
+			}
+			c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
+		}
+		c.took(o, "converted to header rewrites for mail sent through the transport "+d.Name)
+	}
+	o, ok := settings.Get(d.Options, "return_path")
+	s := scope{conversion: c, names: map[string]migrate.Expression{
+		"sender_address": migrate.Member("address.address"), "return_path": migrate.Member("address.address"),
+		"sender_address_local_part": migrate.Member("address.local"), "sender_address_domain": migrate.Member("address.domain"),
+	}}
+	if to, err := s.string(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") {
+		row := migrate.Row{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
+		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
+		c.took(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
+	}
+}

@@ -1,0 +1,468 @@
+package exim
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// same are options that have the same name and meaning here.
+var same = []string{"local_part_prefix", "local_part_suffix", "local_part_prefix_optional", "local_part_suffix_optional"}
+
+// routers are Exim's, in their order.
+func (c *conversion) routers() {
+	for _, d := range c.file.Drivers["routers"] {
+		c.data = map[string]func() migrate.Expression{}
+		rows, err := c.router(d)
+		if err != nil {
+			c.lost[d.Line] = true
+			rows = c.unread(d, err)
+		}
+		if slices.ContainsFunc(rows, func(r migrate.Row) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
+			c.note(settings.Option{Line: d.Line}, migrate.Open, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
+		}
+		c.took(settings.Option{Line: d.Line}, "the router "+d.Name)
+		c.result.Routers = append(c.result.Routers, rows...)
+	}
+	c.data = nil
+}
+
+// unread is what stands for a router that cannot be said: its mail waits, since those behind it
+// would lead it elsewhere. A file that each user may have is left out.
+func (c *conversion) unread(d settings.Driver, why error) []migrate.Row {
+	at := settings.Option{Line: d.Line}
+	if _, own := settings.Get(d.Options, "file"); own || c.LeaveOut {
+		c.note(at, migrate.Elsewhere, why.Error()+"; the router is omitted, so its mail falls through to later routers")
+		return nil
+	}
+	when := migrate.Always()
+	for _, o := range d.Options {
+		if e, about, err := c.about(d, o); about && err == nil {
+			when = migrate.And(when, e)
+		}
+	}
+	c.note(at, migrate.Stricter, why.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
+	return []migrate.Row{c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when)).With("redirect", migrate.Row{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
+}
+
+// router is one as rows; several where a route_list has several rules, or several transports.
+func (c *conversion) router(d settings.Driver) ([]migrate.Row, error) {
+	kind, _ := settings.Get(d.Options, "driver")
+	when, err := c.precondition(d)
+	if err != nil {
+		return nil, err
+	}
+	if when.IsNever() { // it is about nobody
+		c.lost[d.Line] = true
+		return nil, nil
+	}
+	base := c.affixed(d, migrate.Row{}.With("name", d.Name).Condition(when))
+	unseen, _ := settings.Get(d.Options, "unseen")
+	var rows []migrate.Row
+	switch kind.Value {
+	case "dnslookup":
+		rows = []migrate.Row{base.With("mx", migrate.Row{})}
+	case "ipliteral":
+		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
+		rows = []migrate.Row{migrate.Row{}.With("name", d.Name).Condition(migrate.And(literal, when)).With("mx", migrate.Row{})}
+	case "manualroute":
+		if rows, err = c.manual(d, base, when); err != nil {
+			return nil, err
+		}
+	case "redirect":
+		if rows, ok := c.forwards(d, when); ok {
+			return rows, nil
+		}
+		r, err := c.redirect(d)
+		if err != nil {
+			return nil, err
+		}
+		if data, ok := r.Get("data").(string); ok && unseen.Value == "true" {
+			c.took(unseen, "routers[].copy")
+			return []migrate.Row{base.With("copy", data)}, nil
+		}
+		rows = []migrate.Row{base.With("redirect", r)}
+	case "accept":
+		rows = []migrate.Row{base}
+	default:
+		return nil, fmt.Errorf("the router driver %s cannot be converted", kind.Value)
+	}
+	if unseen.Value == "true" {
+		if kind.Value == "redirect" {
+			return nil, errors.New("an unseen redirect router that uses an alias file cannot be converted")
+		}
+		for i := range rows {
+			rows[i] = rows[i].With("unseen", true)
+		}
+		c.took(unseen, "routers[].unseen")
+	}
+	c.took(kind, "determines the type of the router "+d.Name)
+	var all []migrate.Row
+	for _, row := range rows {
+		more, err := c.ways(d, row)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, more...)
+	}
+	return all, nil
+}
+
+// affixed has a router's prefixes and suffixes.
+func (c *conversion) affixed(d settings.Driver, row migrate.Row) migrate.Row {
+	for _, name := range same {
+		if o, ok := settings.Get(d.Options, name); ok {
+			var value any = o.Value == "true"
+			if !strings.HasSuffix(name, "_optional") {
+				value = split(o.Value, ':')
+			}
+			row = row.With(strings.TrimPrefix(name, "local_part_"), value)
+			c.took(o, "routers[]."+strings.TrimPrefix(name, "local_part_"))
+		}
+	}
+	return row
+}
+
+// about is one precondition; about is false for other options.
+func (c *conversion) about(d settings.Driver, o settings.Option) (e migrate.Expression, about bool, err error) {
+	s := c.here()
+	t, err := expansion.Parse(o.Value)
+	if err != nil {
+		return e, true, err
+	}
+	switch o.Name {
+	case "condition":
+		e, err = s.truth(t)
+	case "domains", "local_parts", "senders":
+		e, err = s.list(subjects[o.Name].of, migrate.Member(subjects[o.Name].fact), t)
+	case "require_files":
+		e, err = s.files(t, slices.ContainsFunc(d.Options, func(o settings.Option) bool { return o.Name == "check_local_user" && o.Value == "true" }))
+	case "check_local_user":
+		if o.Value == "false" {
+			return migrate.Always(), true, nil
+		}
+		c.note(o, migrate.Partly, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
+		return present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
+	case "verify_only", "expn_only", "address_test_only":
+		if o.Value == "false" {
+			return migrate.Always(), true, nil
+		}
+		c.note(o, migrate.Partly, "the router is omitted because it does not deliver mail; the other routers verify recipients")
+		return migrate.Never(), true, nil
+	default:
+		return e, false, nil
+	}
+	return e, true, err
+}
+
+// precondition is whose mail a router is asked about.
+func (c *conversion) precondition(d settings.Driver) (migrate.Expression, error) {
+	when := migrate.Always()
+	for _, o := range d.Options {
+		e, about, err := c.about(d, o)
+		switch {
+		case !about:
+			continue
+		case err != nil:
+			return e, fmt.Errorf("%s: %w", o.Name, err)
+		}
+		c.took(o, "routers[].if")
+		when = migrate.And(when, e)
+	}
+	return when, nil
+}
+
+// ways are options that any router may have. There is a row for each transport that it may choose.
+func (c *conversion) ways(d settings.Driver, row migrate.Row) ([]migrate.Row, error) {
+	s := c.here()
+	if o, ok := settings.Get(d.Options, "more"); ok && o.Value == "false" {
+		row = row.With("more", false)
+		row = append(row, migrate.Key{Name: "more", Value: "false"})
+		c.took(o, "routers[].more")
+	}
+	for _, name := range []string{"errors_to", "address_data"} {
+		if o, ok := settings.Get(d.Options, name); ok {
+			if e, err := s.string(o.Value); err == nil {
+				row = row.With(name, e.Text)
+				c.took(o, "routers[]."+name)
+			}
+		}
+	}
+	if o, ok := settings.Get(d.Options, "self"); ok {
+		c.took(o, "not needed: quorumta never sends mail to its own listeners")
+	}
+	if o, ok := settings.Get(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
+		row = row.With("host_find_failed", o.Value)
+		c.took(o, "routers[].host_find_failed")
+	}
+	if o, ok := settings.Get(d.Options, "ignore_target_hosts"); ok {
+		nets := []string{}
+		if t, err := expansion.Parse(o.Value); err == nil {
+			list, _ := members(t)
+			for _, m := range list {
+				if text, known := constant(m); known && isNet(text) {
+					nets = append(nets, text)
+				} else {
+					c.note(o, migrate.Partly, "only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
+				}
+			}
+		}
+		row = row.With("ignore_target_hosts", []string{strings.TrimPrefix(c.result.Net("ignored", nets).Text, "nets.")})
+		c.took(o, "routers[].ignore_target_hosts")
+	}
+	o, ok := settings.Get(d.Options, "transport")
+	if !ok {
+		return []migrate.Row{row}, nil
+	}
+	e, err := s.string(o.Value)
+	if err != nil {
+		return nil, fmt.Errorf("transport option: %w", err)
+	}
+	names := e.Texts()
+	if len(names) == 0 {
+		return nil, fmt.Errorf("the transport %s cannot be converted because its name is not constant", o.Value)
+	}
+	c.took(o, "routers[].transport")
+	var rows []migrate.Row
+	for i, name := range names {
+		is := migrate.Test(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
+		if is.IsNever() || slices.Contains(names[:i], name) {
+			continue
+		}
+		more, err := c.by(d, only(row, is, i), name)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, more...)
+	}
+	return rows, nil
+}
+
+// only is a row with one more condition, the i-th of its name.
+func only(row migrate.Row, is migrate.Expression, i int) migrate.Row {
+	if is.IsAlways() {
+		return row
+	}
+	one := migrate.Row{}
+	for _, k := range row {
+		switch k.Name {
+		case "name":
+			if i > 0 {
+				k.Value = fmt.Sprintf("%s_%d", k.Value, i+1)
+			}
+			one = append(one, k)
+			before := migrate.Always()
+			if text, ok := row.Get("if").(string); ok {
+				before = migrate.Condition(text)
+			}
+			one = one.Condition(migrate.And(before, is))
+		case "if":
+		default:
+			one = append(one, k)
+		}
+	}
+	return one
+}
+
+// manual is a manualroute router: a row for each rule of its list.
+func (c *conversion) manual(d settings.Driver, base migrate.Row, when migrate.Expression) ([]migrate.Row, error) {
+	if o, ok := settings.Get(d.Options, "route_data"); ok {
+		e, err := c.here().string(o.Value)
+		if err != nil {
+			return nil, err
+		}
+		hops := []string{hostsOf(single(e)).Template()}
+		if text, known := e.Constant(); known {
+			list, _ := hostList(text)
+			if hops, err = c.hops(list); err != nil {
+				return nil, err
+			}
+		}
+		c.took(o, "routers[].hosts")
+		return []migrate.Row{base.With("hosts", hops)}, nil
+	}
+	o, ok := settings.Get(d.Options, "route_list")
+	if !ok {
+		return nil, fmt.Errorf("the router has neither route_list nor route_data")
+	}
+	var rows []migrate.Row
+	separator := byte(';')
+	value := o.Value
+	if strings.HasPrefix(value, "<") && len(value) > 1 {
+		separator, value = value[1], value[2:]
+	}
+	for i, rule := range split(value, separator) {
+		pattern, rest := cutField(rule)
+		t, err := expansion.Parse(pattern)
+		if err != nil {
+			return nil, err
+		}
+		is, err := c.here().list(domains, migrate.Member("rcpt.domain"), t)
+		if err != nil {
+			return nil, err
+		}
+		list, after := strings.TrimSpace(rest), ""
+		if quoted, ok := strings.CutPrefix(list, `"`); ok {
+			list, after, _ = strings.Cut(quoted, `"`)
+		} else if !strings.Contains(list, "${") {
+			list, after = hostList(list)
+		}
+		hops, err := c.hops(list)
+		if err != nil {
+			return nil, err
+		}
+		row := migrate.Row{}.With("name", d.Name)
+		if i > 0 {
+			row = migrate.Row{}.With("name", fmt.Sprintf("%s%d", d.Name, i+1))
+		}
+		row = row.Condition(migrate.And(when, is))
+		for _, k := range base {
+			if k.Name != "name" && k.Name != "if" {
+				row = append(row, k)
+			}
+		}
+		if slices.ContainsFunc(strings.Fields(after), c.has) {
+			return nil, errors.New("a route_list rule that names a transport cannot be converted")
+		}
+		rows = append(rows, row.With("hosts", hops))
+	}
+	c.took(o, "routers[].hosts")
+	return rows, nil
+}
+
+// cutField cuts off what stands before white space.
+func cutField(text string) (field, rest string) {
+	text = strings.TrimSpace(text)
+	if i := strings.IndexAny(text, " \t"); i >= 0 {
+		return text[:i], strings.TrimSpace(text[i:])
+	}
+	return text, ""
+}
+
+// hostList is a list of hosts without quotes, and the options behind it. White space may stand
+// around its colons.
+func hostList(text string) (list, options string) {
+	text = regexp.MustCompile(`\s*(:+)\s*`).ReplaceAllString(text, "$1")
+	return cutField(text)
+}
+
+// hostsOf is a text with hosts as Exim writes them, "a.example::26 : 10.0.0.7", as hosts have it:
+// a name there is a host, and no domain.
+func hostsOf(e migrate.Expression) migrate.Expression {
+	if text, ok := e.Constant(); ok {
+		return migrate.Text(text)
+	}
+	e = e.Call("replaceMatches", migrate.Text(`"|\s+(byname|bydns|bymx|no_randomize|randomize).*$`), migrate.Text(""))
+	return e.Call("replaceMatches", migrate.Text(`([^:]):([^:]|$)`), migrate.Text("$1 $2")).Call("replace", migrate.Text("::"), migrate.Text(":")).
+		Call("replaceMatches", migrate.Text(`(^|\s)([^\s:]+)`), migrate.Text("$1[$2]"))
+}
+
+// byMX ends a name whose mail exchangers are meant.
+var byMX = regexp.MustCompile(`(?i)/mx(:\d+)?$`)
+
+// hops are the hosts of a list, whose ports stand behind two colons.
+func (c *conversion) hops(list string) ([]string, error) {
+	t, err := expansion.Parse(list)
+	if err != nil {
+		return nil, err
+	}
+	all, _ := members(t)
+	var hops []string
+	for _, m := range all {
+		e, err := c.here().text(m)
+		if err != nil {
+			return nil, err
+		}
+		switch text, known := e.Constant(); {
+		case known:
+			hops = append(hops, byMX.ReplaceAllString(text, "$1/mx"))
+		case strings.Contains(e.Text, "env."):
+			hops = append(hops, e.Template())
+		default:
+			hops = append(hops, hostsOf(e).Template())
+		}
+	}
+	return hops, nil
+}
+
+// single takes back the doubling of colons that a list of hosts wants.
+func single(e migrate.Expression) migrate.Expression {
+	if text, ok := e.Constant(); ok {
+		return migrate.Text(strings.ReplaceAll(text, "::", ":"))
+	}
+	if bare, ok := strings.CutSuffix(e.Text, `.replace(":", "::")`); ok {
+		return migrate.Member(bare)
+	}
+	return e
+}
+
+// redirect has others in the recipient's place.
+func (c *conversion) redirect(d settings.Driver) (migrate.Row, error) {
+	r := migrate.Row{}
+	if o, ok := settings.Get(d.Options, "file"); ok {
+		return nil, fmt.Errorf("a per-recipient file (file = %s) cannot be converted", o.Value)
+	}
+	o, ok := settings.Get(d.Options, "data")
+	if !ok {
+		return nil, fmt.Errorf("the redirect router has no data option")
+	}
+	t, err := expansion.Parse(o.Value)
+	if err != nil {
+		return nil, err
+	}
+	if path, ok := aliasFile(t); ok && migrate.There(path) {
+		r = r.With("files", []string{path}).With("key", "rcpt.local")
+	} else {
+		e, err := c.here().text(t)
+		if err != nil {
+			return nil, err
+		}
+		if strings.Contains(e.Text, "header[") {
+			return nil, errors.New("redirect addresses taken from a header cannot be converted, because the sender controls them")
+		}
+		r = r.With("data", e.Text)
+	}
+	c.took(o, "routers[].redirect")
+	if domain, ok := settings.Get(d.Options, "qualify_domain"); ok {
+		r = r.With("qualify_domain", domain.Value)
+		c.took(domain, "routers[].redirect.qualify_domain")
+	} else if keep, ok := settings.Get(d.Options, "qualify_preserve_domain"); !ok || keep.Value == "false" {
+		r = r.With("qualify_domain", c.domain())
+	} else {
+		c.took(keep, "addresses without a domain are qualified with the recipient's domain")
+	}
+	for _, name := range []string{"pipe_transport", "file_transport"} {
+		t, ok := settings.Get(d.Options, name)
+		if !ok {
+			continue
+		}
+		if c.has(t.Value) {
+			r = r.With(name, t.Value)
+			c.took(t, "routers[].redirect."+name)
+		} else {
+			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
+		}
+	}
+	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
+		if o, ok := settings.Get(d.Options, name); ok {
+			c.took(o, "not needed: aliases always support this")
+		}
+	}
+	return r, nil
+}
+
+// aliasFile recognises ${lookup{$local_part}lsearch{FILE}}.
+func aliasFile(t expansion.Text) (string, bool) {
+	if len(t) != 1 || t[0].Name != "lookup" || t[0].How != "lsearch" || len(t[0].Arguments) != 2 {
+		return "", false
+	}
+	key := t[0].Arguments[0]
+	path, ok := constant(t[0].Arguments[1])
+	return path, ok && len(key) == 1 && key[0].Kind == expansion.Variable && key[0].Name == "local_part"
+}

@@ -1,0 +1,89 @@
+package exim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// spamPoints are those from which on SpamAssassin calls a message spam, unless it is told otherwise.
+const spamPoints = "5.0"
+
+// scanner names the filter that an option leads to: av_scanner, or spamd_address.
+func (c *conversion) scanner(option, name, kind, otherwise string) (string, error) {
+	o, ok := settings.Get(c.file.Main, option)
+	value := strings.TrimSpace(strings.TrimPrefix(o.Value, "clamd:"))
+	switch {
+	case !ok:
+		value = otherwise
+	case option == "av_scanner" && !strings.HasPrefix(o.Value, "clamd:"):
+		return "", fmt.Errorf("the scanner %s is not supported", o.Value)
+	}
+	if value == "" {
+		return "", fmt.Errorf("%s is not set", option)
+	}
+	words := slices.DeleteFunc(strings.Fields(strings.Split(value, " : ")[0]), func(word string) bool { return strings.Contains(word, "=") })
+	at := strings.Join(words, ":") // "127.0.0.1 783"
+	if strings.Contains(value, "variant=rspamd") {
+		name, kind, at = "rspamd", "rspamd", "http://"+at
+	}
+	for _, f := range c.result.Filters {
+		if f.Get("name") == name {
+			return name, nil
+		}
+	}
+	c.took(o, "filters")
+	row := migrate.Row{}.With("name", name).With(kind, at)
+	if c.optional(map[string]string{"av_scanner": "malware", "spamd_address": "spam"}[option]) {
+		row = row.With("on_error", "skip")
+	}
+	c.result.Filters = append(c.result.Filters, row)
+	return name, nil
+}
+
+// optional reports whether mail goes on while the scanner of a condition is away.
+func (c *conversion) optional(condition string) bool {
+	for _, a := range c.file.ACLs {
+		for _, s := range a.Statements {
+			if o, ok := settings.Get(s.Said, condition); ok && s.Verb != "warn" && !strings.Contains(o.Value, "/defer_ok") {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// spamResult is a variable that the condition spam sets.
+func (c *conversion) spamResult(variable string) (migrate.Expression, error) {
+	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
+	score, found := migrate.Member("filters."+name+".score"), migrate.Member("filters."+name+".found")
+	switch {
+	case variable == "spam_score":
+		return migrate.Function("string", score), err
+	case variable == "spam_score_int":
+		return migrate.Function("string", migrate.Function("int", migrate.Relation(score, "*", migrate.Member("10.0")))), err
+	case variable == "spam_report":
+		return found, err
+	case name == "rspamd":
+		return found.Call("split", migrate.Text(":")).Index(0), err
+	}
+	return migrate.Choice(migrate.Relation(score, ">=", migrate.Member(spamPoints)), migrate.Text("reject"), migrate.Text("no action")), err
+}
+
+// malware holds where the scanner has found something.
+func (c *conversion) malware() (migrate.Expression, error) {
+	name, err := c.scanner("av_scanner", "clamav", "clamd", "")
+	return migrate.Relation(migrate.Member("filters."+name+".found"), "!=", migrate.Text("")), err
+}
+
+// spam holds where SpamAssassin calls the message spam; with "user:true" it is only asked.
+func (c *conversion) spam(value string) (migrate.Expression, error) {
+	name, err := c.scanner("spamd_address", "spamassassin", "spamd", "127.0.0.1 783")
+	if err != nil || strings.HasSuffix(strings.TrimSuffix(value, "/defer_ok"), ":true") {
+		return migrate.Always(), err
+	}
+	return migrate.Relation(migrate.Member("filters."+name+".score"), ">=", migrate.Member(spamPoints)), nil
+}

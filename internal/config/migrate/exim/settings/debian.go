@@ -1,0 +1,144 @@
+package settings
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/system/textfile"
+)
+
+// answersFile has what Debian's package has asked for, and templateFile the configuration that it
+// goes into, unless that is split into the folder conf.d.
+const (
+	answersFile  = "update-exim4.conf.conf"
+	templateFile = "exim4.conf.template"
+	localMacros  = "exim4.conf.localmacros"
+	// ownFile is read in the place of all others, where it is there.
+	ownFile = "exim4.conf"
+)
+
+// kinds are those of configurations that the answers count for. With "none" the parts stand as they are.
+var kinds = []string{"internet", "smarthost", "satellite", "local"}
+
+// sections are the folders of conf.d, in order.
+var sections = []string{"main", "acl", "router", "transport", "retry", "rewrite", "auth"}
+
+var (
+	// answer is name='value'.
+	answer = regexp.MustCompile(`(?m)^\s*(\w+)=(?:'([^'\n]*)'|"([^"\n]*)"|(\S*))`)
+	// partName is what a file of conf.d is called that counts.
+	partName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+)
+
+// debian reads the parts from which update-exim4.conf makes the configuration, if the path is one
+// of them.
+func (r *reader) debian(path string) (is bool, err error) {
+	folder := filepath.Dir(path)
+	if name := filepath.Base(path); name != answersFile && name != templateFile {
+		return false, nil
+	}
+	text, err := textfile.Read(filepath.Join(folder, answersFile))
+	if err != nil {
+		return filepath.Base(path) == answersFile, err // a template alone is a file as others
+	}
+	if own := filepath.Join(folder, ownFile); exists(own) {
+		return true, r.include(own, 0)
+	}
+	answers := map[string]string{}
+	for _, m := range answer.FindAllStringSubmatch(string(text), -1) {
+		answers[m[1]] = strings.TrimSpace(m[2] + m[3] + m[4])
+	}
+	if local := filepath.Join(folder, localMacros); exists(local) {
+		if err := r.include(local, 0); err != nil {
+			return true, err
+		}
+	}
+	if slices.Contains(kinds, strings.ToLower(answers["dc_eximconfig_configtype"])) {
+		r.defineMacros(answers)
+	}
+	if answers["dc_use_split_config"] != "true" {
+		return true, r.include(filepath.Join(folder, templateFile), 0)
+	}
+	for _, section := range sections {
+		files, err := os.ReadDir(filepath.Join(folder, "conf.d", section))
+		if err != nil {
+			return true, err
+		}
+		for _, f := range files { // in the order of their names
+			file := filepath.Join(folder, "conf.d", section, f.Name())
+			if !partName.MatchString(f.Name()) || f.IsDir() {
+				continue
+			}
+			if exists(file + ".rul") {
+				file += ".rul"
+			}
+			if err := r.include(file, 0); err != nil {
+				return true, err
+			}
+		}
+	}
+	return true, nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// defineMacros makes macros of what the package has asked for. What is there already stays.
+func (r *reader) defineMacros(a map[string]string) {
+	lower := func(name string) string { return strings.ToLower(a[name]) }
+	list := func(name string) string {
+		if value := lower(name); strings.Contains(value, ";") && !strings.HasPrefix(value, "<") {
+			return "<; " + value
+		}
+		return lower(name)
+	}
+	nets := list("dc_relay_nets")
+	if strings.HasPrefix(nets, "<;") {
+		nets += " ; 127.0.0.1 ; ::1"
+	} else {
+		nets += " : 127.0.0.1 : ::::1"
+	}
+	name, _ := textfile.Read("/etc/mailname")
+	mailname := strings.ToLower(strings.TrimSpace(string(name)))
+	if mailname == "" {
+		mailname, _, _ = strings.Cut(strings.NewReplacer(";", ":", " ", "").Replace(lower("dc_other_hostnames")), ":")
+	}
+	kind := lower("dc_eximconfig_configtype")
+	for _, m := range []macro{
+		{"MAIN_LOCAL_INTERFACES", list("dc_local_interfaces")},
+		{"MAIN_LOCAL_DOMAINS", strings.TrimRight("@:localhost:"+strings.ReplaceAll(lower("dc_other_hostnames"), ";", ":"), ":")},
+		{"MAIN_RELAY_TO_DOMAINS", list("dc_relay_domains")},
+		{"MAIN_RELAY_NETS", nets},
+		{"ETC_MAILNAME", mailname},
+		{"LOCAL_DELIVERY", a["dc_localdelivery"]},
+		{"DCreadhost", lower("dc_readhost")},
+		{"DCsmarthost", strings.ReplaceAll(lower("dc_smarthost"), ";", ":")},
+		{"DC_eximconfig_configtype", kind},
+		{"DCconfig_" + kind, "1"},
+	} {
+		if m.text != "" || m.name == "MAIN_RELAY_TO_DOMAINS" || m.name == "DCreadhost" {
+			r.define(m)
+		}
+	}
+	if a["dc_minimaldns"] == "true" {
+		r.define(macro{"DC_minimaldns", "1"})
+	}
+	if a["dc_hide_mailname"] == "true" && a["dc_readhost"] != "" && (kind == "satellite" || kind == "smarthost") {
+		r.define(macro{"HIDE_MAILNAME", "1"})
+	}
+}
+
+// define adds a macro, unless there is one.
+func (r *reader) define(m macro) {
+	for _, there := range r.macros {
+		if there.name == m.name {
+			return
+		}
+	}
+	r.macros = append(r.macros, m)
+}

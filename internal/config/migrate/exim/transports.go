@@ -1,0 +1,275 @@
+package exim
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/config/migrate/exim/expansion"
+	"quorumta/internal/config/migrate/exim/settings"
+)
+
+// transports are Exim's ways out.
+func (c *conversion) transports() {
+	for _, d := range c.file.Drivers["transports"] {
+		kind, _ := settings.Get(d.Options, "driver")
+		row := migrate.Row{}.With("name", d.Name)
+		protocol, _ := settings.Get(d.Options, "protocol")
+		switch {
+		case kind.Value == "smtp" && protocol.Value == "lmtp":
+			row = row.With("lmtp", migrate.Row{})
+			c.took(protocol, "transports[].lmtp")
+		case kind.Value == "smtp":
+			row = row.With("smtp", c.smtp(d))
+		case kind.Value == "lmtp":
+			o, _ := settings.Get(d.Options, "socket")
+			row = row.With("lmtp", migrate.Row{}.With("socket", o.Value))
+			c.took(o, "transports[].lmtp.socket")
+		case kind.Value == "appendfile":
+			row = c.appendfile(d, row)
+		case kind.Value == "pipe":
+			row = c.pipe(d, row)
+		default:
+			c.note(settings.Option{Line: d.Line}, migrate.LeftOut, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
+			row = nil
+		}
+		if row == nil {
+			c.lost[d.Line] = true
+			continue
+		}
+		c.took(kind, "determines the type of the transport "+d.Name)
+		c.took(settings.Option{Line: d.Line}, "the transport "+d.Name)
+		c.result.Transports = append(c.result.Transports, row)
+	}
+}
+
+// has reports whether a transport was taken over.
+func (c *conversion) has(name string) bool {
+	for _, t := range c.result.Transports {
+		if t.Get("name") == name {
+			return true
+		}
+	}
+	return false
+}
+
+// word is one of a command, which Exim finds before it expands them: in quotes, or up to a blank.
+var word = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
+
+// pipe runs a command, or what aliases name.
+func (c *conversion) pipe(d settings.Driver, row migrate.Row) migrate.Row {
+	user, ofAccounts := c.owner(d)
+	command, runs := settings.Get(d.Options, "command")
+	p := migrate.Row{}
+	if strings.Contains(user.Value, "$") && !ofAccounts {
+		c.note(user, migrate.LeftOut, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
+		return nil
+	}
+	if runs {
+		words, err := c.words(d, command.Value)
+		if err == nil && user.Value == "" && !ofAccounts {
+			err = errors.New("no user is set for the command")
+		}
+		if err != nil {
+			c.note(command, migrate.LeftOut, err.Error()+"; define a replacement in transports")
+			return nil
+		}
+		p = p.With("command", words)
+		c.took(command, "transports[].pipe.command")
+		// Exim begins with this line, unless message_prefix says otherwise.
+		prefix, set := settings.Get(d.Options, "message_prefix")
+		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
+	}
+	c.took(user, "transports[].pipe.user")
+	if ofAccounts {
+		return row.With("pipe", p.With("account", migrate.RecipientAccount().Text))
+	}
+	return row.With("pipe", p.With("user", cmp.Or(user.Value, "nobody")))
+}
+
+// words are the program and the arguments of a command.
+func (c *conversion) words(d settings.Driver, command string) (words []string, err error) {
+	if shell, _ := settings.Get(d.Options, "use_shell"); isTrue(shell.Value) {
+		return nil, errors.New("use_shell cannot be converted, because addresses are never inserted into a shell command line")
+	}
+	for _, text := range word.FindAllString(command, -1) {
+		if len(text) > 1 && text[0] == '\'' {
+			text = text[1 : len(text)-1]
+		}
+		e, err := c.delivering().string(settings.Unquote(text))
+		if err != nil {
+			return nil, err
+		}
+		words = append(words, e.Template())
+	}
+	if len(words) == 0 || !strings.HasPrefix(words[0], "/") {
+		return nil, errors.New("the command does not start with an absolute path")
+	}
+	return words, nil
+}
+
+// delivering is the scope of transports to this machine: Exim's routers have left the local part in
+// lower case.
+func (c *conversion) delivering() scope {
+	local := migrate.Member("rcpt.local.lowerAscii()")
+	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}
+}
+
+// owner is whose rights a transport has: its own user, or that of the routers that name it.
+// ofAccounts: it is the recipient's account.
+func (c *conversion) owner(d settings.Driver) (user settings.Option, ofAccounts bool) {
+	isAccount := func(value string) bool {
+		return slices.Contains([]string{"local_part", "local_part_data", "local_user_uid"}, strings.Trim(value, "${}"))
+	}
+	if user, ok := settings.Get(d.Options, "user"); ok {
+		return user, strings.HasPrefix(user.Value, "$") && isAccount(user.Value)
+	}
+	for _, r := range c.file.Drivers["routers"] {
+		if transport, _ := settings.Get(r.Options, "transport"); transport.Value != d.Name {
+			continue
+		}
+		if user, ok := settings.Get(r.Options, "user"); ok {
+			return user, strings.HasPrefix(user.Value, "$") && isAccount(user.Value)
+		}
+		if local, _ := settings.Get(r.Options, "check_local_user"); local.Value == "true" {
+			return settings.Option{}, true
+		}
+	}
+	return settings.Option{}, false
+}
+
+// appendfile writes a Maildir or, where a file is named, a mailbox.
+func (c *conversion) appendfile(d settings.Driver, row migrate.Row) migrate.Row {
+	m, kind := migrate.Row{}, "maildir"
+	place, ok := settings.Get(d.Options, "directory")
+	if _, isMaildir := settings.Get(d.Options, "maildir_format"); !ok && !isMaildir {
+		kind = "mbox"
+		place, ok = settings.Get(d.Options, "file")
+	}
+	if ok { // else it is for what aliases name
+		e, err := c.delivering().string(place.Value)
+		if err != nil {
+			c.note(place, migrate.LeftOut, err.Error())
+			return nil
+		}
+		if kind == "maildir" && strings.Contains(place.Value, "home") {
+			c.note(place, migrate.Partly, "the Maildir is written as its owner, which requires the node to run as root")
+		}
+		c.took(place, "transports[]."+kind+".path")
+		m = m.With("path", e.Text)
+	}
+	if o, _ := c.owner(d); strings.Contains(o.Value, "$") {
+		c.note(o, migrate.Partly, "each mailbox is written as its owner, which requires the node to run as root")
+	} else if o.Value != "" {
+		m = m.With("user", o.Value)
+		c.took(o, "transports[]."+kind+".user")
+	}
+	return row.With(kind, m)
+}
+
+// smtp is what a transport says of connections.
+func (c *conversion) smtp(d settings.Driver) migrate.Row {
+	s := migrate.Row{}
+	s0 := c.here()
+	if ca, ok := settings.Get(d.Options, "tls_verify_certificates"); ok && ca.Value != "system" {
+		s = s.With("tls", migrate.Row{}.With("ca", ca.Value))
+		c.took(ca, "transports[].smtp.tls.ca")
+	}
+	for _, o := range [][2]string{{"helo_data", "helo"}, {"interface", "source"}} {
+		if said, ok := settings.Get(d.Options, o[0]); ok {
+			if e, err := s0.string(said.Value); err == nil {
+				s = s.With(o[1], e.Text)
+				c.took(said, "transports[].smtp."+o[1])
+			}
+		}
+	}
+	c.signatures(d)
+	c.rewritesOf(d)
+	if o, _ := settings.Get(c.file.Main, "disable_ipv6"); isTrue(o.Value) {
+		s = s.With("ip", "4")
+	}
+	return s.With("auth", c.auth(d))
+}
+
+// leaving are keys of routers that stand with the transport in Exim.
+func (c *conversion) leaving(transport string) migrate.Row {
+	r := migrate.Row{}
+	for _, d := range c.file.Drivers["transports"] {
+		if d.Name != transport {
+			continue
+		}
+		if o, ok := settings.Get(d.Options, "headers_remove"); ok && !strings.Contains(o.Value, "$") {
+			r = r.With("headers_remove", split(o.Value, ':'))
+			c.took(o, "routers[].headers_remove")
+		}
+		if o, ok := settings.Get(d.Options, "headers_add"); ok {
+			if e, err := c.here().string(o.Value); err == nil {
+				r = r.With("headers_add", []string{e.Text})
+				c.took(o, "routers[].headers_add")
+			}
+		}
+	}
+	return r
+}
+
+// signatures are the DKIM options of a transport.
+func (c *conversion) signatures(d settings.Driver) {
+	key, ok := settings.Get(d.Options, "dkim_private_key")
+	selector, _ := settings.Get(d.Options, "dkim_selector")
+	domain, _ := settings.Get(d.Options, "dkim_domain")
+	if !ok || selector.Value == "" || domain.Value == "" || c.result.Sections.Get("dkim") != nil {
+		return
+	}
+	s := c.here()
+	row := migrate.Row{}.With("name", "dkim")
+	of, err := s.string(domain.Value)
+	if err == nil {
+		row = row.With("domain", of.Text)
+		s.names = map[string]migrate.Expression{"dkim_domain": of}
+		var by migrate.Expression
+		if by, err = s.string(selector.Value); err == nil {
+			row = row.With("selector", by.Text)
+			s.names["dkim_selector"] = by
+		}
+	}
+	if err != nil {
+		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		return
+	}
+	path, optional, err := s.keyFile(key.Value)
+	if err != nil {
+		c.note(key, migrate.LeftOut, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		return
+	}
+	row = row.With("key", path.Text).With("optional", optional)
+	c.result.Sections = c.result.Sections.With("dkim", []migrate.Row{row})
+	for _, o := range []settings.Option{key, selector, domain} {
+		c.took(o, "dkim")
+	}
+}
+
+// keyFile is the file of a private key; one that is looked for in a folder need not be
+// there.
+func (s scope) keyFile(value string) (path migrate.Expression, optional bool, err error) {
+	t, err := expansion.Parse(value)
+	if err != nil {
+		return path, false, err
+	}
+	if len(t) == 1 && t[0].Name == "lookup" && strings.HasPrefix(t[0].How, "dsearch") && len(t[0].Arguments) >= 2 {
+		name, err := s.text(t[0].Arguments[0])
+		if err != nil {
+			return path, false, err
+		}
+		folder, err := s.text(t[0].Arguments[1])
+		return migrate.Join(folder, migrate.Text("/"), name), true, err
+	}
+	if len(t) == 1 && t[0].Kind == expansion.Choice && t[0].Condition.Name == "exists" && len(t[0].Arguments) > 0 {
+		path, err = s.text(t[0].Arguments[0])
+		return path, true, err
+	}
+	path, err = s.text(t)
+	return path, false, err
+}

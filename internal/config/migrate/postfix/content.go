@@ -1,0 +1,247 @@
+package postfix
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// checked is a row of header_checks.
+type checked struct {
+	pattern
+	// guards are what a field must be like besides: by "if" around the row, and by rows before it that
+	// end the search.
+	guards []pattern
+	// names are the fields that are meant, if the pattern says nothing but names.
+	names  []string
+	action string
+	at     migrate.Line
+}
+
+var (
+	// named is a pattern that is about fields by name alone.
+	named = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?(?:([\w-]+)|\(([\w|-]+)\)):?(?:\.\*)?$`)
+	// received is one that is about Received.
+	received = regexp.MustCompile(`^(?:\(\?i\))?\^(?:\\s\*)?\(?Received`)
+)
+
+// checks reads the tables of a parameter like header_checks, whose rows are copied:
+// they say more than a lookup can.
+func (c *conversion) checks(p *parameters, name string) []checked {
+	s, _ := p.find(name)
+	var list []checked
+	for _, spec := range words(p.value(name)) {
+		kind, path, _ := strings.Cut(spec, ":")
+		inner, _, inline := cutBraces(strings.TrimSpace(path))
+		switch {
+		case kind != "regexp" && kind != "pcre":
+			c.note(p, name, migrate.Open, spec+" is not a regexp or pcre table"+migrate.ComesIn)
+		case inline:
+			var rows []logical
+			for _, row := range words(inner) {
+				rows = append(rows, logical{row, s.line})
+			}
+			list = append(list, c.readChecks(s.file, rows)...)
+		case !migrate.There(c.path(path)):
+			c.note(p, name, migrate.Open, path+" does not exist"+migrate.ComesIn)
+		default:
+			list = append(list, c.readChecks(c.path(path), c.scan(c.path(path)))...)
+		}
+	}
+	c.note(p, name, migrate.Taken, "the table entries are copied into rules, so later changes to the table have no effect")
+	return list
+}
+
+// mostPasses is how many rows that let a field pass are written into the rules behind them.
+const mostPasses = 20
+
+// readChecks reads the rows of one table.
+func (c *conversion) readChecks(file string, rows []logical) (list []checked) {
+	var within, passes []pattern
+	for _, row := range rows {
+		at := migrate.Line{File: file, Line: row.line, What: row.text, Fate: migrate.Open}
+		if condition, ok := strings.CutPrefix(row.text, "if "); ok {
+			p, err := readPattern(condition + " DUNNO")
+			if err != nil {
+				p = pattern{}
+			}
+			within = append(within, p)
+			continue
+		}
+		if row.text == "endif" {
+			within = within[:max(len(within)-1, 0)]
+			continue
+		}
+		p, err := readPattern(row.text)
+		if err != nil || slices.Contains(within, pattern{}) || len(passes) > mostPasses {
+			at.Why = "this entry, or one that it depends on, has a pattern that cannot be converted" + migrate.ComesIn
+			c.result.Note(at)
+			continue
+		}
+		one := checked{at: at, guards: slices.Concat(within, passes)}
+		one.action, p.text = entry(p.text)
+		one.action, one.pattern = strings.ToUpper(one.action), p
+		if m := named.FindStringSubmatch(p.is); m != nil && !p.not && len(one.guards) == 0 {
+			one.names = strings.Split(m[1]+m[2], "|")
+		}
+		if one.action == "DUNNO" || one.action == "OK" {
+			passes = append(passes, pattern{is: p.is, not: !p.not})
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
+// fits holds where a field is one that the row is about.
+func (row checked) fits(field migrate.Expression) migrate.Expression {
+	is := migrate.Always()
+	for _, p := range append([]pattern{row.pattern}, row.guards...) {
+		one := field.Call("matches", migrate.Text(p.is))
+		if p.not {
+			one = migrate.Not(one)
+		}
+		is = migrate.And(is, one)
+	}
+	return is
+}
+
+// cleanup are the parameters of the service that looks at the content of a listener's mail.
+func (c *conversion) cleanup(listener *parameters) *parameters {
+	return c.options(listener.value("cleanup_service_name"))
+}
+
+// hidesClients reports whether a check takes a listener's clients out of Received.
+func (c *conversion) hidesClients(listener *parameters) bool {
+	return slices.ContainsFunc(append(c.checks(c.cleanup(listener), "header_checks"), c.checks(c.main, "smtp_header_checks")...), func(row checked) bool {
+		return row.action == "REPLACE" && received.MatchString(row.is)
+	})
+}
+
+// removed are fields that are taken out of what leaves by SMTP.
+func (c *conversion) removed() []string {
+	var names []string
+	for _, row := range c.checks(c.main, "smtp_header_checks") {
+		if row.action == "IGNORE" {
+			names = append(names, row.names...)
+		}
+	}
+	return names
+}
+
+// content are rules about the content.
+func (c *conversion) content() {
+	names := migrate.Names{}
+	for _, name := range []string{"header_checks", "mime_header_checks"} {
+		for _, g := range c.checkedAlike(name) {
+			here := migrate.Always()
+			if len(g.listeners) < len(c.result.Listeners) {
+				here = at(g.listeners)
+			}
+			for _, row := range c.checks(g.p, name) {
+				c.contentRule(names.New("header"), here, row, name == "mime_header_checks")
+			}
+		}
+	}
+	if fields := words(c.main.value("message_drop_headers")); len(fields) > 0 {
+		c.result.Content = append(c.result.Content, migrate.Row{}.With("name", "dropped headers").With("headers_remove", fields))
+		c.took("message_drop_headers", "these headers are removed from all mail")
+	}
+	for _, row := range c.checks(c.main, "smtp_header_checks") {
+		switch row.at.Fate = migrate.Taken; {
+		case row.action == "IGNORE" && row.names != nil:
+			row.at.Why = "the header is removed from mail sent by SMTP"
+		case row.action == "REPLACE" && received.MatchString(row.is):
+			row.at.Why = hiddenClients
+		default:
+			row.at.Fate, row.at.Why = migrate.LeftOut, "this action cannot be converted; the header is sent unchanged"
+		}
+		c.result.Note(row.at)
+	}
+	for _, p := range c.all() {
+		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
+			for _, word := range words(p.value(name)) {
+				if word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.Contains(word, ":") {
+					c.note(p, name, migrate.Open, word+" cannot be converted"+migrate.ComesIn)
+				}
+			}
+			c.note(p, name, migrate.Taken, "clients that send commands out of turn are always rejected")
+		}
+		if overridden(p, "no_address_mappings") {
+			c.note(p, "receive_override_options", migrate.Partly, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
+		}
+		c.note(p, "receive_override_options", migrate.Taken, "the listed checks and milters are disabled for this listener")
+	}
+}
+
+// checkedAlike are the listeners by the tables that a parameter like header_checks has for them.
+func (c *conversion) checkedAlike(name string) (all []*group) {
+	for _, s := range c.services {
+		listener, p := s.options.set["#listener"].text, c.cleanup(s.options)
+		if s.text == "pickup" && c.Programs != "" {
+			listener = migrate.Programs
+		}
+		if listener == "" {
+			continue
+		}
+		if overridden(s.options, "no_header_body_checks") {
+			c.note(p, name, migrate.Taken, "the table does not apply to listeners with no_header_body_checks")
+			continue
+		}
+		i := slices.IndexFunc(all, func(g *group) bool { return g.alike == p.value(name) })
+		if i < 0 {
+			i, all = len(all), append(all, &group{p: p, alike: p.value(name)})
+		}
+		all[i].listeners = append(all[i].listeners, strings.Fields(listener)...)
+	}
+	return all
+}
+
+// hiddenClients is what the report says of a row that replaces Received.
+const hiddenClients = "converted to submission.hide_client, which omits the submitting client from the Received header"
+
+// contentRule is the rule for a row. A row about the names of files is asked about attachments, too.
+func (c *conversion) contentRule(name string, here migrate.Expression, row checked, mime bool) {
+	is := migrate.Member("fields").Call("exists", migrate.Member("f"), row.fits(migrate.Member("f")))
+	line := row.at
+	line.Fate, line.Why = migrate.Taken, "policy.content"
+	if strings.Contains(strings.ToLower(row.is), "name") && !row.not {
+		field := migrate.Join(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
+		other := migrate.Join(migrate.Text("Content-Type: "), migrate.Member("p.type"), migrate.Text(`; name="`), migrate.Member("p.name"), migrate.Text(`"`))
+		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.fits(field), row.fits(other)))
+		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
+	} else if mime {
+		line.Fate, line.Why = migrate.Open, "only MIME header checks that match attachment file names can be converted"+migrate.ComesIn
+		c.result.Note(line)
+		return
+	}
+	rule := migrate.Row{}.With("name", name).From(row.at)
+	switch {
+	case row.action == "IGNORE" && row.names != nil:
+		rule = rule.Condition(here).With("headers_remove", row.names)
+	case row.action == "IGNORE" && !row.not && len(row.guards) == 0 && !received.MatchString(row.is):
+		rule = rule.Condition(here).With("headers_remove", []string{"/" + row.is + "/"})
+	case row.action == "REPLACE" && received.MatchString(row.is):
+		rule, line.Why = nil, hiddenClients
+	case row.action == "REJECT" || row.action == "DISCARD" || row.action == "HOLD":
+		rule = rule.Condition(migrate.And(here, is)).With("do", strings.ToLower(row.action))
+		if row.action == "REJECT" && row.text != "" {
+			rule = rule.With("reply", "550 5.7.1 "+groups.ReplaceAllString(row.text, ""))
+		}
+	case row.action == "PREPEND" && !groups.MatchString(row.text):
+		rule = rule.Condition(migrate.And(here, is)).With("headers_add", []string{migrate.Text(row.text).Text})
+	case (row.action == "REDIRECT" || row.action == "BCC") && !groups.MatchString(row.text):
+		rule = rule.Condition(migrate.And(here, is)).With(map[string]string{"REDIRECT": "redirect", "BCC": "copy"}[row.action], row.text)
+	case row.action == "REDIRECT" || row.action == "BCC" || row.action == "FILTER":
+		rule, line.Fate, line.Why = nil, migrate.Elsewhere, "this action cannot be converted; mail with a matching header is routed normally"
+	case row.action == "DUNNO" || row.action == "OK":
+		rule, line.Why = nil, "later entries do not apply to a header that matches this one"
+	default:
+		rule, line.Fate, line.Why = nil, migrate.LeftOut, "this action cannot be converted; mail with a matching header passes unchanged"
+	}
+	if rule != nil {
+		c.result.Content = append(c.result.Content, rule)
+	}
+	c.result.Note(line)
+}

@@ -1,0 +1,218 @@
+package postfix
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// Source says what is read.
+type Source struct {
+	// Main is main.cf. Master is master.cf; without it there is one listener, at port
+	// 25.
+	Main, Master string
+	// Hostname is the machine's, where main.cf has no myhostname.
+	Hostname string
+	// LeaveOut leaves out restrictions that cannot be said. Else the mail waits that
+	// they are about.
+	LeaveOut bool
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
+}
+
+// conversion is one configuration on its way.
+type conversion struct {
+	Source
+	main     *parameters
+	services []service
+	result   *migrate.Result
+	// told are the settings that the report has a line on.
+	told map[setting]bool
+	// scanned are the lines of tables by their paths.
+	scanned map[string][]logical
+	// guards has what is known of services: whether restrictions keep strangers from relaying.
+	guards map[*parameters]bool
+	// filtered is set once a rule may send mail to a content filter.
+	filtered bool
+	// verifies is set once a rule asks next hops about addresses, needsHop once a command wants $nexthop.
+	verifies, needsHop bool
+}
+
+// Convert reads Postfix's configuration and says the same in ours.
+func Convert(s Source) (*migrate.Result, error) {
+	main, err := readMain(s.Main, s.Hostname)
+	if err != nil {
+		return nil, err
+	}
+	c := &conversion{Source: s, main: main, result: &migrate.Result{}, told: map[setting]bool{}, guards: map[*parameters]bool{}}
+	c.services = standing(main, s.Main)
+	if s.Master != "" {
+		if c.services, err = readMaster(s.Master, main); err != nil {
+			return nil, err
+		}
+	}
+	c.general()
+	c.listeners()
+	c.policy()
+	c.result.ListenForPrograms(s.Programs, main.value("myorigin"))
+	c.content()
+	c.filters()
+	c.rates()
+	c.result.AcceptPrograms(c.filterStep(c.options("pickup"))...)
+	c.rewrites()
+	c.routing()
+	c.retries()
+	c.rest()
+	return c.result, nil
+}
+
+// note says what became of a parameter. One that is not set needs no word unless it
+// makes the result stricter.
+func (c *conversion) note(p *parameters, name string, fate migrate.Fate, why string) {
+	s, ok := p.find(name)
+	if !ok {
+		if fate != migrate.Stricter && fate != migrate.LeftOut {
+			return
+		}
+		s = setting{name: name, text: p.raw(name), file: c.Main, line: 1}
+	}
+	c.told[s] = true
+	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text, Fate: fate, Why: why})
+}
+
+func (c *conversion) took(name, why string) { c.note(c.main, name, migrate.Taken, why) }
+
+// yes reads a parameter that is yes or no.
+func yes(p *parameters, name string) bool { return p.value(name) == "yes" }
+
+// general are the sections about the node as a whole.
+func (c *conversion) general() {
+	m := c.main
+	r := migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+m.value("myorigin"))
+	c.took("myhostname", "hostname")
+	c.took("mydomain", "its value is substituted wherever other parameters refer to it")
+	c.took("myorigin", "used in the postmaster address and as the domain of listeners[].submission")
+	if origin := m.value("myorigin"); strings.HasPrefix(origin, "/") {
+		name := m.value("myhostname")
+		if lines := c.scan(origin); len(lines) > 0 {
+			name = lines[0].text
+		}
+		s := c.main.set["myorigin"]
+		s.text = name
+		c.main.set["myorigin"], c.told[s] = s, true
+		r = migrate.Row{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+name)
+	}
+	if cert := m.value("smtpd_tls_cert_file"); cert != "" && cert != "none" {
+		key := m.value("smtpd_tls_key_file")
+		tls := migrate.Row{}.With("cert", c.path(cert)).With("key", c.path(key))
+		if ca := m.value("smtpd_tls_CAfile"); ca != "" && (yes(m, "smtpd_tls_ask_ccert") || yes(m, "smtpd_tls_req_ccert")) {
+			tls = tls.With("clients", c.path(ca))
+		}
+		r = r.With("tls", tls)
+		c.took("smtpd_tls_cert_file", "tls.cert")
+		c.took("smtpd_tls_key_file", "tls.key")
+		c.took("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
+		c.took("smtpd_tls_ask_ccert", "tls.clients")
+	} else if chain := words(m.value("smtpd_tls_chain_files")); len(chain) > 0 {
+		cert := chain[0]
+		if len(chain) > 1 && !slices.ContainsFunc(c.scan(cert), func(l logical) bool { return strings.Contains(l.text, "BEGIN CERTIFICATE") }) {
+			cert = chain[1]
+		}
+		r = r.With("tls", migrate.Row{}.With("cert", cert).With("key", chain[0]))
+		c.took("smtpd_tls_chain_files", "tls")
+	}
+	if yes(m, "append_dot_mydomain") {
+		c.note(m, "append_dot_mydomain", migrate.LeftOut, "mydomain is not appended to domains without a dot; only addresses with no domain at all are qualified")
+	}
+	limits := migrate.Row{}
+	if size := m.value("message_size_limit"); size == "0" {
+		limits = limits.With("message", "1TB")
+	} else {
+		limits = limits.With("message", size)
+	}
+	c.took("message_size_limit", "limits.message")
+	for _, l := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
+		value := m.value(l[0])
+		n, err := strconv.Atoi(value)
+		if _, set := m.find(l[0]); !set || err != nil || n <= 0 {
+			continue
+		}
+		if l[1] == "recipients" && n < leastRecipients {
+			c.note(m, l[0], migrate.Partly, "limits.recipients is raised to its minimum of "+strconv.Itoa(leastRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			n = leastRecipients
+		}
+		limits = limits.With(l[1], strconv.Itoa(n))
+		c.took(l[0], "limits."+l[1])
+	}
+	c.result.Sections = r.With("limits", limits)
+}
+
+// leastRecipients is how many a message may have at least.
+const leastRecipients = 100
+
+var (
+	// guarding finds parameters that keep mail out.
+	guarding = regexp.MustCompile(`^(smtpd_(proxy_filter|tls_req_ccert|sasl_exceptions_networks)|\w+_checks|postscreen_\w+_enable)$`)
+	// leading finds those that change where mail goes.
+	leading = regexp.MustCompile(`^(\w*(transport|command|canonical|alias|generic|bcc|relayhost)_maps|always_bcc|relayhost|smtp_fallback_relay|fallback_relay|defer_transports|forward_path)$`)
+)
+
+// rest names what nothing was made of.
+func (c *conversion) rest() {
+	all := []*parameters{c.main}
+	for _, s := range c.services {
+		if s.text == "smtpd" && s.kind == "inet" || s.text == "cleanup" || s.text == "smtp" && (builtIn[s.name] != "" || c.uses(s.name)) {
+			all = append(all, s.options)
+		}
+	}
+	mentioned := c.mentioned()
+	for _, p := range all {
+		for _, name := range p.order {
+			s := p.set[name]
+			why, known := silent[name]
+			switch {
+			case c.told[s]:
+			case known:
+				c.note(p, name, migrate.Taken, "not needed: "+why)
+			case p.above == nil && mentioned[name]:
+				c.note(p, name, migrate.Taken, "its value is substituted wherever other parameters refer to it")
+			case p.value(name) == "":
+				c.note(p, name, migrate.Taken, "not needed: the value is empty")
+			case guarding.MatchString(name):
+				c.note(p, name, migrate.Open, "there is no equivalent setting"+migrate.ComesIn)
+			case leading.MatchString(name):
+				c.note(p, name, migrate.Elsewhere, migrate.NoEffect)
+			default:
+				c.note(p, name, migrate.LeftOut, migrate.NoEffect)
+			}
+		}
+	}
+	for _, s := range c.services {
+		if s.kind == "inet" && s.text != "smtpd" && s.text != "postscreen" {
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.LeftOut, Why: "the " + s.text + " service has no equivalent listener type"})
+		}
+	}
+}
+
+// reference is how a parameter names another one in its text.
+var reference = regexp.MustCompile(`\$[{(]?(\w+)`)
+
+// mentioned are the parameters that others have in their texts.
+func (c *conversion) mentioned() map[string]bool {
+	names := map[string]bool{}
+	add := func(p *parameters) {
+		for _, s := range p.set {
+			for _, m := range reference.FindAllStringSubmatch(s.text, -1) {
+				names[m[1]] = true
+			}
+		}
+	}
+	add(c.main)
+	for _, s := range c.services {
+		add(s.options)
+	}
+	return names
+}

@@ -1,0 +1,202 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// ports are services that master.cf has by name.
+var ports = map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "submissions": "465", "urd": "465"}
+
+// listeners are the smtpd services of master.cf.
+func (c *conversion) listeners() {
+	names := migrate.Names{}
+	for i, s := range c.services {
+		screened := s.kind == "inet" && s.text == "postscreen"
+		if screened { // what it lets through goes to the service of this kind
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " postscreen", Fate: migrate.Taken, Why: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
+			s.options = c.behind(s)
+			c.services[i].options = s.options
+		}
+		if s.kind != "inet" || s.text != "smtpd" && !screened {
+			continue
+		}
+		addresses := c.addresses(s)
+		name := names.New(listenerName(s.name))
+		c.services[i].text, c.services[i].kind = "smtpd", "inet"
+		c.services[i].options.set["#listener"] = setting{name: "#listener", text: name}
+		for n, address := range addresses {
+			row := migrate.Row{}
+			if n == 0 {
+				row = row.With("name", name)
+			} else {
+				row = row.With("name", names.New(name))
+				c.services[i].options.set["#listener"] = setting{name: "#listener", text: c.services[i].options.set["#listener"].text + " " + row.Get("name").(string)}
+			}
+			row = row.With("address", address)
+			c.result.Listeners = append(c.result.Listeners, c.listener(row, s.options))
+		}
+		c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " smtpd", Fate: migrate.Taken, Why: "the listener " + name})
+	}
+	c.took("inet_interfaces", "listeners[].address")
+}
+
+// behind are the parameters of the service that gets what postscreen lets through.
+func (c *conversion) behind(screen service) *parameters {
+	p := &parameters{set: map[string]setting{}, above: screen.options, hostname: screen.options.hostname, folder: screen.options.folder}
+	for _, s := range c.services {
+		if s.kind == "pass" && s.text == "smtpd" {
+			for _, name := range s.options.order {
+				p.assign(s.options.set[name])
+			}
+		}
+	}
+	p.set["#screen"] = setting{name: "#screen", text: "yes"}
+	return p
+}
+
+// listenerName is a name for the service, which may be an address.
+func listenerName(service string) string {
+	if ports[service] != "" {
+		return service
+	}
+	return "port" + service[strings.LastIndexByte(service, ':')+1:]
+}
+
+// addresses are where a service listens.
+func (c *conversion) addresses(s service) []string {
+	host, port := "", s.name
+	if i := strings.LastIndexByte(s.name, ':'); i >= 0 {
+		host, port = s.name[:i], s.name[i+1:]
+	}
+	if ports[port] != "" {
+		port = ports[port]
+	}
+	if host != "" {
+		return []string{host + ":" + port}
+	}
+	var list []string
+	for _, on := range words(s.options.value("inet_interfaces")) {
+		switch {
+		case on == "all":
+			return []string{":" + port}
+		case on == "loopback-only" || on == "localhost":
+			on = "127.0.0.1"
+		case strings.Contains(on, ":") && !strings.HasPrefix(on, "["):
+			on = "[" + on + "]"
+		}
+		list = append(list, on+":"+port)
+	}
+	return list
+}
+
+// listener is a row with what the service says of TLS, logins and submission.
+func (c *conversion) listener(row migrate.Row, p *parameters) migrate.Row {
+	tls := map[string]string{"may": "offer", "encrypt": "require"}[p.value("smtpd_tls_security_level")]
+	switch {
+	case yes(p, "smtpd_tls_wrappermode"):
+		tls = "implicit"
+	case tls == "" && yes(p, "smtpd_enforce_tls"):
+		tls = "require"
+	case tls == "" && yes(p, "smtpd_use_tls"):
+		tls = "offer"
+	}
+	if tls != "" && c.result.Sections.Get("tls") == nil {
+		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener offers neither TLS nor SMTP AUTH")
+		tls = ""
+	}
+	for _, name := range []string{"smtpd_tls_security_level", "smtpd_tls_wrappermode", "smtpd_use_tls", "smtpd_enforce_tls"} {
+		c.note(p, name, migrate.Taken, "listeners[].tls")
+	}
+	row = row.With("tls", tls)
+	if yes(p, "smtpd_sasl_auth_enable") {
+		switch login := c.login(p); {
+		case tls == "":
+			c.note(p, "smtpd_sasl_auth_enable", migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
+		case login != "":
+			row = row.With("logins", []string{login})
+			if tls == "offer" && !yes(p, "smtpd_tls_auth_only") {
+				c.note(p, "smtpd_sasl_auth_enable", migrate.Partly, "converted to listeners[].logins, which requires TLS; clients can no longer authenticate over plaintext connections")
+			}
+		}
+		c.note(p, "smtpd_sasl_auth_enable", migrate.Taken, "listeners[].logins")
+	}
+	if words := words(strings.ToUpper(p.value("smtpd_discard_ehlo_keywords"))); len(words) > 0 {
+		extensions := migrate.Row{}
+		for _, name := range []string{"DSN", "CHUNKING", "PIPELINING", "SMTPUTF8"} {
+			if slices.Contains(words, name) {
+				extensions = extensions.With(name, strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets."))
+			}
+		}
+		if len(extensions) > 0 {
+			row = row.With("extensions", extensions)
+		}
+		c.note(p, "smtpd_discard_ehlo_keywords", migrate.Taken, "converted to listeners[].extensions; of the listed keywords, DSN, CHUNKING, PIPELINING and SMTPUTF8 are not offered")
+	}
+	if s, set := p.find("smtpd_banner"); set && s.text != "$myhostname ESMTP $mail_name" {
+		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
+			c.note(p, "smtpd_banner", migrate.Taken, "the greeting contains only the host name")
+		} else {
+			row = row.With("banner", strings.TrimPrefix(banner, "ESMTP "))
+			c.note(p, "smtpd_banner", migrate.Taken, "listeners[].banner")
+		}
+	}
+	return c.submission(row, p)
+}
+
+// submission completes mail as cleanup(8) does for those whose headers it may change.
+func (c *conversion) submission(row migrate.Row, p *parameters) migrate.Row {
+	whose := words(p.value("local_header_rewrite_clients"))
+	s := migrate.Row{}
+	all := slices.Contains(whose, "static:all") || yes(p, "always_add_missing_headers")
+	hide := c.hidesClients(p)
+	switch {
+	case all || hide && c.cleanup(p) != c.cleanup(c.main): // a cleanup service of its own is for submission
+	case slices.Contains(whose, "permit_mynetworks"):
+		s = s.With("from", c.own(p))
+	case slices.Contains(whose, "permit_inet_interfaces"):
+		s = s.With("from", strings.TrimPrefix(c.result.Net("machine", []string{"127.0.0.0/8", "::1"}).Text, "nets."))
+	case !slices.Contains(whose, "permit_sasl_authenticated"):
+		return row
+	}
+	if origin := p.value("myorigin"); origin != p.value("myhostname") {
+		s = s.With("domain", origin)
+	}
+	if hide {
+		s = s.With("hide_client", true)
+	}
+	c.note(p, "local_header_rewrite_clients", migrate.Taken, "listeners[].submission")
+	c.note(p, "always_add_missing_headers", migrate.Taken, "converted to listeners[].submission, which also qualifies addresses that have no domain")
+	return append(row, migrate.Key{Name: "submission", Value: s})
+}
+
+// login names the back end that knows the logins.
+func (c *conversion) login(p *parameters) string {
+	path := p.value("smtpd_sasl_path")
+	row := migrate.Row{}
+	switch p.value("smtpd_sasl_type") {
+	case "dovecot":
+		if host, ok := strings.CutPrefix(path, "inet:"); ok {
+			row = row.With("name", "dovecot").With("dovecot", host)
+		} else {
+			row = row.With("name", "dovecot").With("dovecot", beside(p.value("queue_directory"), strings.TrimPrefix(path, "unix:")))
+		}
+	case "cyrus":
+		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")
+		c.note(p, "smtpd_sasl_type", migrate.Partly, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read")
+	default:
+		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
+		return ""
+	}
+	c.note(p, "smtpd_sasl_type", migrate.Taken, "logins")
+	c.note(p, "smtpd_sasl_path", migrate.Taken, "logins")
+	for _, there := range c.result.Logins {
+		if there.Get("name") == row.Get("name") {
+			return row.Get("name").(string)
+		}
+	}
+	c.result.Logins = append(c.result.Logins, row)
+	return row.Get("name").(string)
+}

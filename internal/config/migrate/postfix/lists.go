@@ -1,0 +1,226 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// list is a part of a parameter that names domains or networks: texts, files and tables.
+type list struct {
+	// not: its members are excepted from what follows.
+	not   bool
+	texts []string
+	files []string
+	// asked are tables of which a key that is there is a member.
+	asked []string
+}
+
+// readLists reads such a parameter: the first part that has a member decides.
+func (c *conversion) readLists(value string) ([]list, error) {
+	var all []list
+	for _, word := range words(value) {
+		bare, not := strings.CutPrefix(word, "!")
+		if len(all) == 0 || all[len(all)-1].not != not {
+			all = append(all, list{not: not})
+		}
+		l := &all[len(all)-1]
+		kind, name, isTable := strings.Cut(bare, ":")
+		switch {
+		case strings.HasPrefix(bare, "/"):
+			l.files = append(l.files, bare)
+		case strings.HasPrefix(bare, "[") || net(bare):
+			l.texts = append(l.texts, network(bare))
+		case isTable && kind == "cidr" && !strings.HasPrefix(name, "{"):
+			l.files = append(l.files, c.path(name))
+		case isTable:
+			if _, err := c.table(bare); err != nil {
+				return nil, err
+			}
+			l.asked = append(l.asked, bare)
+		case !slices.Contains(l.texts, bare):
+			l.texts = append(l.texts, bare)
+		}
+	}
+	return all, nil
+}
+
+// first holds for members of lists, of which the first that has one decides.
+func first(all []list, has func(list) migrate.Expression) migrate.Expression {
+	is := migrate.Never()
+	for _, l := range slices.Backward(all) {
+		if l.not {
+			is = migrate.And(migrate.Not(has(l)), is)
+		} else {
+			is = migrate.Or(has(l), is)
+		}
+	}
+	return is
+}
+
+// isOwn holds for clients of mynetworks.
+func (c *conversion) isOwn(p *parameters) migrate.Expression {
+	if _, set := p.find("mynetworks"); !set {
+		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
+	}
+	all, err := c.readLists(p.value("mynetworks"))
+	if err != nil {
+		c.note(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
+		return migrate.Never()
+	}
+	if len(all) == 0 {
+		c.note(p, "mynetworks", migrate.Taken, "the list is empty, so no client may relay based on its IP address")
+	}
+	is := first(all, c.isClient)
+	c.note(p, "mynetworks", migrate.Taken, "a client is trusted if "+is.Text)
+	return is
+}
+
+// isClient holds for clients of a list of networks and names.
+func (c *conversion) isClient(l list) migrate.Expression {
+	ip := migrate.Member("client.ip")
+	is := migrate.Never()
+	nets, names := []string{}, []string{}
+	for _, text := range l.texts {
+		switch {
+		case net(text):
+			nets = append(nets, text)
+		case text == "localhost":
+			nets = append(nets, "127.0.0.0/8", "::1")
+		case c.above("mynetworks") != "parents":
+			names = append(names, text)
+		case !strings.HasPrefix(text, "."): // with a dot a name stands for nobody then
+			names = append(names, text, "*."+text)
+		}
+	}
+	if len(nets) > 0 {
+		seen := migrate.Names{}
+		nets = slices.DeleteFunc(nets, func(text string) bool { return seen.New(text) != text })
+		is = migrate.Relation(ip, "in", c.result.Net("mynetworks", nets))
+	}
+	for _, file := range l.files {
+		is = migrate.Or(is, migrate.Relation(ip, "in", c.result.Net("mynetworks", migrate.Row{}.With("file", file))))
+	}
+	for _, spec := range l.asked {
+		if t, err := c.table(spec); err == nil {
+			is = migrate.Or(is, migrate.Relation(t(c.checked("client.ip"), nothing()), "!=", nothing()))
+		}
+	}
+	if len(names) > 0 {
+		is = migrate.Or(is, migrate.Relation(migrate.Member("client.name"), "in", c.result.List("mynetworks_names", names)))
+	}
+	return is
+}
+
+// own is the net of mynetworks by its name, for listeners.
+func (c *conversion) own(p *parameters) string {
+	for _, part := range strings.Fields(strings.NewReplacer("(", " ", ")", " ").Replace(c.isOwn(p).Text)) {
+		if name, ok := strings.CutPrefix(part, "nets."); ok {
+			return name
+		}
+	}
+	return strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets.")
+}
+
+// domain asks whether a domain is one of those that a parameter names.
+func (c *conversion) domain(p *parameters, name, subject string) migrate.Expression {
+	all, err := c.readLists(p.value(name))
+	if err != nil {
+		c.note(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
+		return migrate.Never()
+	}
+	if len(all) == 0 {
+		c.note(p, name, migrate.Taken, "not needed: no domains are listed")
+	}
+	c.note(p, name, migrate.Taken, "mail for these domains is accepted from any client")
+	above := ""
+	if name == "relay_domains" { // the others are compared as they are
+		above = c.above(name)
+	}
+	return first(all, func(l list) migrate.Expression { return c.hasDomain(l, name, subject, above) })
+}
+
+// hasDomain asks whether a part of a list has a domain; above is how those above it count.
+func (c *conversion) hasDomain(l list, name, subject, above string) migrate.Expression {
+	of := migrate.Member(subject)
+	is := migrate.Never()
+	texts := slices.Clone(l.texts)
+	if above == "parents" {
+		for _, text := range l.texts {
+			if !strings.HasPrefix(text, ".") {
+				texts = append(texts, "*."+text)
+			}
+		}
+	}
+	if len(texts) > 0 {
+		is = migrate.Relation(of, "in", c.result.List(name, texts))
+	}
+	k := exactly(subject)
+	if above != "" {
+		k.exact, k.forms = false, []string{"domain", above}
+	}
+	for _, file := range l.files {
+		if above == "parents" {
+			is = migrate.Or(is, migrate.Relation(of, "in", c.result.Lookup(name, migrate.Row{}.With("file", file).With("find", k.forms))))
+			continue
+		}
+		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Row{}.With("file", file))))
+	}
+	for _, spec := range l.asked {
+		if t, err := c.table(spec); err == nil {
+			is = migrate.Or(is, present(t(k, nothing())))
+		}
+	}
+	return is
+}
+
+// present holds where a table has an entry: a question to one table becomes "in".
+func present(answer migrate.Expression) migrate.Expression {
+	return migrate.Relation(answer, "!=", nothing())
+}
+
+// ours holds for recipients whose mail is taken from anybody.
+func (c *conversion) ours(p *parameters) migrate.Expression {
+	is := migrate.Never()
+	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains", "relay_domains"} {
+		is = migrate.Or(is, c.domain(p, name, "rcpt.domain"))
+	}
+	return is
+}
+
+// authorized holds for those of them whose local part names no further way, as ann%far.example@ours.example
+// does: the next host might relay that, since it trusts us.
+func (c *conversion) authorized(p *parameters) migrate.Expression {
+	if yes(p, "allow_untrusted_routing") {
+		c.note(p, "allow_untrusted_routing", migrate.Taken, "local parts may contain @, % and !")
+		return c.ours(p)
+	}
+	return migrate.And(c.ours(p), migrate.Not(migrate.Member("rcpt.local").Call("matches", migrate.Text("[@%!]"))))
+}
+
+// final holds for domains whose mail ends at this machine.
+func (c *conversion) final(p *parameters, subject string) migrate.Expression {
+	is := migrate.Never()
+	for _, name := range []string{"mydestination", "virtual_alias_domains", "virtual_mailbox_domains"} {
+		is = migrate.Or(is, c.domain(p, name, subject))
+	}
+	return is
+}
+
+// ownSender holds for senders in domains whose recipients are known here.
+func (c *conversion) ownSender(p *parameters) migrate.Expression {
+	return migrate.Or(c.final(p, "sender.domain"), c.domain(p, "relay_domains", "sender.domain"))
+}
+
+// at holds at some listeners.
+func at(listeners []string) migrate.Expression {
+	if len(listeners) == 1 {
+		return migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(listeners[0]))
+	}
+	names := make([]migrate.Expression, len(listeners))
+	for i, name := range listeners {
+		names[i] = migrate.Text(name)
+	}
+	return migrate.Relation(migrate.Member("client.listener"), "in", migrate.List(names...))
+}

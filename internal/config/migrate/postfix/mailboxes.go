@@ -1,0 +1,111 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// forwards has the routers for the accounts' .forward files.
+func (c *conversion) forwards(here migrate.Expression) {
+	rows, fate, why := c.result.Forwards("forward", here, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
+	for _, row := range rows {
+		c.result.Routers = append(c.result.Routers, c.suffixed(row, "\x00"))
+	}
+	if len(rows) > 0 {
+		c.result.Note(migrate.Line{File: c.Main, Line: 1, What: "~/.forward", Fate: fate, Why: why})
+	}
+}
+
+// accounts have mailboxes on this machine.
+func (c *conversion) accounts(here migrate.Expression) {
+	m := c.main
+	account := migrate.Member("rcpt.local.lowerAscii()")
+	known := migrate.And(here, present(c.result.Lookup("accounts", migrate.Row{}.With("file", "/etc/passwd")).Call("get", account)))
+	if m.raw("mailbox_command") != "" {
+		c.transport(migrate.Row{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
+		c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
+		c.took("mailbox_command", "the transport accounts")
+		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
+			c.took(name, "not needed: mailbox_command takes precedence")
+		}
+		return
+	}
+	place, name := m.value("mail_spool_directory"), "mail_spool_directory"
+	path := migrate.Join(migrate.Text(strings.TrimSuffix(place, "/")+"/"), account)
+	if own := m.value("home_mailbox"); own != "" {
+		place, name = own, "home_mailbox"
+		path = migrate.Join(c.result.Home(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
+		c.note(m, name, migrate.Partly, "the transport \"accounts\" writes to each user's home directory, which requires the node to run as root")
+	}
+	kind := "mbox"
+	if strings.HasSuffix(place, "/") {
+		kind = "maildir"
+	}
+	c.transport(migrate.Row{}.With("name", "accounts").With(kind, migrate.Row{}.With("path", path.Text)))
+	c.router("accounts", known, c.suffixed(migrate.Row{}.With("accept", "accounts"), "\x00"))
+	c.took(name, "the transport accounts")
+}
+
+// mailboxCommand runs a command by the shell, as the recipient's account. As in local(8), what a
+// stranger writes reaches it in variables alone, and without characters that mean something to a shell.
+func mailboxCommand(command string) migrate.Row {
+	variables := migrate.Row{}
+	for _, v := range [][2]string{
+		{"SENDER", "sender.address"}, {"DOMAIN", "rcpt.domain"}, {"LOCAL", "(rcpt.local + rcpt.suffix)"},
+		{"RECIPIENT", `(rcpt.local + rcpt.suffix + "@" + rcpt.domain)`}, {"EXTENSION", `rcpt.suffix.replaceMatches("^.", "")`},
+	} {
+		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
+	}
+	return migrate.Row{}.With("command", []string{"/bin/sh", "-c", strings.ReplaceAll(command, "${", `${"${"}`)}).
+		With("account", migrate.RecipientAccount().Text).With("from_line", true).With("environment", variables)
+}
+
+// mailboxes are those of virtual domains.
+func (c *conversion) mailboxes() {
+	m := c.main
+	here := c.domain(m, "virtual_mailbox_domains", "rcpt.domain")
+	if here.IsNever() {
+		return
+	}
+	transport, _, _ := strings.Cut(m.value("virtual_transport"), ":")
+	accounts := migrate.Accounts()
+	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
+	if c.kindOf(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
+		c.channelOrWait("mailboxes", "virtual_transport", here)
+		return
+	}
+	place, ok := c.lookUp("virtual_mailbox_maps", c.address("rcpt"))
+	if !ok {
+		return
+	}
+	path := migrate.Join(migrate.Text(strings.TrimSuffix(m.value("virtual_mailbox_base"), "/")+"/"), place.Call("replaceMatches", migrate.Text("/$"), nothing()))
+	settings := migrate.Row{}.With("path", path.Text).With("user", accounts[owner].Name)
+	c.transport(migrate.Row{}.With("name", "maildirs").With("maildir", settings))
+	c.transport(migrate.Row{}.With("name", "mboxes").With("mbox", settings))
+	c.router("mailboxes", migrate.And(here, place.Call("endsWith", migrate.Text("/"))), migrate.Row{}.With("accept", "maildirs"))
+	c.router("mailboxes", migrate.And(here, present(place)), migrate.Row{}.With("accept", "mboxes"))
+	c.unknown("virtual mailbox", here)
+	for _, name := range []string{"virtual_transport", "virtual_mailbox_base", "virtual_uid_maps", "virtual_gid_maps"} {
+		c.took(name, "the transport maildirs")
+	}
+}
+
+// channelOrWait routes to what a parameter names. Mail waits if that has no counterpart.
+func (c *conversion) channelOrWait(router, name string, when migrate.Expression) {
+	if c.channel(router, name, when) {
+		return
+	}
+	transport, _, _ := strings.Cut(c.main.value(name), ":")
+	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
+	c.router(router, when, redirect(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
+}
+
+// seenBy is the path of a socket that a transport names. One in a chroot sees queue_directory as its root.
+func (c *conversion) seenBy(transport, path string) string {
+	if slices.ContainsFunc(c.services, func(s service) bool { return s.kind == "unix" && s.name == transport && s.chroot }) {
+		path = strings.TrimPrefix(path, "/")
+	}
+	return c.path(path)
+}

@@ -1,0 +1,168 @@
+package postfix
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"quorumta/internal/config/migrate"
+)
+
+// asked is a milter, and the listeners whose mail it sees.
+type asked struct {
+	row      migrate.Row
+	on       []string
+	programs bool // it sees mail that programs of the machine send
+}
+
+// mostTime is the longest that a filter has for a message.
+const mostTime = 5 * time.Minute
+
+// filters are the milters of all services, in their order.
+func (c *conversion) filters() {
+	var all []*asked
+	var unread []string // of one parameter
+	add := func(spec string, s service) *asked {
+		row, ok := c.milter(spec, s)
+		if !ok {
+			unread = append(unread, spec)
+			return &asked{}
+		}
+		for _, m := range all {
+			if m.row.Get("milter") == row.Get("milter") {
+				return m
+			}
+		}
+		all = append(all, &asked{row: row})
+		return all[len(all)-1]
+	}
+	programs := service{options: c.main}
+	for _, s := range c.services {
+		if s.kind == "inet" && s.text == "smtpd" {
+			for _, spec := range words(s.options.value("smtpd_milters")) {
+				if overridden(s.options, "no_milters") {
+					break
+				}
+				m := add(spec, s)
+				m.on = append(m.on, strings.Fields(s.options.set["#listener"].text)...)
+			}
+			c.noteMilters(s.options, "smtpd_milters", "filters", unread)
+			unread = nil
+		}
+		if s.text == "cleanup" {
+			programs.chroot = s.chroot
+		}
+	}
+	for _, spec := range words(c.main.value("non_smtpd_milters")) {
+		m := add(spec, programs)
+		m.programs, m.on = true, append(m.on, migrate.Programs)
+	}
+	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unread)
+	names := migrate.Names{}
+	for _, m := range all {
+		c.result.Filters = append(c.result.Filters, append(migrate.Row{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.named(c.result.Listeners)...))
+	}
+	if len(all) == 0 {
+		return
+	}
+	switch action := c.main.value("milter_default_action"); action {
+	case "accept", "tempfail":
+		c.took("milter_default_action", "filters[].on_error")
+	default:
+		c.note(c.main, "milter_default_action", migrate.Partly, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
+	}
+	c.took("milter_content_timeout", "filters[].timeout")
+	if c.main.value("smtpd_milter_maps") != "" {
+		c.note(c.main, "smtpd_milter_maps", migrate.LeftOut, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
+	}
+}
+
+// noteMilters says where the milters of a parameter went, or which of them have no address.
+func (c *conversion) noteMilters(p *parameters, name, why string, unread []string) {
+	fate := migrate.Taken
+	if len(unread) > 0 {
+		fate, why = migrate.Open, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unread, ", ")
+	}
+	c.note(p, name, fate, why)
+}
+
+// named is the row with a condition, where the milter sees only some mail.
+func (m *asked) named(listeners []migrate.Row) migrate.Row {
+	var on, off []string
+	for _, l := range listeners {
+		if name := l.Get("name").(string); slices.Contains(m.on, name) {
+			on = append(on, name)
+		} else {
+			off = append(off, name)
+		}
+	}
+	if len(off) == 0 {
+		return m.row
+	}
+	if m.programs {
+		return m.row.Condition(migrate.Not(at(off)))
+	}
+	return m.row.Condition(at(on))
+}
+
+// milter reads one, as inet:host:port, unix:path, or { inet:host:port, default_action=accept }.
+func (c *conversion) milter(spec string, s service) (row migrate.Row, ok bool) {
+	parts := words(spec)
+	if len(parts) == 0 {
+		return nil, false
+	}
+	settings := map[string]string{"default_action": s.options.value("milter_default_action"), "content_timeout": s.options.value("milter_content_timeout")}
+	for _, part := range parts[1:] {
+		name, value, _ := strings.Cut(part, "=")
+		settings[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	kind, at, found := strings.Cut(parts[0], ":")
+	switch {
+	case !found || at == "":
+		return nil, false
+	case kind == "inet":
+		if !strings.Contains(at, ":") { // a port of this machine
+			at = "127.0.0.1:" + at
+		}
+	case kind == "unix" || kind == "local":
+		queue := s.options.value("queue_directory")
+		if s.chroot && filepath.IsAbs(at) {
+			at = filepath.Join(queue, at)
+		}
+		at = beside(queue, at)
+	default:
+		return nil, false
+	}
+	row = row.With("milter", at)
+	if settings["default_action"] == "accept" {
+		row = row.With("on_error", "skip")
+	}
+	if limit := settings["content_timeout"]; limit != "" && limit != defaults["milter_content_timeout"] {
+		if strings.Trim(limit, "0123456789") == "" {
+			limit += "s"
+		}
+		if d, err := time.ParseDuration(limit); err != nil || d > mostTime {
+			limit = "5m"
+		}
+		row = row.With("timeout", limit)
+	}
+	return row, true
+}
+
+// milterName is what a milter is called: by its socket, or as what it usually is at its port.
+func milterName(at string) string {
+	known := map[string]string{"8891": "opendkim", "8893": "opendmarc", "11332": "rspamd", "7357": "clamav"}
+	if name := known[at[strings.LastIndexByte(at, ':')+1:]]; name != "" {
+		return name
+	}
+	if !strings.HasPrefix(at, "/") {
+		return "milter"
+	}
+	for _, name := range []string{"opendkim", "opendmarc", "rspamd", "clamav", "spamass"} {
+		if strings.Contains(at, name) {
+			return name
+		}
+	}
+	return "milter"
+}

@@ -1,0 +1,418 @@
+package postfix
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// levels are Postfix's demands for TLS as routers have them.
+var levels = map[string]string{
+	"none": "off", "may": "try", "encrypt": "require", "dane": "try", "dane-only": "require",
+	"verify": "verify", "secure": "verify", "fingerprint": "verify",
+}
+
+// levelOf is smtp_tls_security_level, or what older parameters say.
+func levelOf(p *parameters) string {
+	switch level := p.value("smtp_tls_security_level"); {
+	case level != "":
+		return level
+	case yes(p, "smtp_enforce_tls"):
+		return "encrypt"
+	case yes(p, "smtp_use_tls"):
+		return "may"
+	}
+	return "none"
+}
+
+// options are the parameters of a transport.
+func (c *conversion) options(transport string) *parameters {
+	for _, s := range c.services {
+		if s.kind != "inet" && s.name == transport {
+			return s.options
+		}
+	}
+	return c.main
+}
+
+// send has a router for mail that leaves by a transport, and others before it for next hops of which
+// smtp_tls_policy_maps demand something else.
+func (c *conversion) send(name string, when migrate.Expression, settings migrate.Row, transport string, hop migrate.Expression) {
+	row := c.via(settings, transport, hop)
+	const maps = "smtp_tls_policy_maps"
+	if value := c.main.value(maps); value != "" {
+		t, err := c.tables(value)
+		if err != nil {
+			c.note(c.main, maps, migrate.Open, err.Error()+"; only smtp_tls_security_level applies")
+		} else {
+			said := t(key{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, nothing())
+			for _, level := range c.levels(value) {
+				if levels[level] == levels[levelOf(c.options(transport))] {
+					continue
+				}
+				is := migrate.Test(said, func(text string) bool { return text == level || strings.HasPrefix(text, level+" ") }, func(e migrate.Expression) migrate.Expression {
+					return e.Call("matches", migrate.Text("^"+level+`(\s|$)`))
+				})
+				if !is.IsNever() {
+					c.router(name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(when, is), demanding(row, level))
+				}
+			}
+			c.took(maps, "routers[].tls")
+		}
+	}
+	c.router(name, when, row)
+}
+
+// levels are those that the tables of a parameter name, each once.
+func (c *conversion) levels(value string) (list []string) {
+	for _, spec := range words(value) {
+		texts := c.texts(spec)
+		if len(texts) == 0 { // a database may name any
+			texts = []string{"none", "may", "encrypt", "dane-only", "verify", "secure"}
+		}
+		for _, text := range texts {
+			if level, _ := entry(text); levels[level] != "" && !slices.Contains(list, level) {
+				list = append(list, level)
+			}
+		}
+	}
+	return list
+}
+
+// demanding is a router with another demand for TLS.
+func demanding(row migrate.Row, level string) migrate.Row {
+	other := migrate.Row{}
+	for _, k := range row {
+		if k.Name != "tls" && k.Name != "dane" {
+			other = append(other, k)
+		}
+	}
+	if tls := levels[level]; tls != "try" {
+		other = other.With("tls", tls)
+	}
+	if level == "dane-only" {
+		other = other.With("dane", "require")
+	}
+	return other
+}
+
+// via adds to a router what holds for mail that leaves by a transport, and the next hop as Postfix
+// has it, by which passwords are found.
+func (c *conversion) via(r migrate.Row, transport string, hop migrate.Expression) migrate.Row {
+	p := c.options(transport)
+	if builtIn[transport] == "" {
+		r = r.With("transport", transport)
+	}
+	level := levelOf(p)
+	if yes(p, "smtp_tls_wrappermode") {
+		c.note(p, "smtp_tls_wrappermode", migrate.Partly, "implicit TLS is used on port 465 only")
+	}
+	if tls := levels[level]; tls != "try" {
+		r = r.With("tls", tls)
+	}
+	if level == "dane-only" {
+		r = r.With("dane", "require")
+	}
+	if level == "fingerprint" {
+		c.note(p, "smtp_tls_security_level", migrate.Partly, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
+	}
+	c.note(p, "smtp_tls_security_level", migrate.Taken, "routers[].tls")
+	c.note(p, "smtp_use_tls", migrate.Taken, "routers[].tls")
+	if c.needsHop || yes(c.main, "smtp_sasl_auth_enable") && c.manyHops() {
+		r = r.With("address_data", hop.Text)
+	}
+	return r.With("headers_remove", c.removed())
+}
+
+// manyHops reports whether mail goes to several next hops, each of which may have a password.
+func (c *conversion) manyHops() bool {
+	for _, name := range []string{"transport_maps", "sender_dependent_relayhost_maps", "sender_dependent_default_transport_maps"} {
+		if c.main.value(name) != "" {
+			return true
+		}
+	}
+	for _, name := range []string{"relay_transport", "default_transport"} {
+		if _, next, _ := strings.Cut(c.main.value(name), ":"); next != "" {
+			return true
+		}
+	}
+	return len(words(c.main.value("relayhost"))) == 0
+}
+
+// hosts are next hops as routers have them.
+func (c *conversion) hosts(hops []string) []string {
+	var hosts []string
+	for _, hop := range hops {
+		hosts = append(hosts, host(hop))
+	}
+	return hosts
+}
+
+// hops has a router go where tables say. Transports of one's own that differ in TLS have routers of
+// their own.
+func (c *conversion) hops(name, parameter string, when, to migrate.Expression) {
+	hop := to
+	if strings.HasSuffix(parameter, "transport_maps") { // the text begins with a transport
+		if slices.ContainsFunc(words(c.main.value(parameter)), func(spec string) bool {
+			texts := c.texts(spec)
+			return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(text, ":") })
+		}) { // a name alone is a transport, and no host
+			to = to.Call("replaceMatches", migrate.Text("^[^:]+$"), migrate.Text("$0:"))
+		}
+		hop = to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing())
+	}
+	for _, s := range c.services {
+		if s.kind != "unix" || s.text != "smtp" || builtIn[s.name] != "" || levelOf(s.options) == levelOf(c.main) || !c.names(c.main, parameter, s.name) {
+			continue
+		}
+		by := migrate.And(when, to.Call("startsWith", migrate.Text(s.name+":")))
+		c.send(name+"_"+s.name, by, migrate.Row{}.With("hosts", []string{to.Template()}), s.name, hop)
+	}
+	c.send(name, when, migrate.Row{}.With("hosts", []string{to.Template()}), "smtp", hop)
+}
+
+// host is a next hop as routers have it: without brackets its MX records count.
+func host(hop string) string {
+	port := ""
+	if i := strings.LastIndexByte(hop, ':'); i > strings.LastIndexByte(hop, ']') && !strings.Contains(hop[:i], ":") {
+		hop, port = hop[:i], hop[i:]
+		if named := ports[port[1:]]; named != "" {
+			port = ":" + named
+		}
+	}
+	name, bracketed := strings.CutPrefix(hop, "[")
+	name = strings.TrimSuffix(name, "]")
+	if ip, ok := strings.CutPrefix(name, "ipv6:"); ok || strings.Contains(name, ":") {
+		name = "[" + ip + "]"
+	}
+	if bracketed {
+		return name + port
+	}
+	return name + port + "/mx"
+}
+
+// outside is where mail goes that leaves: for relay_domains by relay_transport, else by
+// default_transport. relayhost holds for both where they name no next hop.
+func (c *conversion) outside() {
+	m := c.main
+	way := func(name string) string {
+		transport, next, _ := strings.Cut(m.value(name), ":")
+		return cmp.Or(builtIn[transport], transport) + ":" + next
+	}
+	inner, outer := way("relay_transport"), way("default_transport")
+	if is := c.domain(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (inner != outer || m.value("sender_dependent_default_transport_maps") != "") {
+		c.leave("relay", "relay_transport", is)
+	}
+	c.took("relay_transport", "not needed: mail for relay_domains is routed like all other mail")
+	if to, ok := c.lookUp("sender_dependent_default_transport_maps", c.address("sender")); ok {
+		c.scanTransports("sender_dependent_default_transport_maps")
+		c.hops("by_sender", "sender_dependent_default_transport_maps", migrate.Always(), to)
+	}
+	c.leave("", "default_transport", migrate.Always())
+}
+
+// leave has the routers for mail that goes by the transport that a parameter names.
+func (c *conversion) leave(prefix, name string, when migrate.Expression) {
+	m := c.main
+	transport, next, _ := strings.Cut(m.value(name), ":")
+	called := func(name string) string { return strings.TrimPrefix(prefix+"_"+name, "_") }
+	if transport == "" {
+		transport = "smtp"
+	}
+	if kind := c.kindOf(transport); kind != "smtp" {
+		c.channelOrWait(called("outside"), name, when)
+		return
+	}
+	if next != "" {
+		c.took(name, "the router "+called("outside"))
+		c.send(called("outside"), when, migrate.Row{}.With("hosts", c.hosts(words(next))), transport, migrate.Text(next))
+		return
+	}
+	c.took(name, "mail is sent through the transport "+transport)
+	if to, ok := c.lookUp("sender_dependent_relayhost_maps", c.address("sender")); ok {
+		c.hops(called("by_sender"), "sender_dependent_relayhost_maps", when, to)
+	}
+	var fallback []string
+	for _, hop := range words(m.value("smtp_fallback_relay")) {
+		fallback = append(fallback, host(hop))
+	}
+	c.took("smtp_fallback_relay", "routers[].fallback")
+	if hops := words(m.value("relayhost")); len(hops) > 0 {
+		c.took("relayhost", "the router relayhost")
+		c.send(called("relayhost"), when, migrate.Row{}.With("hosts", c.hosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
+		return
+	}
+	if prefix == "" {
+		prefix = "internet"
+	}
+	c.send(prefix, when, migrate.Row{}.With("mx", migrate.Row{}).With("fallback", fallback), transport, migrate.Member("rcpt.domain"))
+}
+
+// smtp is a transport for mail that leaves.
+func (c *conversion) smtp(name string, m *parameters) {
+	s := migrate.Row{}
+	if yes(m, "smtp_sasl_auth_enable") {
+		s = s.With("auth", c.auth(m))
+		c.note(m, "smtp_sasl_auth_enable", migrate.Taken, "transports[].smtp.auth")
+	}
+	if family := map[string]string{"ipv4": "4", "ipv6": "6"}[strings.Join(words(m.value("inet_protocols")), " ")]; family != "" {
+		s = s.With("ip", family)
+		c.note(m, "inet_protocols", migrate.Taken, "transports[].smtp.ip")
+	}
+	tls := migrate.Row{}
+	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
+		if path := m.value(file[0]); path != "" {
+			tls = tls.With(file[1], c.path(path))
+			c.note(m, file[0], migrate.Taken, "transports[].smtp.tls."+file[1])
+		}
+	}
+	if tls.Get("cert") != nil && tls.Get("key") == nil {
+		tls = tls.With("key", tls.Get("cert"))
+	}
+	if len(tls) > 0 {
+		s = s.With("tls", tls)
+	}
+	if _, set := m.find("smtp_helo_name"); set && m.value("smtp_helo_name") != m.value("myhostname") {
+		s = s.With("helo", migrate.Text(m.value("smtp_helo_name")).Text)
+	}
+	c.note(m, "smtp_helo_name", migrate.Taken, "transports[].smtp.helo")
+	if address := m.value("smtp_bind_address"); address != "" {
+		if address != "0.0.0.0" { // which leaves the choice to the system
+			s = s.With("source", migrate.Text(address).Text)
+		}
+		c.note(m, "smtp_bind_address", migrate.Taken, "transports[].smtp.source")
+	}
+	if len(s) > 0 || name != "smtp" {
+		c.transport(migrate.Row{}.With("name", name).With("smtp", s))
+	}
+}
+
+// auth is the login at next hops: name:password in smtp_sasl_password_maps, for the sender, the
+// host that is connected to, or the next hop as a parameter or a table has it.
+func (c *conversion) auth(m *parameters) migrate.Row {
+	t, err := c.tables(m.value("smtp_sasl_password_maps"))
+	if err != nil {
+		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
+		return nil
+	}
+	c.note(m, "smtp_sasl_password_maps", migrate.Taken, "transports[].smtp.auth")
+	hops := c.hopOfHost(m)
+	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
+	login := t(key{whole: all, text: hops, exact: true}, nothing())
+	if yes(m, "smtp_sender_dependent_authentication") {
+		login = t(c.address("sender"), login)
+		c.note(m, "smtp_sender_dependent_authentication", migrate.Taken, "transports[].smtp.auth")
+	}
+	auth := migrate.Row{}
+	if text, ok := login.Constant(); ok {
+		user, password, _ := strings.Cut(text, ":")
+		if user == "" {
+			return nil
+		}
+		auth = auth.With("user", user).With("password", password)
+	} else {
+		parts := login.Call("split", migrate.Text(":"), migrate.Member("2"))
+		auth = auth.With("user", parts.Index(0).Template()).With("password", parts.Index(1).Template())
+	}
+	// noplaintext forbids PLAIN and LOGIN in the clear, and leaves them to TLS.
+	// Postfix sends without a login to a host that offers none.
+	switch level := levels[levelOf(m)]; {
+	case level == "verify":
+		auth = auth.With("optional", true)
+	case level == "require":
+		auth = auth.With("over", "tls").With("optional", true)
+	case !slices.Contains(words(m.value("smtp_sasl_security_options")), "noplaintext"):
+		auth = auth.With("over", "clear").With("optional", true)
+	default:
+		auth = auth.With("over", "tls")
+		c.note(m, "smtp_sasl_auth_enable", migrate.Partly, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
+	}
+	c.note(m, "smtp_sasl_security_options", migrate.Taken, "transports[].smtp.auth.over")
+	return auth.With("per_host", true)
+}
+
+// hopOfHost is the next hop, as Postfix writes it, that has led to the host that is connected to. So
+// the password of one relayhost does not go to the next one, nor to smtp_fallback_relay.
+func (c *conversion) hopOfHost(m *parameters) migrate.Expression {
+	all := words(m.value("relayhost"))
+	hop := migrate.Member("rcpt.data")
+	if !c.manyHops() && len(all) > 0 {
+		hop = migrate.Text(all[0])
+	}
+	others := slices.Concat(all[min(1, len(all)):], words(m.value("smtp_fallback_relay")))
+	if len(others) == 0 {
+		return hop
+	}
+	connected := migrate.Member("site.hosts").Index(0)
+	named := hop.Call("lowerAscii").Call("startsWith", migrate.Join(migrate.Text("["), connected, migrate.Text("]")))
+	hop = migrate.Choice(migrate.And(hop.Call("startsWith", migrate.Text("[")), migrate.Not(named)), nothing(), hop)
+	for _, other := range others {
+		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
+		if !bracketed {
+			c.note(m, "smtp_sasl_password_maps", migrate.Elsewhere, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
+			continue
+		}
+		hop = migrate.Choice(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)
+	}
+	return hop
+}
+
+// filterRouters say how mail goes to content filters: with the TLS of the transport that is named.
+func (c *conversion) filterRouters() {
+	const name = "access_filter" // a router of this name takes the place of the built-in one
+	if !c.filtered {
+		return
+	}
+	to := migrate.Member("vars." + name)
+	hop, hosts := to.Call("replaceMatches", migrate.Text("^[^:]*:"), nothing()), []string{to.Template()}
+	for _, s := range c.services {
+		if s.kind == "unix" && s.text == "smtp" && builtIn[s.name] == "" && levelOf(s.options) != levelOf(c.options("smtp")) && c.uses(s.name) {
+			c.router(name+"_"+s.name, to.Call("startsWith", migrate.Text(s.name+":")), c.via(migrate.Row{}.With("hosts", hosts), s.name, hop))
+		}
+	}
+	c.router(name, present(to), c.via(migrate.Row{}.With("hosts", hosts), "smtp", hop))
+}
+
+// retries are how long mail is kept, where main.cf says it.
+func (c *conversion) retries() {
+	m := c.main
+	given := false
+	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
+		_, set := m.find(name)
+		given = given || set
+		c.took(name, "retry")
+	}
+	value := func(name, otherwise string) string {
+		text := m.value(name)
+		if text == "" {
+			text = otherwise
+		}
+		if last := text[len(text)-1]; last >= '0' && last <= '9' {
+			text += map[bool]string{true: "d", false: "s"}[strings.HasSuffix(name, "_lifetime")]
+		}
+		return text
+	}
+	if given {
+		first, longest, life := value("minimal_backoff_time", "300s"), value("maximal_backoff_time", "4000s"), value("maximal_queue_lifetime", "5d")
+		rows := []migrate.Row{}
+		if reports := value("bounce_queue_lifetime", "5d"); reports != life {
+			rows = append(rows, migrate.Row{}.With("name", "reports").With("if", `sender.address == ""`).With("steps", steps(first, longest, reports)))
+		}
+		rows = append(rows, migrate.Row{}.With("name", "default").With("steps", steps(first, longest, life)))
+		c.result.Sections = c.result.Sections.With("retry", rows)
+	}
+	if warn := value("delay_warning_time", "0h"); strings.Trim(warn, "0smhdw") != "" {
+		c.result.Sections = c.result.Sections.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
+	}
+	c.took("delay_warning_time", "dsn.warn_after")
+}
+
+// steps double the time between attempts for a day, then keep the longest.
+func steps(first, longest, life string) []string {
+	if first == longest || life == "0d" {
+		return []string{"F " + life + " " + first}
+	}
+	return []string{"F " + longest + " " + first, "F " + life + " " + longest}
+}

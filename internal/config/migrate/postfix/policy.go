@@ -1,0 +1,275 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// restrictionLists are asked in this order about each recipient.
+var restrictionLists = []string{
+	"smtpd_client_restrictions", "smtpd_helo_restrictions", "smtpd_sender_restrictions",
+	"smtpd_relay_restrictions", "smtpd_recipient_restrictions",
+}
+
+// judging are the parameters beside those lists by which services differ in what they take.
+var judging = []string{
+	"smtpd_reject_unlisted_recipient", "mynetworks", "relay_domains", "mydestination", "smtpd_sender_login_maps", "smtpd_sasl_auth_enable", "content_filter",
+	"smtpd_client_restrictions", "smtpd_restriction_classes", "#screen", "receive_override_options",
+	"local_recipient_maps", "relay_recipient_maps", "smtpd_reject_unlisted_sender",
+}
+
+// guards are the restrictions of which Postfix wants one before it serves.
+var guards = []string{
+	"reject", "defer", "defer_if_permit", "reject_unauth_destination", "defer_unauth_destination", "check_relay_domains",
+}
+
+// refusal is what the routers say of a recipient.
+const refusal = "rcpt.refusal"
+
+// group are listeners that judge alike.
+type group struct {
+	p         *parameters
+	listeners []string
+	alike     string
+}
+
+// policy has the rules of each group of listeners that are judged alike.
+func (c *conversion) policy() {
+	var groups []*group
+	for _, s := range c.services {
+		listener := s.options.set["#listener"].text
+		if listener == "" {
+			continue
+		}
+		var all []string
+		for _, name := range append(slices.Clone(restrictionLists), judging...) {
+			all = append(all, strings.Join(words(s.options.value(name)), " "))
+		}
+		for _, class := range words(s.options.value("smtpd_restriction_classes")) {
+			all = append(all, s.options.value(class))
+		}
+		alike := strings.Join(all, "\n")
+		i := slices.IndexFunc(groups, func(g *group) bool { return g.alike == alike })
+		if i < 0 {
+			i = len(groups)
+			groups = append(groups, &group{p: s.options, alike: alike})
+		}
+		groups[i].listeners = append(groups[i].listeners, strings.Fields(listener)...)
+	}
+	for _, g := range groups {
+		here, suffix := migrate.Always(), ""
+		if len(groups) > 1 {
+			here, suffix = at(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
+		}
+		c.group(g.p, here, suffix)
+	}
+}
+
+// overridden reports whether receive_override_options has a word.
+func overridden(p *parameters, word string) bool {
+	return slices.Contains(words(p.value("receive_override_options")), word)
+}
+
+// lists are the restrictions of a service as Postfix asks them.
+func (c *conversion) lists(p *parameters) []string {
+	lists := slices.Clone(restrictionLists)
+	if !yes(p, "smtpd_relay_before_recipient_restrictions") {
+		lists[3], lists[4] = lists[4], lists[3]
+	}
+	return lists
+}
+
+// guarded reports whether restrictions of a service keep strangers from relaying.
+func (c *conversion) guarded(p *parameters) bool {
+	is, known := c.guards[p]
+	if !known {
+		is = slices.ContainsFunc([]string{"smtpd_relay_restrictions", "smtpd_recipient_restrictions"}, func(name string) bool {
+			return slices.ContainsFunc(words(p.value(name)), func(word string) bool { return slices.Contains(guards, word) })
+		})
+		c.guards[p] = is
+	}
+	return is
+}
+
+// group has the rules for some listeners.
+func (c *conversion) group(p *parameters, here migrate.Expression, suffix string) {
+	steps := [][]migrate.Step{c.screen(p)}
+	last := ""
+	for _, name := range c.lists(p) {
+		value := strings.Join(words(p.value(name)), " ")
+		if name == "smtpd_relay_restrictions" && !c.guarded(p) {
+			value = "permit_mynetworks permit_sasl_authenticated defer_unauth_destination"
+			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
+		}
+		if value == "" {
+			continue
+		}
+		list := c.steps(p, name, value, 0)
+		c.note(p, name, migrate.Taken, "policy.rcpt")
+		if value == last && len(steps) > 1 { // the same list twice in a row decides nothing anew
+			steps = steps[:len(steps)-1]
+		}
+		last = value
+		if len(list) > 0 {
+			steps = append(steps, list)
+		}
+	}
+	if slices.ContainsFunc(steps[len(steps)-1], mayDefer) { // Postfix looks for unknown recipients last
+		steps = append(steps, nil)
+	}
+	final := steps[len(steps)-1]
+	if yes(p, "smtpd_reject_unlisted_recipient") && !overridden(p, "no_unknown_recipient_checks") { // of clients, too, that a restriction before it permits
+		unlisted := c.unlisted(p)
+		final = append(unlisted, slices.DeleteFunc(slices.Clone(final), func(s migrate.Step) bool {
+			return slices.ContainsFunc(unlisted, func(u migrate.Step) bool { return u.Name == s.Name && u.If.Text == s.If.Text })
+		})...)
+	}
+	if yes(p, "smtpd_reject_unlisted_sender") {
+		sender, _ := c.step(p, "reject_unlisted_sender", "")
+		final = append(sender, final...)
+		c.note(p, "smtpd_reject_unlisted_sender", migrate.Taken, "the rule unlisted sender")
+	}
+	steps[len(steps)-1] = append(final, migrate.Step{Name: "rest", Do: "accept"})
+	names := migrate.Names{}
+	for _, row := range c.result.Rcpt {
+		names[row.Get("name").(string)] = 1
+	}
+	for i, list := range steps {
+		for _, row := range migrate.Rules(list, here, i == len(steps)-1) {
+			row[0].Value = names.New(row[0].Value.(string) + suffix)
+			c.result.Rcpt = append(c.result.Rcpt, row)
+		}
+	}
+}
+
+// mayDefer reports whether a step may have an unknown recipient of our own domains wait.
+func mayDefer(s migrate.Step) bool {
+	return s.Do == "defer" && s.Name != "relay" || strings.HasPrefix(s.Verdict.Text, "policy_service(")
+}
+
+// unlisted refuses recipients that are in none of the tables that their domain has.
+func (c *conversion) unlisted(p *parameters) []migrate.Step {
+	steps := []migrate.Step{}
+	for _, class := range [][2]string{{"mydestination", "local_recipient"}, {"virtual_alias_domains", "virtual_alias"}, {"virtual_mailbox_domains", "virtual_mailbox"}} {
+		if reply := c.coded(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
+			steps = append(steps, reject("unknown "+class[1], migrate.And(c.domain(p, class[0], "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
+		}
+	}
+	if !c.ours(p).IsNever() {
+		steps = append(steps, migrate.Step{Name: "unknown", Verdict: migrate.Member(refusal)})
+	}
+	for _, class := range classes {
+		steps = append(steps, reject("unknown "+class[2], c.notInTables(p, class, "rcpt"),
+			c.coded(p, "unknown_"+strings.ReplaceAll(class[2], " ", "_")+"_reject_code", ".1.1", "User unknown in "+class[2]+" table"))...)
+	}
+	return steps
+}
+
+// unlistedSender does the same for senders.
+func (c *conversion) unlistedSender(p *parameters) []migrate.Step {
+	is := migrate.And(c.ownSender(p), migrate.Not(migrate.Member("sender.known")))
+	for _, class := range classes {
+		is = migrate.Or(is, c.notInTables(p, class, "sender"))
+	}
+	return reject("unlisted sender", migrate.And(nonEmpty("sender.address"), is), "550 5.1.0 Unknown sender ${sender}")
+}
+
+// classes of domains have a parameter that names them, one with the tables of their addresses, and a name.
+var classes = [][3]string{
+	{"relay_domains", "relay_recipient_maps", "relay recipient"},
+	{"virtual_mailbox_domains", "virtual_mailbox_maps", "virtual mailbox"},
+	{"mydestination", "local_recipient_maps", "local recipient"},
+}
+
+// notInTables holds where an address is in a class of domains, and in none of its tables.
+func (c *conversion) notInTables(p *parameters, class [3]string, fact string) migrate.Expression {
+	is := c.domain(p, class[0], fact+".domain")
+	if is.IsNever() || p.value(class[1]) == "" {
+		if !is.IsNever() && class[0] == "mydestination" && !c.delivers() {
+			c.note(p, class[1], migrate.Partly, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
+		}
+		c.note(p, class[1], migrate.Taken, "not needed: this parameter does not reject any recipients")
+		return migrate.Never()
+	}
+	if class[0] == "mydestination" {
+		if text := p.raw(class[1]); !c.delivers() && strings.Contains(text, "passwd.byname") && strings.Contains(text, "alias_maps") {
+			c.note(p, class[1], migrate.Taken, "the routers determine which recipients exist")
+			return migrate.Never()
+		}
+		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look for them
+		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member(fact+".local.lowerAscii()"), "in", always)))
+	}
+	known, err := c.known(p.value(class[1]), fact)
+	if err != nil {
+		c.note(p, class[1], migrate.Open, err.Error()+"; recipients are not checked against this table")
+		return migrate.Never()
+	}
+	c.note(p, class[1], migrate.Taken, "the rule unknown "+class[2])
+	if class[0] == "relay_domains" && c.overlaps(p) {
+		is = migrate.And(is, migrate.Not(c.final(p, fact+".domain")))
+	}
+	for _, other := range []string{"virtual_alias_maps", "recipient_canonical_maps", "canonical_maps"} { // which smtpd(8) asks as well
+		if led, err := c.known(p.value(other), fact); err == nil {
+			known = migrate.Or(known, led)
+		}
+	}
+	return migrate.And(is, migrate.Not(known))
+}
+
+// overlaps reports whether mail for a domain may end at this machine though relay_domains has it as
+// well, or one above it.
+func (c *conversion) overlaps(p *parameters) bool {
+	var texts [][]string
+	for _, names := range []string{p.value("relay_domains"), p.value("mydestination") + " " + p.value("virtual_alias_domains") + " " + p.value("virtual_mailbox_domains")} {
+		all, err := c.readLists(names)
+		var some []string
+		for _, l := range all {
+			if some = append(some, l.texts...); err != nil || len(l.asked)+len(l.files) > 0 {
+				return true
+			}
+		}
+		texts = append(texts, some)
+	}
+	return slices.ContainsFunc(texts[1], func(here string) bool {
+		return slices.ContainsFunc(texts[0], func(relayed string) bool { return strings.HasSuffix("."+here, "."+strings.TrimPrefix(relayed, ".")) })
+	})
+}
+
+// known holds for addresses that some table has.
+func (c *conversion) known(value, fact string) (migrate.Expression, error) {
+	is := migrate.Never()
+	for _, spec := range words(value) {
+		if c.missing(spec) {
+			continue
+		}
+		t, err := c.table(spec)
+		if err != nil {
+			return is, err
+		}
+		is = migrate.Or(is, present(t(c.address(fact), nothing())))
+	}
+	return is, nil
+}
+
+// rates are what anvil(8) counts, for clients that are not our own.
+func (c *conversion) rates() {
+	const exceptions = "smtpd_client_event_limit_exceptions"
+	row := migrate.Row{}
+	for _, r := range [][2]string{{"smtpd_client_message_rate_limit", "messages"}, {"smtpd_client_recipient_rate_limit", "recipients"}, {"smtpd_client_connection_rate_limit", "connections"}} {
+		if s, set := c.main.find(r[0]); set && c.main.value(r[0]) != "0" {
+			row = row.With(r[1], c.main.value(r[0])+"/1m")
+			c.took(r[0], "rates")
+			row = row.From(migrate.Line{File: s.file, Line: s.line, What: s.name + " = " + s.text})
+		}
+	}
+	if len(row) == 0 {
+		return
+	}
+	if s, set := c.main.find(exceptions); set && s.text != "$mynetworks" {
+		c.note(c.main, exceptions, migrate.Partly, "the rate limits apply to all clients except those in mynetworks")
+	}
+	c.took(exceptions, "rates[].if")
+	c.result.Rates = append(c.result.Rates, append(migrate.Row{}.With("name", "clients").Condition(migrate.Not(c.isOwn(c.main))).With("per", "string(client.ip)"), row...))
+}

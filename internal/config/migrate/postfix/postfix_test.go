@@ -1,0 +1,212 @@
+package postfix
+
+import (
+	"bytes"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/test/testenv"
+)
+
+var update = flag.Bool("update", false, "write the expected files anew")
+
+// what a configuration becomes, and what is said of it.
+func TestConvert(t *testing.T) {
+	for _, name := range []string{"border", "office"} {
+		t.Run(name, func(t *testing.T) {
+			folder, err := filepath.Abs(filepath.Join("testdata", name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			source := Source{Main: filepath.Join(folder, "main.cf"), Hostname: "machine.example"}
+			if master := filepath.Join(folder, "master.cf"); exists(master) {
+				source.Master = master
+			}
+			result, err := Convert(source)
+			if err != nil {
+				t.Fatal(err)
+			}
+			result.Explain()
+			var report bytes.Buffer
+			if err := result.Report.Print(&report); err != nil {
+				t.Fatal(err)
+			}
+			compare := func(file, text string) {
+				t.Helper()
+				text = strings.ReplaceAll(text, folder, "/etc/postfix")
+				path := filepath.Join(folder, file)
+				if *update {
+					if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+						t.Fatal(err)
+					}
+				}
+				want, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if text != string(want) {
+					t.Errorf("%s is not as expected (-update writes it):\n%s", file, text)
+				}
+			}
+			compare("quorumta.yaml", result.Print("main.cf", "node: n1\n"))
+			compare("report", report.String())
+		})
+	}
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// TestPostconf: parameters have the values that Postfix itself says they have.
+func TestPostconf(t *testing.T) {
+	postconf := testenv.Program(t, "postfix", "postconf")
+	for _, name := range []string{"border", "office"} {
+		folder := t.TempDir()
+		for _, file := range []string{"main.cf", "master.cf"} {
+			text, err := os.ReadFile(filepath.Join("testdata", name, file))
+			if err != nil && file == "main.cf" {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(folder, file), text, 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		p, err := readMain(filepath.Join(folder, "main.cf"), "machine.example")
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := append([]string{}, p.order...)
+		for name := range defaults {
+			if name != "mynetworks" && name != "alias_maps" && name != "local_recipient_maps" && name != "virtual_alias_maps" && name != "smtpd_relay_restrictions" {
+				names = append(names, name)
+			}
+		}
+		out, err := exec.CommandContext(t.Context(), postconf, append([]string{"-x", "-c", folder}, names...)...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		theirs := map[string]string{}
+		for line := range strings.Lines(string(out)) {
+			name, value, _ := strings.Cut(line, " =")
+			theirs[name] = strings.TrimSpace(value)
+		}
+		for _, name := range names {
+			want, known := theirs[name]
+			if got := strings.Join(strings.Fields(p.value(name)), " "); known && got != strings.Join(strings.Fields(want), " ") {
+				t.Errorf("%s = %q, Postfix says %q", name, got, want)
+			}
+		}
+	}
+}
+
+func TestExpand(t *testing.T) {
+	p := &parameters{set: map[string]setting{"a": {text: "x"}, "b": {text: "${a}y"}, "empty": {}}}
+	for text, want := range map[string]string{
+		"$a-$b":                   "x-xy",
+		"$(a)$$":                  "x$",
+		"${a?yes}${empty?no}":     "yes",
+		"${a:no}${empty:yes}":     "yes",
+		"${a?{1}:{2}}":            "1",
+		"${empty?{1}:{2}}":        "2",
+		"${{$a} == {x} ? {1}:{}}": "1",
+		"${{$a} != {x} ? {1}:{}}": "",
+		"${{2} <level {10}?{1}}":  "1",
+		"$":                       "$",
+		"${a":                     "${a",
+	} {
+		if got := p.expand(text, 0); got != want {
+			t.Errorf("%s is %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestMistakes(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "main.cf")
+	for text, want := range map[string]string{
+		"myhostname = a.example\nrelayhost\n": ":2: cannot parse \"relayhost\"",
+		"a b = c\n":                           ":1: ",
+	} {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Convert(Source{Main: path}); err == nil || !strings.Contains(err.Error(), path+want) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+// TestMilters: one without an address that can be read is named, since mail comes in without it.
+func TestMilters(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "main.cf")
+	if err := os.WriteFile(path, []byte("smtpd_milters = inet:8893, 127.0.0.1:8891\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := Convert(Source{Main: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(r.Filters) != 1 || r.Filters[0].Get("milter") != "127.0.0.1:8893" {
+		t.Errorf("%v", r.Filters)
+	}
+	if r.Report.Count(migrate.Open) != 1 {
+		t.Errorf("%v", r.Report)
+	}
+}
+
+// TestAccounts: who has an account keeps the mailbox in which the command mail looks.
+func TestAccounts(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "main.cf")
+	if err := os.WriteFile(path, []byte("mydestination = mail.corp.example\nalias_maps =\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r, err := Convert(Source{Main: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := r.Print("", "")
+	for _, want := range []string{`mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`, "accept: accounts"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+}
+
+// TestDatabases: a table in a database becomes a lookup with parameters, unless the key
+// stands outside quotes.
+func TestDatabases(t *testing.T) {
+	folder := t.TempDir()
+	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: folder}}}}
+	for text, want := range map[string]string{
+		"user = u\npassword = p\nhosts = db.example\ndbname = mail\nquery = SELECT a FROM b WHERE l='%u' AND d='%d'": `sql: {driver: mysql, dsn: u:p@tcp(db.example)/mail, query: "SELECT a FROM b WHERE l=? AND d=?", args: [local, domain]}`,
+		"user = u\ndbname = mail\ntable = t\nselect_field = a\nwhere_field = k":                                      `sql: {driver: mysql, dsn: u:@unix(/run/mysqld/mysqld.sock)/mail, query: "SELECT a FROM t WHERE k = ?", args: [key]}`,
+		"query = SELECT a FROM b WHERE l LIKE '%%@%s'":                                                               `query: "SELECT a FROM b WHERE l LIKE CONCAT('%@', ?)", args: [key]`,
+		"query = SELECT a FROM b WHERE l = %s":                                                                       "",
+		"result_format = x%u\nquery = SELECT '%s'":                                                                   "",
+	} {
+		if err := os.WriteFile(filepath.Join(folder, "table.cf"), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.result = &migrate.Result{}
+		table, err := c.remote("mysql", "table.cf")
+		if want == "" {
+			if err == nil {
+				t.Errorf("%s became a table", text)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		table(exactly("rcpt.address"), nothing())
+		if text := c.result.Print("", ""); !strings.Contains(text, want) {
+			t.Errorf("%v\n%s\nwant %s", err, text, want)
+		}
+	}
+}

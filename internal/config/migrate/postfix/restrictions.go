@@ -1,0 +1,431 @@
+package postfix
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// asking are restrictions that are followed by a table, a list or a time.
+var asking = []string{"reject_rbl_client", "permit_dnswl_client", "permit_rhswl_client", "check_policy_service", "sleep"}
+
+// steps are the restrictions of a list, in order. Classes are put in where they are
+// named.
+func (c *conversion) steps(p *parameters, list, value string, depth int) []migrate.Step {
+	var steps []migrate.Step
+	all := words(value)
+	dry := false
+	for i := 0; i < len(all); i++ {
+		word, argument := all[i], ""
+		if kind, _, isTable := strings.Cut(word, ":"); isTable && kind != "" { // a table alone is asked as its list is
+			word, argument = "check_"+askedAbout(list)+"_access", word
+		} else if strings.HasPrefix(word, "check_") || strings.HasPrefix(word, "reject_rhsbl_") || slices.Contains(asking, word) {
+			if i++; i < len(all) {
+				argument = all[i]
+			}
+		}
+		if word == "warn_if_reject" {
+			dry = true
+			continue
+		}
+		if slices.Contains(words(p.value("smtpd_restriction_classes")), word) && depth < deepest {
+			c.note(p, "smtpd_restriction_classes", migrate.Taken, "each class is expanded wherever it is used")
+			c.note(p, word, migrate.Taken, "the restrictions of this class are expanded into rules wherever the class is used")
+			steps = append(steps, c.steps(p, list, p.value(word), depth+1)...)
+			continue
+		}
+		more, err := c.step(p, word, argument)
+		if err != nil {
+			more = c.unsaid(p, list, strings.TrimSpace(word+" "+argument), err)
+		}
+		for j := range more {
+			more[j].From = c.line(p, list, strings.TrimSpace(word+" "+argument))
+			if dry {
+				more[j].Effects = more[j].Effects.With("dry_run", true)
+			}
+		}
+		dry = false
+		steps = append(steps, more...)
+	}
+	return steps
+}
+
+// askedAbout is what a table is asked about that stands in a list without a restriction's name.
+func askedAbout(list string) string {
+	switch list {
+	case "smtpd_client_restrictions":
+		return "client"
+	case "smtpd_helo_restrictions":
+		return "helo"
+	case "smtpd_sender_restrictions":
+		return "sender"
+	}
+	return "recipient"
+}
+
+// unsaid is what stands in the place of a restriction that cannot be said. Without one that lets
+// mail in the relay is stricter. Without one that keeps mail out it must not be open: mail of
+// strangers to others waits, unless another restriction refuses it.
+func (c *conversion) unsaid(p *parameters, list, word string, why error) []migrate.Step {
+	line := c.line(p, list, word)
+	defer func() { c.result.Note(line) }()
+	switch {
+	case strings.HasPrefix(word, "permit_"):
+		line.Why = why.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
+		return nil
+	case c.LeaveOut || c.guarded(p):
+		line.Fate, line.Why = migrate.Open, why.Error()+migrate.ComesIn
+		return nil
+	}
+	line.Why = why.Error() + "; mail to external domains is deferred (451) until you replace or remove the placeholder rule"
+	return []migrate.Step{migrate.Unsaid(word, migrate.Not(c.ours(p)))}
+}
+
+// line is where a restriction stands.
+func (c *conversion) line(p *parameters, list, word string) migrate.Line {
+	s, _ := p.find(list)
+	if s.file == "" {
+		s.file, s.line = c.Main, 1
+	}
+	return migrate.Line{File: s.file, Line: s.line, What: list + ": " + word, Fate: migrate.Stricter}
+}
+
+// nonEmpty holds where a fact is no empty text.
+func nonEmpty(fact string) migrate.Expression {
+	return migrate.Relation(migrate.Member(fact), "!=", migrate.Text(""))
+}
+
+func takesMail(domain string) migrate.Expression {
+	return migrate.Function("dns.takes_mail", migrate.Member(domain))
+}
+
+func reject(name string, when migrate.Expression, reply string) []migrate.Step {
+	return []migrate.Step{{Name: name, If: when, Do: verdictOf(reply), Reply: reply}}
+}
+
+// verdictOf is what a reply's code asks for.
+func verdictOf(reply string) string {
+	if strings.HasPrefix(reply, "4") {
+		return "defer"
+	}
+	return "reject"
+}
+
+// coded is a reply with the code that a parameter gives, and an enhanced one of the
+// same class.
+func (c *conversion) coded(p *parameters, name, enhanced, text string) string {
+	code := p.value(name)
+	c.note(p, name, migrate.Taken, "used as the reply code of the corresponding rules in policy.rcpt")
+	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
+		code = "450"
+	}
+	return code + " " + code[:1] + enhanced + " " + text
+}
+
+// step is one restriction.
+func (c *conversion) step(p *parameters, word, argument string) ([]migrate.Step, error) {
+	accept := func(name string, when migrate.Expression) ([]migrate.Step, error) {
+		return []migrate.Step{{Name: name, If: when, Do: "accept"}}, nil
+	}
+	switch word {
+	case "permit":
+		return accept("permit", migrate.Always())
+	case "permit_mynetworks":
+		return accept("mynetworks", c.isOwn(p))
+	case "permit_inet_interfaces":
+		return accept("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})))
+	case "permit_sasl_authenticated":
+		if len(c.result.Logins) == 0 {
+			return nil, nil // nobody can log in
+		}
+		return accept("logins", nonEmpty("client.login"))
+	case "permit_tls_all_clientcerts":
+		return accept("certificates", nonEmpty("client.certificate"))
+	case "permit_auth_destination":
+		return accept("ours", c.authorized(p))
+	case "reject":
+		return []migrate.Step{{Name: "reject", Do: "reject", Reply: "554 5.7.1 Access denied"}}, nil
+	case "defer":
+		return []migrate.Step{{Name: "defer", Do: "defer", Reply: "450 4.7.1 Try again later"}}, nil
+	case "reject_unauth_destination":
+		return reject("relay", migrate.Not(c.authorized(p)), c.coded(p, "relay_domains_reject_code", ".7.1", "Relay access denied")), nil
+	case "defer_unauth_destination":
+		return reject("relay", migrate.Not(c.authorized(p)), "454 4.7.1 Relay access denied"), nil
+	case "reject_unlisted_recipient":
+		return c.unlisted(p), nil
+	case "sleep":
+		seconds, err := strconv.Atoi(argument)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not a number of seconds", argument)
+		}
+		return []migrate.Step{{Name: "sleep", Effects: migrate.Row{}.With("delay", strconv.Itoa(seconds)+"s")}}, nil
+	case "reject_unauth_pipelining":
+		return nil, nil // the protocol sees to it
+	case "reject_unlisted_sender":
+		return c.unlistedSender(p), nil
+	case "reject_multi_recipient_bounce":
+		several := migrate.Relation(migrate.Member("message.recipients"), ">", migrate.Member("0"))
+		return reject("multi-recipient bounce", migrate.And(migrate.Relation(migrate.Member("sender.address"), "==", nothing()), several), "550 5.5.3 A bounce must have exactly one recipient"), nil
+	}
+	if strings.HasSuffix(word, "_sender_login_mismatch") {
+		if !yes(p, "smtpd_sasl_auth_enable") {
+			return nil, nil // Postfix ignores it where nobody can log in
+		}
+		return c.owners(p, word)
+	}
+	switch {
+	case strings.HasPrefix(word, "check_"):
+		return c.check(p, word, argument)
+	case strings.Contains(word, "_rbl_") || strings.Contains(word, "_rhsbl_") || strings.Contains(word, "wl_client"):
+		return c.listed(p, word, argument)
+	}
+	return c.quality(p, word)
+}
+
+// quality are restrictions on what names and addresses must be like.
+func (c *conversion) quality(p *parameters, word string) ([]migrate.Step, error) {
+	bare := func(subject string) migrate.Expression {
+		return migrate.Not(migrate.Member(subject).Call("contains", migrate.Text(".")))
+	}
+	switch word {
+	case "reject_unknown_sender_domain":
+		return reject("sender's domain", migrate.And(migrate.Not(c.final(p, "sender.domain")), migrate.Not(takesMail("sender.domain"))), c.coded(p, "unknown_address_reject_code", ".1.8", "Sender domain ${sender.domain} does not exist or does not accept mail")), nil
+	case "reject_unknown_recipient_domain":
+		return reject("recipient's domain", migrate.And(migrate.Not(c.final(p, "rcpt.domain")), migrate.Not(takesMail("rcpt.domain"))), c.coded(p, "unknown_address_reject_code", ".1.2", "Recipient domain ${rcpt.domain} does not exist or does not accept mail")), nil
+	case "reject_non_fqdn_sender":
+		return reject("non-FQDN sender", migrate.And(nonEmpty("sender.address"), bare("sender.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The sender address must have a fully qualified domain")), nil
+	case "reject_non_fqdn_recipient":
+		return reject("non-FQDN recipient", migrate.And(migrate.Relation(migrate.Member("rcpt.local"), "!=", migrate.Text("postmaster")), bare("rcpt.domain")), c.coded(p, "non_fqdn_reject_code", ".5.2", "The recipient address must have a fully qualified domain")), nil
+	case "reject_non_fqdn_helo_hostname", "reject_non_fqdn_hostname":
+		helo := migrate.Member("client.helo") // an address counts in brackets alone
+		is := migrate.Or(migrate.And(bare("client.helo"), migrate.Not(helo.Call("startsWith", migrate.Text("[")))), migrate.Function("isIP", helo))
+		return reject("non-FQDN HELO", is, c.coded(p, "non_fqdn_reject_code", ".5.2", "The HELO name must be fully qualified")), nil
+	case "reject_invalid_helo_hostname", "reject_invalid_hostname":
+		is := migrate.Member("client.helo").Call("matches", migrate.Text(`^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.|$))+$|^\[.*\]$`))
+		return reject("invalid HELO", migrate.Not(is), c.coded(p, "invalid_hostname_reject_code", ".5.2", "Invalid HELO name")), nil
+	case "reject_unknown_helo_hostname", "reject_unknown_hostname":
+		is := migrate.Or(migrate.Member("client.helo").Call("startsWith", migrate.Text("[")), takesMail("client.helo"))
+		return reject("unknown HELO", migrate.Not(is), c.coded(p, "unknown_hostname_reject_code", ".7.1", "HELO name ${client.helo} not found in DNS")), nil
+	case "reject_unknown_reverse_client_hostname":
+		line := c.line(p, "smtpd_client_restrictions", word)
+		line.Why = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
+		c.result.Note(line)
+		fallthrough
+	case "reject_unknown_client_hostname", "reject_unknown_client":
+		return reject("client without a name", migrate.Not(nonEmpty("client.name")), c.coded(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
+	case "reject_plaintext_session":
+		return reject("no TLS", migrate.Not(migrate.Member("client.tls")), c.coded(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
+	case "reject_unverified_recipient":
+		c.verifies = true
+		return reject("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.coded(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
+	case "reject_unverified_sender":
+		c.verifies = true
+		return reject("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.coded(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
+	}
+	return nil, fmt.Errorf("%s cannot be converted", word)
+}
+
+// check are restrictions that tables decide.
+func (c *conversion) check(p *parameters, word, argument string) ([]migrate.Step, error) {
+	if word == "check_policy_service" {
+		address := argument
+		if inner, _, ok := cutBraces(argument); ok {
+			address = words(inner)[0]
+		}
+		address = strings.TrimPrefix(address, "inet:")
+		if path, ok := strings.CutPrefix(address, "unix:"); ok {
+			address = beside(p.value("queue_directory"), path)
+			for _, s := range c.services {
+				if s.kind == "unix" && "private/"+s.name == path {
+					if strings.Contains(strings.Join(s.words, " "), "spf") {
+						return c.spf(s), nil
+					}
+					c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
+						Why: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
+				}
+			}
+		}
+		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OK: true, Effects: notFinal()}}, nil
+	}
+	t, err := c.table(argument)
+	if err != nil {
+		return nil, err
+	}
+	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OK: true, Effects: notFinal()}
+	switch step.Name {
+	case "client":
+		step.Verdict = t(c.checked("[client.name, client.ip]"), nothing())
+		if c.hasKey(argument, "unknown") { // that of clients without a name
+			named := c.checked("[client.name, client.ip]")
+			named.whole = migrate.Member(`[client.name == "" ? "unknown" : client.name, client.ip]`)
+			step.Verdict = t(named, nothing())
+		}
+		if !strings.HasPrefix(step.Verdict.Text, "lookups.") || strings.HasPrefix(argument, "cidr:") {
+			step.Verdict = t(c.checked("client.ip"), nothing())
+			if !strings.HasPrefix(argument, "cidr:") {
+				step.Verdict = t(c.checked("client.name"), step.Verdict)
+			}
+		}
+	case "helo":
+		step.Verdict = t(c.checked("client.helo"), nothing())
+	case "sasl":
+		step.Verdict = t(exactly("client.login"), nothing())
+	case "sender":
+		step.Verdict = t(c.checked("sender"), nothing())
+	case "recipient":
+		step.Verdict = t(c.checked("rcpt"), nothing())
+	default:
+		return nil, fmt.Errorf("%s cannot be converted", word)
+	}
+	return c.named(p, step, append(step.Verdict.Texts(), c.texts(argument)...))
+}
+
+// spf stands for a policy service that Postfix starts to check SPF, as policyd-spf.
+func (c *conversion) spf(s service) []migrate.Step {
+	c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: migrate.Partly,
+		Why: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
+	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
+	return reject("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
+}
+
+// notFinal has later rules accept what a table takes: HOLD does not relay.
+func notFinal() migrate.Row { return migrate.Row{{Name: "final", Value: "false"}} }
+
+// owners ties senders' addresses to the logins that own them.
+func (c *conversion) owners(p *parameters, word string) ([]migrate.Step, error) {
+	t, err := c.tables(p.value("smtpd_sender_login_maps"))
+	if err != nil {
+		return nil, err
+	}
+	owners := t(c.address("sender"), nothing())
+	login := migrate.Relation(migrate.Member("client.login"), "!=", nothing())
+	owned := present(owners)
+	owns := migrate.Relation(migrate.Member("client.login"), "in", owners.Call("replaceMatches", migrate.Text(`[,\s]+`), migrate.Text(" ")).Call("split", migrate.Text(" ")))
+	var when migrate.Expression
+	switch strings.TrimSuffix(strings.TrimPrefix(word, "reject_"), "sender_login_mismatch") {
+	case "":
+		when = migrate.Or(login, owned)
+	case "authenticated_":
+		when = login
+	case "known_":
+		when = owned
+	case "unauthenticated_":
+		when = migrate.And(migrate.Not(login), owned)
+	default:
+		return nil, fmt.Errorf("%s cannot be converted", word)
+	}
+	c.note(p, "smtpd_sender_login_maps", migrate.Taken, "the rule owner")
+	when = migrate.And(nonEmpty("sender.address"), migrate.And(when, migrate.Not(owns)))
+	return reject("owner", when, "553 5.7.1 You are not authorized to send as ${sender}"), nil
+}
+
+// named has the restrictions that a table names in the place of a verdict stand beside
+// it, for those whom it names them for.
+func (c *conversion) named(p *parameters, step migrate.Step, texts []string) ([]migrate.Step, error) {
+	var more []migrate.Step
+	for _, text := range texts {
+		word, _ := entry(text)
+		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
+		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
+		if word == "" || c.understood(p, text) {
+			continue
+		}
+		when := migrate.Relation(step.Verdict, "==", migrate.Text(text))
+		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.Texts()) > 0 {
+			when = migrate.Is(step.Verdict, text)
+		}
+		if when.IsNever() {
+			continue
+		}
+		for _, s := range c.steps(p, "smtpd_recipient_restrictions", text, 1) {
+			if s.If.Text == "" {
+				s.If = migrate.Always()
+			}
+			s.If = migrate.And(when, s.If)
+			more = append(more, s)
+		}
+		if len(step.Verdict.Texts()) > 0 {
+			step.Verdict = step.Verdict.Replace(text, "")
+			continue
+		}
+		if step.If.Text == "" {
+			step.If = migrate.Always()
+		}
+		step.If = migrate.And(step.If, migrate.Not(when))
+	}
+	return append([]migrate.Step{step}, more...), nil
+}
+
+// understood reports whether a verdict may be a text: one of access(5), or restrictions that are
+// asked without a table of main.cf.
+func (c *conversion) understood(p *parameters, text string) bool {
+	all := words(text)
+	first := strings.ToUpper(all[0])
+	if slices.Contains(actions, first) || first[0] >= '0' && first[0] <= '9' {
+		return true
+	}
+	return !slices.ContainsFunc(all, func(word string) bool {
+		return strings.Contains(word, ":") || strings.HasPrefix(word, "check_") || slices.Contains(local, word) || slices.Contains(words(p.value("smtpd_restriction_classes")), word)
+	})
+}
+
+// actions are the words of access(5) that a verdict understands.
+var actions = []string{
+	"OK", "DUNNO", "REJECT", "DEFER", "DISCARD", "HOLD", "PERMIT", "PREPEND", "REDIRECT", "BCC", "FILTER", "INFO", "WARN", "DEFER_IF_PERMIT", "DEFER_IF_REJECT",
+}
+
+// local are restrictions that go by what main.cf says.
+var local = []string{"permit_mynetworks", "permit_auth_destination", "permit_inet_interfaces", "permit_mx_backup"}
+
+// hasKey reports whether a table in a file has a key.
+func (c *conversion) hasKey(spec, name string) bool {
+	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.scan(c.path(path)), func(l logical) bool {
+		key, _ := entry(l.text)
+		return strings.EqualFold(key, name)
+	})
+}
+
+// texts are what the entries of a table in a file say, each once.
+func (c *conversion) texts(spec string) []string {
+	spec = strings.TrimPrefix(spec, "proxy:")
+	kind, path, _ := strings.Cut(spec, ":")
+	if strings.HasPrefix(path, "{") || !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash", "cidr", "regexp", "pcre"}, kind) {
+		return nil
+	}
+	var list []string
+	for _, l := range c.scan(c.path(strings.TrimSuffix(path, ".db"))) {
+		_, text := entry(l.text)
+		if kind == "regexp" || kind == "pcre" {
+			if m := expression.FindStringSubmatch(l.text); m != nil {
+				text = m[4]
+			}
+		}
+		if text != "" && !slices.Contains(list, text) && !groups.MatchString(text) {
+			list = append(list, text)
+		}
+	}
+	return list
+}
+
+// listed asks a list in the DNS about a client or a domain.
+func (c *conversion) listed(p *parameters, word, argument string) ([]migrate.Step, error) {
+	zone, _, _ := strings.Cut(argument, "=")
+	subject := map[string]string{
+		"reject_rbl_client": "client.ip", "permit_dnswl_client": "client.ip",
+		"reject_rhsbl_client": "client.name", "permit_rhswl_client": "client.name", "reject_rhsbl_reverse_client": "client.name",
+		"reject_rhsbl_helo": "client.helo", "reject_rhsbl_sender": "sender.domain", "reject_rhsbl_recipient": "rcpt.domain",
+	}[word]
+	if subject == "" || zone == "" {
+		return nil, fmt.Errorf("%s %s cannot be converted", word, argument)
+	}
+	reason := migrate.Function("dnsbl", migrate.Text(argument), migrate.Member(subject))
+	is := migrate.Relation(reason, "!=", migrate.Text(""))
+	if strings.HasPrefix(word, "permit_") {
+		return []migrate.Step{{Name: zone, If: is, Do: "accept"}}, nil
+	}
+	return reject(zone, is, c.coded(p, "maps_rbl_reject_code", ".7.1", "${"+subject+"} is listed at "+zone)), nil
+}

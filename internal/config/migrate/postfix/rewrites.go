@@ -1,0 +1,101 @@
+package postfix
+
+import (
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// places are where Postfix's classes of addresses stand.
+var places = map[string][]string{
+	"envelope_sender":    {"envelope_from"},
+	"envelope_recipient": {"envelope_to"},
+	"header_sender":      {"from", "sender", "reply_to"},
+	"header_recipient":   {"to", "cc", "bcc"},
+}
+
+// in is the places of classes; none where all are meant.
+func in(classes string) []string {
+	var list []string
+	for _, class := range words(classes) {
+		list = append(list, places[class]...)
+	}
+	if len(list) == 8 {
+		return nil
+	}
+	return list
+}
+
+// rewrites are what cleanup(8) and smtp(8) do to addresses.
+func (c *conversion) rewrites() {
+	m := c.main
+	for _, r := range [][2]string{
+		{"sender_canonical_maps", "sender_canonical_classes"},
+		{"recipient_canonical_maps", "recipient_canonical_classes"},
+		{"canonical_maps", "canonical_classes"},
+	} {
+		if to := c.mapped(r[0]); to != "" {
+			c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", strings.TrimSuffix(r[0], "_maps")).With("to", to).With("in", in(m.value(r[1]))))
+			c.took(r[1], "rewrites[].in")
+		}
+	}
+	c.masquerade()
+	if to := c.mapped("smtp_generic_maps"); to != "" {
+		transports := []string{"smtp"}
+		for _, s := range c.services {
+			if s.text == "smtp" && builtIn[s.name] == "" && c.uses(s.name) && s.options.value("smtp_generic_maps") == m.value("smtp_generic_maps") {
+				transports = append(transports, s.name)
+			}
+		}
+		c.note(m, "smtp_generic_maps", migrate.Partly, "the rewrite \"generic\" changes the envelope sender and the headers of outbound mail, but not the envelope recipient")
+		c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "generic").With("to", to).With("transports", transports))
+	}
+}
+
+// mapped is the new address that a parameter's tables give.
+func (c *conversion) mapped(name string) string {
+	value := c.main.value(name)
+	if value == "" {
+		return ""
+	}
+	t, err := c.tables(value)
+	if err != nil {
+		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; addresses are not rewritten")
+		return ""
+	}
+	c.took(name, "rewrites")
+	to := t(c.address("address"), nothing())
+	if slices.ContainsFunc(words(value), func(spec string) bool {
+		return slices.ContainsFunc(c.texts(spec), func(text string) bool { return !strings.Contains(text, "@") })
+	}) { // a name alone is one at $myorigin
+		to = to.Call("replaceMatches", migrate.Text("^[^@]+$"), migrate.Text("$0@"+c.main.value("myorigin")))
+	}
+	return to.Text
+}
+
+// masquerade has addresses at names below a domain become those of the domain.
+func (c *conversion) masquerade() {
+	m := c.main
+	except := migrate.Never()
+	if names := words(m.value("masquerade_exceptions")); len(names) > 0 {
+		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.List("masquerade_exceptions", names))
+		c.took("masquerade_exceptions", "rewrites")
+	}
+	below := func(domain string) migrate.Expression {
+		return migrate.Member("address.domain").Call("endsWith", migrate.Text("."+strings.ToLower(domain)))
+	}
+	names := migrate.Names{}
+	for _, domain := range words(m.value("masquerade_domains")) {
+		if kept, ok := strings.CutPrefix(domain, "!"); ok {
+			except = migrate.Or(except, migrate.Or(below(kept), migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(kept))))
+			continue
+		}
+		when := migrate.And(below(domain), migrate.Not(except))
+		to := migrate.Join(migrate.Member("address.local"), migrate.Text("@"+domain))
+		c.result.Rewrites = append(c.result.Rewrites,
+			migrate.Row{}.With("name", names.New("masquerade")).Condition(when).With("to", to.Text).With("in", in(m.value("masquerade_classes"))))
+	}
+	c.took("masquerade_domains", "rewrites")
+	c.took("masquerade_classes", "rewrites[].in")
+}

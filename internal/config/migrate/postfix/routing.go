@@ -1,0 +1,330 @@
+package postfix
+
+import (
+	"cmp"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// routing has the routers in the order in which Postfix decides: aliases of virtual
+// domains for all, then transport_maps, then by the class of the domain.
+func (c *conversion) routing() {
+	m := c.main
+	c.smtp("smtp", c.options("smtp"))
+	c.services2transports()
+	c.filterRouters()
+	if to := m.value("always_bcc"); to != "" {
+		c.router("always_bcc", migrate.Always(), migrate.Row{}.With("copy", migrate.Text(to).Text))
+		c.took("always_bcc", "the router always_bcc")
+	}
+	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
+		if to, ok := c.lookUp(bcc[0], c.address(bcc[1])); ok {
+			c.router(bcc[0], migrate.Always(), migrate.Row{}.With("copy", to.Text))
+		}
+	}
+	if to, ok := c.lookUp("relocated_maps", c.address("rcpt")); ok {
+		moved := migrate.Choice(migrate.Relation(to, "==", nothing()), nothing(), migrate.Join(migrate.Text(":fail: 550 5.1.6 User has moved to "), to))
+		c.router("relocated", migrate.Always(), redirect(moved))
+	}
+	c.virtual()
+	c.unknown("virtual alias", c.domain(m, "virtual_alias_domains", "rcpt.domain"))
+	if to, ok := c.lookUp("transport_maps", c.routed()); ok {
+		c.scanTransports("transport_maps")
+		c.hops("transport", "transport_maps", migrate.Always(), to)
+	}
+	c.local()
+	c.mailboxes()
+	c.outside()
+}
+
+// routerNames are those of the routers that ask a parameter's tables.
+var routerNames = map[string]string{
+	"relocated_maps": "relocated", "virtual_alias_maps": "virtual", "transport_maps": "transport", "virtual_mailbox_maps": "mailboxes",
+	"sender_dependent_relayhost_maps": "by_sender", "sender_dependent_default_transport_maps": "by_sender",
+}
+
+// lookUp is what a parameter's tables say of a key; false where there are none. Where they cannot
+// be read mail waits that they may be about.
+func (c *conversion) lookUp(name string, k key) (migrate.Expression, bool) {
+	value := c.main.value(name)
+	if value == "" {
+		return nothing(), false
+	}
+	t, err := c.tables(value)
+	if err == nil {
+		c.took(name, "the router "+cmp.Or(routerNames[name], name))
+		return t(k, nothing()), true
+	}
+	if c.LeaveOut {
+		c.note(c.main, name, migrate.Elsewhere, err.Error()+"; mail is routed as if this table did not exist")
+		return nothing(), false
+	}
+	c.note(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
+	c.router(name, migrate.Always(), redirect(migrate.Text(":defer: 451 4.3.5 "+name+" has not been migrated yet")))
+	return nothing(), false
+}
+
+func (c *conversion) router(name string, when migrate.Expression, settings migrate.Row) {
+	names := migrate.Names{}
+	for _, r := range c.result.Routers {
+		names[r.Get("name").(string)] = 1
+	}
+	c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", names.New(name)).Condition(when), settings...))
+}
+
+func redirect(data migrate.Expression) migrate.Row {
+	return migrate.Row{}.With("redirect", migrate.Row{}.With("data", data.Text))
+}
+
+// unknown has addresses fail that a class of domains does not have.
+func (c *conversion) unknown(table string, class migrate.Expression) {
+	if class.IsNever() {
+		return
+	}
+	c.router("unknown_"+strings.ReplaceAll(table, " ", "_"), class, redirect(migrate.Text(":fail: 550 5.1.1 User unknown in "+table+" table")))
+}
+
+// suffixed has a router see addresses without +detail as well. Of tables with keys plus signs are
+// known.
+func (c *conversion) suffixed(r migrate.Row, known string) migrate.Row {
+	var list []string
+	for _, delimiter := range strings.ReplaceAll(c.main.value("recipient_delimiter"), known, "") {
+		list = append(list, string(delimiter)+"*")
+	}
+	if strings.Trim(c.main.value("recipient_delimiter"), "+") != "" {
+		c.note(c.main, "recipient_delimiter", migrate.Partly, "aliases and local accounts honor this delimiter, but other tables recognize only +")
+	}
+	c.took("recipient_delimiter", "table lookups also try the address without its +extension")
+	if len(list) == 0 {
+		return r
+	}
+	return r.With("suffix", list).With("suffix_optional", true)
+}
+
+// missing reports whether a table is Postfix's default, and not there.
+func (c *conversion) missing(spec string) bool {
+	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+	if _, set := c.main.find("alias_maps"); set || kind != "hash" || path != "/etc/aliases" {
+		return false
+	}
+	_, err := os.Stat(path)
+	return err != nil
+}
+
+// virtual has a redirect for virtual_alias_maps.
+func (c *conversion) virtual() {
+	to, ok := c.lookUp("virtual_alias_maps", c.address("rcpt"))
+	if !ok {
+		return
+	}
+	r := migrate.Row{}.With("data", c.withDetail(to).Text).With("qualify_domain", c.main.value("myorigin"))
+	c.router("virtual", migrate.Always(), c.suffixed(migrate.Row{}.With("redirect", r), "+"))
+}
+
+// withDetail hands +detail on to the addresses of a virtual alias that was found without it. A
+// stranger writes the detail, so it is handed on only if it cannot make another item of the list.
+func (c *conversion) withDetail(to migrate.Expression) migrate.Expression {
+	const name = "propagate_unmatched_extensions"
+	t, err := c.tables(c.main.value("virtual_alias_maps"))
+	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(words(c.main.value(name)), "virtual") {
+		return to
+	}
+	local := migrate.Member("rcpt.local")
+	plain := t(exactly(migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text("[+][^@]*@"), migrate.Text("@")).Text), nothing())
+	is := migrate.And(local.Call("matches", migrate.Text("^[^+]+[+][A-Za-z0-9_.=+-]+$")), migrate.And(migrate.Not(present(t(exactly("rcpt.address"), nothing()))), present(plain)))
+	detail := local.Call("replaceMatches", migrate.Text("^[^+]+"), nothing())
+	c.note(c.main, name, migrate.Partly, "address extensions (+detail) are propagated only by virtual aliases")
+	return migrate.Choice(is, plain.Call("replace", migrate.Text("@"), migrate.Join(detail, migrate.Text("@"))), to)
+}
+
+// aliases has a redirect for each table of alias_maps, which names alone are asked for.
+func (c *conversion) aliases(when migrate.Expression) {
+	for _, spec := range words(c.main.value("alias_maps")) {
+		if c.missing(spec) {
+			continue
+		}
+		spec = strings.TrimPrefix(spec, "proxy:")
+		kind, path, _ := strings.Cut(spec, ":")
+		r := migrate.Row{}
+		switch kind {
+		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
+			path = c.path(path)
+			r = r.With("files", []string{path})
+		default:
+			t, err := c.table(spec)
+			if err != nil {
+				c.note(c.main, "alias_maps", migrate.Partly, err.Error())
+				continue
+			}
+			r = r.With("data", t(exactly("rcpt.local"), nothing()).Text)
+		}
+		r = c.programs(r.With("qualify_domain", c.main.value("myorigin")), path)
+		c.router("aliases", when, c.suffixed(migrate.Row{}.With("redirect", r), "\x00"))
+	}
+	c.took("alias_maps", "the router aliases")
+}
+
+// programs gives aliases that name commands and files the transports for them.
+func (c *conversion) programs(r migrate.Row, path string) migrate.Row {
+	command, file, folder := false, false, false
+	for _, l := range c.scan(path) {
+		_, items, _ := strings.Cut(l.text, ":")
+		for item := range strings.SplitSeq(items, ",") {
+			item = strings.Trim(strings.TrimSpace(item), `"`)
+			command = command || strings.HasPrefix(item, "|")
+			isPath := strings.HasPrefix(item, "/") && item != "/dev/null"
+			folder = folder || isPath && strings.HasSuffix(item, "/")
+			file = file || isPath && !strings.HasSuffix(item, "/")
+		}
+	}
+	if command {
+		c.transport(migrate.Row{}.With("name", "commands").With("pipe", migrate.Row{}.With("user", "nobody")))
+		r = r.With("pipe_transport", "commands")
+	}
+	if file || folder {
+		kind, settings := "mbox", migrate.Row{}.With("user", "nobody") // as default_privs has it
+		if !file {
+			kind, settings = "maildir", migrate.Row{}
+		}
+		c.transport(migrate.Row{}.With("name", "files").With(kind, settings))
+		r = r.With("file_transport", "files")
+	}
+	if file && folder {
+		c.note(c.main, "alias_maps", migrate.Partly, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
+	}
+	return r
+}
+
+// transport adds one, unless there is one with its name.
+func (c *conversion) transport(t migrate.Row) {
+	if !c.hasTransport(t.Get("name").(string)) {
+		c.result.Transports = append(c.result.Transports, t)
+	}
+}
+
+func (c *conversion) hasTransport(name string) bool {
+	return slices.ContainsFunc(c.result.Transports, func(r migrate.Row) bool { return r.Get("name") == name })
+}
+
+// delivers reports whether mail for $mydestination goes to mailboxes.
+func (c *conversion) delivers() bool {
+	for _, name := range []string{"mailbox_transport", "fallback_transport", "local_transport"} {
+		if kind, _, _ := strings.Cut(c.main.value(name), ":"); kind != "" && kind != "local" && kind != "error" {
+			return true
+		}
+	}
+	return c.main.value("luser_relay") != ""
+}
+
+// local is mail for $mydestination: aliases, then a mailbox.
+func (c *conversion) local() {
+	m := c.main
+	here := c.domain(m, "mydestination", "rcpt.domain")
+	if here.IsNever() {
+		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay"} {
+			c.took(name, "not needed: mydestination is empty")
+		}
+		return
+	}
+	if text, ok := strings.CutPrefix(m.value("local_transport"), "error:"); ok {
+		c.router("local", here, redirect(migrate.Text(":fail: 550 5.1.1 "+text)))
+		c.took("local_transport", "the router local")
+		return
+	}
+	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind == "local" {
+		c.aliases(here)
+		c.forwards(here)
+		c.took("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
+	} else {
+		c.channelOrWait("local", "local_transport", here)
+		return
+	}
+	if m.value("mailbox_transport") != "" {
+		c.channelOrWait("mailboxes", "mailbox_transport", here)
+		return
+	}
+	c.accounts(here)
+	if m.value("fallback_transport") != "" {
+		c.channelOrWait("others", "fallback_transport", here)
+		return
+	}
+	if to, set := m.find("luser_relay"); set && to.text != "" {
+		c.router("others", here, redirect(luser(to.text, m.value("myorigin"))))
+		c.took("luser_relay", "the router others")
+		return
+	}
+	c.unknown("local recipient", here)
+}
+
+// luser reads luser_relay, whose names are those of the recipient.
+func luser(text, origin string) migrate.Expression {
+	var parts []migrate.Expression
+	for text != "" {
+		at := regexp.MustCompile(`\$\{?(user|local|domain|recipient)\}?`).FindStringSubmatchIndex(text)
+		if at == nil {
+			break
+		}
+		name := map[string]string{"user": "rcpt.local", "local": "rcpt.local", "domain": "rcpt.domain", "recipient": "rcpt.address"}[text[at[2]:at[3]]]
+		parts = append(parts, migrate.Text(text[:at[0]]), migrate.Member(name))
+		text = text[at[1]:]
+	}
+	all := migrate.Join(append(parts, migrate.Text(text))...)
+	if !strings.Contains(all.Text, "@") {
+		all = migrate.Join(all, migrate.Text("@"+origin))
+	}
+	return all
+}
+
+// channel routes to what a parameter names as transport:next hop; false where nothing here is the
+// same.
+func (c *conversion) channel(router, name string, when migrate.Expression) bool {
+	transport, where, _ := strings.Cut(c.main.value(name), ":")
+	settings := migrate.Row{}
+	path, isUnix := strings.CutPrefix(where, "unix:")
+	kind := c.kindOf(transport)
+	switch {
+	case kind == "lmtp" && isUnix:
+		called := c.socket(c.seenBy(transport, path))
+		settings = settings.With("accept", called)
+	case kind == "lmtp":
+		c.transport(migrate.Row{}.With("name", transport).With("lmtp", migrate.Row{}))
+		settings = settings.With("hosts", []string{strings.NewReplacer("[", "", "]", "").Replace(strings.TrimPrefix(where, "inet:"))}).With("transport", transport)
+	case kind == "pipe" && c.hasTransport(transport):
+		settings = settings.With("accept", transport)
+		if where != "" {
+			settings = settings.With("address_data", migrate.Text(where).Text)
+		}
+	case kind == "smtp" && where != "":
+		settings = c.via(migrate.Row{}.With("hosts", c.hosts(words(where))), transport, migrate.Text(where))
+	case kind == "discard":
+		c.transport(migrate.Row{}.With("name", "nowhere").With("discard", migrate.Row{}))
+		settings = settings.With("accept", "nowhere")
+	case kind == "error":
+		settings = redirect(migrate.Text(":fail: 550 5.1.1 " + where))
+	default:
+		return false
+	}
+	c.router(router, when, settings)
+	c.took(name, "the router "+router)
+	return true
+}
+
+// socket names the transport to the LMTP server at a path.
+func (c *conversion) socket(path string) string {
+	for _, t := range c.result.Transports {
+		if l, ok := t.Get("lmtp").(migrate.Row); ok && l.Get("socket") == path {
+			return t.Get("name").(string)
+		}
+	}
+	names := migrate.Names{}
+	for _, t := range c.result.Transports {
+		names[t.Get("name").(string)] = 1
+	}
+	name := names.New("mailboxes")
+	c.transport(migrate.Row{}.With("name", name).With("lmtp", migrate.Row{}.With("socket", path).With("verify", c.verifies)))
+	return name
+}

@@ -1,0 +1,385 @@
+package postfix
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+	"quorumta/internal/system/textfile"
+)
+
+// table is one of Postfix's: what it says of a key, or the other expression where it
+// says nothing.
+type table func(k key, otherwise migrate.Expression) migrate.Expression
+
+// nothing is the answer where a table has none.
+func nothing() migrate.Expression { return migrate.Text("") }
+
+// tables are several. All are asked for an address before any is asked for its domain.
+func (c *conversion) tables(value string) (table, error) {
+	var list []table
+	for _, spec := range words(value) {
+		t, err := c.table(spec)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, t)
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		rounds := []key{k}
+		if len(list) > 1 {
+			rounds = k.rounds()
+		}
+		for _, k := range slices.Backward(rounds) {
+			for _, t := range slices.Backward(list) {
+				otherwise = t(k, otherwise)
+			}
+		}
+		return otherwise
+	}, nil
+}
+
+// table reads type:name.
+func (c *conversion) table(spec string) (table, error) {
+	kind, name, _ := strings.Cut(spec, ":")
+	name = strings.TrimSpace(name)
+	inline, isInline := "", false
+	if inner, rest, ok := cutBraces(name); ok && strings.TrimSpace(rest) == "" {
+		inline, isInline = inner, true
+	}
+	switch kind {
+	case "proxy":
+		return c.table(name)
+	case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
+		return c.lookup(name, nil), nil
+	case "regexp", "pcre":
+		if isInline {
+			return patterns(words(inline))
+		}
+		return c.lookup(name, migrate.Row{}.With("form", "patterns")), nil
+	case "cidr":
+		if isInline {
+			return networks(words(inline))
+		}
+		return c.lookup(name, migrate.Row{}.With("form", "nets")), nil
+	case "static":
+		if isInline {
+			name = inline
+		}
+		return func(key, migrate.Expression) migrate.Expression { return migrate.Text(name) }, nil
+	case "inline":
+		return c.pairs(words(inline)), nil
+	case "pipemap":
+		return c.pipe(words(inline))
+	case "mysql", "pgsql", "sqlite", "ldap":
+		return c.remote(kind, name)
+	case "unionmap":
+		return c.union(words(inline))
+	case "unix":
+		if file := accounts[name]; file != "" {
+			return c.lookup(file, nil), nil
+		}
+		return nil, fmt.Errorf("the table %s is not supported", spec)
+	case "memcache", "tcp", "socketmap", "nis", "environ", "fail", "randmap":
+		return nil, fmt.Errorf("the table type %s cannot be converted (define the table in lookups)", kind)
+	}
+	return nil, fmt.Errorf("invalid table %q: expected type:name", spec)
+}
+
+// lookup is a table in a file. The source beside a compiled one is read.
+func (c *conversion) lookup(path string, settings migrate.Row) table {
+	path = c.path(strings.TrimSuffix(path, ".db"))
+	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Row{}.With("file", path), settings...))
+}
+
+// accounts are the tables of the system, by their names for Postfix.
+var accounts = map[string]string{"passwd.byname": "/etc/passwd", "group.byname": "/etc/group"}
+
+// lookupTable is a table that is one of lookups.
+func (c *conversion) lookupTable(name string, settings migrate.Row) table {
+	ask := func(k key, forms []string, otherwise migrate.Expression) migrate.Expression {
+		row, method := settings, "find"
+		switch {
+		case k.exact:
+			method = "get"
+		case settings.Get("form") == nil:
+			row = slices.Clone(settings).With("find", forms)
+		}
+		if text, ok := otherwise.Constant(); ok && text == "" {
+			return c.result.Lookup(name, row).Call(method, k.whole)
+		}
+		return c.result.Lookup(name, row).Call(method, k.whole, otherwise)
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		if k.partial && settings.Get("form") != nil { // patterns are asked for the whole key alone
+			return otherwise
+		}
+		if at := slices.Index(k.forms, "@domain"); k.domain != "" && at >= 0 && c.hasNames(settings) {
+			return migrate.Choice(c.isLocal(k.domain), ask(k, slices.Insert(slices.Clone(k.forms), at, "local"), otherwise), ask(k, k.forms, otherwise))
+		}
+		return ask(k, k.forms, otherwise)
+	}
+}
+
+// hasNames reports whether a table has a name without a domain. A database or a directory may.
+func (c *conversion) hasNames(settings migrate.Row) bool {
+	path, ok := settings.Get("file").(string)
+	if !ok || settings.Get("form") != nil {
+		return !ok
+	}
+	return path == accounts["passwd.byname"] || slices.ContainsFunc(c.scan(path), func(l logical) bool {
+		name, text := entry(l.text)
+		return !strings.Contains(name, "@") && (!strings.Contains(name, ".") || strings.Contains(text, "@"))
+	})
+}
+
+// union has the answers of all tables, with commas between them.
+func (c *conversion) union(specs []string) (table, error) {
+	var list []table
+	for _, spec := range specs {
+		t, err := c.table(spec)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, t)
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		var answers []migrate.Expression
+		for _, t := range list {
+			answers = append(answers, t(k, nothing()))
+		}
+		x := migrate.Member("x")
+		all := migrate.List(answers...).Call("filter", x, migrate.Relation(x, "!=", nothing())).Call("join", migrate.Text(","))
+		return migrate.Choice(migrate.Relation(all, "==", nothing()), otherwise, all)
+	}, nil
+}
+
+// path is a file as Postfix finds it: its processes run in the queue's directory.
+func (c *conversion) path(name string) string { return beside(c.main.value("queue_directory"), name) }
+
+// entry is a key and its text.
+func entry(line string) (string, string) {
+	line = strings.TrimSpace(line)
+	i := strings.IndexAny(line, " \t")
+	if i < 0 {
+		return line, ""
+	}
+	return line[:i], strings.TrimSpace(line[i:])
+}
+
+// pairs are those of inline:{a=b, {c = d}}. The key that says most counts, wherever it stands.
+func (c *conversion) pairs(list []string) table {
+	rows := make([][2]string, len(list))
+	for i, pair := range list {
+		name, text, _ := strings.Cut(pair, "=")
+		rows[i] = [2]string{strings.TrimSpace(name), strings.TrimSpace(text)}
+	}
+	slices.SortStableFunc(rows, func(a, b [2]string) int { return cmp.Or(rank(a[0])-rank(b[0]), len(a[0])-len(b[0])) })
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		for _, row := range rows {
+			otherwise = migrate.Choice(c.matches(k, row[0]), migrate.Text(row[1]), otherwise)
+		}
+		return otherwise
+	}
+}
+
+// rank is the higher the earlier Postfix asks for a key of this shape.
+func rank(name string) int {
+	switch at := strings.IndexByte(name, '@'); {
+	case name == "*" || at == len(name)-1:
+		return 0
+	case at > 0:
+		return 3
+	case at < 0 && !strings.Contains(name, "."):
+		return 2
+	}
+	return 1
+}
+
+// matches holds where a key of a table stands for what is looked up.
+func (c *conversion) matches(k key, name string) migrate.Expression {
+	equal := func(e migrate.Expression, text string) migrate.Expression {
+		if known, constant := e.Constant(); constant {
+			return migrate.Is(migrate.Text(known), text)
+		}
+		return migrate.Relation(e, "==", migrate.Text(text))
+	}
+	form := func(form string, is migrate.Expression) migrate.Expression {
+		if !slices.Contains(k.forms, form) {
+			return migrate.Never()
+		}
+		return is
+	}
+	local, domain, hasAt := strings.Cut(name, "@")
+	of, isAddress := k.text, k.text.Text == k.whole.Text+".address"
+	if isAddress {
+		of = migrate.Member(k.whole.Text + ".domain")
+	}
+	switch {
+	case k.exact && k.whole.Text != k.text.Text: // one of a list of hosts
+		return migrate.Relation(migrate.Text(name), "in", k.whole)
+	case k.exact:
+		return equal(k.text, name)
+	case name == "*":
+		return form("*", migrate.Always())
+	case k.whole.Text == "client.ip":
+		return migrate.Or(equal(k.text, name), k.text.Call("startsWith", migrate.Text(name+".")))
+	case name == "<>" && isAddress:
+		return form("address", equal(k.text, ""))
+	case hasAt && !isAddress:
+		return migrate.Never()
+	case hasAt && local == "":
+		return form("@domain", equal(of, domain))
+	case hasAt && domain == "":
+		return form("local@", equal(migrate.Member(k.whole.Text+".local"), local))
+	case hasAt:
+		plain := k.text.Call("lowerAscii").Call("replaceMatches", migrate.Text(`\+[^@]*@`), migrate.Text("@"))
+		return migrate.Or(form("address", equal(k.text, name)), form("plain", equal(plain, strings.ToLower(name))))
+	case strings.HasPrefix(name, "."):
+		return form(".parents", of.Call("endsWith", migrate.Text(strings.ToLower(name))))
+	case k.domain != "":
+		return form("@domain", migrate.And(equal(migrate.Member(k.whole.Text+".local"), name), c.isLocal(k.domain)))
+	}
+	return migrate.Or(form("domain", equal(of, name)), form("parents", of.Call("endsWith", migrate.Text("."+strings.ToLower(name)))))
+}
+
+// expression takes /pattern/flags off the front of a line.
+var expression = regexp.MustCompile(`^(!?)/((?:[^/\\]|\\.)*)/([a-zA-Z]*)\s+(.*)$`)
+
+// pattern is a row of a table of patterns.
+type pattern struct {
+	is   string // as Go has it
+	not  bool
+	text string
+}
+
+// readPattern reads /pattern/flags text. Capitals count only with the flag i, which
+// turns Postfix's default around.
+func readPattern(line string) (pattern, error) {
+	m := expression.FindStringSubmatch(strings.TrimSpace(line))
+	if m == nil {
+		return pattern{}, fmt.Errorf("the pattern table entry %q cannot be converted", line)
+	}
+	flags := "(?i)"
+	if strings.Contains(m[3], "i") {
+		flags = ""
+	}
+	p := pattern{is: flags + strings.ReplaceAll(m[2], `\/`, "/"), not: m[1] == "!", text: m[4]}
+	if _, err := regexp.Compile(p.is); err != nil {
+		return p, fmt.Errorf("the regular expression /%s/ is not valid RE2 syntax: %w", m[2], err)
+	}
+	return p, nil
+}
+
+// groups finds $1 and ${1} in the text of a row.
+var groups = regexp.MustCompile(`\$(\d)|\$\{(\d)\}|\$\((\d)\)`)
+
+func patterns(list []string) (table, error) {
+	rows := make([]pattern, len(list))
+	for i, line := range list {
+		var err error
+		if rows[i], err = readPattern(line); err != nil {
+			return nil, err
+		}
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		for i := len(rows) - 1; i >= 0 && !k.partial; i-- {
+			row := rows[i]
+			is := k.text.Call("matches", migrate.Text(row.is))
+			if row.not {
+				is = migrate.Not(is)
+			}
+			text := migrate.Text(row.text)
+			if groups.MatchString(row.text) {
+				text = k.text.Call("replaceMatches", migrate.Text("(?s)^.*?(?:"+row.is+").*$"), migrate.Text(groups.ReplaceAllString(row.text, "$$$1$2$3")))
+			}
+			otherwise = migrate.Choice(is, text, otherwise)
+		}
+		return otherwise
+	}, nil
+}
+
+func networks(list []string) (table, error) {
+	for _, line := range list {
+		if net, _ := entry(line); strings.HasPrefix(net, "!") || net == "if" || net == "endif" {
+			return nil, fmt.Errorf("the cidr table entry %q cannot be converted", line)
+		}
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		for i := len(list) - 1; i >= 0; i-- {
+			net, text := entry(list[i])
+			otherwise = migrate.Choice(migrate.Function("cidr", migrate.Text(prefixed(net))).Call("containsIP", k.whole), migrate.Text(text), otherwise)
+		}
+		return otherwise
+	}, nil
+}
+
+// prefixed is a network with its length.
+func prefixed(net string) string {
+	net = strings.NewReplacer("[", "", "]", "").Replace(net)
+	switch {
+	case strings.Contains(net, "/"):
+		return net
+	case strings.Contains(net, ":"):
+		return net + "/128"
+	}
+	return net + "/32"
+}
+
+// pipe has the answer of each table looked up in the next one.
+func (c *conversion) pipe(specs []string) (table, error) {
+	var list []table
+	for _, spec := range specs {
+		t, err := c.table(spec)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, t)
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("pipemap lists no tables")
+	}
+	return func(k key, otherwise migrate.Expression) migrate.Expression {
+		there := migrate.Always()
+		for _, t := range list[:len(list)-1] {
+			answer := t(k, nothing())
+			there = migrate.And(there, migrate.Relation(answer, "!=", nothing()))
+			k = key{whole: answer, text: answer, exact: true}
+		}
+		return migrate.Choice(there, list[len(list)-1](k, otherwise), otherwise)
+	}, nil
+}
+
+// network is a word of mynetworks as nets have it: without brackets, and IPv4 as itself.
+func network(word string) string {
+	word = strings.NewReplacer("[", "", "]", "").Replace(word)
+	if p, err := netip.ParsePrefix(word); err == nil && p.Addr().Is4In6() && p.Bits() >= 96 {
+		return netip.PrefixFrom(p.Addr().Unmap(), p.Bits()-96).String()
+	}
+	return word
+}
+
+// net reports whether a word is an address or a network; those of IPv6 have colons.
+func net(word string) bool {
+	return regexp.MustCompile(`^([0-9.]+|[0-9a-fA-F:]*:[0-9a-fA-F:]*)(/\d+)?$`).MatchString(word)
+}
+
+// scan reads a table's file, so that the report can name rows that are not understood.
+func (c *conversion) scan(path string) []logical {
+	lines, read := c.scanned[path]
+	if !read {
+		if text, err := textfile.Read(path); err == nil {
+			lines = logicalLines(string(text))
+		}
+		if c.scanned == nil {
+			c.scanned = map[string][]logical{}
+		}
+		c.scanned[path] = lines
+	}
+	return lines
+}

@@ -1,0 +1,216 @@
+package postfix
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// builtIn are the transports that every master.cf has, by what they do here.
+var builtIn = map[string]string{
+	"smtp": "smtp", "relay": "smtp", "lmtp": "lmtp", "error": "error", "retry": "error", "discard": "discard", "local": "local", "virtual": "virtual",
+}
+
+// kindOf is what a transport does: smtp, lmtp, pipe, error, discard; "" where it is not known.
+func (c *conversion) kindOf(name string) string {
+	for _, s := range c.services {
+		if s.kind == "unix" && s.name == name {
+			return s.text
+		}
+	}
+	return builtIn[name]
+}
+
+// services2transports has the transports of master.cf that something names.
+func (c *conversion) services2transports() {
+	for _, s := range c.services {
+		if s.kind != "unix" || builtIn[s.name] != "" || !c.uses(s.name) && !c.fromDatabase() {
+			continue
+		}
+		note := func(fate migrate.Fate, why string) {
+			c.result.Note(migrate.Line{File: s.file, Line: s.line, What: s.name + " " + s.text, Fate: fate, Why: why})
+		}
+		switch s.text {
+		case "smtp":
+			c.smtp(s.name, s.options)
+			note(migrate.Taken, "the transport "+s.name)
+		case "lmtp":
+			c.transport(migrate.Row{}.With("name", s.name).With("lmtp", migrate.Row{}))
+			note(migrate.Taken, "the transport "+s.name)
+		case "pipe":
+			if row, ok := c.piped(s); !c.uses(s.name) && !(ok && installed(row)) {
+				note(migrate.LeftOut, "the service's user or command does not exist on this machine; if transport_maps refers to the service, that mail is deferred")
+			} else if ok {
+				c.transport(row)
+				note(migrate.Taken, "the transport "+s.name)
+			} else {
+				note(migrate.Stricter, "the pipe command cannot be converted; its mail is deferred until you define the transport "+s.name)
+			}
+		}
+	}
+}
+
+// fromDatabase reports whether transport_maps has a table whose rows are not known: they may name any transport.
+func (c *conversion) fromDatabase() bool {
+	return slices.ContainsFunc(words(c.main.value("transport_maps")), func(spec string) bool {
+		kind, _, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+		return drivers[kind] != "" || kind == "ldap"
+	})
+}
+
+// installed reports whether the user and the program of a transport pipe are on this machine.
+func installed(transport migrate.Row) bool {
+	pipe := transport.Get("pipe").(migrate.Row)
+	user, _, _ := strings.Cut(pipe.Get("user").(string), ":")
+	return migrate.There(pipe.Get("command").([]string)[0]) && slices.ContainsFunc(migrate.Accounts(), func(a migrate.Account) bool { return a.Name == user })
+}
+
+// uses reports whether a parameter, or a table that says where mail goes, names a transport.
+func (c *conversion) uses(name string) bool {
+	for _, p := range c.all() {
+		for parameter := range p.set {
+			if c.names(p, parameter, name) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// names reports whether one parameter does, or a table in it.
+func (c *conversion) names(p *parameters, parameter, transport string) bool {
+	named := regexp.MustCompile(`(^|[\s,={:])` + regexp.QuoteMeta(transport) + `(:|[\s,}]|$)`)
+	if strings.HasSuffix(parameter, "_transport") || parameter == "content_filter" {
+		return named.MatchString(p.value(parameter))
+	}
+	if !strings.HasSuffix(parameter, "transport_maps") && !strings.HasSuffix(parameter, "_restrictions") {
+		return false
+	}
+	return named.MatchString(p.value(parameter)) || slices.ContainsFunc(words(p.value(parameter)), func(spec string) bool {
+		return slices.ContainsFunc(c.texts(spec), named.MatchString)
+	})
+}
+
+// all are the parameters of main.cf and of all services.
+func (c *conversion) all() []*parameters {
+	all := []*parameters{c.main}
+	for _, s := range c.services {
+		all = append(all, s.options)
+	}
+	return all
+}
+
+// argument is a name in the arguments of pipe(8).
+var argument = regexp.MustCompile(`\$\{?(\w+)\}?`)
+
+// arguments are those names as expressions.
+var arguments = map[string]string{
+	"recipient": "rcpt", "original_recipient": "rcpt", "sender": "sender", "user": "rcpt.local", "mailbox": "rcpt.local", "domain": "rcpt.domain",
+	"nexthop": "rcpt.domain", "client_address": "client.ip", "client_helo": "client.helo", "sasl_username": "client.login", "size": "message.size",
+}
+
+// argument is the expression for a name in a transport's command; "" if there is none.
+func (c *conversion) argument(transport, name string) string {
+	delimiters := regexp.QuoteMeta(c.main.value("recipient_delimiter"))
+	cut := func(pattern string) string {
+		return migrate.Member("rcpt.local").Call("replaceMatches", migrate.Text(strings.ReplaceAll(pattern, "D", strings.ReplaceAll(delimiters, "-", `\-`))), nothing()).Text
+	}
+	switch {
+	case name == "user" && delimiters != "":
+		return cut("[D].*")
+	case name == "extension" && delimiters != "":
+		return cut("^[^D]*[D]?")
+	case name == "extension":
+		return `""`
+	case name == "nexthop" && c.hasNextHop(transport):
+		c.needsHop = true
+		return `(rcpt.data == "" ? rcpt.domain : rcpt.data)`
+	}
+	return arguments[name]
+}
+
+// hasNextHop reports whether a parameter or a table names a next hop behind a transport.
+func (c *conversion) hasNextHop(transport string) bool {
+	var texts []string
+	for name := range c.main.set {
+		if strings.HasSuffix(name, "_transport") {
+			texts = append(texts, c.main.value(name))
+		}
+	}
+	for _, spec := range words(c.main.value("transport_maps")) {
+		texts = append(texts, c.texts(spec)...)
+	}
+	return c.fromDatabase() || slices.ContainsFunc(texts, func(text string) bool { return strings.HasPrefix(text, transport+":") && text != transport+":" })
+}
+
+// piped is a service of pipe(8) as a transport.
+func (c *conversion) piped(s service) (migrate.Row, bool) {
+	p := migrate.Row{}
+	var command []string
+	folds := false // the recipient is in lower case
+	for _, word := range s.words {
+		name, value, ok := strings.Cut(word, "=")
+		switch {
+		case command != nil || ok && name == "argv":
+			if command == nil {
+				command, word = []string{}, value
+			}
+			known := true
+			word = argument.ReplaceAllStringFunc(word, func(found string) string {
+				fact := c.argument(s.name, argument.FindStringSubmatch(found)[1])
+				known = known && fact != ""
+				if fact == "rcpt" {
+					fact = "rcpt.address"
+				}
+				if folds && strings.HasPrefix(fact, "rcpt.") {
+					fact += ".lowerAscii()"
+				}
+				return "${" + fact + "}"
+			})
+			if !known {
+				return nil, false
+			}
+			command = append(command, word)
+		case name == "user":
+			p = p.With("user", value)
+		case name == "flags":
+			p, folds = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
+		}
+	}
+	if len(command) == 0 || p.Get("user") == nil {
+		return nil, false
+	}
+	if !strings.HasPrefix(command[0], "/") { // as pipe(8) finds it
+		command[0] = "/usr/bin/" + command[0]
+	}
+	return migrate.Row{}.With("name", s.name).With("pipe", append(migrate.Row{{Name: "command", Value: command}}, p...)), true
+}
+
+// scanTransports names the rows of tables that lead to what is not here.
+func (c *conversion) scanTransports(name string) {
+	for _, spec := range words(c.main.value(name)) {
+		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
+		if !slices.Contains([]string{"hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash"}, kind) {
+			continue
+		}
+		path = c.path(path)
+		for _, l := range c.scan(path) {
+			_, text := entry(l.text)
+			transport, next, isHop := strings.Cut(text, ":")
+			if isHop && c.kindOf(transport) == "lmtp" {
+				lmtp := migrate.Row{}
+				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
+					lmtp = lmtp.With("socket", c.seenBy(transport, socket)).With("verify", c.verifies)
+				}
+				c.transport(migrate.Row{}.With("name", transport).With("lmtp", lmtp))
+			}
+			if kind := c.kindOf(transport); !isHop || transport == "" || kind != "" && kind != "local" && kind != "virtual" {
+				continue
+			}
+			c.result.Note(migrate.Line{File: path, Line: l.line, What: l.text, Fate: migrate.Stricter,
+				Why: "the transport " + transport + " is not available; mail that matches this entry is deferred until you define it in transports or change the entry"})
+		}
+	}
+}

@@ -1,0 +1,262 @@
+package sendmail
+
+import (
+	"strconv"
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// Source says what is read.
+type Source struct {
+	// Path is sendmail.mc, or the sendmail.cf that was made of it.
+	Path string
+	// Hostname is the machine's, where the file names none.
+	Hostname string
+	// Programs is the socket for the sendmail command; "" where the node has none.
+	Programs string
+}
+
+// conversion is one configuration on its way.
+type conversion struct {
+	Source
+	all    []said
+	told   map[int]bool
+	result *migrate.Result
+	host   string
+	// local and relayed hold for recipients whose mail is ours, and whose is passed on.
+	local, relayed migrate.Expression
+}
+
+// Convert reads Sendmail's configuration and says the same in ours.
+func Convert(s Source) (*migrate.Result, error) {
+	all, err := read(s.Path)
+	if err != nil {
+		return nil, err
+	}
+	c := &conversion{Source: s, all: all, told: map[int]bool{}, result: &migrate.Result{}, host: s.Hostname}
+	c.general()
+	c.domains()
+	c.listeners()
+	c.filters()
+	c.policy()
+	c.rewrites()
+	c.routing()
+	c.result.ListenForPrograms(s.Programs, "")
+	c.result.AcceptPrograms()
+	c.rest()
+	return c.result, nil
+}
+
+func (c *conversion) note(i int, fate migrate.Fate, why string) {
+	c.told[i] = true
+	s := &c.all[i]
+	c.result.Note(migrate.Line{File: c.Path, Line: s.line, What: s.text, Fate: fate, Why: why})
+}
+
+// find is where a macro stands with a first argument, "" for any; the last one counts.
+func (c *conversion) find(name, first string) int {
+	for i := len(c.all) - 1; i >= 0; i-- {
+		if c.all[i].name == name && (first == "" || c.all[i].arg(0) == first) {
+			return i
+		}
+	}
+	return -1
+}
+
+// defined is what define says, and notes where it went.
+func (c *conversion) defined(name, why string) string {
+	i := c.find("define", name)
+	if i < 0 {
+		return ""
+	}
+	c.note(i, migrate.Taken, why)
+	return strings.Trim(c.all[i].arg(1), "`'")
+}
+
+// feature reports whether one is asked for, with its second argument.
+func (c *conversion) feature(name, why string) (argument string, on bool) {
+	i := c.find("FEATURE", name)
+	if i < 0 {
+		return "", false
+	}
+	c.note(i, migrate.Taken, why)
+	return c.all[i].arg(1), true
+}
+
+// every are the arguments of all macros with a name.
+func (c *conversion) every(name, why string) (list []string) {
+	for i := range c.all {
+		if c.all[i].name == name {
+			c.note(i, migrate.Taken, why)
+			list = append(list, strings.Fields(strings.Join(c.all[i].args, " "))...)
+		}
+	}
+	return list
+}
+
+// general are the sections about the node as a whole.
+func (c *conversion) general() {
+	if name := strings.TrimPrefix(c.defined("confDOMAIN_NAME", "hostname"), "$w."); name != "" && !strings.Contains(name, "$") {
+		c.host = name
+	}
+	r := migrate.Row{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
+	if cert := c.defined("confSERVER_CERT", "tls.cert"); cert != "" && migrate.There(cert) {
+		key := c.defined("confSERVER_KEY", "tls.key")
+		if key == "" {
+			key = cert
+		}
+		r = r.With("tls", migrate.Row{}.With("cert", cert).With("key", key))
+	}
+	limits := migrate.Row{}
+	if n, err := strconv.Atoi(c.defined("confMAX_MESSAGE_SIZE", "limits.message")); err == nil && n > 0 {
+		limits = limits.With("message", strconv.Itoa(n))
+	}
+	if n, err := strconv.Atoi(c.defined("confMAX_RCPTS_PER_MESSAGE", "converted to limits.recipients, which has a minimum of 100")); err == nil && n > 0 {
+		limits = limits.With("recipients", strconv.Itoa(max(100, n)))
+	}
+	if len(limits) > 0 {
+		r = r.With("limits", limits)
+	}
+	if life := c.defined("confTO_QUEUERETURN", "retry"); life != "" {
+		r = r.With("retry", []migrate.Row{migrate.Row{}.With("name", "default").With("steps", []string{"F 1h 10m", "F " + life + " 1h"})})
+	}
+	if warn := c.defined("confTO_QUEUEWARN", "dsn.warn_after"); warn != "" && warn != "0" {
+		r = r.With("dsn", migrate.Row{}.With("warn_after", []string{warn}))
+	}
+	c.result.Sections = r
+}
+
+// domains are those of this host, and those whose mail is passed on.
+func (c *conversion) domains() {
+	names := append([]string{c.host, "localhost"}, c.every("LOCAL_DOMAIN", "lists.local")...)
+	domain := migrate.Member("rcpt.domain")
+	c.local = migrate.Relation(domain, "in", c.result.List("local", names))
+	files := c.every("CW_FILE", "lists.local_host_names")
+	if _, on := c.feature("use_cw_file", "lists.local_host_names"); on {
+		files = append(files, "/etc/mail/local-host-names")
+	}
+	for _, file := range files {
+		c.local = migrate.Or(c.local, migrate.Relation(domain, "in", c.result.List("local_host_names", migrate.Row{}.With("file", file))))
+	}
+	c.relayed = migrate.Never()
+	if names := c.every("RELAY_DOMAIN", "mail for these domains is accepted from any client"); len(names) > 0 {
+		all := names
+		for _, name := range names {
+			all = append(all, "*."+name)
+		}
+		c.relayed = migrate.Relation(domain, "in", c.result.List("relayed", all))
+	}
+}
+
+// listeners are the ports of DAEMON_OPTIONS.
+func (c *conversion) listeners() {
+	machine := strings.TrimPrefix(c.result.Net("machine", []string{"127.0.0.0/8", "::1"}).Text, "nets.")
+	tls := ""
+	if c.result.Sections.Get("tls") != nil {
+		tls = "offer"
+	}
+	names := migrate.Names{migrate.Programs: 1}
+	add := func(name, address string) {
+		row := migrate.Row{}.With("name", names.New(name)).With("address", address).With("tls", tls)
+		c.result.Listeners = append(c.result.Listeners, append(row, migrate.Key{Name: "submission", Value: migrate.Row{}.With("from", machine)}))
+	}
+	ports := map[string]string{"smtp": "25", "submission": "587", "smtps": "465", "": "25"}
+	found := false
+	for i := range c.all {
+		if c.all[i].name != "DAEMON_OPTIONS" {
+			continue
+		}
+		found = true
+		options := map[string]string{}
+		for part := range strings.SplitSeq(strings.Join(c.all[i].args, ","), ",") {
+			key, value, _ := strings.Cut(strings.TrimSpace(part), "=")
+			options[strings.ToLower(key)] = value
+		}
+		port := options["port"]
+		if named := ports[port]; named != "" {
+			port = named
+		}
+		address := options["addr"]
+		if strings.Contains(address, ":") {
+			address = "[" + address + "]"
+		}
+		if options["family"] == "inet6" && address == "" {
+			c.note(i, migrate.Taken, "covered by the listener on all addresses")
+			continue
+		}
+		add("port"+port, address+":"+port)
+		c.note(i, migrate.Taken, "listeners")
+	}
+	if !found {
+		add("port25", ":25")
+	}
+	if _, none := c.feature("no_default_msa", "listeners"); !none && !found {
+		add("port587", ":587")
+	}
+}
+
+// filters are the milters.
+func (c *conversion) filters() {
+	for i := range c.all {
+		s := &c.all[i]
+		if s.name != "INPUT_MAIL_FILTER" && s.name != "MAIL_FILTER" {
+			continue
+		}
+		options := map[string]string{}
+		for part := range strings.SplitSeq(strings.Join(s.args[min(1, len(s.args)):], ","), ",") {
+			key, value, _ := strings.Cut(strings.TrimSpace(part), "=")
+			options[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		}
+		kind, at, _ := strings.Cut(options["S"], ":")
+		switch kind {
+		case "local", "unix":
+		case "inet":
+			port, host, _ := strings.Cut(at, "@")
+			if host == "" || host == "localhost" {
+				host = "127.0.0.1"
+			}
+			at = host + ":" + port
+		default:
+			c.note(i, migrate.Open, "the milter is omitted because its socket address cannot be parsed: "+options["S"])
+			continue
+		}
+		row := migrate.Row{}.With("name", migrate.Identifier(s.arg(0))).With("milter", at)
+		if options["F"] == "" {
+			row = row.With("on_error", "skip")
+		}
+		c.result.Filters = append(c.result.Filters, row)
+		c.note(i, migrate.Taken, "filters")
+	}
+}
+
+// silent are macros and features that need nothing here, and why.
+var silent = map[string]string{
+	"include": "the included macros are used only by Sendmail's m4 build", "VERSIONID": "it is only a comment", "OSTYPE": "quorumta is a single binary", "DOMAIN": "it refers to a site-specific m4 file, which is not read",
+	"MAILER": "routers and transports determine how mail is delivered", "LOCAL_CONFIG": "it is an m4 directive", "divert": "it is an m4 directive", "ifdef": "it is an m4 directive",
+	"undefine": "options are off unless you configure them",
+	"smrsh":    "commands are run without a shell", "local_procmail": "delivery to local mailboxes is not converted", "always_add_domain": "listeners[].submission qualifies addresses that have no domain",
+	"redirect": "an alias can reject mail with :fail:", "delay_checks": "client and sender checks are evaluated at RCPT time", "nouucp": "UUCP is not supported", "access_db": "policy",
+	"no_default_msa": "listeners", "nocanonify": "host names in addresses are never canonicalized through DNS", "msp": "quorumta provides its own sendmail command",
+}
+
+// rest names what nothing was made of.
+func (c *conversion) rest() {
+	for i := range c.all {
+		s := &c.all[i]
+		name := s.name
+		if name == "FEATURE" {
+			name = s.arg(0)
+		}
+		why, known := silent[name]
+		switch {
+		case c.told[i]:
+		case known:
+			c.note(i, migrate.Taken, "not needed: "+why)
+		case name == "promiscuous_relay":
+			c.note(i, migrate.Stricter, "an open relay is never generated; list the networks that may relay in nets, and accept them in policy.rcpt")
+		default:
+			c.note(i, migrate.LeftOut, "there is no equivalent setting, so it is ignored")
+		}
+	}
+}

@@ -1,0 +1,195 @@
+package sendmail
+
+import (
+	"strings"
+
+	"quorumta/internal/config/migrate"
+)
+
+// tagged is a part of the access database.
+func (c *conversion) tagged(path, name, tag string) migrate.Expression {
+	return c.result.Lookup(name, migrate.Row{}.With("file", path).With("tag", tag).With("subdomains", true))
+}
+
+// rule is a row of the policy.
+func (c *conversion) rule(name string, when migrate.Expression, keys ...migrate.Key) {
+	names := migrate.Names{}
+	for _, row := range c.result.Rcpt {
+		names[row.Get("name").(string)] = 1
+	}
+	c.result.Rcpt = append(c.result.Rcpt, append(migrate.Row{}.With("name", names.New(name)).Condition(when), keys...))
+}
+
+func do(verdict, reply string) []migrate.Key {
+	return migrate.Row{}.With("do", verdict).With("reply", reply)
+}
+
+// policy are the checks of clients, senders and recipients.
+func (c *conversion) policy() {
+	ours := migrate.Or(c.local, c.relayed)
+	client := migrate.Member("[client.ip, client.name]")
+	sure := migrate.Never() // senders that need no domain in the DNS
+	if spec, on := c.feature("access_db", "converted to tagged lookups and rules in policy.rcpt"); on {
+		path := tablePath(spec, "access")
+		senders, recipients, clients := c.tagged(path, "senders", "From:"), c.tagged(path, "recipients", "To:"), c.tagged(path, "clients", "Connect:")
+		said := senders.Call("find", migrate.Member("sender"))
+		sure = migrate.Relation(said, "==", migrate.Text("OK"))
+		c.rule("sender", migrate.Always(), migrate.Key{Name: "verdict", Value: said.Text}, migrate.Key{Name: "final", Value: "false"})
+		to := recipients.Call("find", migrate.Member("rcpt"))
+		relay := migrate.Relation(to, "==", migrate.Text("RELAY"))
+		c.rule("recipient", migrate.Not(relay), migrate.Key{Name: "verdict", Value: to.Text}, migrate.Key{Name: "final", Value: "false"})
+		c.rule("client", migrate.Always(), migrate.Key{Name: "verdict", Value: clients.Call("find", client).Text})
+		ours = migrate.Or(ours, relay)
+	}
+	for _, name := range []string{"blacklist_recipients", "blocklist_recipients"} {
+		c.feature(name, "recipients are looked up in the access table")
+	}
+	c.rule("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.0/8", "::1"})), do("accept", "")...)
+	files := c.every("RELAY_DOMAIN_FILE", "the listed clients may relay, and mail for the listed domains is accepted from any client")
+	if len(files) == 0 && migrate.There("/etc/mail/relay-domains") {
+		files = []string{"/etc/mail/relay-domains"}
+	}
+	for _, file := range files {
+		table := c.result.Lookup("relay_domains", migrate.Row{}.With("file", file).With("subdomains", true))
+		c.rule("relayed clients", migrate.Or(migrate.Relation(migrate.Member("client.ip"), "in", table), migrate.Relation(migrate.Member("client.name"), "in", table)), do("accept", "")...)
+		ours = migrate.Or(ours, migrate.Relation(migrate.Member("rcpt.domain"), "in", table))
+	}
+	c.rule("relay", migrate.Not(ours), do("reject", "550 5.7.1 Relaying denied")...)
+	if _, any := c.feature("accept_unresolvable_domains", "sender domains are not checked in DNS"); !any {
+		c.rule("sender's domain", migrate.And(migrate.Not(sure), migrate.Not(migrate.Function("dns.takes_mail", migrate.Member("sender.domain")))), do("reject", "553 5.1.8 ${sender.domain} does not exist")...)
+	}
+	for i := range c.all {
+		if s := &c.all[i]; s.name == "FEATURE" && (s.arg(0) == "dnsbl" || s.arg(0) == "enhdnsbl") && s.arg(1) != "" {
+			listed := migrate.Function("dnsbl", migrate.Text(s.arg(1)), migrate.Member("client.ip"))
+			c.rule(s.arg(1), migrate.Relation(listed, "!=", migrate.Text("")), do("reject", "550 5.7.1 ${client.ip} is listed at "+s.arg(1))...)
+			c.note(i, migrate.Taken, "the rule "+s.arg(1))
+		}
+	}
+	c.rule("unknown", migrate.Always(), migrate.Key{Name: "verdict", Value: "rcpt.refusal"})
+	c.rule("rest", migrate.Always(), do("accept", "")...)
+}
+
+// rewrites are masquerading and the genericstable.
+func (c *conversion) rewrites() {
+	here := migrate.Member(strings.ReplaceAll("("+c.local.Text+")", "rcpt.domain", "address.domain"))
+	places := []string{"from", "sender", "reply_to"}
+	if _, on := c.feature("masquerade_envelope", "rewrites[].in"); on {
+		places = append(places, "envelope_from")
+	}
+	if spec, on := c.feature("genericstable", "rewrites"); on {
+		table := c.result.Lookup("genericstable", migrate.Row{}.With("file", tablePath(spec, "genericstable")))
+		names := c.every("GENERICS_DOMAIN", "rewrites[].if")
+		is := here
+		if len(names) > 0 {
+			is = migrate.Or(is, migrate.Relation(migrate.Member("address.domain"), "in", c.result.List("generics", names)))
+		}
+		to := table.Call("get", migrate.Member("[address.address, address.local]"))
+		c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "genericstable").Condition(is).With("to", to.Text).With("in", []string{"from", "sender", "reply_to", "envelope_from"}))
+	}
+	as := c.every("MASQUERADE_AS", "rewrites")
+	if len(as) == 0 || as[0] == "" {
+		return
+	}
+	is := here
+	for _, domain := range c.every("MASQUERADE_DOMAIN", "rewrites[].if") {
+		is = migrate.Or(is, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
+	}
+	if exposed := c.every("EXPOSED_USER", "rewrites[].if"); len(exposed) > 0 {
+		is = migrate.And(is, migrate.Not(migrate.Relation(migrate.Member("address.local"), "in", c.result.List("exposed", exposed))))
+	}
+	to := migrate.Join(migrate.Member("address.local"), migrate.Text("@"+as[0]))
+	c.result.Rewrites = append(c.result.Rewrites, migrate.Row{}.With("name", "masquerade").Condition(is).With("to", to.Text).With("in", places))
+}
+
+// router adds one.
+func (c *conversion) router(name string, when migrate.Expression, keys ...migrate.Key) {
+	c.result.Routers = append(c.result.Routers, append(migrate.Row{}.With("name", name).Condition(when), keys...))
+}
+
+// host is where SMART_HOST and its like lead, as "relay:[mail.example]" has it; port is "" or :587.
+func host(text, port string) string {
+	if kind, rest, ok := strings.Cut(text, ":"); ok && !strings.Contains(kind, ".") {
+		text = rest
+	}
+	if bare, ok := strings.CutPrefix(text, "["); ok {
+		return strings.Replace(bare, "]", "", 1) + port
+	}
+	return text + port + "/mx"
+}
+
+// routing are virtual users, aliases, the mailertable, and where all other mail goes.
+func (c *conversion) routing() {
+	if i := c.find("FEATURE", "nullclient"); i >= 0 {
+		c.router("hub", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{host(c.all[i].arg(1), "")}})
+		c.note(i, migrate.Taken, "all mail is sent through the router \"hub\"")
+		return
+	}
+	if spec, on := c.feature("virtusertable", "converted to a redirect router"); on {
+		table := c.result.Lookup("virtusertable", migrate.Row{}.With("file", tablePath(spec, "virtusertable")))
+		r := migrate.Row{}.With("lookups", []string{strings.TrimPrefix(table.Text, "lookups.")}).With("key", "").With("qualify_domain", c.host)
+		virtual := c.local
+		if names := c.every("VIRTUSER_DOMAIN", "routers[].if"); len(names) > 0 {
+			virtual = migrate.Or(virtual, migrate.Relation(migrate.Member("rcpt.domain"), "in", c.result.List("virtual", names)))
+		}
+		c.router("virtual", virtual, migrate.Key{Name: "redirect", Value: r})
+	}
+	if spec, on := c.feature("mailertable", "converted to a router that looks up its hosts in this table"); on {
+		table := c.result.Lookup("mailertable", migrate.Row{}.With("file", tablePath(spec, "mailertable")).With("find", []string{"domain", ".parents", "*"}))
+		c.router("mailertable", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{"${" + table.Call("find", migrate.Member("rcpt.domain")).Text + "}"}})
+	}
+	aliases := c.defined("ALIAS_FILE", "converted to a redirect router")
+	if aliases == "" {
+		aliases = "/etc/mail/aliases"
+		if !migrate.There(aliases) {
+			aliases = "/etc/aliases"
+		}
+	}
+	if migrate.There(aliases) {
+		c.router("aliases", c.local, migrate.Key{Name: "redirect", Value: migrate.Row{}.With("files", []string{aliases}).With("key", "rcpt.local").With("qualify_domain", c.host)})
+	}
+	hub, luser := c.defined("MAIL_HUB", "the router hub"), c.defined("LUSER_RELAY", "the router hub")
+	switch {
+	case hub != "" || luser != "":
+		if hub == "" {
+			hub = luser
+		}
+		c.router("hub", c.local, migrate.Key{Name: "hosts", Value: []string{host(hub, "")}})
+	default:
+		c.result.Note(migrate.Line{File: c.Path, Line: 1, What: "MAILER(`local')", Fate: migrate.Stricter, Why: "local delivery is not converted, so local recipients without an alias are rejected; to deliver to them, add a router before no_mailbox"})
+		c.router("no_mailbox", c.local, migrate.Key{Name: "redirect", Value: migrate.Row{}.With("data", migrate.Text(":fail: 550 5.1.1 User unknown").Text)})
+	}
+	if smart := c.defined("SMART_HOST", "the router smarthost"); smart != "" {
+		c.router("smarthost", migrate.Always(), migrate.Key{Name: "hosts", Value: []string{host(smart, c.port())}})
+		c.login()
+		return
+	}
+	c.router("internet", migrate.Always(), migrate.Key{Name: "mx", Value: migrate.Row{}})
+}
+
+// port is that of SMART_HOST, where the mailer's arguments name one.
+func (c *conversion) port() string {
+	words := strings.Fields(c.defined("RELAY_MAILER_ARGS", "sets the port of the router \"smarthost\""))
+	if len(words) == 3 && words[0] == "TCP" && words[2] != "25" {
+		return ":" + words[2]
+	}
+	return ""
+}
+
+// login is AuthInfo of the access database, or of a table of its own.
+func (c *conversion) login() {
+	path := ""
+	if spec, on := c.feature("authinfo", "transports[].smtp.auth"); on {
+		path = tablePath(spec, "authinfo")
+	} else if i := c.find("FEATURE", "access_db"); i >= 0 {
+		path = tablePath(c.all[i].arg(1), "access")
+	}
+	if path == "" {
+		return
+	}
+	said := c.result.Lookup("authinfo", migrate.Row{}.With("file", path).With("tag", "AuthInfo:").With("subdomains", true)).Call("find", migrate.Member("site.hosts"))
+	part := func(letter string) string {
+		return said.Call("replaceMatches", migrate.Text(`^.*"`+letter+`:([^"]*)".*$`), migrate.Text("$1")).Template()
+	}
+	c.result.Transports = append(c.result.Transports, migrate.Row{}.With("name", "smtp").
+		With("smtp", migrate.Row{}.With("auth", migrate.Row{}.With("user", part("U")).With("password", part("P")).With("over", "tls").With("per_host", true))))
+}

@@ -1,0 +1,152 @@
+package sendmail
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"quorumta/internal/system/textfile"
+)
+
+// said is a macro of sendmail.mc with its arguments.
+type said struct {
+	name string
+	args []string
+	text string
+	line int
+}
+
+// arg is an argument, "" where there is none.
+func (s *said) arg(i int) string {
+	if i < len(s.args) {
+		return strings.TrimSpace(s.args[i])
+	}
+	return ""
+}
+
+// call begins a macro with arguments.
+var call = regexp.MustCompile(`([A-Za-z_]\w*)\(`)
+
+// read reads the macros of a file: sendmail.mc, or those that a sendmail.cf stands for.
+func read(path string) ([]said, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	if strings.HasSuffix(path, ".cf") {
+		return compiled(string(text)), nil
+	}
+	var list []said
+	quiet := false // between divert(-1) and divert(0) there are comments
+	all := string(text)
+	for at := 0; at < len(all); {
+		end := strings.IndexByte(all[at:], '\n')
+		if end < 0 {
+			end = len(all) - at
+		}
+		m := call.FindStringSubmatchIndex(all[at : at+end])
+		comment := strings.Index(all[at:at+end], "dnl")
+		hash := strings.HasPrefix(strings.TrimSpace(all[at:at+end]), "#")
+		if m == nil || hash || comment >= 0 && comment < m[0] {
+			at += end + 1
+			continue
+		}
+		s := said{name: all[at+m[2] : at+m[3]], line: strings.Count(all[:at], "\n") + 1}
+		var after int
+		s.args, after = arguments(all, at+m[1])
+		s.text = strings.Join(strings.Fields(all[at+m[2]:after]), " ")
+		if at = after; s.name == "divert" {
+			quiet = strings.HasPrefix(s.arg(0), "-")
+		} else if !quiet {
+			list = append(list, s)
+		}
+	}
+	return list, nil
+}
+
+// arguments are those of a macro whose bracket has opened, without one pair of quotes, and where it
+// ends.
+func arguments(text string, at int) (list []string, end int) {
+	var b strings.Builder
+	quotes, brackets := 0, 1
+	for ; at < len(text); at++ {
+		c := text[at]
+		switch {
+		case c == '`':
+			if quotes++; quotes == 1 {
+				continue
+			}
+		case c == '\'' && quotes > 0:
+			if quotes--; quotes == 0 {
+				continue
+			}
+		case quotes == 0 && c == '(':
+			brackets++
+		case quotes == 0 && c == ')':
+			if brackets--; brackets == 0 {
+				return append(list, b.String()), at + 1
+			}
+		case quotes == 0 && c == ',' && brackets == 1:
+			list = append(list, b.String())
+			b.Reset()
+			continue
+		}
+		b.WriteByte(c)
+	}
+	return append(list, b.String()), at
+}
+
+// lines of sendmail.cf, as the macros that they come from.
+var lines = []struct {
+	is   *regexp.Regexp
+	name string
+	args []string
+}{
+	{regexp.MustCompile(`^DS(\S.*)$`), "define", []string{"SMART_HOST"}},
+	{regexp.MustCompile(`^DH(\S.*)$`), "define", []string{"MAIL_HUB"}},
+	{regexp.MustCompile(`^DL(\S.*)$`), "define", []string{"LUSER_RELAY"}},
+	{regexp.MustCompile(`^Dj(\S.*)$`), "define", []string{"confDOMAIN_NAME"}},
+	{regexp.MustCompile(`^DM(\S.*)$`), "MASQUERADE_AS", nil},
+	{regexp.MustCompile(`^CE(\S.*)$`), "EXPOSED_USER", nil},
+	{regexp.MustCompile(`^Cw(\S.*)$`), "LOCAL_DOMAIN", nil},
+	{regexp.MustCompile(`^CR(\S.*)$`), "RELAY_DOMAIN", nil},
+	{regexp.MustCompile(`^Fw(?:-o\s*)?(/\S+)`), "CW_FILE", nil},
+	{regexp.MustCompile(`^FR(?:-o\s*)?(/\S+)`), "RELAY_DOMAIN_FILE", nil},
+	{regexp.MustCompile(`^Kaccess\s+(.*)$`), "FEATURE", []string{"access_db"}},
+	{regexp.MustCompile(`^Kmailertable\s+(.*)$`), "FEATURE", []string{"mailertable"}},
+	{regexp.MustCompile(`^Kvirtuser\s+(.*)$`), "FEATURE", []string{"virtusertable"}},
+	{regexp.MustCompile(`^Kgenerics\s+(.*)$`), "FEATURE", []string{"genericstable"}},
+	{regexp.MustCompile(`^Kauthinfo\s+(.*)$`), "FEATURE", []string{"authinfo"}},
+	{regexp.MustCompile(`^O AliasFile=(.*)$`), "define", []string{"ALIAS_FILE"}},
+	{regexp.MustCompile(`^O MaxMessageSize=(.*)$`), "define", []string{"confMAX_MESSAGE_SIZE"}},
+	{regexp.MustCompile(`^O MaxRecipientsPerMessage=(.*)$`), "define", []string{"confMAX_RCPTS_PER_MESSAGE"}},
+	{regexp.MustCompile(`^O Timeout\.queuereturn=(.*)$`), "define", []string{"confTO_QUEUERETURN"}},
+	{regexp.MustCompile(`^O Timeout\.queuewarn=(.*)$`), "define", []string{"confTO_QUEUEWARN"}},
+	{regexp.MustCompile(`^O ServerCertFile=(.*)$`), "define", []string{"confSERVER_CERT"}},
+	{regexp.MustCompile(`^O ServerKeyFile=(.*)$`), "define", []string{"confSERVER_KEY"}},
+	{regexp.MustCompile(`^O DaemonPortOptions=(.*)$`), "DAEMON_OPTIONS", nil},
+	{regexp.MustCompile(`^X(\w+),\s*(.*)$`), "INPUT_MAIL_FILTER", nil},
+}
+
+// compiled are the macros that a sendmail.cf stands for.
+func compiled(text string) (list []said) {
+	for i, line := range strings.Split(text, "\n") {
+		for _, l := range lines {
+			if m := l.is.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
+				list = append(list, said{name: l.name, args: append(append([]string{}, l.args...), m[1:]...), text: strings.TrimSpace(line), line: i + 1})
+			}
+		}
+	}
+	return list
+}
+
+// tablePath is the text of which a table was made, as "hash -o /etc/mail/access.db" names it; the
+// other path where nothing is named.
+func tablePath(spec, otherwise string) string {
+	for _, word := range strings.Fields(spec) {
+		if strings.HasPrefix(word, "/") {
+			return strings.TrimSuffix(word, ".db")
+		}
+	}
+	return filepath.Join("/etc/mail", otherwise)
+}

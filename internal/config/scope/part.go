@@ -1,0 +1,195 @@
+// Package scope divides a configuration into what a node has of its own and what all nodes share.
+package scope
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/internal/config/alias"
+	"quorumta/internal/config/source"
+	"quorumta/internal/config/strict"
+	"quorumta/internal/system/textfile"
+)
+
+// own are the keys whose values differ from node to node. All others say how
+// the cluster treats mail, and are the same everywhere.
+var own = []string{"node", "hostname", "data", "cluster", "admin", "api", "tls", "certificates", "listeners", "web"}
+
+// Part is some of a configuration's keys, as text that another file can have word for word.
+// What was included stands in it, and variables by their names.
+type Part struct {
+	// Text uses legacy key names, so that older versions can read it.
+	Text []byte
+	// written is the same text with the key names that the administrator used.
+	written []byte
+	// Digest is the same for parts that say the same, however they are written.
+	Digest string
+	// origins are where the values of written stood, by where they stand in it.
+	origins map[[2]int]string
+}
+
+// Read reads what a node has of its own in a file, and what it shares with all others. Of the
+// values it looks at none.
+func Read(path string) (node, shared Part, err error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return node, shared, fmt.Errorf("read configuration: %w", err)
+	}
+	return parts(path, text)
+}
+
+// Parse reads a shared part that another node has sent. Keys that are a node's own are left out.
+func Parse(text []byte) (Part, error) {
+	_, shared, err := parts("the shared configuration", text)
+	return shared, err
+}
+
+func parts(path string, text []byte) (node, shared Part, err error) {
+	plain := func(string) strict.Form { return strict.Plain }
+	d := &strict.Decoder{ // variables may name files that are included
+		File: path, Where: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Environment: strict.NewEnvironment(os.LookupEnv, plain),
+	}
+	tree := source.Read(d, renamedLine.ReplaceAll(text, nil))
+	if len(d.Faults) > 0 {
+		return node, shared, d.Faults.Sorted()
+	}
+	if tree.Root == nil || tree.Root.Kind != yaml.MappingNode {
+		return node, shared, errors.New("read configuration: the file contains no settings")
+	}
+	if node, err = encode(d, pick(tree.Root, true), nil); err != nil {
+		return node, shared, err
+	}
+	shared, err = encode(d, pick(tree.Root, false), RenamedKeys(text))
+	return node, shared, err
+}
+
+// pick takes a node's own keys from a file, or all others.
+func pick(root *yaml.Node, mine bool) *yaml.Node {
+	some := &yaml.Node{Kind: yaml.MappingNode}
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		if slices.Contains(own, alias.Standard("", root.Content[i].Value)) == mine {
+			some.Content = append(some.Content, root.Content[i], root.Content[i+1])
+		}
+	}
+	return some
+}
+
+// followed begins the comment that Merge writes.
+const followed = "# From here on "
+
+// encode converts a mapping to a Part and restores the standard names of the renamed keys.
+func encode(d *strict.Decoder, n *yaml.Node, renamed []string) (p Part, err error) {
+	p = Part{Digest: digestOf(n), origins: map[[2]int]string{}}
+	if len(n.Content) == 0 {
+		return p, nil
+	}
+	for i := 0; i < len(n.Content); i += 2 {
+		lines := strings.SplitAfter(n.Content[i].HeadComment, "\n")
+		lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, followed) })
+		n.Content[i].HeadComment = strings.TrimSpace(strings.Join(lines, ""))
+	}
+	restored := alias.ToStandard(n, renamed)
+	if p.written, err = marshal(restored); err != nil {
+		return p, err
+	}
+	if p.Text, err = portable(restored); err != nil {
+		return p, err
+	}
+	var again yaml.Node
+	if err := yaml.Unmarshal(p.written, &again); err != nil || len(again.Content) == 0 {
+		return p, fmt.Errorf("encode shared configuration: the result is not valid YAML: %w", err)
+	}
+	p.trace(d, n, again.Content[0])
+	return p, nil
+}
+
+func marshal(n *yaml.Node) ([]byte, error) {
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
+	e.SetIndent(2)
+	if err := errors.Join(e.Encode(n), e.Close()); err != nil {
+		return nil, fmt.Errorf("encode shared configuration: %w", err)
+	}
+	return out.Bytes(), nil
+}
+
+// trace notes where the values stood, of a tree and the same one read again.
+func (p *Part) trace(d *strict.Decoder, from, to *yaml.Node) {
+	at, then := d.At(from), new(strict.Decoder).At(to)
+	file := at.File
+	if file == "" {
+		file = d.File
+	}
+	if at.Line > 0 {
+		p.origins[[2]int{then.Line, then.Column}] = fmt.Sprintf("%s:%d:%d", file, at.Line, at.Column)
+		if _, has := p.origins[[2]int{then.Line, 0}]; !has {
+			p.origins[[2]int{then.Line, 0}] = fmt.Sprintf("%s:%d", file, at.Line)
+		}
+	}
+	for i := range min(len(from.Content), len(to.Content)) {
+		p.trace(d, from.Content[i], to.Content[i])
+	}
+}
+
+// Origin is where a place of the text stood: file:line:column, or file:line if the column is 0
+// or nothing begins there.
+func (p Part) Origin(line, column int) (place string, ok bool) {
+	if place, ok = p.origins[[2]int{line, column}]; !ok {
+		place, ok = p.origins[[2]int{line, 0}]
+	}
+	return place, ok
+}
+
+// Merge is a node's file with its own part and the shared one, which begins at that line. who
+// says where that is from.
+func Merge(node, shared Part, who string) (text []byte, line int) {
+	text = slices.Concat(node.written, []byte(followed+who+"\n"))
+	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
+}
+
+// Digest is that of what a file shares, by the file's mapping.
+func Digest(root *yaml.Node) string { return digestOf(pick(root, false)) }
+
+// digestOf is the same for trees that say the same. It hashes legacy key names, so that
+// older versions compute the same digest.
+func digestOf(n *yaml.Node) string {
+	h := sha256.New()
+	legacy, _ := alias.ToLegacy(n)
+	digest(h, legacy)
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+func digest(h hash.Hash, n *yaml.Node) {
+	switch n.Kind {
+	case yaml.MappingNode:
+		order := make([]int, len(n.Content)/2)
+		for i := range order {
+			order[i] = 2 * i
+		}
+		slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
+		_, _ = h.Write([]byte("{"))
+		for _, i := range order {
+			digest(h, n.Content[i])
+			digest(h, n.Content[i+1])
+		}
+		_, _ = h.Write([]byte("}"))
+	case yaml.SequenceNode:
+		_, _ = h.Write([]byte("["))
+		for _, x := range n.Content {
+			digest(h, x)
+		}
+		_, _ = h.Write([]byte("]"))
+	default:
+		_, _ = h.Write([]byte(strconv.Quote(n.Value)))
+	}
+}

@@ -1,0 +1,118 @@
+package diagnose
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// overload is what the library says of an operator or a function that is not there
+// for the values that it is given; unknown of one that is not there at all.
+var (
+	overload = regexp.MustCompile(`^found no matching overload for '(.+)' applied to '(.*)'$`)
+	unknown  = regexp.MustCompile(`^undeclared reference to '(\S+)'(?: \(did you mean '(\S+)'\?\))?`)
+)
+
+// kinds are the types in the manual's words, the longest names first.
+var kinds = strings.NewReplacer(
+	"list(parts.Part)", "a list of MIME parts", "parts.Part", "a MIME part", "list(string)", "a list of strings", "map(string, string)", "a map", "google.protobuf.Duration", "a duration", "google.protobuf.Timestamp", "a timestamp",
+	"net.IP", "an IP address", "net.CIDR", "a network", "duration", "a duration", "timestamp", "a timestamp", "string", "a string", "int", "an integer", "uint", "an integer",
+	"double", "a floating-point number", "bool", "a boolean", "names", "a named list", "null", "null", "net", "a named network", "lookup", "a lookup table", ", ", " and ",
+)
+
+// Result says what is wrong with an expression that gives something else than is wanted.
+func Result(is, wanted string) string {
+	what := "the expression returns " + kinds.Replace(is) + ", but " + kinds.Replace(wanted) + " is required"
+	switch {
+	case is == "lookup":
+		return "the expression returns a lookup table, but " + kinds.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
+	case is == "string" && wanted == "bool":
+		return what + `; add a comparison, as in … != ""`
+	}
+	return what
+}
+
+// Types says what the type checker has found as people would, with what to do about
+// it.
+func Types(what string) string {
+	if m := unknown.FindStringSubmatch(what); m != nil {
+		if strings.EqualFold(m[1], "not") {
+			return notIs
+		}
+		if m[1] == "takes_mail" {
+			return "write dns.takes_mail(DOMAIN)"
+		}
+		if m[2] != "" {
+			return "unknown function " + m[1] + "; did you mean " + m[2] + "?"
+		}
+		return "unknown function " + m[1]
+	}
+	if field, ok := strings.CutPrefix(what, "undefined field "); ok {
+		return "a MIME part has no field " + strings.Trim(field, "'") + "; its fields are name, extension, type and size"
+	}
+	if why, ok := strings.CutPrefix(what, "error parsing regexp: "); ok {
+		return pattern(why)
+	}
+	m := overload.FindStringSubmatch(what)
+	if m == nil {
+		return what
+	}
+	name := strings.Trim(strings.TrimPrefix(m[1], "@"), "_")
+	if name == "[_]" {
+		name = "[…]"
+	}
+	target, arguments, method := strings.Cut(m[2], ".(")
+	if !method {
+		return strconv.Quote(name) + " cannot be applied to " + kinds.Replace(strings.Trim(m[2], "()")) + advice(what)
+	}
+	arguments = strings.TrimSuffix(arguments, ")")
+	if arguments == "" {
+		return name + "() cannot be called on " + kinds.Replace(target) + " without arguments"
+	}
+	return name + "() cannot be called on " + kinds.Replace(target) + " with " + kinds.Replace(arguments) + advice(what)
+}
+
+// pattern says why a regular expression cannot be had.
+func pattern(why string) string {
+	if _, sign, ok := strings.Cut(why, "`(?"); ok {
+		return "regular expressions do not support (?" + strings.Trim(sign, "`") + `: replace lookahead or lookbehind with a separate condition, such as !TEXT.matches("…")`
+	}
+	return "invalid regular expression: " + why + `; to match a special character literally, escape it with a backslash in a raw string, r"…"`
+}
+
+// advice answers the mistakes about types that people make most.
+func advice(what string) string {
+	switch {
+	case strings.Contains(what, "'dnsbl'"):
+		return `; write dnsbl("ZONE", client.ip) or dnsbl("ZONE", DOMAIN)`
+	case strings.Contains(what, "'@in' applied to '(net.IP, string)'"):
+		return `; write cidr("…").containsIP(client.ip), or define the network under nets and write client.ip in nets.NAME`
+	case strings.Contains(what, "(net.IP, string)") || strings.Contains(what, "(string, net.IP)"):
+		return `; convert the string with ip("…")`
+	case strings.Contains(what, "'@in' applied to '(net.IP, list(string))'"):
+		return "; define the networks under nets and write client.ip in nets.NAME"
+	case strings.Contains(what, "'@in' applied to '(net.IP, net.CIDR)'"):
+		return `; write cidr("…").containsIP(client.ip)`
+	case strings.Contains(what, "'@in' applied to '(string, net)'"):
+		return "; a network contains IP addresses, such as client.ip"
+	case strings.Contains(what, "'@in' applied to '(net.IP, names)'"):
+		return "; a list contains strings, such as rcpt.domain"
+	case strings.Contains(what, "'@in' applied to '(string, string)'"):
+		return `; write TEXT.contains(PART), or use a list: ["…", "…"]`
+	case strings.Contains(what, "'!_' applied to '(string)'"):
+		return "; write A != B or !(A == B)"
+	case strings.Contains(what, "(string, lookup)") || strings.Contains(what, "(lookup, string)"):
+		return "; query the table with lookups.NAME.find(KEY)"
+	case strings.Contains(what, "lookup.("):
+		return "; the key must be an IP address, a string or a list of strings, and the optional default must be a string"
+	case strings.Contains(what, "(duration, int)") || strings.Contains(what, "(duration, string)"):
+		return `; write a duration as duration("3h")`
+	case strings.Contains(what, "(double, int)") || strings.Contains(what, "(int, double)"):
+		return "; write the number with a decimal point, as in 5.0"
+	case strings.Contains(what, "(int, string)"):
+		return "; write the number without quotes"
+	case strings.Contains(what, "(string, null)"):
+		return `; a missing value is "", not null`
+	}
+	return ""
+}

@@ -1,0 +1,219 @@
+package filter
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+)
+
+// told is a filter that finds what it is told, and notes what it sees.
+type told struct {
+	finding Finding
+	// fails are the errors of its first looks: at the end, or in the middle.
+	fails  []error
+	middle bool
+	seen   []string
+	mail   *Mail
+}
+
+func (t *told) Begin(_ context.Context, m *Mail) (Look, error) {
+	t.mail = m
+	t.seen = append(t.seen, "")
+	return &toldLook{t, nil}, nil
+}
+
+type toldLook struct {
+	*told
+	err error
+}
+
+func (l *toldLook) Write(p []byte) (int, error) {
+	if len(l.fails) > 0 && l.middle {
+		l.err, l.fails = l.fails[0], l.fails[1:]
+	}
+	l.seen[len(l.seen)-1] += string(p)
+	return len(p), l.err
+}
+
+func (l *toldLook) Finish(context.Context) (Finding, error) {
+	if len(l.fails) > 0 && !l.middle {
+		l.err, l.fails = l.fails[0], l.fails[1:]
+	}
+	return l.finding, l.err
+}
+
+func (l *toldLook) Close() error { return nil }
+
+// show runs a content through a chain.
+func show(t *testing.T, c Chain, content string) (*Findings, error) {
+	t.Helper()
+	l, err := c.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@a.example")}, {Address: address("b@a.example")}}}}, &policy.Facts{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if _, err := io.Copy(l, struct{ io.Reader }{strings.NewReader(content)}); err != nil {
+		t.Fatal(err)
+	}
+	return l.Finish(t.Context(), func() (io.Reader, error) { return strings.NewReader(content), nil })
+}
+
+func address(s string) mail.Address { a, _ := mail.ParseAddress(s); return a }
+
+const small = "Subject: one\r\nX-Old: 1\r\n\r\nbody\r\n"
+
+// A filter that some recipients want sees what is for them, and takes it from nobody else.
+func TestFilterOfOneDomain(t *testing.T) {
+	env, err := policy.New(policy.Names{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	theirs, err := env.Condition(`rcpt.domain == "b.example"`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	one, other := mail.Recipient{Address: address("a@a.example")}, mail.Recipient{Address: address("b@b.example")}
+	for _, c := range []struct {
+		to   []mail.Recipient
+		told int
+	}{{[]mail.Recipient{one}, 0}, {[]mail.Recipient{other}, 1}, {[]mail.Recipient{one, other}, 1}} {
+		f := &told{finding: Finding{Decision: policy.Decision{Do: policy.Discard}}}
+		l, err := Chain{{Name: "b", Changes: true, If: theirs, ByRcpt: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Facts{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		found, err := l.Finish(t.Context(), func() (io.Reader, error) { return strings.NewReader(small), nil })
+		if err != nil || len(f.seen) != c.told || c.told > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
+			t.Errorf("%v: it is shown %q, %v", c.to, f.seen, err)
+		}
+		if gone := found.All.RemoveRcpt; (found.All.Decision.Do == policy.Discard) != (len(c.to) == 1 && c.told == 1) || (len(gone) == 1) != (len(c.to) == 2) {
+			t.Errorf("%v: %+v", c.to, found.All)
+		}
+	}
+}
+
+// A milter sees the message as those before it have left it, a scanner as it came.
+func TestMiltersInARow(t *testing.T) {
+	for name, content := range map[string]string{"small": small, "large": small + strings.Repeat("a line of text\r\n", 20_000)} {
+		t.Run(name, func(t *testing.T) {
+			other := address("c@a.example")
+			first := &told{finding: Finding{
+				Edits:  []Edit{{Do: Add, Name: "X-New", Value: " 2"}, {Do: Replace, At: 1, Name: "X-Old"}},
+				Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{address("a@a.example")},
+				Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("other\r\n")), nil },
+			}}
+			second := &told{finding: Finding{Edits: []Edit{{Do: Replace, At: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
+			scanner := &told{finding: Finding{Score: 4.5, Found: "X"}}
+			found, err := show(t, Chain{{Name: "one", Changes: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Changes: true, Filter: second}}, content)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if first.seen[0] != content || scanner.seen[0] != content {
+				t.Error("the first ones have seen something else than what came")
+			}
+			if want := "Subject: one\r\nX-New: 2\r\n\r\nother\r\n"; second.seen[0] != want {
+				t.Errorf("the second has seen %.200q, want %q", second.seen[0], want)
+			}
+			if e := second.mail.Envelope; e.From != other || len(e.Recipients) != 2 || e.Recipients[1].Address != other {
+				t.Errorf("the second was told %v", e)
+			}
+			if found.By["scan"].Score != 4.5 || len(found.All.Edits) != 3 || len(found.All.AddRcpt) != 0 || len(found.All.RemoveRcpt) != 1 {
+				t.Errorf("found %+v", found)
+			}
+		})
+	}
+}
+
+// What decides ends the row; a message that one wants held may still be refused.
+func TestVerdictsInARow(t *testing.T) {
+	says := func(v policy.Verdict) *told {
+		return &told{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
+	}
+	for _, c := range []struct {
+		says []policy.Verdict
+		want policy.Verdict
+		rule string
+		seen int
+	}{
+		{[]policy.Verdict{"", ""}, "", "", 2},
+		{[]policy.Verdict{policy.Hold, policy.Hold}, policy.Hold, "a", 2},
+		{[]policy.Verdict{policy.Hold, policy.Reject, ""}, policy.Reject, "b", 2},
+		{[]policy.Verdict{policy.Discard, policy.Reject}, policy.Discard, "a", 1},
+	} {
+		var chain Chain
+		var all []*told
+		for i, v := range c.says {
+			all = append(all, says(v))
+			chain = append(chain, Named{Name: string(rune('a' + i)), Changes: true, Filter: all[i]})
+		}
+		found, err := show(t, chain, small)
+		if err != nil || found.All.Decision.Do != c.want || found.All.Decision.Rule != c.rule {
+			t.Errorf("%q: %+v, %v", c.says, found.All.Decision, err)
+		}
+		seen := 0
+		for _, f := range all {
+			seen += len(f.seen)
+		}
+		if seen != c.seen {
+			t.Errorf("%q: %d were asked, want %d", c.says, seen, c.seen)
+		}
+	}
+}
+
+// A filter that fails gets the message once more, unless that takes as long again. After
+// that it is passed over, or nobody can tell.
+func TestFailures(t *testing.T) {
+	broken := errors.New("broken")
+	for name, c := range map[string]struct {
+		fails  []error
+		middle bool
+		looks  int
+		want   error
+	}{
+		"once":             {[]error{broken}, false, 2, nil},
+		"in the middle":    {[]error{broken}, true, 2, nil},
+		"twice":            {[]error{broken, broken}, false, 2, broken},
+		"no server":        {[]error{ErrAway, nil}, false, 1, ErrAway},
+		"not in its time":  {[]error{context.DeadlineExceeded, nil}, false, 1, context.DeadlineExceeded},
+		"twice, in middle": {[]error{broken, broken}, true, 2, broken},
+	} {
+		for _, skip := range []bool{false, true} {
+			f := &told{fails: c.fails, middle: c.middle, finding: Finding{Found: "X"}}
+			found, err := show(t, Chain{{Name: "x", Skip: skip, Filter: f}}, small+strings.Repeat("a", mostHeld))
+			switch {
+			case len(f.seen) != c.looks:
+				t.Errorf("%s: %d looks, want %d", name, len(f.seen), c.looks)
+			case !skip && !errors.Is(err, c.want), skip && err != nil:
+				t.Errorf("%s, skip %t: %v", name, skip, err)
+			case err == nil && (found.By["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Passed["x"], c.want):
+				t.Errorf("%s, skip %t: %+v", name, skip, found)
+			}
+		}
+	}
+}
+
+// A filter sees nothing of a message that is too large for it, or is none of its business.
+func TestWhatIsShown(t *testing.T) {
+	env, err := policy.NewEnv(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	inside, err := env.Condition(`client.login != ""`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, large := &told{}, &told{finding: Finding{Found: "X"}}
+	content := small + strings.Repeat("a", 100_000)
+	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", Most: 80_000, Filter: large}}, content)
+	if err != nil || len(found.By) != 0 || len(found.Passed) != 0 {
+		t.Errorf("%+v, %v", found, err)
+	}
+	if len(other.seen) != 0 || len(large.seen) != 1 || len(large.seen[0]) > 80_000 {
+		t.Error("they have seen too much")
+	}
+}

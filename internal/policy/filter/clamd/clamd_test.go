@@ -1,0 +1,113 @@
+package clamd
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
+)
+
+func open(o filter.ServersOptions) filter.Filter { return New(o) }
+
+func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
+
+// scripted is a clamd that says one thing of every stream, and hands that out.
+func scripted(t *testing.T, answer string, most int) (string, <-chan string) {
+	streams := make(chan string, 10)
+	return filtertest.Listen(t, func(c net.Conn) {
+		in := bufio.NewReader(c)
+		if command, _ := in.ReadString(0); command != "zINSTREAM\x00" {
+			t.Errorf("the command is %q", command)
+			return
+		}
+		var stream strings.Builder
+		for {
+			var n uint32
+			if binary.Read(in, binary.BigEndian, &n) != nil {
+				return
+			}
+			if _, err := io.CopyN(&stream, in, int64(n)); err != nil {
+				return
+			}
+			if n == 0 || most > 0 && stream.Len() > most {
+				break
+			}
+		}
+		streams <- stream.String()
+		_, _ = io.WriteString(c, answer+"\x00")
+	}), streams
+}
+
+func TestAnswers(t *testing.T) {
+	content := "Subject: a\r\n\r\n" + strings.Repeat("zPING\x00\r\n", 30_000)
+	for answer, want := range map[string]struct{ found, err string }{
+		"stream: OK":                                           {"", ""},
+		"stream: Eicar-Test-Signature FOUND":                   {"Eicar-Test-Signature", ""},
+		"stream: a\r\nb\x1b[2J FOUND":                          {`a b\u001b[2J`, ""},
+		"stream: Can't allocate memory ERROR":                  {"", "invalid response: stream: Can't allocate"},
+		"INSTREAM size limit exceeded. ERROR":                  {"", "raise the limit, or set size"},
+		"stream: Heuristics.Limits.Exceeded.MaxScanSize FOUND": {"", "raise the limit, or set size"},
+		"UNKNOWN COMMAND":                                      {"", "invalid response"},
+		"stream: " + strings.Repeat("a", 100_000):              {"", "invalid response"},
+	} {
+		address, streams := scripted(t, answer, 0)
+		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(content))
+		if found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
+			t.Errorf("%.50q: %+v, %v", answer, found, err)
+		}
+		if got := <-streams; got != content {
+			t.Errorf("%.50q: clamd has seen %d octets, want %d", answer, len(got), len(content))
+		}
+	}
+}
+
+// clamd closes in the middle of a stream that is too long for it. That is not its fault, and
+// the message is not shown again.
+func TestTooLong(t *testing.T) {
+	address, streams := scripted(t, "INSTREAM size limit exceeded. ERROR", 100_000)
+	_, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(strings.Repeat("a", 300_000)))
+	if !errors.Is(err, filter.ErrRefused) || len(streams) != 1 {
+		t.Errorf("%d streams, %v", len(streams), err)
+	}
+}
+
+// ClamAV itself finds what a signature of ours names, in an attachment too.
+func TestClamAV(t *testing.T) {
+	program := testenv.Program(t, "clamav-daemon", "clamd")
+	dir := t.TempDir()
+	socket := filepath.Join(dir, "clamd.ctl")
+	config := "Foreground yes\nLocalSocket " + socket + "\nDatabaseDirectory " + dir + "\nLogFile " + filepath.Join(dir, "log") + "\nUser root\n"
+	for name, text := range map[string]string{
+		"own.ndb":    "Own.Test:0:*:" + "71756f72756d74612d74657374" + "\n", // "quorumta-test"
+		"clamd.conf": config,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	filtertest.Run(t, program, "-c", filepath.Join(dir, "clamd.conf"))
+	f := open(filtertest.Options(t, time.Minute, socket))
+	filtertest.Answers(t, f)
+	base64 := "Subject: a\r\nMIME-Version: 1.0\r\nContent-Type: application/octet-stream\r\nContent-Transfer-Encoding: base64\r\n\r\nLi4ucXVvcnVtdGEtdGVzdC4uLg==\r\n"
+	for content, want := range map[string]string{
+		"Subject: a\r\n\r\nnothing\r\n":       "",
+		"Subject: a\r\n\r\nquorumta-test\r\n": "Own.Test.UNOFFICIAL",
+		base64:                                "Own.Test.UNOFFICIAL",
+		"Subject: a\r\n\r\n" + strings.Repeat("a line\r\n", 500_000) + "quorumta-test\r\n": "Own.Test.UNOFFICIAL",
+	} {
+		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
+		if err != nil || found.Found != want {
+			t.Errorf("%.60q: found %q, %v; want %q", content, found.Found, err, want)
+		}
+	}
+}

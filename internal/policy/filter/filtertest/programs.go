@@ -1,0 +1,108 @@
+package filtertest
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/test/testenv"
+)
+
+// Run runs a program until the test ends, with a folder for its temporary files that any user may
+// write to. What it has said is told where the test fails.
+func Run(t testing.TB, program string, args ...string) {
+	t.Helper()
+	var said output
+	cmd := exec.Command(program, args...)
+	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+shared(t))
+	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.WaitDelay = time.Second
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // with all that it has started
+		_ = cmd.Wait()
+		if t.Failed() {
+			t.Logf("%s %s:\n%s", program, strings.Join(args, " "), said.String())
+		}
+	})
+}
+
+// shared is a folder of the test that any user may write to.
+func shared(t testing.TB) string {
+	t.Helper()
+	dir := t.TempDir()
+	testenv.Reach(t, dir)
+	if err := os.Chmod(dir, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// output is what a program says, from two goroutines.
+type output struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+// Write implements io.Writer.
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.b.Write(p)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.b.String()
+}
+
+// patience is how long a program may take to begin: some read large tables first.
+const patience = 5 * time.Minute
+
+// Answers waits until a filter's program answers.
+func Answers(t testing.TB, f filter.Filter) {
+	t.Helper()
+	var err error
+	for began := time.Now(); time.Since(began) < patience; time.Sleep(100 * time.Millisecond) {
+		if _, err = Show(t, f, Mail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
+			return
+		}
+	}
+	t.Fatalf("it does not answer: %v", err)
+}
+
+// Rspamd runs rspamd with one worker and rules in Lua until the test ends. It needs no other
+// service for its own test of spam.
+func Rspamd(t testing.TB, worker, rules string) {
+	t.Helper()
+	program := testenv.Program(t, "rspamd", "rspamd")
+	testenv.Root(t, "rspamd changes to another user")
+	user := testenv.User(t, "rspamd", "_rspamd")
+	dir := shared(t)
+	config := filepath.Join(dir, "rspamd.conf")
+	text := `options { pidfile = "` + dir + `/pid"; temp_dir = "` + dir + `"; control_socket = "` + dir + `/control"; filters = ""; disable_hyperscan = true; url_tld = "` + dir + `/domains"; dns { nameserver = "127.0.0.1"; } }
+logging { type = "console"; level = "notice"; }
+lua = "` + dir + `/rules.lua";
+` + worker + `
+actions { reject = 15; add_header = 6; }
+`
+	// At its first start on a machine rspamd compiles its list of top-level domains, which takes more
+	// than a minute beside other tests. It gets a short one.
+	for name, content := range map[string]string{"rspamd.conf": text, "rules.lua": rules, "domains": "com\nexample\n"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	Run(t, program, "--no-fork", "--config", config, "--user", user.Username, "--group", user.Username)
+}

@@ -1,0 +1,146 @@
+package filter
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+
+	"quorumta/internal/policy"
+	"quorumta/mail"
+	"quorumta/mail/header"
+)
+
+// mostHeader is the longest header that can be changed, in octets.
+const mostHeader = 1 << 20
+
+// AddRecipient notes that somebody comes to those of the envelope.
+func (f *Finding) AddRecipient(a mail.Address) {
+	comes, noted := f.comes(a)
+	switch {
+	case noted && !comes:
+		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
+		delete(f.known, a) // who was there before keeps his wishes
+	case !noted:
+		f.AddRcpt, f.known[a] = append(f.AddRcpt, a), true
+	}
+}
+
+// With notes the parameters of somebody who comes to those of the envelope.
+func (f *Finding) With(a mail.Address, parameters string) {
+	if f.Parameters.Rcpt == nil {
+		f.Parameters.Rcpt = map[mail.Address]string{}
+	}
+	f.Parameters.Rcpt[a] = parameters
+}
+
+// RemoveRecipient notes that somebody does not get the message.
+func (f *Finding) RemoveRecipient(a mail.Address) {
+	comes, noted := f.comes(a)
+	if comes {
+		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
+	}
+	if comes || !noted {
+		f.RemoveRcpt, f.known[a] = append(f.RemoveRcpt, a), false
+	}
+}
+
+// comes reports whether somebody is one of AddRcpt; noted: he is, or is one of RemoveRcpt.
+func (f *Finding) comes(a mail.Address) (comes, noted bool) {
+	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
+		f.known = map[mail.Address]bool{}
+		for _, b := range f.AddRcpt {
+			f.known[b] = true
+		}
+		for _, b := range f.RemoveRcpt {
+			f.known[b] = false
+		}
+	}
+	comes, noted = f.known[a]
+	return comes, noted
+}
+
+// add is what a filter asks for beside those before it. Of two who want the message held the
+// first is named.
+func (f *Finding) add(name string, next Finding) {
+	f.Edits = append(f.Edits, next.Edits...)
+	for _, a := range next.RemoveRcpt {
+		f.RemoveRecipient(a)
+	}
+	for _, a := range next.AddRcpt {
+		f.AddRecipient(a)
+	}
+	for a, text := range next.Parameters.Rcpt {
+		f.With(a, text)
+	}
+	if next.Sender != nil {
+		f.Sender, f.Parameters.Mail = next.Sender, next.Parameters.Mail
+	}
+	if next.Body != nil {
+		f.Body = next.Body
+	}
+	if next.Decision.Do != "" && (f.Decision.Do == "" || next.Decision.Do != policy.Hold) {
+		f.Decision, f.Found = next.Decision, next.Found
+		f.Decision.Rule = name
+	}
+}
+
+// mail is what the next filter is told of a message.
+func (f *Finding) mail(m *Mail) *Mail {
+	changed := *m
+	e := &changed.Envelope
+	if f.Sender != nil {
+		e.From = *f.Sender
+	}
+	there := map[mail.Address]bool{}
+	e.Recipients = slices.DeleteFunc(slices.Clone(e.Recipients), func(r mail.Recipient) bool {
+		comes, noted := f.comes(r.Address)
+		there[r.Address] = !noted || comes
+		return noted && !comes
+	})
+	for _, a := range f.AddRcpt {
+		if !there[a] {
+			e.Recipients = append(e.Recipients, mail.Recipient{Address: a})
+		}
+	}
+	return &changed
+}
+
+// changed is the content that the next filter is shown.
+func (f *Finding) changed(content func() (io.Reader, error)) func() (io.Reader, error) {
+	edits, body := f.Edits, f.Body
+	return func() (io.Reader, error) {
+		r, err := content()
+		if err != nil || len(edits) == 0 && body == nil {
+			return r, err
+		}
+		rest := bufio.NewReader(r)
+		h, err := header.Read(rest, mostHeader)
+		if err != nil {
+			return nil, fmt.Errorf("read the header: %w", err)
+		}
+		h, _ = Apply(h, edits)
+		head := bytes.NewReader(h.Bytes())
+		if body == nil {
+			return io.MultiReader(head, rest), nil
+		}
+		other, err := body()
+		if err != nil {
+			return nil, fmt.Errorf("read the replacement body: %w", err)
+		}
+		return io.MultiReader(head, &closing{other}), nil
+	}
+}
+
+// closing closes what it has read to its end.
+type closing struct{ io.ReadCloser }
+
+// Read implements io.Reader.
+func (c *closing) Read(p []byte) (int, error) {
+	n, err := c.ReadCloser.Read(p)
+	if err != nil {
+		_ = c.Close() // all of it was read
+	}
+	return n, err
+}

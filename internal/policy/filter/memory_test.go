@@ -1,0 +1,67 @@
+package filter_test
+
+import (
+	"encoding/binary"
+	"io"
+	"net"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/clamd"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/policy/filter/spamd"
+)
+
+// A message of 50 MB is in no filter's memory: all that two of them take for it together, and
+// their servers here, is a few MB.
+func TestMemoryOfLargeMessages(t *testing.T) {
+	const size = 50_000_000
+	seen := make(chan int64, 2)
+	viruses := filtertest.Listen(t, func(c net.Conn) {
+		head, all := make([]byte, len("zINSTREAM\x00")), int64(0)
+		_, err := io.ReadFull(c, head)
+		for n := uint32(1); err == nil && n > 0; {
+			if _, err = io.ReadFull(c, head[:4]); err == nil {
+				n = binary.BigEndian.Uint32(head)
+				_, err = io.CopyN(io.Discard, c, int64(n))
+				all += int64(n)
+			}
+		}
+		seen <- all
+		_, _ = io.WriteString(c, "stream: OK\x00")
+	})
+	spam := filtertest.Listen(t, func(c net.Conn) {
+		n, _ := io.Copy(io.Discard, c)
+		seen <- n
+		_, _ = io.WriteString(c, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 1 / 5.0\r\n\r\n\r\n")
+	})
+	chain := filter.Chain{
+		{Name: "viruses", Filter: clamd.New(filtertest.Options(t, 5*time.Minute, viruses))},
+		{Name: "spam", Filter: spamd.New(filtertest.Options(t, 5*time.Minute, spam))},
+	}
+	piece := []byte(strings.Repeat("a line of a text\r\n", 1600))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	l, err := chain.Begin(t.Context(), filtertest.Mail(), &policy.Facts{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	for sent := 0; sent < size; sent += len(piece) {
+		if _, err := l.Write(piece); err != nil {
+			t.Fatal(err)
+		}
+	}
+	found, err := l.Finish(t.Context(), nil)
+	runtime.ReadMemStats(&after)
+	if err != nil || found.By["spam"].Score != 1 || <-seen < size || <-seen < size {
+		t.Fatalf("%+v, %v", found, err)
+	}
+	if took := after.TotalAlloc - before.TotalAlloc; took > 6<<20 {
+		t.Errorf("they took %d octets of memory", took)
+	}
+}

@@ -1,0 +1,465 @@
+package milter
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/mail"
+)
+
+func TestFaults(t *testing.T) {
+	filtertest.Faults(t, func(o filter.ServersOptions) filter.Filter { return New(o, t.TempDir()) })
+}
+
+// script is a milter that says what it is told to, and notes what it hears.
+type script struct {
+	version uint32 // 0 means 6
+	steps   uint32
+	chosen  string
+	// says are the answers to commands; "c" to all others. What begins with "!" closes the
+	// connection, "~" takes a minute, and "=" stands before packets as they are. quiet get none.
+	says  map[byte][]string
+	quiet string
+
+	mu    sync.Mutex
+	heard []string
+	conns int
+}
+
+func (s *script) note(line string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.heard = append(s.heard, line)
+}
+
+// take hands out what was heard since the last time.
+func (s *script) take() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	heard := s.heard
+	s.heard = nil
+	return heard
+}
+
+func (s *script) serve(c net.Conn) {
+	s.mu.Lock()
+	s.conns++
+	s.mu.Unlock()
+	send := func(text string) {
+		_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...))
+	}
+	for {
+		var n uint32
+		if binary.Read(c, binary.BigEndian, &n) != nil {
+			return
+		}
+		packet := make([]byte, n)
+		if _, err := io.ReadFull(c, packet); err != nil {
+			return
+		}
+		command := packet[0]
+		if command == 'O' {
+			v := s.version
+			if v == 0 {
+				v = 6
+			}
+			send("O" + string(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, v), 0x1ff), s.steps)) + s.chosen)
+			continue
+		}
+		line := strings.TrimSuffix(strings.ReplaceAll(string(packet), "\x00", "|"), "|")
+		if command == 'B' && len(packet) > 100 {
+			line = fmt.Sprintf("B%d", len(packet)-1)
+		}
+		s.note(line)
+		if command == 'Q' {
+			return
+		}
+		if strings.IndexByte("DA"+s.quiet, command) >= 0 {
+			continue
+		}
+		says := s.says[command]
+		if says == nil {
+			says = []string{"c"}
+		}
+		for _, x := range says {
+			switch x[0] {
+			case '!':
+				return
+			case '~':
+				time.Sleep(time.Minute)
+				continue
+			case '=':
+				_, _ = io.WriteString(c, x[1:])
+				continue
+			}
+			send(x)
+		}
+	}
+}
+
+func (s *script) open(t *testing.T) *Filter {
+	return New(filtertest.Options(t, time.Minute, filtertest.Listen(t, s.serve)), t.TempDir())
+}
+
+const content = "Subject: one\r\n\ttwo\r\nno field\r\nX-Empty:\r\nX-Zero: a\x00X-More\x00b\r\n\r\nbody\r\n"
+
+// The commands and macros are those of Postfix, in its order.
+func TestDialogue(t *testing.T) {
+	var s script
+	m := filtertest.Mail()
+	m.Client.Login, m.Client.Mechanism, m.Client.TLS, m.Client.Cipher = "ann", "PLAIN", "TLSv1.3", "TLS_AES_256_GCM_SHA384"
+	m.Envelope.EightBit = true
+	if _, err := filtertest.Show(t, s.open(t), m, strings.NewReader(content)); err != nil {
+		t.Fatal(err)
+	}
+	want := []string{
+		"DCj|relay.corp.example|{daemon_name}|mx|v|quorumta|_|mail.sender.example [192.0.2.7]",
+		"Cmail.sender.example|4\x87\x07192.0.2.7",
+		"DH{tls_version}|TLSv1.3|{cipher}|TLS_AES_256_GCM_SHA384|{cipher_bits}|256", "Hmail.sender.example",
+		"DMi|tx1|{auth_type}|PLAIN|{auth_authen}|ann|{mail_addr}|ann@sender.example|{mail_host}|sender.example|{mail_mailer}|smtp",
+		"M<ann@sender.example>|BODY=8BITMIME",
+		"DRi|tx1|{rcpt_addr}|bob@corp.example|{rcpt_host}|corp.example|{rcpt_mailer}|smtp", "R<bob@corp.example>",
+		"DTi|tx1", "T", "LSubject|one\n\ttwo", "LX-Empty|", "LX-Zero|aX-Moreb", "DNi|tx1", "N", "Bbody\r\n", "DEi|tx1", "E", "Q",
+	}
+	var heard []string
+	for range 1000 { // it may hear of the end a little later
+		if heard = append(heard, s.take()...); len(heard) >= len(want) {
+			break
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	if !slices.Equal(heard, want) {
+		t.Errorf("the milter has heard\n%q\nwant\n%q", heard, want)
+	}
+}
+
+// A milter gets no command that it can do without, the macros that it wants, and is not waited
+// for where it is quiet.
+func TestWishes(t *testing.T) {
+	s := script{
+		steps:  noConnect | noHelo | noData | noHeadEnd | leadingBlank | quietMail | quietRcpt | quietHeaders | quietBody,
+		chosen: "\x00\x00\x00\x02{client_addr} {daemon_name}\x00\x00\x00\x00\x03\x00", quiet: "MRLB",
+	}
+	large := "A: b\r\nC:d\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
+	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(large)); err != nil {
+		t.Fatal(err)
+	}
+	heard, size := s.take(), 0
+	heard = slices.DeleteFunc(heard, func(line string) bool {
+		if line[0] == 'B' {
+			n := 0
+			_, _ = fmt.Sscanf(line, "B%d", &n)
+			size += n
+		}
+		return line[0] == 'B' || line == "Q"
+	})
+	want := []string{
+		"DCj|relay.corp.example|{daemon_name}|mx|v|quorumta|_|mail.sender.example [192.0.2.7]",
+		"DM{client_addr}|192.0.2.7|{daemon_name}|mx", "M<ann@sender.example>", "R<bob@corp.example>",
+		"DTi|tx1", "LA| b", "LC|d", "DNi|tx1", "DEi|tx1", "E",
+	}
+	if !slices.Equal(heard, want) || size != 160_000 {
+		t.Errorf("the milter has heard\n%q\nand %d octets, want\n%q", heard, size, want)
+	}
+}
+
+// What a milter answers to a command is what becomes of the message.
+func TestVerdicts(t *testing.T) {
+	for _, c := range []struct {
+		command byte
+		says    string
+		do      policy.Verdict
+		reply   string
+		heard   byte // the last command but for abort and quit
+	}{
+		{'C', "r", policy.Reject, "550 5.7.1 Command rejected", 'C'},
+		{'C', "a", "", "000 ", 'C'},
+		{'H', "t", policy.Defer, "451 4.7.1 Service unavailable, try again later", 'H'},
+		{'M', "y550 5.7.1 100%% no\x00", policy.Reject, "550 5.7.1 100% no", 'M'},
+		{'R', "y450-4.2.0 not\r\n450 4.2.0 now\x00", policy.Defer, "450 4.2.0 not now", 'R'},
+		{'R', "d", policy.Discard, "000 ", 'R'},
+		{'T', "y554 no\x00", policy.Reject, "554 5.7.1 no", 'T'},
+		{'L', "r", policy.Reject, "550 5.7.1 Command rejected", 'L'},
+		{'N', "a", "", "000 ", 'N'},
+		{'B', "s", "", "000 ", 'E'},
+		{'B', "4", policy.Defer, "451 4.7.1 Service unavailable, try again later", 'B'},
+		{'E', "a", "", "000 ", 'E'},
+		{'E', "d", policy.Discard, "000 ", 'E'},
+		{'E', "r", policy.Reject, "550 5.7.1 Command rejected", 'E'},
+	} {
+		s := script{says: map[byte][]string{c.command: {"p", c.says}}}
+		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+		if d := found.Decision; err != nil || d.Do != c.do || d.Reply.String() != c.reply {
+			t.Errorf("%c %q: %q %q, %v", c.command, c.says, d.Do, d.Reply, err)
+		}
+		heard := slices.DeleteFunc(s.take(), func(line string) bool { return strings.Contains("AQD", line[:1]) })
+		if last := heard[len(heard)-1]; last[0] != c.heard {
+			t.Errorf("%c %q: the last command is %q", c.command, c.says, last)
+		}
+	}
+}
+
+// All that a milter can change is found.
+func TestChanges(t *testing.T) {
+	s := script{says: map[byte][]string{'E': {
+		"hX-New\x00one\n\ttwo\x00", "i\x00\x00\x00\x01X-First\x00 1\x00", "m\x00\x00\x00\x02Received\x00\x00", "e<other@sender.example>\x00SIZE=1\x00",
+		"+<c@corp.example>\x00", "2<d@corp.example>\x00NOTIFY=NEVER\x00", "-<bob@corp.example>\x00", "+root\x00", "p",
+		"bone\r", "b\ntwo\nthree\rfour\r\n", "qa bad\r\nthing\x00", "c",
+	}}}
+	found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+	if err != nil {
+		t.Fatal(err)
+	}
+	edits := []filter.Edit{
+		{Do: filter.Add, Name: "X-New", Value: " one\n\ttwo", Most: 65535}, {Do: filter.Insert, At: 1, Name: "X-First", Value: "  1", Most: 65535},
+		{Do: filter.Replace, At: 2, Name: "Received", Most: 65535},
+	}
+	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Do != policy.Hold || found.Found != "a bad thing" {
+		t.Errorf("%+v", found)
+	}
+	if got := fmt.Sprint(found.AddRcpt, found.RemoveRcpt); got != "[c@corp.example d@corp.example root@relay.corp.example] [bob@corp.example]" {
+		t.Error(got)
+	}
+	if got := read(t, found); got != "one\r\ntwo\r\nthree\r\nfour\r\n" {
+		t.Errorf("the new body is %q", got)
+	}
+}
+
+// An answer that nobody has asked for is not that about the client's next message.
+func TestAnswerTooMany(t *testing.T) {
+	s := script{says: map[byte][]string{'E': {"=\x00\x00\x00\x01c\x00\x00\x00\x01r"}}}
+	var v filter.Visit
+	defer v.Close()
+	f := s.open(t)
+	for _, id := range []string{"tx1", "tx2"} {
+		m := filtertest.Mail()
+		m.Visit, m.ID = &v, id
+		if found, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil || found.Decision.Do != "" {
+			t.Errorf("%s: %+v, %v", id, found.Decision, err)
+		}
+	}
+}
+
+// Who is removed does not get the message, however the milter writes the address.
+func TestRemovedInOtherLetters(t *testing.T) {
+	s := script{says: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
+	m := filtertest.Mail()
+	m.Envelope.Recipients = nil
+	for _, name := range []string{"Ann", "bob", "Carl"} {
+		m.Envelope.Recipients = append(m.Envelope.Recipients, mail.Recipient{Address: mail.Address{Local: name, Domain: "corp.example"}})
+	}
+	found, err := filtertest.Show(t, s.open(t), m, strings.NewReader(content))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, gone := range []bool{true, false, true} {
+		if a := m.Envelope.Recipients[i].Address; slices.Contains(found.RemoveRcpt, a) != gone {
+			t.Errorf("%s: %v are removed", a, found.RemoveRcpt)
+		}
+	}
+}
+
+func read(t *testing.T, f filter.Finding) string {
+	t.Helper()
+	r, err := f.Body()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	b, err := io.ReadAll(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// A milter that says that it is busy gets more time, each time anew.
+func TestProgress(t *testing.T) {
+	for most, fails := range map[time.Duration]bool{time.Minute + time.Second: false, time.Minute - time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := script{says: map[byte][]string{'E': append(slices.Repeat([]string{"~", "p"}, 10), "c")}}
+			var all sync.WaitGroup
+			defer all.Wait()
+			o := filtertest.Options(t, most, "in memory")
+			o.Dial = func(context.Context, string, string) (net.Conn, error) {
+				here, there := net.Pipe()
+				all.Go(func() {
+					s.serve(there)
+					_ = there.Close()
+				})
+				return here, nil
+			}
+			_, err := filtertest.Show(t, New(o, t.TempDir()), filtertest.Mail(), strings.NewReader(content))
+			if errors.Is(err, os.ErrDeadlineExceeded) != fails || err != nil && !fails {
+				t.Errorf("a milter that says each minute that it is busy, and has %v: %v", most, err)
+			}
+		})
+	}
+}
+
+// A client is no message: what a milter discards before there is one is not lost.
+func TestDiscardedClient(t *testing.T) {
+	for _, command := range []byte("CH") {
+		s := script{says: map[byte][]string{command: {"d"}}}
+		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+		if err != nil || found.Decision.Do != "" || !slices.Contains(s.take(), "E") {
+			t.Errorf("%c: %q, %v", command, found.Decision.Do, err)
+		}
+	}
+}
+
+// A field that is longer than a packet is not shown, and does not count where the milter counts
+// fields. Where it takes larger packets it sees more.
+func TestLongField(t *testing.T) {
+	for steps, size := range map[uint32]int{0: 65535, takes256K: 262143, takes1M: 1048575} {
+		s := script{steps: steps, says: map[byte][]string{'E': {"m\x00\x00\x00\x01To\x00two\x00", "i\x00\x00\x00\x02X\x00y\x00", "c"}}}
+		long := strings.Repeat("a@b.example,\r\n ", size/15+1)
+		text := "To: " + long + "\r\nTo: " + long[:size-20] + "\r\nTo: c\r\n\r\nbody\r\n"
+		if size > 1<<18 {
+			text = strings.Replace(text, "To: "+long+"\r\n", "", 1) // no header is longer
+		}
+		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		fields := 0
+		for _, line := range s.take() {
+			if line[0] == 'L' {
+				fields++
+			}
+		}
+		got := changed(t, found, text)
+		if before, rest, _ := strings.Cut(got, "To: two\r\nX: y\r\nTo: c\r\n"); fields != 2 || rest == "" || len(before) > 0 != (size < 1<<18+1) {
+			t.Errorf("%x: %d fields, and the header is %.50q … %q", steps, fields, got, got[len(got)-50:])
+		}
+	}
+}
+
+// A milter that has enough of the fields still sees the body.
+func TestSkip(t *testing.T) {
+	s := script{says: map[byte][]string{'L': {"s"}}}
+	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err != nil {
+		t.Fatal(err)
+	}
+	if heard := s.take(); !slices.Contains(heard, "Bbody\r\n") || slices.Contains(heard, "LX-Empty|") {
+		t.Errorf("it has heard %q", heard)
+	}
+}
+
+// A large new body is no larger in memory, and is read as often as wanted.
+func TestLargeBody(t *testing.T) {
+	piece := strings.Repeat("a line of text\r\n", 4000)
+	says := slices.Repeat([]string{"b" + piece}, 100)
+	s := script{says: map[byte][]string{'E': append(says, "b.", "c")}}
+	found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		if got := read(t, found); got != strings.Repeat(piece, 100)+"." {
+			t.Errorf("it has %d octets", len(got))
+		}
+	}
+}
+
+// Changes that lack something, and more of them than anybody needs, are the milter's failure.
+func TestNonsense(t *testing.T) {
+	for _, says := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
+		s := script{says: map[byte][]string{'E': {says, says, "c"}}}
+		if found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil {
+			t.Errorf("%.20q: %.200v", says, found)
+		}
+	}
+	for _, version := range []uint32{1, 7} {
+		s := script{version: version}
+		if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
+			t.Errorf("version %d: %v", version, err)
+		}
+	}
+}
+
+// A client's messages go over one connection, and recipients are refused when they come.
+func TestVisit(t *testing.T) {
+	s := script{says: map[byte][]string{}}
+	f := s.open(t)
+	chain := filter.Chain{{Name: "m", Filter: f, Changes: true}}
+	var v filter.Visit
+	m := filtertest.Mail()
+	m.Visit, m.Envelope.Recipients = &v, nil
+	rcpt := func(to string) policy.Verdict {
+		t.Helper()
+		a, err := mail.ParseAddress(to)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := chain.Rcpt(t.Context(), m, &policy.Facts{}, mail.Recipient{Address: a})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d.Do == "" {
+			m.Envelope.Recipients = append(m.Envelope.Recipients, mail.Recipient{Address: a})
+		}
+		return d.Do
+	}
+	show := func() {
+		t.Helper()
+		if _, err := filtertest.Chain(t, chain, m, strings.NewReader("A: b\r\n\r\n")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	commands := func() (all string) {
+		for _, line := range s.take() {
+			if line[0] != 'D' {
+				all += line[:1]
+			}
+		}
+		return all
+	}
+	rcpt("a@corp.example")
+	s.says['R'] = []string{"r"}
+	if got := rcpt("b@corp.example"); got != policy.Reject {
+		t.Errorf("got %q", got)
+	}
+	delete(s.says, 'R')
+	rcpt("c@corp.example")
+	show()
+	if got := commands(); got != "CHMRRRTLNE" {
+		t.Errorf("the first message: %s", got)
+	}
+	m.ID, m.Envelope.Recipients = "tx2", nil
+	rcpt("a@corp.example")
+	m.ID, m.Envelope.Recipients = "tx3", nil // the client has begun anew
+	rcpt("a@corp.example")
+	m.Envelope.Recipients[0].Address.Local = "other" // it was rewritten since
+	show()
+	if got := commands(); got != "MRAMRAMRTLNE" {
+		t.Errorf("the next messages: %s", got)
+	}
+	s.says['R'] = []string{"!"}
+	m.ID, m.Envelope.Recipients = "tx4", nil
+	if _, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "a", Domain: "b.example"}}); err == nil || s.conns != 2 {
+		t.Errorf("after %d connections: %v", s.conns, err)
+	}
+	delete(s.says, 'R')
+	show()
+	if d, err := chain.Unknown(t.Context(), m, &policy.Facts{}, "XYZ a"); err != nil || d.Do != "" || !slices.Contains(s.take(), "UXYZ a") {
+		t.Errorf("an unknown command: %v, %v", d, err)
+	}
+	if err := errors.Join(v.Close(), v.Close()); err != nil {
+		t.Error(err)
+	}
+}

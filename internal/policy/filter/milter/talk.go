@@ -1,0 +1,303 @@
+package milter
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/policy"
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+)
+
+// talk is a connection to a milter, and what was told and said there.
+type talk struct {
+	wire
+	// steps are what the milter can do without, and chosen the macros that it wants.
+	steps  uint32
+	chosen map[stage][]string
+
+	// client is who it knows; met: it knows one.
+	client filter.Client
+	met    bool
+	// always is what it has said of all mail of the client, and free that it wants to know
+	// nothing more of that.
+	always policy.Decision
+	free   bool
+
+	// telling: it is being told of a message, with this id, sender and recipients.
+	telling bool
+	id      string
+	from    mail.Address
+	to      []mail.Address
+	// verdict is what it has said of the message, and done that it wants no more of that.
+	verdict policy.Decision
+	done    bool
+}
+
+// negotiate agrees with the milter on what it is told.
+func (t *talk) negotiate() error {
+	offer := binary.BigEndian.AppendUint32(nil, version)
+	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
+	offer = binary.BigEndian.AppendUint32(offer, offeredSteps)
+	t.send(cmdOffer, string(offer))
+	answer, data, err := t.receive()
+	if err != nil {
+		return err
+	}
+	if answer != cmdOffer || len(data) < 12 {
+		return t.Nonsense("no option negotiation; check that the server is a milter")
+	}
+	v := binary.BigEndian.Uint32(data)
+	if v < 2 || v > version {
+		return t.Nonsense(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
+	}
+	t.steps = binary.BigEndian.Uint32(data[8:])
+	if v < 4 {
+		t.steps |= noData
+	}
+	if v < 3 {
+		t.steps |= noUnknown
+	}
+	return t.choose(data[12:])
+}
+
+// choose reads which macros the milter wants: a stage in four octets, and names with blanks
+// between them.
+func (t *talk) choose(data []byte) error {
+	t.chosen = map[stage][]string{}
+	for len(data) > 4 {
+		at := stage(binary.BigEndian.Uint32(data))
+		names, rest, ok := strings.Cut(string(data[4:]), "\x00")
+		if !ok {
+			return t.Nonsense("malformed macro list")
+		}
+		t.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
+		data = []byte(rest)
+	}
+	return nil
+}
+
+// said is what a milter answers to a command.
+type said struct {
+	policy.Decision
+	// enough: it takes what this was about, and wants to know no more of it.
+	enough bool
+	// skip: it wants no more of the same.
+	skip bool
+}
+
+// command sends a command with its macros, and reads the answer. A milter gets no command that it
+// can do without, but its macros all the same, and gives no answer that it has no use for.
+func (t *talk) command(without, quiet uint32, command byte, macros string, data ...string) (said, error) {
+	if macros != "" {
+		t.send(cmdMacro, string(rune(command)), macros)
+	}
+	if t.steps&without != 0 {
+		return said{}, nil
+	}
+	t.send(command, data...)
+	if t.steps&quiet != 0 {
+		return said{}, nil
+	}
+	answer, text, err := t.receive()
+	if err != nil {
+		return said{}, err
+	}
+	return t.read(answer, text)
+}
+
+// read understands an answer to what is no end of a message.
+func (t *talk) read(answer byte, text []byte) (said, error) {
+	switch answer {
+	case sayContinue:
+		return said{}, nil
+	case sayAccept:
+		return said{enough: true}, nil
+	case saySkip:
+		return said{skip: true}, nil
+	case sayDiscard:
+		return said{Decision: policy.Decision{Do: policy.Discard}}, nil
+	case sayReject:
+		return said{Decision: policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
+	case sayTempfail, sayFail, sayShutdown:
+		return said{Decision: policy.Decision{Do: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
+	case sayReply:
+		if d, ok := reply(texts(text)[0]); ok {
+			return said{Decision: d}, nil
+		}
+	}
+	return said{}, t.Nonsense(string(answer) + string(text))
+}
+
+// reply reads "550 5.7.1 text", which may have several lines: "550-5.7.1 one", "550 5.7.1
+// two". A percent sign is written twice.
+func reply(lines string) (policy.Decision, bool) {
+	lines = strings.ReplaceAll(lines, "%%", "%")
+	var d policy.Decision
+	for line := range strings.FieldsFuncSeq(lines, func(r rune) bool { return r == '\r' || r == '\n' }) {
+		if len(line) < 3 {
+			return d, false
+		}
+		code, err := strconv.Atoi(line[:3])
+		if class := code / 100; err != nil || class != 4 && class != 5 {
+			return d, false
+		}
+		do, one, err := policy.ParseVerdict(strings.TrimSpace(line[:3] + " " + strings.TrimLeft(line[3:], " -")))
+		if err != nil {
+			return d, false
+		}
+		if d.Do != "" {
+			one.Text = d.Reply.Text + " " + one.Text
+		}
+		d.Do, d.Reply = do, one
+	}
+	return d, d.Do != ""
+}
+
+// macros are those of a stage.
+func (t *talk) macros(at stage, m *filter.Mail, to mail.Address) string {
+	names := t.names(at)
+	if at == atConnect || at == atHelo { // there is no message yet, as far as the milter knows
+		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			return name == "i" || strings.Contains(name, "mail_") || strings.Contains(name, "auth_")
+		})
+	}
+	return macros(names, m, to)
+}
+
+// names are those of the macros that the milter gets at a stage.
+func (t *talk) names(at stage) []string {
+	if names, ok := t.chosen[at]; ok {
+		return names
+	}
+	return usualMacros[at]
+}
+
+// meet has the milter know the client, and what that says of itself.
+func (t *talk) meet(m *filter.Mail) error {
+	c := m.Client
+	c.Login, c.Mechanism = "", "" // these come with the message
+	if t.met && t.client == c {
+		return nil
+	}
+	if !t.met {
+		a, family := addressOf(&c), "4"
+		if a.Is6() {
+			family = "6"
+		}
+		port := string(binary.BigEndian.AppendUint16(nil, c.Port))
+		x, err := t.command(noConnect, quietConnect, cmdConnect, t.macros(atConnect, m, mail.Address{}), text(hostOf(&c)), family, port, text(a.String()))
+		if err != nil {
+			return err
+		}
+		t.settle(x)
+	}
+	t.met, t.client = true, c
+	if t.always.Do != "" || t.free || c.Helo == "" {
+		return nil
+	}
+	x, err := t.command(noHelo, quietHelo, cmdHelo, t.macros(atHelo, m, mail.Address{}), text(c.Helo))
+	t.settle(x)
+	return err
+}
+
+// settle notes what the milter has said of a client. It cannot discard what it has not seen:
+// Sendmail and Postfix pass over that, too.
+func (t *talk) settle(x said) {
+	if x.Do != policy.Discard {
+		t.always, t.free = x.Decision, x.enough
+	}
+}
+
+// sendEnvelope has the milter know the sender and the recipients, as far as it does not. It returns
+// how it refuses the first recipient that it does not take.
+func (t *talk) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
+	if err = t.meet(m); err != nil {
+		return refused, err
+	}
+	if !t.knows(m) {
+		if err = t.begin(m); err != nil {
+			return refused, err
+		}
+	}
+	for _, r := range m.Envelope.Recipients[len(t.to):] {
+		if t.done {
+			return refused, nil
+		}
+		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.macros(atRcpt, m, r.Address), "<"+text(r.Address.String()+">"))
+		if err != nil {
+			return refused, err
+		}
+		switch x.Do {
+		case policy.Reject, policy.Defer:
+			if refused.Do == "" {
+				refused = x.Decision
+			}
+			continue
+		}
+		t.to = append(t.to, r.Address)
+		t.verdict, t.done = x.Decision, x.enough || x.Do != ""
+	}
+	return refused, nil
+}
+
+// knows reports whether the milter is being told of this message, and of no recipient whom
+// that has not.
+func (t *talk) knows(m *filter.Mail) bool {
+	e := &m.Envelope
+	if !t.telling || t.id != m.ID || t.from != e.From || len(t.to) > len(e.Recipients) {
+		return false
+	}
+	for i, a := range t.to {
+		if e.Recipients[i].Address != a {
+			return false
+		}
+	}
+	return true
+}
+
+// begin starts a message.
+func (t *talk) begin(m *filter.Mail) error {
+	if t.telling {
+		t.send(cmdAbort)
+	}
+	t.telling, t.id, t.from, t.to = true, m.ID, m.Envelope.From, nil
+	t.verdict, t.done = t.always, t.free || t.always.Do != ""
+	if t.done {
+		return nil
+	}
+	data := []string{"<" + text(t.from.String()+">")}
+	if m.Envelope.EightBit {
+		data = append(data, text("BODY=8BITMIME"))
+	}
+	if m.Envelope.UTF8 {
+		data = append(data, text("SMTPUTF8"))
+	}
+	x, err := t.command(noMail, quietMail, cmdMail, t.macros(atMail, m, mail.Address{}), data...)
+	t.verdict, t.done = x.Decision, x.enough || x.Do != ""
+	return err
+}
+
+// keep leaves the connection to the client's next command, if it has a visit.
+func (t *talk) keep(f *Filter, m *filter.Mail) {
+	t.Good()
+	if m.Visit == nil || t.in.Buffered() > 0 { // an answer too many would be taken for the next one
+		_ = t.Close()
+		return
+	}
+	t.Rest()
+	m.Visit.Keep(f, t)
+}
+
+// Close says that nothing more comes, and closes the connection.
+func (t *talk) Close() error {
+	if t.telling {
+		t.send(cmdAbort)
+	}
+	t.send(cmdQuit)
+	_ = t.out.Flush() // it notices anyway
+	return t.Conn.Close()
+}

@@ -1,0 +1,204 @@
+// Package rspamd asks rspamd over HTTP how much a message looks like spam.
+package rspamd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httputil"
+	"slices"
+	"strconv"
+	"strings"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+)
+
+const (
+	// mostAnswer is the longest answer that is read, in octets.
+	mostAnswer = 1 << 20
+	// mostRecipients is how much is said of recipients: rspamd reads 80 KiB of header.
+	mostRecipients = 32 << 10
+	// mostFound is how much is kept of the names of symbols.
+	mostFound = 2000
+)
+
+// Filter has rspamd look at messages. What it finds is a score, and as a text the action
+// that rspamd proposes and the symbols, those with the highest score first.
+type Filter struct{ servers *filter.Servers }
+
+// New makes one. It pings the servers itself.
+func New(o filter.ServersOptions) *Filter {
+	o.Ping = ping
+	return &Filter{filter.NewServers(o)}
+}
+
+func ping(c *filter.Conn) error {
+	if _, err := io.WriteString(c, "GET /ping HTTP/1.1\r\nHost: rspamd\r\nConnection: close\r\n\r\n"); err != nil {
+		return err
+	}
+	answer, err := http.ReadResponse(bufio.NewReader(io.LimitReader(c, mostAnswer)), nil)
+	if err != nil {
+		return err
+	}
+	if answer.StatusCode >= http.StatusInternalServerError {
+		return c.Nonsense(answer.Status)
+	}
+	return nil
+}
+
+// look is a request on its way. A body that comes while the client sends it has no length,
+// and goes in chunks.
+type look struct {
+	conn   *filter.Conn
+	out    *bufio.Writer
+	chunks io.WriteCloser // nil where the length was told
+}
+
+// Servers are those that are asked.
+func (f *Filter) Servers() *filter.Servers { return f.servers }
+
+// Begin implements filter.Filter.
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
+	c, err := f.servers.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l := &look{conn: c, out: bufio.NewWriter(c)}
+	header := about(m)
+	if m.Size > 0 {
+		header.Set("Content-Length", strconv.FormatInt(m.Size, 10))
+	} else {
+		header.Set("Transfer-Encoding", "chunked")
+		l.chunks = httputil.NewChunkedWriter(l.out)
+	}
+	_, _ = l.out.WriteString("POST /checkv2 HTTP/1.1\r\n") // Write and Finish tell of its error
+	_ = header.Write(l.out)
+	_, _ = l.out.WriteString("\r\n")
+	return l, nil
+}
+
+// about is what rspamd is told of a message beside its content (rspamd's manual, "HTTP
+// headers"). Each value is one line: strangers have said some.
+func about(m *filter.Mail) http.Header {
+	c, h := &m.Client, http.Header{"Host": {"rspamd"}, "Connection": {"close"}}
+	set := func(name, value string) {
+		if value != "" {
+			h[name] = append(h[name], mail.Printable(value))
+		}
+	}
+	if c.IP.IsValid() {
+		set("IP", c.IP.Unmap().String())
+	}
+	set("Hostname", c.Name)
+	set("Helo", c.Helo)
+	set("User", c.Login)
+	set("TLS-Version", c.TLS)
+	set("TLS-Cipher", c.Cipher)
+	set("MTA-Name", c.Hostname)
+	set("Queue-Id", m.ID)
+	set("From", "<"+m.Envelope.From.String()+">")
+	said := 0
+	for _, r := range m.Envelope.Recipients {
+		to := r.Address.String()
+		if said += len(to) + len("Rcpt: <>\r\n"); said > mostRecipients {
+			break
+		}
+		set("Rcpt", "<"+to+">")
+	}
+	return h
+}
+
+// Write implements filter.Look.
+func (l *look) Write(p []byte) (int, error) {
+	var to io.Writer = l.out
+	if l.chunks != nil {
+		to = l.chunks
+	}
+	n, err := to.Write(p)
+	if err != nil {
+		return n, l.cut(err)
+	}
+	return n, nil
+}
+
+// Finish implements filter.Look.
+func (l *look) Finish(ctx context.Context) (filter.Finding, error) {
+	l.conn.Until(ctx)
+	if l.chunks != nil {
+		_ = l.chunks.Close() // Flush tells of its error
+		_, _ = l.out.WriteString("\r\n")
+	}
+	if err := l.out.Flush(); err != nil {
+		return filter.Finding{}, l.cut(err)
+	}
+	return l.readReply()
+}
+
+// cut is what a failed write comes to: rspamd may have said why it has closed.
+func (l *look) cut(err error) error {
+	if _, why := l.readReply(); errors.Is(why, filter.ErrRefused) {
+		return why
+	}
+	return l.conn.Bad(err)
+}
+
+// verdict is what is read of an answer.
+type verdict struct {
+	Skipped bool `json:"is_skipped"`
+	Score   float64
+	Action  string
+	Symbols map[string]struct{ Score float64 }
+	Error   string
+}
+
+func (l *look) readReply() (filter.Finding, error) {
+	var f filter.Finding
+	all := &io.LimitedReader{R: l.conn, N: mostAnswer}
+	answer, err := http.ReadResponse(bufio.NewReader(all), nil)
+	if err != nil {
+		return f, l.conn.Bad(err)
+	}
+	if answer.StatusCode == http.StatusRequestEntityTooLarge {
+		l.conn.Good()
+		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set size or on_error: skip on the filter", filter.ErrRefused)
+	}
+	var v verdict
+	err = json.NewDecoder(answer.Body).Decode(&v)
+	switch {
+	case v.Error != "" || answer.StatusCode != http.StatusOK:
+		return f, l.conn.Bad(fmt.Errorf("rspamd returned %s: %s", mail.Printable(answer.Status), mail.Printable(v.Error)))
+	case err != nil, v.Action == "" && !v.Skipped:
+		return f, l.conn.Bad(errors.Join(l.conn.Nonsense("no verdict"), err))
+	}
+	l.conn.Good()
+	return filter.Finding{Score: v.Score, Found: v.found()}, nil
+}
+
+// found is "reject: GTUBE MISSING_DATE"; "" where rspamd has nothing against the message and
+// no symbol has hit.
+func (v *verdict) found() string {
+	names := slices.SortedFunc(maps.Keys(v.Symbols), func(a, b string) int {
+		return cmp.Or(cmp.Compare(v.Symbols[b].Score, v.Symbols[a].Score), cmp.Compare(a, b))
+	})
+	text := mail.Printable(v.Action + ": " + strings.Join(names, " "))
+	if len(names) == 0 {
+		text = mail.Printable(v.Action)
+		if text == "no action" {
+			return ""
+		}
+	}
+	if len(text) > mostFound {
+		text = strings.ToValidUTF8(text[:mostFound], "") + "…"
+	}
+	return text
+}
+
+// Close implements filter.Look.
+func (l *look) Close() error { return l.conn.Close() }

@@ -1,0 +1,92 @@
+package filter_test
+
+import (
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/clamd"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
+)
+
+// hanging is a clamd that finds nothing, unless it hangs.
+type hanging struct {
+	hangs, pongs atomic.Bool
+	streams      atomic.Int32
+}
+
+func (h *hanging) serve(c net.Conn) {
+	b := make([]byte, 64<<10)
+	n, _ := io.ReadAtLeast(c, b, len("zPING\x00"))
+	if strings.HasPrefix(string(b[:n]), "zPING") {
+		if h.pongs.Load() {
+			_, _ = io.WriteString(c, "PONG\x00")
+		}
+		return
+	}
+	h.streams.Add(1)
+	if !h.hangs.Load() {
+		_, _ = io.WriteString(c, "stream: OK\x00")
+	}
+	_, _ = io.Copy(io.Discard, c)
+}
+
+const message = "Subject: a\r\n\r\nb\r\n"
+
+// A server that hangs costs some messages their time, and none after these. When it is well
+// again it is asked again.
+func TestHangingServer(t *testing.T) {
+	var h hanging
+	h.hangs.Store(true)
+	f := clamd.New(filtertest.Options(t, 100*time.Millisecond, filtertest.Listen(t, h.serve)))
+	show := func() error {
+		_, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(message))
+		return err
+	}
+	var err error
+	for range 20 {
+		if err = show(); errors.Is(err, filter.ErrAway) {
+			break
+		}
+	}
+	if !errors.Is(err, filter.ErrAway) {
+		t.Fatalf("it is asked again and again: %v", err)
+	}
+	asked := h.streams.Load()
+	for range 100 {
+		if err := show(); !errors.Is(err, filter.ErrAway) {
+			t.Fatalf("got %v", err)
+		}
+	}
+	if now := h.streams.Load(); now != asked {
+		t.Errorf("%d messages more have found it hanging", now-asked)
+	}
+	h.hangs.Store(false)
+	h.pongs.Store(true)
+	for began := time.Now(); show() != nil; time.Sleep(10 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("it is well again, and nobody asks it")
+		}
+	}
+}
+
+// The next server is asked where the first is away or breaks off, and nobody notices.
+func TestNextServer(t *testing.T) {
+	var second hanging
+	gone := filtertest.Listen(t, func(net.Conn) {})
+	for range 3 {
+		f := clamd.New(filtertest.Options(t, time.Minute, testenv.Address(t).String(), gone, filtertest.Listen(t, second.serve)))
+		if _, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(message)); err != nil {
+			t.Error(err)
+		}
+	}
+	if n := second.streams.Load(); n != 3 {
+		t.Errorf("the next server has seen %d messages, want 3", n)
+	}
+}

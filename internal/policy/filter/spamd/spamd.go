@@ -1,0 +1,177 @@
+// Package spamd asks SpamAssassin's daemon how much a message looks like spam.
+package spamd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/mail"
+)
+
+// mostAnswer is the longest answer that is read, in octets.
+const mostAnswer = 64 << 10
+
+// Filter has spamd look at messages. What it finds is a score, and the names of the tests
+// that have hit.
+type Filter struct {
+	servers *filter.Servers
+	now     func() time.Time
+}
+
+// New makes one. It pings the servers itself.
+func New(o filter.ServersOptions) *Filter {
+	o.Ping = ping
+	return &Filter{filter.NewServers(o), time.Now}
+}
+
+func ping(c *filter.Conn) error {
+	_, err := io.WriteString(c, "PING SPAMC/1.2\r\n\r\n")
+	if err == nil {
+		err = c.CloseWrite()
+	}
+	if err != nil {
+		return err
+	}
+	line, err := bufio.NewReader(io.LimitReader(c, mostAnswer)).ReadString('\n')
+	if err != nil || !strings.HasPrefix(line, "SPAMD/") {
+		return errors.Join(err, c.Nonsense(line))
+	}
+	return nil
+}
+
+// look is a message on its way to spamd. One that comes while the client sends it has no
+// length: its end is that of what we write.
+type look struct {
+	conn *filter.Conn
+	out  *bufio.Writer
+}
+
+// Servers are those that are asked.
+func (f *Filter) Servers() *filter.Servers { return f.servers }
+
+// Begin implements filter.Filter.
+func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Look, error) {
+	c, err := f.servers.Dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l := &look{c, bufio.NewWriter(c)}
+	before, length := trace(m, f.now()), ""
+	if m.Size > 0 {
+		length = fmt.Sprintf("Content-length: %d\r\n", int64(len(before))+m.Size)
+	}
+	_, _ = l.out.WriteString("SYMBOLS SPAMC/1.5\r\n" + length + "\r\n" + before) // Write and Finish tell of its error
+	return l, nil
+}
+
+// trace are the fields from which SpamAssassin knows where a message comes from: the content
+// begins with what the client has sent.
+func trace(m *filter.Mail, now time.Time) string {
+	c := &m.Client
+	with := "ESMTP"
+	if c.TLS != "" {
+		with += "S"
+	}
+	if c.Login != "" {
+		with += "A"
+	}
+	from := ""
+	if c.IP.IsValid() {
+		address := c.IP.Unmap().String()
+		if c.IP.Unmap().Is6() {
+			address = "IPv6:" + address
+		}
+		from = "from " + word(c.Helo) + " (" + word(c.Name) + " [" + address + "])\r\n\t"
+	}
+	return "Return-Path: <" + mail.Printable(m.Envelope.From.String()) + ">\r\n" +
+		"Received: " + from + "by " + word(c.Hostname) + " with " + with + " id " + word(m.ID) + ";\r\n\t" + now.Format(time.RFC1123Z) + "\r\n"
+}
+
+// word is a name in a trace field: nothing in it ends or begins another part of that.
+func word(s string) string {
+	if s == "" {
+		return "unknown"
+	}
+	return strings.Map(func(r rune) rune {
+		switch {
+		case r >= 'a' && r <= 'z', r >= 'A' && r <= 'Z', r >= '0' && r <= '9', strings.ContainsRune(".-_:[]", r):
+			return r
+		}
+		return '?'
+	}, s)
+}
+
+// Write implements filter.Look.
+func (l *look) Write(p []byte) (int, error) {
+	n, err := l.out.Write(p)
+	if err != nil {
+		return n, l.conn.Bad(err)
+	}
+	return n, nil
+}
+
+// Finish implements filter.Look.
+func (l *look) Finish(ctx context.Context) (f filter.Finding, err error) {
+	l.conn.Until(ctx)
+	if err = l.out.Flush(); err == nil {
+		err = l.conn.CloseWrite()
+	}
+	if err == nil {
+		f, err = l.readReply()
+	}
+	if err != nil {
+		return filter.Finding{}, l.conn.Bad(err)
+	}
+	l.conn.Good()
+	return f, nil
+}
+
+// readReply reads what spamd says:
+//
+//	SPAMD/1.1 0 EX_OK
+//	Spam: True ; 1000.0 / 5.0
+//
+//	GTUBE,NO_RECEIVED
+func (l *look) readReply() (f filter.Finding, err error) {
+	all, err := io.ReadAll(io.LimitReader(l.conn, mostAnswer))
+	if err != nil {
+		return f, err
+	}
+	head, names, _ := strings.Cut(string(all), "\r\n\r\n")
+	lines := strings.Split(head, "\r\n")
+	status := strings.Fields(lines[0])
+	if len(status) < 3 || !strings.HasPrefix(status[0], "SPAMD/") || len(all) == mostAnswer {
+		return f, l.conn.Nonsense(lines[0])
+	}
+	if strings.Contains(status[2], "TOOBIG") {
+		return f, fmt.Errorf("%w: it exceeds spamd's size limit; set size or on_error: skip on the filter", filter.ErrRefused)
+	}
+	if status[1] != "0" {
+		return f, fmt.Errorf("spamd returned %s", mail.Printable(strings.Join(status[1:], " ")))
+	}
+	for _, line := range lines[1:] {
+		name, value, _ := strings.Cut(line, ":")
+		if !strings.EqualFold(name, "Spam") {
+			continue
+		}
+		_, numbers, _ := strings.Cut(value, ";")
+		score, _, _ := strings.Cut(numbers, "/")
+		if f.Score, err = strconv.ParseFloat(strings.TrimSpace(score), 64); err != nil || math.IsNaN(f.Score) || math.IsInf(f.Score, 0) {
+			break
+		}
+		f.Found = mail.Printable(strings.ReplaceAll(strings.TrimSpace(names), ",", " "))
+		return f, nil
+	}
+	return f, l.conn.Nonsense(head)
+}
+
+// Close implements filter.Look.
+func (l *look) Close() error { return l.conn.Close() }

@@ -1,0 +1,93 @@
+package spamd
+
+import (
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy/filter"
+	"quorumta/internal/policy/filter/filtertest"
+	"quorumta/internal/test/testenv"
+)
+
+func open(o filter.ServersOptions) filter.Filter { return New(o) }
+
+func TestFaults(t *testing.T) { filtertest.Faults(t, open) }
+
+// scripted is a spamd that says one thing, and hands out what it was told.
+func scripted(t *testing.T, answer string) (string, <-chan string) {
+	told := make(chan string, 10)
+	return filtertest.Listen(t, func(c net.Conn) {
+		all, _ := io.ReadAll(c)
+		told <- string(all)
+		_, _ = io.WriteString(c, answer)
+	}), told
+}
+
+func TestAnswers(t *testing.T) {
+	for answer, want := range map[string]struct {
+		score      float64
+		found, err string
+	}{
+		"SPAMD/1.1 0 EX_OK\r\nContent-length: 9\r\nSpam: True ; 15.5 / 5.0\r\n\r\nONE,TWO\r\n": {15.5, "ONE TWO", ""},
+		"SPAMD/1.1 0 EX_OK\r\nSpam: False ; -1.2 / 5.0\r\n\r\n\r\n":                            {-1.2, "", ""},
+		"SPAMD/1.1 0 EX_OK\r\nSpam: False ; nan / 5.0\r\n\r\n\r\n":                             {0, "", "invalid response"},
+		"SPAMD/1.1 0 EX_OK\r\n\r\n":                                                            {0, "", "invalid response"},
+		"SPAMD/1.0 75 Timeout: (300 second timeout)\r\n":                                       {0, "", "spamd returned 75 Timeout"},
+		"":        {0, "", "invalid response"},
+		"SPAMD/1": {0, "", "invalid response"},
+	} {
+		address, _ := scripted(t, answer)
+		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
+		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
+			t.Errorf("%q: %+v, %v", answer, found, err)
+		}
+	}
+}
+
+// spamd is told where a message comes from, and nothing that strangers say ends a line.
+func TestWhatIsTold(t *testing.T) {
+	address, told := scripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
+	f := open(filtertest.Options(t, time.Minute, address))
+	m := filtertest.Mail()
+	m.Client.Helo = "a)\r\nX-Spam-Relay: (b\r\n\r\n"
+	m.Envelope.From.Local = "a\r\nUser: root"
+	const content = "Subject: a\r\n\r\nb\r\n"
+	if _, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil {
+		t.Fatal(err)
+	}
+	head, message, _ := strings.Cut(<-told, "\r\n\r\n")
+	if lines := strings.Split(head, "\r\n"); len(lines) != 2 || lines[0] != "SYMBOLS SPAMC/1.5" || !strings.HasPrefix(lines[1], "Content-length: ") {
+		t.Errorf("the request is %q", head)
+	}
+	trace, ok := strings.CutSuffix(message, content)
+	if lines := strings.Split(trace, "\r\n"); !ok || len(lines) != 5 || !strings.HasPrefix(lines[0], "Return-Path: <") || !strings.Contains(lines[1], "[192.0.2.7]") {
+		t.Errorf("the message is %q", message)
+	}
+}
+
+// SpamAssassin itself knows the test for spam, and where a message comes from.
+func TestSpamAssassin(t *testing.T) {
+	program, port := testenv.Program(t, "spamd", "spamd"), strconv.Itoa(testenv.Port(t))
+	testenv.Root(t, "spamd changes to another user")
+	filtertest.Run(t, program, "--local", "--nouser-config", "--username=nobody", "--max-children=1", "--listen=127.0.0.1:"+port)
+	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
+	filtertest.Answers(t, f)
+	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
+	for name, content := range map[string]string{
+		"small": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n",
+		"large": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n" + strings.Repeat("a line of text\r\n", 6_000),
+	} {
+		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
+		if err != nil || found.Score < 900 || !strings.Contains(found.Found, "GTUBE") || strings.Contains(found.Found, "NO_RECEIVED") {
+			t.Errorf("%s: %+v, %v", name, found, err)
+		}
+	}
+	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
+	if err != nil || found.Score > 5 {
+		t.Errorf("%+v, %v", found, err)
+	}
+}

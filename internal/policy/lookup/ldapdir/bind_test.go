@@ -1,0 +1,109 @@
+package ldapdir
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"time"
+
+	"quorumta/internal/test/testenv"
+
+	"github.com/go-ldap/ldap/v3"
+)
+
+// TestFits: only the right password lets an entry in, and never an empty one. A server
+// that cannot tell is an error.
+func TestFits(t *testing.T) {
+	d := open(t)
+	c, err := ldap.DialURL(d.clear)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = c.Close() }()
+	if err := c.Bind(admin, "sesame"); err != nil {
+		t.Fatal(err)
+	}
+	change := ldap.NewModifyRequest("cn=ann,"+suffix, nil)
+	change.Add("userPassword", []string{"päss wörd"})
+	if err := c.Modify(change); err != nil {
+		t.Fatal(err)
+	}
+	fits := func(o Options, dn, password string) (bool, error) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		return source(t, o).Fits(ctx, dn, password)
+	}
+	silence := d.options()
+	silence.Servers = []string{"ldap://" + accept(t, func(c net.Conn) { _, _ = c.Read(make([]byte, 1)); time.Sleep(time.Millisecond) }), "ldap://" + silent(t), d.secure}
+	for name, o := range map[string]Options{"one server": d.options(), "behind two that are broken": silence} {
+		for _, x := range []struct {
+			dn, password string
+			want         bool
+		}{
+			{"cn=ann," + suffix, "päss wörd", true}, {"cn=ann," + suffix, "wrong", false}, {"cn=ann," + suffix, "", false},
+			{"cn=star," + suffix, "x", false}, {"cn=nobody," + suffix, "x", false}, {"", "x", false}, {"", "", false},
+		} {
+			if got, err := fits(o, x.dn, x.password); got != x.want || err != nil {
+				t.Errorf("%s: %+v: %t, %v", name, x, got, err)
+			}
+		}
+	}
+	o := d.options()
+	o.Attributes = []string{EntryName}
+	if got, err := lookUp(t, source(t, o), "ann@corp.example"); err != nil || len(got) != 1 || got[0] != "cn=ann,"+suffix {
+		t.Errorf("the entry's name: %q, %v", got, err)
+	}
+	if got, err := fits(d.options(), "no name", "x"); err == nil || got {
+		t.Errorf("a name that is none: %t, %v", got, err)
+	}
+	o.Servers = []string{"ldap://" + silent(t), "ldap://" + testenv.Address(t).String()}
+	if got, err := fits(o, "cn=ann,"+suffix, "päss wörd"); err == nil || got {
+		t.Errorf("without a server: %t, %v", got, err)
+	}
+}
+
+func TestNames(t *testing.T) {
+	for _, x := range []struct {
+		template, key, want string
+		fails               bool
+	}{
+		{"uid=%u,ou=%d,dc=corp", "ann@corp.example", "uid=ann,ou=corp.example,dc=corp", false},
+		{"uid=%u,dc=corp", "a,dc=x+y@z", `uid=a\,dc=x\+y,dc=corp`, false},
+		{"uid=%u,ou=%d", "ann", "", false},
+		{"uid=%x", "ann", "", true}, {"%u", "ann", "", true},
+	} {
+		if got, ok, err := Name(x.template, x.key); got != x.want || (err != nil) != x.fails || ok != (x.want != "") {
+			t.Errorf("%+v: %q, %t, %v", x, got, ok, err)
+		}
+	}
+}
+
+// An account that is locked, or whose password has expired, does not get in, whatever the code is
+// that its directory says so with. What says nothing of the account is an error.
+func TestBarred(t *testing.T) {
+	for _, x := range []struct {
+		code  uint16
+		text  string
+		fails bool
+	}{
+		{ldap.LDAPResultInvalidCredentials, "80090308: LdapErr: DSID-0C09042F, comment: AcceptSecurityContext error, data 775, v2580", false},
+		{ldap.LDAPResultUnwillingToPerform, "Account inactivated. Contact system administrator.", false},
+		{ldap.LDAPResultConstraintViolation, "Exceed password retry limit. Please try later.", false},
+		{ldap.LDAPResultUnwillingToPerform, "unauthenticated bind is not allowed", true},
+		{ldap.LDAPResultBusy, "", true}, {ldap.LDAPResultUnavailable, "", true}, {ldap.LDAPResultReferral, "", true}, {ldap.LDAPResultOther, "internal error", true},
+	} {
+		err := refusal(t.Context(), "ldap://x", ldap.NewError(x.code, errors.New(x.text)))
+		if (err != nil) != x.fails {
+			t.Errorf("%d %s: %v", x.code, x.text, err)
+		}
+	}
+	policy := ldap.NewControlBeheraPasswordPolicy()
+	if barred(nil) || barred([]ldap.Control{policy}) {
+		t.Error("an account that nothing is said of is barred")
+	}
+	policy.Error = 2
+	if !barred([]ldap.Control{policy}) || !barred([]ldap.Control{&ldap.ControlVChuPasswordMustChange{MustChange: true}}) {
+		t.Error("a password that has to be changed first counts")
+	}
+}

@@ -1,0 +1,305 @@
+package ldapdir
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"quorumta/internal/policy/lookup"
+)
+
+const (
+	// pageSize is how many entries a server is asked for at once: Active Directory
+	// gives 1,000, OpenLDAP 500 (RFC 2696).
+	pageSize = 500
+	// mostValues bounds an answer.
+	mostValues = 100_000
+)
+
+// conn is a connection to a server. The library waits without an end for some
+// answers, so that what is below it is closed when a question has ended.
+type conn struct {
+	*ldap.Conn
+	raw net.Conn
+}
+
+func (c *conn) close() {
+	_ = c.raw.Close()
+	_ = c.Conn.Close()
+}
+
+// address is where a URL leads.
+func address(server string) (scheme, network, at string, err error) {
+	if rest, ok := strings.CutPrefix(server, "ldapi://"); ok {
+		// The path is where other URLs have the host, and escaped; as a path it is
+		// known, too.
+		path := rest
+		if !strings.HasPrefix(rest, "/") {
+			path, _, _ = strings.Cut(rest, "/")
+		}
+		if path, err = url.PathUnescape(path); strings.Trim(path, "/") == "" {
+			path = "/var/run/slapd/ldapi"
+		}
+		return "ldapi", "unix", path, err
+	}
+	u, err := url.Parse(server)
+	if err != nil {
+		return "", "", "", err
+	}
+	port := u.Port()
+	if port == "" {
+		port = map[string]string{"ldap": ldap.DefaultLdapPort, "ldaps": ldap.DefaultLdapsPort}[u.Scheme]
+	}
+	if port == "" {
+		return "", "", "", fmt.Errorf("unknown scheme %q", u.Scheme)
+	}
+	return u.Scheme, "tcp", net.JoinHostPort(u.Hostname(), port), nil
+}
+
+// dial connects to a server and says who asks: the name is that of the settings, or "" for
+// nobody.
+func (s *Source) dial(ctx context.Context, server, name string) (*conn, error) {
+	scheme, network, at, err := address(server)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := new(net.Dialer).DialContext(ctx, network, at)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
+	config, err := s.config(at)
+	if err != nil {
+		_ = raw.Close()
+		return nil, err
+	}
+	c := &conn{raw: raw}
+	if scheme == "ldaps" {
+		secure := tls.Client(raw, config)
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = raw.Close()
+			return nil, err
+		}
+		c.Conn = ldap.NewConn(secure, true)
+	} else {
+		c.Conn = ldap.NewConn(raw, false)
+	}
+	c.Start()
+	if err := s.begin(ctx, c, config, name); err != nil {
+		c.close()
+		return nil, ended(ctx, err)
+	}
+	return c, nil
+}
+
+// config is that for TLS with a server.
+func (s *Source) config(at string) (*tls.Config, error) {
+	config := s.o.TLS.Clone()
+	if config == nil {
+		config = &tls.Config{}
+	}
+	if host, _, err := net.SplitHostPort(at); err == nil && config.ServerName == "" {
+		config.ServerName = host
+	}
+	roots, err := s.roots.current()
+	if roots != nil {
+		config.RootCAs = roots
+	}
+	return config, err
+}
+
+func (s *Source) begin(ctx context.Context, c *conn, config *tls.Config, name string) error {
+	c.SetTimeout(left(ctx))
+	if s.o.StartTLS {
+		if err := c.StartTLS(config); err != nil {
+			return fmt.Errorf("STARTTLS: %w", err)
+		}
+	}
+	if name != "" {
+		if err := c.Bind(name, s.o.Password); err != nil {
+			return fmt.Errorf("bind as %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// left is how much of ctx's time is left.
+func left(ctx context.Context) time.Duration {
+	deadline, _ := ctx.Deadline()
+	return max(time.Until(deadline), time.Millisecond)
+}
+
+// ended says what has closed a connection.
+func ended(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return fmt.Errorf("timed out waiting for a response: %w", ctx.Err())
+	}
+	return err
+}
+
+var scopes = map[string]int{
+	"": ldap.ScopeWholeSubtree, "sub": ldap.ScopeWholeSubtree, "one": ldap.ScopeSingleLevel, "base": ldap.ScopeBaseObject,
+}
+
+// find searches, and returns the values of the attributes.
+func (c *conn) find(ctx context.Context, o *Options, filter string) ([]string, error) {
+	defer context.AfterFunc(ctx, func() { _ = c.raw.Close() })()
+	entries, err := c.entries(ctx, o, filter)
+	if err != nil {
+		return nil, judge(ctx, err)
+	}
+	var values []string
+	for _, entry := range entries {
+		for _, name := range o.Attributes {
+			if name == EntryName {
+				values = append(values, entry.DN)
+				continue
+			}
+			more, err := c.values(ctx, entry, name)
+			if err != nil {
+				return nil, judge(ctx, err)
+			}
+			if values = append(values, more...); len(values) > mostValues {
+				return nil, lookup.Refused(fmt.Errorf("more than %d values", mostValues))
+			}
+		}
+	}
+	return values, nil
+}
+
+// judge tells the answers of a directory that works from its failures. No result code means
+// that there is no entry: a search that finds nothing succeeds. A server without the base is
+// being filled, or has other branches, and one that is busy or refers to others cannot tell
+// either: the next one is asked.
+func judge(ctx context.Context, err error) error {
+	var said *ldap.Error
+	if !errors.As(err, &said) || said.ResultCode >= ldap.ErrorNetwork {
+		return ended(ctx, err)
+	}
+	switch said.ResultCode {
+	case ldap.LDAPResultNoSuchObject:
+		return fmt.Errorf("the search base does not exist on the server: %w", err)
+	case ldap.LDAPResultUnavailable, ldap.LDAPResultBusy, ldap.LDAPResultReferral:
+		return err
+	case ldap.LDAPResultSizeLimitExceeded:
+		return lookup.Refused(fmt.Errorf("the server truncated the result; raise its size limit (OpenLDAP: limits … size.prtotal=unlimited): %w", err))
+	}
+	return lookup.Refused(err)
+}
+
+// entries are all that a filter finds, page by page.
+func (c *conn) entries(ctx context.Context, o *Options, filter string) ([]*ldap.Entry, error) {
+	page := ldap.NewControlPaging(pageSize)
+	var all []*ldap.Entry
+	elsewhere := ""
+	for {
+		timeout := left(ctx)
+		c.SetTimeout(timeout)
+		found, err := c.Search(ldap.NewSearchRequest(
+			o.Base, scopes[o.Scope], ldap.NeverDerefAliases, 0, int(timeout/time.Second)+1, false, filter, o.Attributes, []ldap.Control{page},
+		))
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, found.Entries...); len(all) > mostValues {
+			return nil, lookup.Refused(fmt.Errorf("more than %d entries", mostValues))
+		}
+		elsewhere = cmp.Or(elsewhere, branchOf(found.Referrals))
+		next, ok := ldap.FindControl(found.Controls, ldap.ControlTypePaging).(*ldap.ControlPaging)
+		if !ok || len(next.Cookie) == 0 {
+			if len(all) == 0 && elsewhere != "" && o.Whole {
+				return nil, lookup.Refused(fmt.Errorf("no entry found, but the server refers part of the search to %s; query a server that holds the whole tree (Active Directory: the global catalog, port 3268), or set ignore_referrals", elsewhere))
+			}
+			return all, nil
+		}
+		page.SetCookie(next.Cookie)
+	}
+}
+
+// branchOf is the first of the places that a server refers to where people can be: Active
+// Directory names its own settings and names of the DNS, too.
+func branchOf(referrals []string) string {
+	for _, r := range referrals {
+		u, err := url.Parse(r)
+		if err != nil {
+			return r
+		}
+		first, _, _ := strings.Cut(strings.ToLower(strings.TrimPrefix(u.Path, "/")), ",")
+		if !slices.Contains([]string{"dc=forestdnszones", "dc=domaindnszones", "cn=configuration", "cn=schema"}, first) {
+			return r
+		}
+	}
+	return ""
+}
+
+// values are those of an attribute. Active Directory gives 1,500 at once, under
+// the attribute's name with ";range=0-1499", and the rest to who asks for it.
+func (c *conn) values(ctx context.Context, entry *ldap.Entry, name string) ([]string, error) {
+	var values []string
+	for from := 0; ; {
+		next := 0
+		for _, a := range entry.Attributes {
+			begins, follows, ok := described(a.Name, name)
+			if !ok || begins != from {
+				continue
+			}
+			for _, v := range a.Values {
+				if v != "" {
+					values = append(values, v)
+				}
+			}
+			next = max(next, follows)
+		}
+		if next <= from || len(values) > mostValues {
+			return values, nil
+		}
+		from = next
+		c.SetTimeout(left(ctx))
+		found, err := c.Search(ldap.NewSearchRequest(entry.DN, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false,
+			"(objectClass=*)", []string{name + ";range=" + strconv.Itoa(from) + "-*"}, nil))
+		if err != nil {
+			return nil, err
+		}
+		if len(found.Entries) != 1 {
+			return nil, fmt.Errorf("%s was deleted while its values were being read", entry.DN)
+		}
+		entry = found.Entries[0]
+	}
+}
+
+// described reports whether an attribute is the one that was asked for: options
+// behind its name make it no other (RFC 4512, section 2.5). With an option range
+// it has the values from begins on, and follows is where the others begin; 0: there
+// are none.
+func described(name, wanted string) (begins, follows int, ok bool) {
+	base, options, _ := strings.Cut(strings.ToLower(name), ";")
+	want, needed, _ := strings.Cut(strings.ToLower(wanted), ";")
+	if base != want {
+		return 0, 0, false
+	}
+	options = ";" + options + ";"
+	for option := range strings.SplitSeq(needed, ";") {
+		if option != "" && !strings.Contains(options, ";"+option+";") {
+			return 0, 0, false
+		}
+	}
+	if _, text, found := strings.Cut(options, ";range="); found {
+		text, _, _ = strings.Cut(text, ";")
+		first, last, _ := strings.Cut(text, "-")
+		begins, _ = strconv.Atoi(first)
+		if end, err := strconv.Atoi(last); err == nil {
+			follows = end + 1
+		}
+	}
+	return begins, follows, true
+}

@@ -1,0 +1,79 @@
+package policyservice
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/policy"
+	"quorumta/internal/test/testenv"
+	"quorumta/mail"
+)
+
+// TestPostgrey: Debian's postgrey puts off who is new, and lets the same come later.
+func TestPostgrey(t *testing.T) {
+	program := testenv.Program(t, "postgrey", "postgrey")
+	testenv.Root(t, "postgrey changes its user")
+	dir, err := os.MkdirTemp("", "postgrey") // t.TempDir is closed to other users
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o777); err != nil { // for the program's own user
+		t.Fatal(err)
+	}
+	socket := filepath.Join(dir, "socket")
+	ctx, cancel := context.WithCancel(t.Context())
+	cmd := exec.CommandContext(ctx, program, "--unix="+socket, "--dbdir="+dir, "--delay=1", "--pidfile="+filepath.Join(dir, "pid"), "--greylist-text=Come back")
+	cmd.WaitDelay = 10 * time.Second
+	var said strings.Builder
+	cmd.Stdout, cmd.Stderr = &said, &said
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		cancel()
+		_ = cmd.Wait()
+		if t.Failed() {
+			t.Log(said.String())
+		}
+	})
+	c := New()
+	defer c.Close()
+	facts := &policy.Facts{
+		ClientIP: netip.MustParseAddr("192.0.2.1"), ClientName: "mx.example.net", Helo: "mx.example.net",
+		Sender: mail.Address{Local: "eve", Domain: "example.net"}, Rcpt: mail.Address{Local: "ann", Domain: "example.org"},
+	}
+	end := time.Now().Add(time.Minute)
+	ask := func() (policy.Verdict, string) {
+		facts.Inquiry = policy.NewInquiry(t.Context(), time.Minute, nil)
+		for {
+			action, err := c.Query(t.Context(), socket, Attributes(facts))
+			if err == nil {
+				do, _, err := policy.ParseVerdict(action)
+				if err != nil {
+					t.Fatalf("%q: %v", action, err)
+				}
+				return do, action
+			}
+			if ctx.Err() != nil || time.Now().After(end) {
+				t.Fatal(err)
+			}
+			time.Sleep(50 * time.Millisecond) // it begins to listen
+		}
+	}
+	if do, action := ask(); do != policy.Defer || !strings.Contains(action, "Come back") {
+		t.Fatalf("who is new: %q", action)
+	}
+	for do, action := ask(); do != ""; do, action = ask() {
+		if do != policy.Defer {
+			t.Fatalf("who comes again: %q", action)
+		}
+		time.Sleep(200 * time.Millisecond) // until its delay has passed
+	}
+}

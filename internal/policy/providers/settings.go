@@ -1,0 +1,213 @@
+package providers
+
+import (
+	"cmp"
+	_ "embed" // for the table
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"quorumta/mail"
+)
+
+//go:embed table.yaml
+var builtIn []byte
+
+// Settings are the section known_sites of the configuration. The file table.yaml has the same form.
+type Settings struct {
+	// Use is how much of table.yaml counts: all, general (the rows for any host) or none. "" is all.
+	Use string `yaml:"use" json:"use,omitempty"`
+	// Providers and Replies change what has their name in the table, key by key. Those with new
+	// names come before the table's.
+	Providers []Provider `yaml:"providers" json:"providers"`
+	Replies   []Row      `yaml:"replies" json:"replies"`
+}
+
+// Fault is a mistake in Settings.
+type Fault struct {
+	// Path is where it is: "replies[0].match".
+	Path, What, Hint string
+}
+
+// Default is the table as it comes with the program.
+func Default() *Table {
+	t, _ := New(Settings{}) // a test sees to it that the file has no faults
+	return t
+}
+
+// New makes the table that the settings ask for. It is not to be used if there are faults.
+func New(s Settings) (*Table, []Fault) {
+	var base Settings
+	if err := yaml.Unmarshal(builtIn, &base); err != nil {
+		panic("known: table.yaml: " + err.Error())
+	}
+	var b builder
+	if !slices.Contains([]string{"", "all", "general", "none"}, s.Use) {
+		b.fault("use", fmt.Sprintf("invalid value %q", s.Use), "use all, general or none")
+	}
+	for i := range base.Providers {
+		base.Providers[i].Off = s.Use == "general" || s.Use == "none"
+	}
+	for i := range base.Replies {
+		base.Replies[i].Off = s.Use == "none"
+	}
+	b.addProviders(base.Providers, s.Providers)
+	b.addRows(base.Replies, s.Replies)
+	return &b.table, b.faults
+}
+
+// builder puts a table together.
+type builder struct {
+	table  Table
+	faults []Fault
+}
+
+func (b *builder) fault(path, what, hint string) {
+	b.faults = append(b.faults, Fault{path, what, hint})
+}
+
+// checkName notes a name that is missing, or is among those seen.
+func (b *builder) checkName(path, name string, seen map[string]bool) {
+	switch {
+	case name == "":
+		b.fault(path, "name is missing", "run quorumta site known to list the built-in names")
+	case seen[name]:
+		b.fault(path+".name", "the name "+name+" is used twice", "")
+	}
+	seen[name] = true
+}
+
+// providerName is what may stand in the keys of notes and the labels of metrics.
+var providerName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,39}$`)
+
+// Others stands for all hosts that are no provider's.
+const Others = "others"
+
+func (b *builder) addProviders(base, changes []Provider) {
+	seen := map[string]bool{}
+	for i, p := range changes {
+		path := fmt.Sprintf("providers[%d]", i)
+		b.checkName(path, p.Name, seen)
+		if p.Name != "" && !providerName.MatchString(p.Name) || p.Name == Others {
+			b.fault(path+".name", fmt.Sprintf("invalid provider name %q", p.Name), "use lowercase letters, digits and hyphens; the name "+Others+" is reserved")
+		}
+		if min(p.Connections, p.MessagesPerMinute, p.MessagesPerConnection, p.GrowsTo) < 0 {
+			b.fault(path, "limits must be greater than 0", "")
+		}
+		p.Hosts = b.domains(path+".hosts", p.Hosts)
+		at := slices.IndexFunc(base, func(x Provider) bool { return x.Name == p.Name })
+		switch {
+		case at >= 0:
+			base[at] = base[at].changed(p)
+		case len(p.Hosts) == 0:
+			b.fault(path, "unknown provider "+p.Name+"; a new provider requires hosts", "add hosts: [mx.big.example], or use a name listed by quorumta site known")
+		default:
+			b.table.providers = append(b.table.providers, p)
+		}
+	}
+	b.table.providers = append(b.table.providers, base...)
+}
+
+// domains are names as hosts are compared with them.
+func (b *builder) domains(path string, names []string) (domains []string) {
+	for i, name := range names {
+		domain := strings.ToLower(strings.Trim(strings.TrimPrefix(name, "*."), "."))
+		if _, err := mail.ParseAddress("a@" + domain); err != nil {
+			b.fault(fmt.Sprintf("%s[%d]", path, i), fmt.Sprintf("%q is not a domain", name), "use a name such as big.example, which also matches its subdomains")
+		}
+		domains = append(domains, domain)
+	}
+	return domains
+}
+
+func (p Provider) changed(by Provider) Provider {
+	if len(by.Hosts) > 0 {
+		p.Hosts = by.Hosts
+	}
+	if len(by.Sources) > 0 {
+		p.Sources = by.Sources
+	}
+	p.Connections, p.GrowsTo = cmp.Or(by.Connections, p.Connections), cmp.Or(by.GrowsTo, p.GrowsTo)
+	p.MessagesPerMinute = cmp.Or(by.MessagesPerMinute, p.MessagesPerMinute)
+	p.MessagesPerConnection = cmp.Or(by.MessagesPerConnection, p.MessagesPerConnection)
+	p.Off = by.Off
+	return p
+}
+
+func (b *builder) addRows(base, changes []Row) {
+	seen, paths := map[string]bool{}, map[string]string{}
+	for i, r := range changes {
+		path := fmt.Sprintf("replies[%d]", i)
+		b.checkName(path, r.Name, seen)
+		at := slices.IndexFunc(base, func(x Row) bool { return x.Name == r.Name })
+		switch {
+		case at >= 0:
+			base[at], paths[r.Name] = base[at].changed(r), path
+		case r.Match == "" || r.Means == "":
+			b.fault(path, "unknown reply rule "+r.Name+"; a new rule requires match and means", "run quorumta site known to list the built-in names")
+		default:
+			b.addRow(path, r)
+		}
+	}
+	for _, r := range base {
+		off := func(p Provider) bool { return p.Name == r.Provider && p.Off }
+		if path := paths[r.Name]; path != "" || !slices.ContainsFunc(b.table.providers, off) {
+			b.addRow(cmp.Or(path, r.Name), r)
+		}
+	}
+}
+
+func (r Row) changed(by Row) Row {
+	if by.Means != "" && by.Means != r.Means {
+		r.Means, r.Do = by.Means, ""
+	}
+	r.Provider, r.Do, r.Note = cmp.Or(by.Provider, r.Provider), cmp.Or(by.Do, r.Do), cmp.Or(by.Note, r.Note)
+	r.Match, r.Also, r.Unless = cmp.Or(by.Match, r.Match), cmp.Or(by.Also, r.Also), cmp.Or(by.Unless, r.Unless)
+	r.Off = by.Off
+	return r
+}
+
+func (b *builder) addRow(path string, r Row) {
+	if r.Off {
+		return
+	}
+	var meanings, actions, providers []string
+	for _, m := range Meanings {
+		meanings = append(meanings, string(m.Name))
+	}
+	for _, a := range Actions {
+		actions = append(actions, string(a.Name))
+	}
+	for _, p := range b.table.providers {
+		providers = append(providers, p.Name)
+	}
+	b.choice(path+".means", string(r.Means), meanings)
+	b.choice(path+".do", string(r.Do), actions)
+	b.choice(path+".provider", r.Provider, providers)
+	r.Do = cmp.Or(r.Do, usualAction(r.Means))
+	b.table.rows = append(b.table.rows, compiled{
+		r, b.pattern(path+".match", r.Match), b.pattern(path+".also", r.Also), b.pattern(path+".unless", r.Unless),
+	})
+}
+
+// choice notes a value that is given, and is none of those allowed.
+func (b *builder) choice(path, value string, allowed []string) {
+	if value != "" && !slices.Contains(allowed, value) {
+		b.fault(path, fmt.Sprintf("invalid value %q", value), "use one of "+strings.Join(allowed, ", "))
+	}
+}
+
+// pattern compiles an expression to which capitals make no difference; nil for "".
+func (b *builder) pattern(path, expression string) *regexp.Regexp {
+	if expression == "" {
+		return nil
+	}
+	p, err := regexp.Compile("(?i)" + expression)
+	if err != nil {
+		b.fault(path, fmt.Sprintf("invalid reply pattern %q", expression), `use a regular expression such as '^421 .*too many'`)
+	}
+	return p
+}

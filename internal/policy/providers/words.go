@@ -1,0 +1,118 @@
+package providers
+
+// Meaning is what a reply says.
+type Meaning string
+
+// The meanings that code asks for. Meanings has all.
+const (
+	TooFast    Meaning = "too_fast"
+	Reputation Meaning = "reputation"
+	Listed     Meaning = "listed"
+	Policy     Meaning = "policy"
+)
+
+// Blames reports whether the host objects to us or our mail, and not to a recipient or the hour.
+func (m Meaning) Blames() bool { return m == TooFast || m == Reputation || m == Listed || m == Policy }
+
+// Action is what follows from a reply.
+type Action string
+
+// The actions. Actions describes them.
+const (
+	Retry            Action = "retry"
+	Wait             Action = "wait"
+	NewConnection    Action = "new_connection"
+	FewerConnections Action = "fewer_connections"
+	FewerOrNextHost  Action = "fewer_or_next_host"
+	Slow             Action = "slow"
+	Pause            Action = "pause"
+	OtherAddress     Action = "other_address"
+	GiveUp           Action = "give_up"
+	Suppress         Action = "suppress"
+)
+
+// Slows reports whether the site is to get less mail in a time.
+func (a Action) Slows() bool { return a == Slow || a == Pause }
+
+// SparesOtherHosts reports whether the site's other hosts would reply the same, and are not asked.
+func (a Action) SparesOtherHosts() bool { return a.Slows() || a == FewerConnections || a == Wait }
+
+// Meanings are all meanings, each with the action of a row that names none.
+var Meanings = []struct {
+	Name Meaning
+	Do   Action
+	Text string
+}{
+	{TooFast, Slow, "the sending rate is too high"},
+	{"too_many_connections", FewerConnections, "too many connections are open"},
+	{"too_many_messages", NewConnection, "too many messages were sent on one connection"},
+	{"too_many_recipients", Retry, "the message has too many recipients"},
+	{"busy", FewerOrNextHost, "the host is overloaded"},
+	{"greylisted", Retry, "the host is greylisting the message"},
+	{"later", Wait, "the host deferred the message without giving a reason"},
+	{"trouble", Retry, "the host has an internal error"},
+	{Reputation, Slow, "the source IP address or the sender's domain has a poor reputation"},
+	{Listed, OtherAddress, "the source IP address or a domain is on a blocklist"},
+	{Policy, Retry, "the message violates a policy on authentication, DNS, TLS, content or size, or a recipient's own rule"},
+	{"mailbox_busy", Retry, "the recipient is receiving too much mail"},
+	{"mailbox_full", Retry, "the recipient's mailbox is full"},
+	{"no_such_address", Suppress, "the recipient does not exist or is disabled"},
+}
+
+// Actions are all actions.
+var Actions = []struct {
+	Name Action
+	Text string
+}{
+	{Retry, "try the next host, then follow the retry rules"},
+	{Wait, "follow the retry rules without trying another host"},
+	{NewConnection, "resend immediately on a new connection"},
+	{FewerConnections, "reduce the site's connections and resend on a remaining one; halve a provider's limits"},
+	{FewerOrNextHost, "reduce the site's connections; if only one is left, try the next host and then back off"},
+	{Slow, "back off on this node for 5 s, 10 s, … up to 5 min, until the site accepts a message; halve a provider's limits"},
+	{Pause, "like `slow`, and pause delivery to the site on all nodes for 10 min"},
+	{OtherAddress, "like `retry`, and use the pool's other source addresses for this site for an hour"},
+	{GiveUp, "bounce the recipient; after a 4xx reply, like `retry`"},
+	{Suppress, "like `give_up`, and suppress the recipient if `api.suppress` is set"},
+}
+
+// after is what an action comes to after a reply. The code of the reply alone decides whether
+// the recipient fails.
+func (a Action) after(permanent bool) Action {
+	switch {
+	case !permanent && (a == GiveUp || a == Suppress):
+		return Retry
+	case permanent && a != Suppress && a != OtherAddress && !a.Slows():
+		return GiveUp
+	}
+	return a
+}
+
+func usualAction(m Meaning) Action {
+	for _, x := range Meanings {
+		if x.Name == m {
+			return x.Do
+		}
+	}
+	return ""
+}
+
+// Text describes the meaning.
+func (m Meaning) Text() string {
+	for _, x := range Meanings {
+		if x.Name == m {
+			return x.Text
+		}
+	}
+	return ""
+}
+
+// Text describes the action.
+func (a Action) Text() string {
+	for _, x := range Actions {
+		if x.Name == a {
+			return x.Text
+		}
+	}
+	return ""
+}

@@ -1,0 +1,217 @@
+package table
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"quorumta/internal/system/textfile"
+)
+
+// largest is the largest file, in bytes: 32 bits say where an entry begins.
+const largest = 1 << 30
+
+// File is a table in a file. What it says changes with the file, whole or not at all.
+type File struct {
+	path string
+	o    Options
+	now  atomic.Pointer[version]
+
+	// Of who calls Look: pending is a file that has changed, and still may, rounds
+	// is for how many more looks it must not. refused is one that was not taken.
+	pending, refused stamp
+	rounds           int
+}
+
+// version is a file as it was read.
+type version struct {
+	content
+	stamp stamp
+	// ended: its last line had an end.
+	ended bool
+	// skipped are lines that cannot be read, unread how many there are.
+	skipped, dead Faults
+	unread        int
+}
+
+// stamp tells a file from what it was before.
+type stamp struct {
+	size  int64
+	at    time.Time
+	inode uint64
+}
+
+// Open reads a file. The error is a Fault or Faults.
+func Open(path string, o Options) (*File, error) {
+	f := &File{path: path, o: o}
+	v, err := f.read()
+	if err != nil {
+		return nil, err
+	}
+	f.now.Store(v)
+	return f, nil
+}
+
+// Path is where the file is.
+func (f *File) Path() string { return f.path }
+
+// Dead are the lines that never count, in a table that works without them.
+func (f *File) Dead() Faults { return f.now.Load().dead }
+
+// Skipped are the lines that cannot be read: the table works without them.
+func (f *File) Skipped() Faults { return f.now.Load().skipped }
+
+// Size is how many entries there are.
+func (f *File) Size() int { return f.now.Load().size() }
+
+// Lookup implements Table.
+func (f *File) Lookup(q Question) (Answer, bool, error) {
+	a, ok := f.now.Load().lookUp(q)
+	if ok && q.Explain {
+		a.File = f.path
+	}
+	return a, ok, nil
+}
+
+// Waits implements Table: it answers from memory.
+func (f *File) Waits() bool { return false }
+
+// Fresh implements Table.
+func (f *File) Fresh() bool {
+	s, err := f.stat()
+	return err == nil && s == f.now.Load().stamp
+}
+
+// Look implements Table. A file that is written in its place is read when it has not
+// changed for two looks, one that another was renamed to at the next.
+func (f *File) Look() error {
+	now := f.now.Load()
+	s, err := f.stat()
+	if err != nil {
+		s = stamp{size: -1}
+	}
+	switch {
+	case s == now.stamp:
+		f.pending, f.refused = stamp{}, stamp{}
+		return nil
+	case s == f.refused:
+		return nil
+	case s != f.pending:
+		f.pending, f.rounds = s, 1
+		if s.inode == now.stamp.inode {
+			f.rounds = 2
+		}
+		return nil
+	}
+	if f.rounds--; f.rounds > 0 {
+		return nil
+	}
+	if err == nil {
+		err = f.exchange(now)
+	}
+	if errors.Is(err, errChanging) {
+		f.pending = stamp{}
+		return nil
+	}
+	if err != nil {
+		f.refused = s
+	}
+	return err
+}
+
+// exchange takes over what the file says, unless that cannot be what is meant.
+func (f *File) exchange(now *version) error {
+	v, err := f.read()
+	switch {
+	case err != nil:
+		return err
+	case v.size() == 0 && now.size() > 0:
+		return Fault{File: f.path, What: fmt.Sprintf("the file is now empty, but the loaded version has %d entries", now.size())}
+	case v.unread > v.size() && v.size()*10 < max(v.unread, now.size()):
+		return append(Faults{{File: f.path, What: fmt.Sprintf("most of the file is invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", v.size(), v.unread, now.size())}}, v.skipped...)
+	case now.ended && !v.ended:
+		return Fault{File: f.path, What: "the last line has no newline, so the file may be only partly written"}
+	}
+	f.now.Store(v)
+	f.refused = stamp{}
+	return nil
+}
+
+// errChanging: the file was changed while it was read.
+var errChanging = errors.New("the file changed while it was being read: try again")
+
+// read reads the file.
+func (f *File) read() (*version, error) {
+	s, err := f.stat()
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.Read(f.path)
+	if err != nil {
+		return nil, f.cannot(err)
+	}
+	if after, err := f.stat(); err != nil || after != s {
+		return nil, fmt.Errorf("%s: %w", f.path, errChanging)
+	}
+	if no := noTable(text); len(no) > 0 {
+		return nil, (&faults{list: no}).in(f.path)
+	}
+	text = textfile.Blanks(text)
+	c, wrong, dead := parse(text, f.o)
+	if wrong.count() > 0 && c.size() == 0 {
+		return nil, wrong.in(f.path)
+	}
+	for _, x := range textfile.Foreign(text, "#") { // an old code page, perhaps in a text that nobody reads
+		if !slices.ContainsFunc(wrong.list, func(w Fault) bool { return w.Line == x.Line }) {
+			dead.add(x.Line, "%s", x.What)
+		}
+	}
+	return &version{
+		content: c, stamp: s, ended: len(text) == 0 || text[len(text)-1] == '\n',
+		skipped: wrong.in(f.path), unread: wrong.count(), dead: dead.in(f.path),
+	}, nil
+}
+
+// noTable tells why a whole file cannot be a table, whatever single lines look like.
+func noTable(text []byte) (no Faults) {
+	if textfile.Page(text) {
+		return Faults{{Line: 1, What: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
+	}
+	if bytes.IndexByte(text, 0) >= 0 {
+		for _, x := range textfile.Foreign(text, "") {
+			no = append(no, Fault{Line: x.Line, What: x.What})
+		}
+	}
+	return no
+}
+
+func (f *File) stat() (stamp, error) {
+	info, err := os.Stat(f.path)
+	switch {
+	case err != nil:
+		return stamp{}, f.cannot(err)
+	case !info.Mode().IsRegular():
+		return stamp{}, Fault{File: f.path, What: "not a regular file"}
+	case info.Size() > largest:
+		return stamp{}, Fault{File: f.path, What: fmt.Sprintf("the file is larger than %d bytes", largest)}
+	}
+	s := stamp{size: info.Size(), at: info.ModTime()}
+	if sys, ok := info.Sys().(*syscall.Stat_t); ok {
+		s.inode = sys.Ino
+	}
+	return s, nil
+}
+
+// cannot says that the file cannot be read, and why.
+func (f *File) cannot(err error) error {
+	var path *os.PathError
+	if errors.As(err, &path) {
+		err = path.Err
+	}
+	return Fault{File: f.path, What: "cannot read the file: " + err.Error()}
+}

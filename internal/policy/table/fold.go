@@ -1,0 +1,107 @@
+package table
+
+import (
+	"bytes"
+	"net/netip"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"quorumta/mail"
+)
+
+// null is the key of the null reverse-path, as in access(5).
+const null = "<>"
+
+// fold appends the one form in which keys are compared: in lower case, without the
+// quotes of a local-part, the domain in ASCII without dots at its end. "*.example.com"
+// is ".example.com", "*@example.com" is "@example.com", and "." is "*", as in a
+// mailertable.
+func fold(to, key []byte) []byte {
+	key = bytes.TrimSpace(key)
+	if n := len(key); n > 2 && key[0] == '<' && key[n-1] == '>' {
+		key = key[1 : n-1]
+	}
+	switch {
+	case len(key) == 0:
+		return append(to, null...)
+	case len(key) == 1 && key[0] == '.':
+		return append(to, '*')
+	case len(key) > 1 && key[0] == '*' && (key[1] == '.' || key[1] == '@'):
+		key = key[1:]
+	case key[0] == '"':
+		key = unquoted(key)
+	}
+	begin, colons := len(to), 0
+	for _, c := range key {
+		switch {
+		case c >= utf8.RuneSelf:
+			return foldForeign(to[:begin], key)
+		case c >= 'A' && c <= 'Z':
+			c += 'a' - 'A'
+		case c == ':':
+			colons++
+		}
+		to = append(to, c)
+	}
+	if colons >= 2 {
+		if a, ok := ipv6(to[begin:]); ok {
+			return a.AppendTo(to[:begin])
+		}
+	}
+	for len(to) > begin+1 && to[len(to)-1] == '.' {
+		to = to[:len(to)-1]
+	}
+	return to
+}
+
+// foldForeign is fold for keys that are not in ASCII alone.
+func foldForeign(to, key []byte) []byte {
+	at := bytes.LastIndexByte(key, '@')
+	local, domain := key[:at+1], key[at+1:]
+	to = append(to, strings.ToLower(norm.NFC.String(string(local)))...)
+	name, below := bytes.CutPrefix(domain, []byte("."))
+	if below {
+		to = append(to, '.')
+	}
+	return append(to, mail.Fold(string(name))...)
+}
+
+// unquoted is an address without the quotes of its local-part; others stay.
+func unquoted(key []byte) []byte {
+	inside, rest, ok := cutQuoted(key)
+	if !ok || len(rest) > 0 && rest[0] != '@' {
+		return key
+	}
+	return append(inside, rest...)
+}
+
+// cutQuoted reads the quoted string that a text begins with.
+func cutQuoted(text []byte) (inside, rest []byte, ok bool) {
+	for i := 1; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			return inside, text[i+1:], true
+		case '\\':
+			if i++; i < len(text) {
+				inside = append(inside, text[i])
+			}
+		default:
+			inside = append(inside, text[i])
+		}
+	}
+	return nil, nil, false
+}
+
+// ipv6 reads an address, also with the "IPv6:" of Sendmail's tables.
+func ipv6(text []byte) (netip.Addr, bool) {
+	text = bytes.TrimPrefix(text, []byte("ipv6:"))
+	for _, c := range text {
+		if (c < '0' || c > '9') && (c < 'a' || c > 'f') && c != ':' && c != '.' {
+			return netip.Addr{}, false
+		}
+	}
+	a, err := netip.ParseAddr(string(text))
+	return a.Unmap(), err == nil
+}

@@ -1,0 +1,130 @@
+package taint
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/cost"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+)
+
+// MatchesReplaced is the name of the function that replaces matches.
+const MatchesReplaced = "replaceMatches"
+
+const (
+	// mostText is the longest text that it makes: groups can be repeated.
+	mostText = 64 << 10
+	// mostPatterns is how many compiled patterns are kept. Nearly all are constants.
+	mostPatterns = 1000
+)
+
+// ReplaceMatches declares text.replaceMatches(pattern, new), and the same with @ before
+// its name for texts with marks: matches are found under them, and what is taken over
+// keeps its own.
+func ReplaceMatches() []cel.EnvOption {
+	known := &patterns{compiled: map[string]*regexp.Regexp{}}
+	replace := func(args ...ref.Val) ref.Val {
+		text, _ := args[0].(types.String)
+		pattern, _ := args[1].(types.String)
+		by, _ := args[2].(types.String)
+		p, err := known.get(string(pattern))
+		if err != nil {
+			return types.WrapErr(err)
+		}
+		replaced, err := replaceMatches(string(text), p, string(by))
+		if err != nil {
+			return types.WrapErr(err)
+		}
+		return types.String(replaced)
+	}
+	three := []*cel.Type{cel.StringType, cel.StringType, cel.StringType}
+	return []cel.EnvOption{
+		cel.Function(MatchesReplaced, cel.MemberOverload("replace_matches", three, cel.StringType, cel.FunctionBinding(replace))),
+		cel.Function("@"+MatchesReplaced, cel.Overload("replace_matches_marked", three, cel.StringType, cel.FunctionBinding(replace))),
+		cel.CostModel(cost.MemberOverload("replace_matches", price(cost.Target(), cost.Arg(0))...), cost.Overload("replace_matches_marked", price(cost.Arg(0), cost.Arg(1))...)),
+	}
+}
+
+// price is what a call costs: a search, as matches has it, and the text that it makes.
+func price(text, pattern cost.QuantityExpr) []cost.OverloadModelOption {
+	search := cost.Mul(
+		cost.Scale(cost.Sum(cost.Length(text), cost.Const(1)), cost.StringTraversalCostFactor),
+		cost.Scale(cost.Sum(cost.Length(pattern), cost.Const(1)), cost.RegexStringLengthCostFactor))
+	return []cost.OverloadModelOption{cost.EvalCost(cost.Sum(cost.Const(cost.CallCost), search, cost.Length(cost.Result()))), cost.ResultSize(cost.AtMost(cost.Const(mostText)))}
+}
+
+// patterns are those that were compiled.
+type patterns struct {
+	mu       sync.Mutex
+	compiled map[string]*regexp.Regexp
+}
+
+func (p *patterns) get(pattern string) (*regexp.Regexp, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if is := p.compiled[pattern]; is != nil {
+		return is, nil
+	}
+	is, err := regexp.Compile(pattern)
+	if err == nil && len(p.compiled) < mostPatterns {
+		p.compiled[pattern] = is
+	}
+	return is, err
+}
+
+// replaceMatches puts a text in the place of each match.
+func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, error) {
+	plain := Plain(text)
+	matches := pattern.FindAllStringSubmatchIndex(plain, -1)
+	if matches == nil {
+		return text, nil
+	}
+	at := offsets(plain, text)
+	var b strings.Builder
+	last := 0
+	for _, m := range matches {
+		b.WriteString(text[at[last]:at[m[0]]])
+		for i := 0; i < len(by); i++ {
+			switch {
+			case by[i] != '$' || i+1 == len(by):
+				b.WriteByte(by[i])
+			case by[i+1] == '$':
+				i++
+				b.WriteByte('$')
+			case by[i+1] >= '0' && by[i+1] <= '9':
+				i++
+				if g := 2 * int(by[i]-'0'); g+1 < len(m) && m[g] >= 0 {
+					b.WriteString(text[at[m[g]]:at[m[g+1]]])
+				}
+			default:
+				b.WriteByte('$')
+			}
+		}
+		if last = m[1]; b.Len() > mostText {
+			return "", fmt.Errorf("the result of %s is longer than %d bytes", MatchesReplaced, mostText)
+		}
+	}
+	return b.String() + text[at[last]:], nil
+}
+
+// offsets are where each octet of a text without marks stands in the one with them: both
+// have the same characters otherwise.
+func offsets(plain, text string) []int {
+	at := make([]int, len(plain)+1)
+	there := 0
+	for i := 0; i < len(plain); {
+		_, n := utf8.DecodeRuneInString(plain[i:])
+		for j := range n {
+			at[i+j] = there
+		}
+		_, m := utf8.DecodeRuneInString(text[there:])
+		i, there = i+n, there+m
+	}
+	at[len(plain)] = there
+	return at
+}

@@ -1,0 +1,269 @@
+package taintflow
+
+import (
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+
+	"quorumta/internal/policy/taint"
+)
+
+// Names of functions and variables that no expression can name, for @ is no letter
+// there.
+const (
+	markText    = "@mark"
+	markMailbox = "@mark_address"
+	plainText   = "@plain"
+	// Data is rcpt.data with its marks, MarkedVars what rules have set with theirs.
+	Data       = "@data"
+	MarkedVars = "@vars"
+)
+
+// Vars is how expressions name what rules have set.
+const Vars = "vars"
+
+// Marking rewrites an expression, once it is known to be right, so that facts are marked
+// where they become a part of the result; where they are only compared, searched or
+// counted they stay as they are.
+type Marking struct {
+	// Address reports whether a name stands for a whole address.
+	Address func(name string) bool
+}
+
+// Optimize implements cel.ASTOptimizer.
+func (m Marking) Optimize(ctx *cel.OptimizerContext, a *ast.AST) *ast.AST {
+	w := walk{m, ctx}
+	w.value(a.Expr(), nil)
+	return ctx.NewAST(a.Expr())
+}
+
+type walk struct {
+	Marking
+	ctx *cel.OptimizerContext
+}
+
+// value rewrites an expression that becomes a part of the result. local are the
+// variables of the macros around it, which hold what is marked.
+func (w walk) value(e ast.Expr, local []string) {
+	switch e.Kind() {
+	case ast.LiteralKind:
+	case ast.IdentKind:
+		w.fact(e, local)
+	case ast.ListKind:
+		for _, element := range e.AsList().Elements() {
+			w.value(element, local)
+		}
+	case ast.MapKind:
+		for _, entry := range e.AsMap().Entries() {
+			w.plain(entry.AsMapEntry().Key(), local)
+			w.value(entry.AsMapEntry().Value(), local)
+		}
+	case ast.ComprehensionKind:
+		c := e.AsComprehension()
+		inner := append(slices.Clone(local), c.IterVar(), c.AccuVar())
+		if c.HasIterVar2() {
+			inner = append(inner, c.IterVar2())
+		}
+		w.value(c.IterRange(), local)
+		w.value(c.AccuInit(), local)
+		w.plain(c.LoopCondition(), inner)
+		w.value(c.LoopStep(), inner)
+		w.value(c.Result(), inner)
+	case ast.CallKind:
+		w.call(e, local)
+	case ast.SelectKind:
+		if IsVars(e.AsSelect().Operand(), local) && !e.AsSelect().IsTestOnly() {
+			e.AsSelect().Operand().SetKindCase(w.ctx.NewIdent(MarkedVars))
+			return
+		}
+		w.whole(e, local)
+	default:
+		w.whole(e, local)
+	}
+}
+
+// IsVars reports whether an expression is what rules have set, which has its marks.
+func IsVars(e ast.Expr, local []string) bool {
+	return e.Kind() == ast.IdentKind && e.AsIdent() == Vars && !slices.Contains(local, Vars)
+}
+
+// fact marks what a name stands for, unless that has been done.
+func (w walk) fact(e ast.Expr, local []string) {
+	name := e.AsIdent()
+	switch {
+	case slices.Contains(local, name):
+	case name == "hostname" || name == "zone" || strings.HasPrefix(name, "env."): // an administrator's
+	case name == "rcpt.data":
+		e.SetKindCase(w.ctx.NewIdent(Data))
+	case w.Address(name):
+		Wrap(w.ctx, markMailbox, e)
+	default:
+		Wrap(w.ctx, markText, e)
+	}
+}
+
+// passes are the functions whose result has the characters of their target or of
+// their arguments, by the arguments that it has them of: 0 is the target.
+var passes = map[string][]int{
+	operators.Add: {0, 1}, operators.Conditional: {1, 2}, operators.Index: {0},
+	"join": {0, 1}, "lowerAscii": {0}, "upperAscii": {0}, "reverse": {0}, "substring": {0}, "charAt": {0},
+	"format": {0, 1}, "strings.quote": {0}, "replace": {0, 2}, taint.MatchesReplaced: {0, 2}, "split": {0}, "trim": {0},
+	"find": {2}, "get": {2},
+	"policy_service": {}, // an administrator's
+}
+
+// searching are those of them that look for characters in their target, which they
+// have to find under the marks, and those that ask a table, which has marked its text.
+var searching = []string{"replace", taint.MatchesReplaced, "split", "trim", "find", "get"}
+
+func (w walk) call(e ast.Expr, local []string) {
+	call := e.AsCall()
+	of, ok := passes[call.FunctionName()]
+	if !ok {
+		w.whole(e, local)
+		return
+	}
+	args := call.Args()
+	if call.IsMemberFunction() {
+		args = append([]ast.Expr{call.Target()}, args...)
+	}
+	if call.FunctionName() == operators.Index && IsVars(args[0], local) {
+		args[0].SetKindCase(w.ctx.NewIdent(MarkedVars))
+		w.plain(args[1], local)
+		return
+	}
+	if call.FunctionName() == operators.Index && args[0].Kind() == ast.IdentKind && !slices.Contains(local, args[0].AsIdent()) {
+		w.whole(e, local) // a field of the header
+		return
+	}
+	for i, arg := range args {
+		if slices.Contains(of, i) {
+			w.value(arg, local)
+		} else {
+			w.plain(arg, local)
+		}
+	}
+	if slices.Contains(searching, call.FunctionName()) {
+		e.SetKindCase(w.ctx.NewCall("@"+call.FunctionName(), args...))
+	}
+}
+
+// whole marks all of a result that cannot be told apart.
+func (w walk) whole(e ast.Expr, local []string) {
+	w.plain(e, local)
+	Wrap(w.ctx, markText, e)
+}
+
+// plain has an expression that only looks at its parts see them without marks.
+func (w walk) plain(e ast.Expr, local []string) {
+	if len(local) == 0 {
+		return
+	}
+	switch e.Kind() {
+	case ast.IdentKind:
+		if slices.Contains(local, e.AsIdent()) {
+			Wrap(w.ctx, plainText, e)
+		}
+	case ast.SelectKind:
+		w.plain(e.AsSelect().Operand(), local)
+	case ast.CallKind:
+		if e.AsCall().IsMemberFunction() {
+			w.plain(e.AsCall().Target(), local)
+		}
+		for _, arg := range e.AsCall().Args() {
+			w.plain(arg, local)
+		}
+	case ast.ListKind:
+		for _, element := range e.AsList().Elements() {
+			w.plain(element, local)
+		}
+	case ast.MapKind:
+		for _, entry := range e.AsMap().Entries() {
+			w.plain(entry.AsMapEntry().Key(), local)
+			w.plain(entry.AsMapEntry().Value(), local)
+		}
+	case ast.ComprehensionKind:
+		c := e.AsComprehension()
+		w.plain(c.IterRange(), local)
+		w.plain(c.AccuInit(), local)
+		inner := slices.DeleteFunc(slices.Clone(local), func(name string) bool {
+			return name == c.IterVar() || name == c.AccuVar() || c.HasIterVar2() && name == c.IterVar2()
+		})
+		w.plain(c.LoopCondition(), inner)
+		w.plain(c.LoopStep(), inner)
+		w.plain(c.Result(), inner)
+	}
+}
+
+// Wrap puts a function around an expression.
+func Wrap(ctx *cel.OptimizerContext, function string, e ast.Expr) {
+	inner := ctx.NewLiteral(types.True)
+	inner.SetKindCase(e)
+	e.SetKindCase(ctx.NewCall(function, inner))
+}
+
+// Each declares a function that does the same to a text, and to each in a list. Its name
+// begins with @.
+func Each(name string, f func(string) string) cel.EnvOption {
+	t := cel.TypeParamType("T")
+	return cel.Function(name, cel.Overload(name[1:], []*cel.Type{t}, t, cel.UnaryBinding(func(v ref.Val) ref.Val { return overTexts(v, f) })))
+}
+
+// Functions are what the rewritten expressions call.
+func Functions() []cel.EnvOption {
+	text, number := cel.StringType, cel.IntType
+	return []cel.EnvOption{
+		cel.Variable(Data, text), cel.Variable(MarkedVars, cel.MapType(text, text)),
+		Each(markText, taint.Mark), Each(markMailbox, taint.MarkAddress), Each(plainText, taint.Plain),
+		cel.Function("@trim", cel.Overload("trim_marked", []*cel.Type{text}, text, cel.UnaryBinding(trimMarked))),
+		cel.Function("@replace",
+			cel.Overload("replace_marked", []*cel.Type{text, text, text}, text, cel.FunctionBinding(replaceMarked)),
+			cel.Overload("replace_marked_n", []*cel.Type{text, text, text, number}, text, cel.FunctionBinding(replaceMarked))),
+		cel.Function("@split",
+			cel.Overload("split_marked", []*cel.Type{text, text}, cel.ListType(text), cel.FunctionBinding(splitMarked)),
+			cel.Overload("split_marked_n", []*cel.Type{text, text, number}, cel.ListType(text), cel.FunctionBinding(splitMarked))),
+	}
+}
+
+// overTexts has a function done to a text, and to each in a list.
+func overTexts(v ref.Val, f func(string) string) ref.Val {
+	switch v := v.(type) {
+	case types.String:
+		return types.String(f(string(v)))
+	case traits.Mapper:
+		return types.NewErr("a map cannot be used as part of a string")
+	case traits.Lister:
+		var list []ref.Val
+		for it := v.Iterator(); it.HasNext() == types.True; {
+			list = append(list, overTexts(it.Next(), f))
+		}
+		return types.NewRefValList(types.DefaultTypeAdapter, list)
+	}
+	return v
+}
+
+func trimMarked(v ref.Val) ref.Val { return types.String(taint.Trim(string(v.(types.String)))) }
+
+// bound is the optional last argument, a number; without it there is no bound.
+func bound(args []ref.Val, i int) int {
+	if len(args) > i {
+		return int(args[i].(types.Int))
+	}
+	return -1
+}
+
+func replaceMarked(args ...ref.Val) ref.Val {
+	text := func(i int) string { return string(args[i].(types.String)) }
+	return types.String(taint.Replace(text(0), text(1), text(2), bound(args, 3)))
+}
+
+func splitMarked(args ...ref.Val) ref.Val {
+	parts := taint.Split(string(args[0].(types.String)), string(args[1].(types.String)), bound(args, 2))
+	return types.NewStringList(types.DefaultTypeAdapter, parts)
+}

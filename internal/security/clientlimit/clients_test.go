@@ -1,0 +1,183 @@
+package clientlimit
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+// One client cannot take the place of others.
+func TestWhatOneClientMayHave(t *testing.T) {
+	c := NewLimit(2)
+	at := func(a string) string { return At(netip.MustParseAddr(a)) }
+	first, ok := c.Enter(at("2001:db8::1"))
+	if _, second := c.Enter(at("2001:db8::2")); !ok || !second {
+		t.Fatal("two are too many")
+	}
+	if _, third := c.Enter(at("2001:db8::3")); third {
+		t.Error("a network of 64 bits is more than one client")
+	}
+	if _, other := c.Enter(at("2001:db8:0:1::1")); !other {
+		t.Error("another client is kept out")
+	}
+	first()
+	first()
+	if _, again := c.Enter(at("2001:db8::1")); !again {
+		t.Error("who has left still counts")
+	}
+	if _, more := c.Enter(at("2001:db8::1")); more {
+		t.Error("who has left once counts twice")
+	}
+	c.Set(3)
+	if _, more := c.Enter(at("2001:db8::1")); !more {
+		t.Error("a new limit does not count")
+	}
+}
+
+// port is a listener at which connections wait to be served.
+type port struct {
+	t       *testing.T
+	address string
+	taken   chan net.Conn
+	bounded *Listener
+}
+
+func open(t *testing.T, o Options) *port {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	p := &port{t, l.Addr().String(), make(chan net.Conn, 10), nil}
+	p.bounded = Listen(l, o)
+	go func() {
+		for {
+			conn, err := p.bounded.Accept()
+			if err != nil {
+				return
+			}
+			p.taken <- conn
+		}
+	}()
+	return p
+}
+
+// dial comes from an address of this machine.
+func (p *port) dial(from string) net.Conn {
+	p.t.Helper()
+	conn, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp", p.address)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// closed waits until a connection is closed at the other end.
+func (p *port) closed(conn net.Conn) {
+	p.t.Helper()
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		p.t.Errorf("it is not closed: %v", err)
+	}
+}
+
+// A connection that is one too many is closed, and the next one is taken when there is room again.
+func TestConnectionsOfOneClient(t *testing.T) {
+	p := open(t, Options{Most: 10, Each: 1})
+	p.dial("127.0.0.1")
+	first := <-p.taken
+	p.closed(p.dial("127.0.0.1"))
+	p.dial("127.0.0.2")
+	<-p.taken
+	_ = first.Close()
+	_ = first.Close()
+	p.dial("127.0.0.1")
+	<-p.taken
+	p.bounded.Bound(10, 2)
+	p.dial("127.0.0.1")
+	<-p.taken
+}
+
+// When there are as many as may be, the oldest one of who has the most makes room for another client.
+func TestTheBusiestMakesRoom(t *testing.T) {
+	p := open(t, Options{Most: 4})
+	p.dial("127.0.0.3")
+	<-p.taken
+	var busy []net.Conn
+	for range 3 {
+		busy = append(busy, p.dial("127.0.0.1"))
+		<-p.taken
+	}
+	p.closed(p.dial("127.0.0.1")) // its own do not
+	p.dial("127.0.0.2")
+	<-p.taken
+	p.closed(busy[0])
+	p.closed(p.dial("127.0.0.2")) // it has as many as the busiest would keep
+	p.dial("127.0.0.4")
+	<-p.taken
+	p.closed(busy[1])
+	p.dial("127.0.0.5") // of four with one each
+	<-p.taken
+}
+
+func TestNoFilesForClients(t *testing.T) {
+	crowded := true
+	p := open(t, Options{Most: 4, Guard: Guard{Crowded: func(net.Conn) bool { return crowded }}})
+	p.closed(p.dial("127.0.0.1"))
+	crowded = false
+	p.dial("127.0.0.1")
+	<-p.taken
+}
+
+// An account is one client, whatever it calls itself.
+func TestAccounts(t *testing.T) {
+	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	c, err := net.Dial("unix", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if who := Of(c); len(who) < len("account 0") || who[:8] != "account " {
+		t.Errorf("it is %q", who)
+	}
+}
+
+func TestAskingBehindAProxy(t *testing.T) {
+	for _, x := range []struct {
+		from  string
+		tls   bool
+		lines []string
+		want  string
+	}{
+		{"192.0.2.7:4000", false, nil, "192.0.2.7"},
+		{"192.0.2.7:4000", false, []string{"203.0.113.1"}, "192.0.2.7"}, // anybody can write that
+		{"127.0.0.1:4000", false, []string{"203.0.113.1, 192.0.2.7"}, "192.0.2.7"},
+		{"127.0.0.1:4000", false, []string{"203.0.113.1", "192.0.2.7:5000"}, "192.0.2.7"},
+		{"[::1]:4000", false, []string{"[2001:db8::1]"}, "2001:db8::1"},
+		{"127.0.0.1:4000", false, nil, "invalid IP"},
+		{"127.0.0.1:4000", false, []string{"unknown"}, "invalid IP"},
+		{"127.0.0.1:4000", true, []string{"192.0.2.7"}, "127.0.0.1"},
+		{"@", false, nil, "invalid IP"},
+	} {
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.RemoteAddr, r.Header = x.from, http.Header{"X-Forwarded-For": slices.Clone(x.lines)}
+		if x.tls {
+			r.TLS = &tls.ConnectionState{}
+		}
+		if got := Asking(r).String(); got != x.want {
+			t.Errorf("%+v: %s", x, got)
+		}
+	}
+}

@@ -1,0 +1,143 @@
+package hash
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"quorumta/internal/test/testenv"
+)
+
+// written are hashes of "open sesame" as crypt(3), openssl passwd, doveadm pw and
+// slappasswd write them.
+var written = []string{
+	"$1$abcdefgh$9qMkHazuSy1Q8myEum7yb/",
+	"$5$saltsaltsaltsalt$EHLyHXQ/sD5YeLFki3vi2iwPTWCvemZWpD2ZcVxNSm.",
+	"$5$iqe46IKR37EOGjUt$HBev5Z6siHYspaWun9pf01qVYiYXzJ3M4ktI0IUt2O7",
+	"$6$rounds=1400$anotherlongsalt$NqcCt5tD8604Nlm9o2plsNKmZtChzuPSg6FHswkxxAxbD7Tz1pqqpyjUhy2C/jvGrsRDfflkSieceIQ9GFsUV1",
+	"$6$salt$Y6g9DOGvmKi.rUZj4wYRsu81e/xiQjZOHDVgZQsASfa8nA3EvFKBHUDMWxS2ICbOEloc1kersS3PKn8yosbNh1",
+	"$2b$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW",
+	"$2a$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW",
+	"$2y$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW",
+	"$y$j9T$F5Jx5fExrKuPp53xLKQ..1$6JlLzEdKMvGk83Zgd3owplAejssJr2SFlJFlOc7i54A",
+	"$7$CU..../....SodiumChloride$9xr30JaBz8i030a7gcTrFnJcKK9Kwxe4ZeFftBOscB2",
+	"{SHA}W8r/fyL/UzygmbNAjq2HbA67qac=",
+	"{ssha}5k5EFONc2mJrM2dhdBCLIUAnOl/zkxY3",
+	"{SSHA.HEX}dfc9ea16f02c5220574e57809763c8ac309cce9845e41158",
+	"{SHA256}Qe9LsLI2YeZjAarDYGaRLawDeCe0rmOnsRZaWqk+1Os=",
+	"{SHA256.HEX}41ef4bb0b23661e66301aac36066912dac037827b4ae63a7b1165a5aa93ed4eb",
+	"{SSHA256}7syktzsLlMqx68KPRKF/fd6esSntELwGOsMF3QehIxk1b0a/",
+	"{SHA512}hHDN078e+F1fCSvOWuWvl85QggSBv0OyQTgH/sN+J4W1M6ZdTH1xaVsUHYHrzUtsTe9ChOYGfwud3DGLGyMCBQ==",
+	"{SSHA512}eM/Gwy5cWDvIkMuCNmfZuaT5eOQpOaYiwN+O5RWzXcAy2Y4iLTGCcBVIG1SvH4l0oDmEJKTLeBuLcZU0p+QvVKBe5jU=",
+	"{SMD5}aJNafZm9Tv/ZbqeGtiJaKHoL3g0=",
+	"{LDAP-MD5}VO827HEgH9+dFCP9Jvl/aw==",
+	"{PLAIN-MD5}54ef36ec71201fdf9d1423fd26f97f6b",
+	"{MD5}$1$9m8E8MmZ$9rmYCl10tBWag9XbXu0vm/",
+	"{MD5-CRYPT}$1$29I0qNKa$47LPrrB2Oaq7N3fY7RFDT0",
+	"{SHA256-CRYPT}$5$ELGUjQ3QXd029/0u$LPyGAzyX4rQlBzV8vxELHlykA87LDcGPaLn.M7PHlyC",
+	"{SHA512-CRYPT}$6$yX8.RP8jCQ1oazXg$8mssqX5gP4H1d26/XVLAd9/Jd8TPyceO0NW1LzWX/ETvwYBt.RXSG7yWxQ9nU9bSAX6P260j7a.5d1K6p.yMo0",
+	"{BLF-CRYPT}$2y$05$HbM7gtsiGRBiKMsw7WprOeLOEWf6dV1QU5O5I96KFx.myHY6TpBWG",
+	"{CRYPT}$2y$05$OHHOfu.GGAaw.dniC3lEK.tax/6ffHIS99a.lwrDvn4hvlKxc7g26",
+	"{ARGON2I}$argon2i$v=19$m=32768,t=4,p=1$Y4fo8tU4GpFP3yoeBU607w$Ex9tu5K7KRR441idW2JHoXio9OXZ7wzv0/ipDUh+IV8",
+	"$argon2id$v=19$m=65536,t=3,p=1$VKyewX/yKQgq1JYNtWkHrg$t5pKoh1hmg2AbHTd7Ght4aAZbxbP6GxMmP50AlfUm0E",
+	"{PBKDF2}$1$53Vgw.hsFsfiPWcw$5000$643492385bcc60a847f462c5b3c22dd0bbcc8567",
+}
+
+func TestHashesOfRealPrograms(t *testing.T) {
+	for i, text := range written {
+		behind := []string{"", ":1000:1000::/home/ann::", "\n"}[i%3]
+		s, err := Parse(text+behind, false)
+		if err != nil || !s.Fits("open sesame") {
+			t.Errorf("%s%q: the password does not fit: %v", text, behind, err)
+		}
+		if s.Fits("open sesamf") || s.Fits("") {
+			t.Errorf("%s: another password fits", text)
+		}
+	}
+}
+
+// TestPrograms has crypt(3) and doveadm hash passwords that are no plain words.
+func TestPrograms(t *testing.T) {
+	words := []string{"Schlüssel für €", strings.Repeat("long ", 16), "%s$6$:{PLAIN}"}
+	python := testenv.Python(t, "python3", "crypt")
+	doveadm := testenv.Program(t, "dovecot-core", "doveadm")
+	hashed := func(name string, args ...string) string {
+		out, err := exec.CommandContext(t.Context(), name, args...).Output()
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		return strings.TrimSpace(string(out))
+	}
+	for _, word := range words {
+		var list []string
+		for _, salt := range []string{"$1$a", "$5$rounds=1000$abcdefghijklmnop", "$6$xy", "$2b$04$abcdefghijklmnopqrstuu", "$y$j75$F5Jx5fExrKuPp53xLKQ..1", "$7$8U..../....abc"} {
+			list = append(list, hashed(python, "-W", "ignore", "-c", "import crypt,sys; print(crypt.crypt(sys.argv[1], sys.argv[2]))", word, salt))
+		}
+		for _, name := range []string{"SSHA", "SSHA512", "SHA512-CRYPT", "PBKDF2", "ARGON2ID", "SCRAM-SHA-1", "SCRAM-SHA-256"} {
+			list = append(list, hashed(doveadm, "pw", "-s", name, "-p", word))
+		}
+		for _, text := range list {
+			if s, err := Parse(text, false); err != nil || !s.Fits(word) || s.Fits(word+"x") && !strings.Contains(text, "$2b$") {
+				t.Errorf("%q as %s: %v", word, text, err)
+			}
+		}
+	}
+}
+
+// TestNothingFits: what stands in the place of a hash opens no account, whatever a
+// client sends, and neither does clear text that nobody has allowed.
+func TestNothingFits(t *testing.T) {
+	const sha = "$6$salt$Y6g9DOGvmKi.rUZj4wYRsu81e/xiQjZOHDVgZQsASfa8nA3EvFKBHUDMWxS2ICbOEloc1kersS3PKn8yosbNh1"
+	for text, want := range map[string]error{
+		"": ErrNone, " ": ErrNone, ":1000:": ErrNone, "*": ErrLocked, "!": ErrLocked, "!!": ErrLocked, "!*": ErrLocked, "x": ErrLocked, "x:1000:1000": ErrLocked,
+		"!" + sha: ErrLocked, "*{PLAIN}secret": ErrLocked, "{PLAIN}": ErrNone, "{CLEARTEXT}:1:1": ErrNone, "{SSHA}": ErrNone, "{CRYPT}": ErrUnknown, "{CRYPT}x": ErrUnknown,
+		"{NTLM}abc": ErrUnknown, "{SSHA}abcd": ErrUnknown, "{SSHA}not base64!": ErrUnknown, "{PBKDF2}$1$a$0$": ErrUnknown, "{PBKDF2}x": ErrUnknown,
+		"{SCRAM-SHA-256}": ErrNone, "{SCRAM-SHA-256}4096,,,": ErrUnknown, "{SCRAM-SHA-1}0,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,": ErrUnknown, "{SCRAM-SHA-1}999999999,YQ==,5en6G6MezRroT3XKqkdPOmY/BfQ=,x": ErrCostly,
+		"$6$": ErrUnknown, "$6$salt$": ErrUnknown, "$6$salt": ErrUnknown, "$6$salt$short": ErrUnknown, "$6$rounds=x$salt$" + sha[8:]: ErrUnknown, "$1$$": ErrUnknown,
+		"$2b$05$": ErrUnknown, "$2b$05$abcdefghijklmnopqrstuu": ErrUnknown, "$2x$05$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW": ErrUnknown,
+		"$y$": ErrUnknown, "$y$j9T$": ErrUnknown, "$y$j9T$salt$": ErrUnknown, "$7$": ErrUnknown, "$7$CU..../....$": ErrUnknown, "$9$abc$def": ErrUnknown,
+		"$argon2id$": ErrUnknown, "$argon2id$v=19$m=0,t=0,p=0$YWJj$YWJj": ErrUnknown, "$argon2id$v=19$m=65536,t=3,p=1$$": ErrUnknown,
+		"$argon2id$v=19$m=4000000000,t=3,p=1$VKyewX/yKQgq1JYNtWkHrg$t5pKoh1hmg2AbHTd7Ght4aAZbxbP6GxMmP50AlfUm0E": ErrCostly,
+		"$6$rounds=999999999$salt$" + sha[8:]: ErrCostly, "$2b$31$abcdefghijklmnopqrstuupx2xBUC4954936wVIjyyPHmUBFu0wCW": ErrCostly,
+	} {
+		for _, plain := range []bool{false, true} {
+			s, err := Parse(text, plain)
+			if !errors.Is(err, want) {
+				t.Errorf("%q, plain %t: %v, not: %v", text, plain, err, want)
+			}
+			for _, password := range []string{"", text, strings.TrimLeft(text, "!*"), "secret", "*", "x"} {
+				if s.Fits(password) {
+					t.Errorf("%q fits %q", password, text)
+				}
+			}
+		}
+	}
+}
+
+func TestClearText(t *testing.T) {
+	for text, password := range map[string]string{
+		"secret": "secret", "{PLAIN}secret": "secret", "{CLEAR}secret:1000:1000::/home": "secret", "secret::::::": "secret",
+		"se:cret": "se:cret", "{PLAIN}se:cret": "se:cret", "!secret": "!secret", "$ecret": "$ecret", "*": "",
+	} {
+		if s, err := Parse(text, false); !errors.Is(err, ErrPlain) && password != "" && text != "$ecret" || s.Fits(password) {
+			t.Errorf("%q counts though nobody has allowed clear text: %v", text, err)
+		}
+		s, _ := Parse(text, true)
+		if s.Fits(password) != (password != "") || s.Fits("secre") || s.Fits("se") || s.Fits("") || s.Fits(password+"x") {
+			t.Errorf("%q is not the password of %q alone", password, text)
+		}
+	}
+}
+
+// FuzzParse: whatever is stored, no mistake of it opens the account to nobody's password.
+func FuzzParse(f *testing.F) {
+	for _, text := range written {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if s, err := Parse(text, true); err == nil && (s.fits == nil || s.Fits("")) {
+			t.Errorf("%q has no error, and fits the empty password or none", text)
+		}
+	})
+}

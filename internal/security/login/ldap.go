@@ -1,0 +1,59 @@
+package login
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"quorumta/internal/policy/lookup/ldapdir"
+)
+
+// LDAP has a directory check passwords: it is asked to let the login's entry in.
+type LDAP struct {
+	source *ldapdir.Source
+	// name is the template of an entry's name; "" where the entry is searched for.
+	name string
+}
+
+// NewLDAP makes a back end of a directory, which it closes. name is a template like
+// "uid=%u,ou=people,dc=corp,dc=example"; without one the source's search must find the
+// name of one entry for each login.
+func NewLDAP(source *ldapdir.Source, name string) *LDAP { return &LDAP{source, name} }
+
+// Close implements BackEnd.
+func (l *LDAP) Close() error { return l.source.Close() }
+
+// Check implements BackEnd.
+func (l *LDAP) Check(ctx context.Context, a Attempt) (Answer, error) {
+	entry, err := l.entry(ctx, a.Login)
+	if err != nil || entry == "" {
+		return Answer{Why: "user not found in the directory"}, err
+	}
+	fits, err := l.source.Fits(ctx, entry, a.Password)
+	if err != nil || !fits {
+		return Answer{}, err
+	}
+	return account(a.Login, func(name string) (bool, error) {
+		other, err := l.entry(ctx, name)
+		return strings.EqualFold(other, entry), err
+	})
+}
+
+// entry is the name of the login's entry; "" where there is none.
+func (l *LDAP) entry(ctx context.Context, login string) (string, error) {
+	if l.name != "" {
+		dn, ok, err := ldapdir.Name(l.name, login)
+		if err != nil || !ok {
+			return "", err
+		}
+		return dn, nil
+	}
+	names, err := l.source.Lookup(ctx, login)
+	switch {
+	case err != nil || len(names) == 0:
+		return "", err
+	case len(names) > 1:
+		return "", fmt.Errorf("the LDAP filter matches %d entries for one login; make it more specific", len(names))
+	}
+	return names[0], nil
+}

@@ -1,0 +1,485 @@
+package login
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.opentelemetry.io/otel/metric/noop"
+
+	"quorumta/mail"
+)
+
+// backEnd is a back end of a test.
+type backEnd func(ctx context.Context, a Attempt) (Answer, error)
+
+func (f backEnd) Check(ctx context.Context, a Attempt) (Answer, error) { return f(ctx, a) }
+func (backEnd) Close() error                                           { return nil }
+
+// knows is a back end with one login.
+func knows(login, password string) backEnd {
+	return func(_ context.Context, a Attempt) (Answer, error) {
+		if a.Login == login && a.Password == password {
+			return Answer{Login: login}, nil
+		}
+		return Answer{}, nil
+	}
+}
+
+func away(context.Context, Attempt) (Answer, error) { return Answer{}, errors.New("it is away") }
+
+func hangs(ctx context.Context, _ Attempt) (Answer, error) {
+	<-ctx.Done()
+	return Answer{}, ctx.Err()
+}
+
+// lines is a log that several goroutines write.
+type lines struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lines) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lines) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
+
+func logins(t *testing.T, sources ...*Source) (*Logins, *lines) {
+	t.Helper()
+	log := &lines{}
+	l, err := New(slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})), noop.Meter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range sources {
+		if s.Timeout == 0 {
+			s.Timeout = 10 * time.Second
+		}
+	}
+	l.Set(sources)
+	return l, log
+}
+
+var client = netip.MustParseAddr("192.0.2.7")
+
+// TestAnswers: one that knows the login lets it in, whoever else is away; where none does,
+// one that is away makes it an error and never a refusal.
+func TestAnswers(t *testing.T) {
+	ann, bob := knows("ann", "secret"), knows("bob", "sesame")
+	for name, c := range map[string]struct {
+		sources         []backEnd
+		login, password string
+		want            string
+		fails           bool
+	}{
+		"first":           {[]backEnd{ann, bob}, "Ann", "secret", "ann", false},
+		"second":          {[]backEnd{ann, bob}, "BOB", "sesame", "bob", false},
+		"wrong":           {[]backEnd{ann, bob}, "bob", "secret", "", false},
+		"first is away":   {[]backEnd{away, bob}, "bob", "sesame", "bob", false},
+		"last is away":    {[]backEnd{bob, away}, "bob", "sesame", "bob", false},
+		"nobody can tell": {[]backEnd{away, bob}, "bob", "secret", "", true},
+		"nor here":        {[]backEnd{bob, away}, "bob", "secret", "", true},
+		"hangs":           {[]backEnd{hangs, bob}, "bob", "sesame", "bob", false},
+		"hangs, wrong":    {[]backEnd{hangs, bob}, "bob", "secret", "", true},
+		"no password":     {[]backEnd{away}, "bob", "", "", false},
+		"no name":         {[]backEnd{away}, " ", "x", "", false},
+		"long":            {[]backEnd{away}, "bob", strings.Repeat("x", 2000), "", false},
+		"line end":        {[]backEnd{away}, "bob\nfoo", "x", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var sources []*Source
+				var names []string
+				for i, b := range c.sources {
+					names = append(names, string(rune('a'+i)))
+					sources = append(sources, &Source{Name: names[i], BackEnd: b})
+				}
+				l, log := logins(t, sources...)
+				for _, patient := range []time.Duration{patience, 0} { // the second time it is known who is away
+					if strings.HasPrefix(name, "hangs, wrong") {
+						patient = 10 * time.Second
+					}
+					start := time.Now()
+					got, err := l.Check(t.Context(), names, client, c.login, c.password)
+					if got != c.want || (err != nil) != c.fails {
+						t.Errorf("%q, %v", got, err)
+					}
+					if took := time.Since(start); took > patient {
+						t.Errorf("it took %v", took)
+					}
+					time.Sleep(10 * time.Second) // who hangs is noticed
+				}
+				if said := log.String(); strings.Contains(said, "secret") || strings.Contains(said, "sesame") || !strings.Contains(said, "client=192.0.2.7") {
+					t.Errorf("the log has a password, or no client:\n%s", said)
+				}
+			})
+		})
+	}
+}
+
+// TestOutagesAreNews: the log warns of a server that is away or slow once in a while, with
+// its name and what to do, and not at each login.
+func TestOutagesAreNews(t *testing.T) {
+	for name, c := range map[string]struct {
+		slow backEnd
+		want string
+	}{"away": {away, "it is away"}, "hangs": {hangs, "took=2.5s"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, log := logins(t, &Source{Name: "boxes", BackEnd: c.slow}, &Source{Name: "staff", BackEnd: knows("bob", "sesame")})
+				try := func(warnings int) {
+					t.Helper()
+					for range 15 {
+						if got, err := l.Check(t.Context(), []string{"boxes", "staff"}, client, "bob", "sesame"); got != "bob" || err != nil {
+							t.Errorf("%q, %v", got, err)
+						}
+						time.Sleep(avoided + time.Second) // it is asked first again
+					}
+					if n := strings.Count(log.String(), "level=WARN"); n != warnings {
+						t.Errorf("%d warnings, want %d:\n%s", n, warnings, log)
+					}
+				}
+				try(2) // within ten minutes
+				time.Sleep(warnAgain)
+				try(4)
+				if said := log.String(); !strings.Contains(said, c.want) || !strings.Contains(said, "by=boxes") || !strings.Contains(said, "check that") {
+					t.Errorf("%s", said)
+				}
+			})
+		})
+	}
+}
+
+// TestUnknownSource: a listener's login that a reload has taken away refuses nobody.
+func TestUnknownSource(t *testing.T) {
+	l, _ := logins(t)
+	if login, err := l.Check(t.Context(), []string{"staff"}, client, "ann", "x"); err == nil || login != "" {
+		t.Errorf("%q, %v", login, err)
+	}
+	if ok, err := l.MaySend(t.Context(), []string{"staff"}, "ann", mail.Address{Local: "ann", Domain: "corp.example"}); err == nil || ok {
+		t.Errorf("%t, %v", ok, err)
+	}
+}
+
+// Whoever is logged in is so until the password is changed or taken away, and where nobody can look at
+// it for an hour.
+func TestLoginsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stored, broken := map[string]string{"ann": "secret"}, false
+		l, _ := logins(t, &Source{Name: "server", BackEnd: knows("bob", "sesame")}, &Source{Name: "table", BackEnd: NewPasswords(Stored{
+			Name: "table", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
+				if broken {
+					return "", errors.New("no table")
+				}
+				return stored[login], nil
+			},
+		})})
+		names := []string{"server", "table"}
+		enter := func(login, password string) time.Time {
+			t.Helper()
+			if got, err := l.Check(t.Context(), names, client, login, password); got != login || err != nil {
+				t.Fatalf("%s: %q, %v", login, got, err)
+			}
+			return time.Now()
+		}
+		holds := func(what, login string, at time.Time, want bool) {
+			t.Helper()
+			if got := l.Holds(t.Context(), names, login, at); got != want {
+				t.Errorf("%s: %s is logged in: %t", what, login, got)
+			}
+		}
+		ann, bob := enter("ann", "secret"), enter("bob", "sesame")
+		holds("at once", "ann", ann, true)
+		time.Sleep(loginLasts)
+		holds("after an hour", "ann", ann, true)
+		holds("after an hour", "bob", bob, false)
+		broken = true
+		holds("while nobody can tell", "ann", ann, true)
+		broken, stored["ann"] = false, "another"
+		holds("with another password", "ann", ann, false)
+		again := enter("ann", "another")
+		holds("with another password", "ann", ann, false)
+		holds("with the new password", "ann", again, true)
+		delete(stored, "ann")
+		holds("without a password", "ann", again, false)
+	})
+}
+
+// What a table of senders says of bob@corp.example holds for bob where the name alone is the login.
+func TestSendersOfBareNames(t *testing.T) {
+	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, BackEnd: NewPasswords(Stored{
+		Name: "people", Plain: true, Work: NewWork(), Recent: NewRecent(time.Now), Find: func(_ context.Context, login string) (string, error) {
+			local, _, _ := strings.Cut(login, "@")
+			return map[string]string{"bob": "secret", "eve": "other"}[local], nil
+		},
+	})})
+	for login, may := range map[string]bool{"bob@corp.example": true, "eve@corp.example": false} {
+		got, err := l.Check(t.Context(), []string{"people"}, client, login, map[string]string{"bob@corp.example": "secret", "eve@corp.example": "other"}[login])
+		if err != nil || got == "" {
+			t.Fatal(got, err)
+		}
+		if ok, err := l.MaySend(t.Context(), []string{"people"}, got, mail.Address{Local: "sales", Domain: "corp.example"}); ok != may || err != nil {
+			t.Errorf("%s: %t, %v", login, ok, err)
+		}
+	}
+}
+
+func TestSenders(t *testing.T) {
+	allowed := map[string]string{"sales@corp.example": "Ann@corp.example,  bob", "ann@corp.example": "ann@corp.example", "none@corp.example": " , "}
+	names := []string{"staff", "any", "else"}
+	l, _ := logins(t, &Source{Name: "any", BackEnd: knows("eve", "x")}, &Source{Name: "else", BackEnd: knows("bob", "y"), Senders: func(context.Context, string, mail.Address) (string, error) {
+		return "bob", nil
+	}}, &Source{Name: "staff", Senders: func(_ context.Context, _ string, a mail.Address) (string, error) {
+		if a.Local == "broken" {
+			return "", errors.New("no table")
+		}
+		return allowed[a.String()], nil
+	}, BackEnd: backEnd(func(_ context.Context, a Attempt) (Answer, error) {
+		if a.Password == "x" && a.Login != "eve" {
+			return Answer{Login: a.Login}, nil
+		}
+		return Answer{}, nil
+	})})
+	for _, login := range []string{"ann@corp.example", "Bob", "eve"} {
+		if got, err := l.Check(t.Context(), names, client, login, "x"); got == "" || err != nil {
+			t.Fatalf("%s: %q, %v", login, got, err)
+		}
+	}
+	for _, c := range []struct {
+		login, address string
+		want, fails    bool
+	}{
+		{"ann@corp.example", "sales@corp.example", true, false},
+		{"bob", "sales@corp.example", true, false},
+		{"bob", "ann@corp.example", false, false}, // though another source allows it to its own bob
+		{"bob", "none@corp.example", false, false},
+		{"bob", "else@corp.example", false, false},
+		{"bob", "", false, false},
+		{"bob", "broken@corp.example", false, true},
+		{"eve", "broken@corp.example", true, false}, // what staff says is not about eve
+		{"eve", "", true, false},
+		{"nobody", "sales@corp.example", false, true},
+	} {
+		a, err := mail.ParseAddress(c.address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if ok, err := l.MaySend(t.Context(), names, c.login, a); ok != c.want || (err != nil) != c.fails {
+			t.Errorf("%v: %t, %v", c, ok, err)
+		}
+	}
+}
+
+// passwords is a back end with the hashes of a map.
+func passwords(stored map[string]string, recent *Recent) *Passwords {
+	return NewPasswords(Stored{Name: "staff", Work: NewWork(), Recent: recent, Find: func(_ context.Context, login string) (string, error) {
+		if login == "broken" {
+			return "", errors.New("no table")
+		}
+		return stored[login], nil
+	}})
+}
+
+// Whoever gets in as bob@anything, or as bob+anything, is bob.
+func TestAccount(t *testing.T) {
+	local := func(login string) string { login, _, _ = strings.Cut(login, "@"); return login }
+	plain := func(login string) string {
+		name, domain, _ := strings.Cut(login, "@")
+		name, _, _ = strings.Cut(name, "+")
+		return name + "@" + domain
+	}
+	whole := func(login string) string { return login }
+	for _, x := range []struct {
+		name        string
+		reads       func(string) string
+		login, want string
+	}{
+		{"whole", whole, "bob@corp.example", "bob@corp.example"}, {"whole", whole, "bob+x@corp.example", "bob+x@corp.example"}, {"whole", whole, "bob+x", "bob+x"},
+		{"name alone", local, "bob", "bob"}, {"name alone", local, "bob@corp.example", "bob"}, {"name alone", local, "bob+x@corp.example", "bob+x"},
+		{"without detail", plain, "bob+x@corp.example", "bob@corp.example"}, {"without detail", plain, "bob@corp.example", "bob@corp.example"},
+	} {
+		t.Run(x.name+" "+x.login, func(t *testing.T) {
+			account := x.reads(x.login)
+			stored := NewPasswords(Stored{Name: "staff", Work: NewWork(), Recent: NewRecent(time.Now), Plain: true, Find: func(_ context.Context, login string) (string, error) {
+				if x.reads(login) == account {
+					return "secret", nil
+				}
+				return "", nil
+			}})
+			asked := 0
+			check := func(_ context.Context, a Attempt) (Answer, error) {
+				if asked++; x.reads(a.Login) == account && a.Password == "secret" {
+					return Answer{Login: a.Login}, nil
+				}
+				return Answer{}, nil
+			}
+			var h habits
+			for range 3 {
+				if got, err := stored.Check(t.Context(), Attempt{Login: x.login, Password: "secret"}); got.Login != x.want || err != nil {
+					t.Errorf("by a table: %+v, %v", got, err)
+				}
+				if got, err := h.account(t.Context(), Attempt{Login: x.login, Password: "secret"}, x.login, check); got.Login != x.want || err != nil {
+					t.Errorf("by a server: %+v, %v", got, err)
+				}
+			}
+			if asked > 2 {
+				t.Errorf("the server is asked %d times what it does with names", asked)
+			}
+		})
+	}
+}
+
+func TestPasswords(t *testing.T) {
+	const sesame = "{SHA}W8r/fyL/UzygmbNAjq2HbA67qac="
+	stored := map[string]string{"ann": sesame, "locked": "!" + sesame, "odd": "{NTLM}x"}
+	now := time.Now()
+	p := passwords(stored, NewRecent(func() time.Time { return now }))
+	check := func(login, password string) string {
+		t.Helper()
+		answer, err := p.Check(t.Context(), Attempt{Login: login, Password: password})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer.Login + answer.Why
+	}
+	for range 2 {
+		for login, want := range map[string]string{"ann": "ann", "locked": "the account is locked", "odd": "the stored hash has an unknown format", "nobody": "no password is stored"} {
+			if got := check(login, "open sesame"); got != want {
+				t.Errorf("%s: %q", login, got)
+			}
+		}
+	}
+	if got := check("ann", "open sesam"); got != "wrong password" {
+		t.Error(got)
+	}
+	stored["ann"] = "{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA="
+	if got := check("ann", "open sesame"); got != "wrong password" {
+		t.Errorf("the old password counts after a change: %q", got)
+	}
+	if _, err := p.Check(t.Context(), Attempt{Login: "broken", Password: "x"}); err == nil {
+		t.Error("a table that cannot be asked is a refusal")
+	}
+}
+
+// TestRemembered: what has just been right is not hashed again, for a while; what was
+// wrong is never remembered.
+func TestRemembered(t *testing.T) {
+	now := time.Now()
+	r := NewRecent(func() time.Time { return now })
+	key := r.key("staff", "ann", "secret", "hash")
+	r.add(key)
+	if !r.has(key) || r.has(r.key("staff", "ann", "secre", "thash")) || r.has(r.key("staff", "anns", "ecret", "hash")) {
+		t.Error("it is not what was added that is known")
+	}
+	if strings.Contains(string(key[:]), "secret") || NewRecent(time.Now).key("staff", "ann", "secret", "hash") == key {
+		t.Error("the key can be made by others")
+	}
+	now = now.Add(remembered)
+	if r.has(key) {
+		t.Error("it is remembered for ever")
+	}
+	for i := range mostRemembered + 10 {
+		r.add(r.key(string(rune(i))))
+	}
+	if n := len(r.until); n > mostRemembered {
+		t.Errorf("%d are remembered", n)
+	}
+}
+
+// TestWork: no more are hashed at once than there are processors, and who would wait too
+// long hears so at once.
+func TestWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &Work{places: make(chan struct{}, 2)}
+		var most, at, done, busy atomic.Int64
+		for range 2*(1+mostWaiting) + 5 {
+			go func() {
+				err := w.Do(t.Context(), func() {
+					if n := at.Add(1); n > most.Load() {
+						most.Store(n)
+					}
+					time.Sleep(time.Second)
+					at.Add(-1)
+					done.Add(1)
+				})
+				if errors.Is(err, errBusy) {
+					busy.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		if busy.Load() != 5 || most.Load() != 2 {
+			t.Errorf("%d are sent away, %d at once", busy.Load(), most.Load())
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		time.Sleep(2500 * time.Millisecond)
+		if err := w.Do(ctx, func() { t.Error("it is done though nobody waits") }); !errors.Is(err, errBusy) {
+			t.Error(err)
+		}
+		time.Sleep(time.Hour)
+		if done.Load() != 2*(1+mostWaiting) {
+			t.Errorf("%d are done", done.Load())
+		}
+	})
+}
+
+// Whoever logs in stays who they have written, and the account has other names where the domain is ignored.
+func TestNamesOfAnAccount(t *testing.T) {
+	known, err := New(slog.New(slog.DiscardHandler), noop.Meter{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := func(name string, stored func(login string) string) *Source {
+		return &Source{Name: name, Timeout: time.Minute, BackEnd: NewPasswords(Stored{Name: name, Work: NewWork(), Recent: NewRecent(time.Now), Plain: true,
+			Find: func(_ context.Context, login string) (string, error) { return stored(login), nil }}),
+			Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }}
+	}
+	known.Set([]*Source{
+		source("bare", func(login string) string {
+			name, _, _ := strings.Cut(login, "@")
+			return map[string]string{"bob": "secret"}[name]
+		}),
+		source("whole", func(login string) string {
+			return map[string]string{"bob": "first", "bob@corp.example": "second"}[login]
+		}),
+	})
+	for _, x := range []struct {
+		source, written, password, login string
+		names                            []string
+		may                              bool
+	}{
+		{"bare", "BOB", "secret", "bob", []string{"bob", "bob@corp.example"}, true},
+		{"bare", "Bob@Corp.example", "secret", "bob@corp.example", []string{"bob", "bob@corp.example"}, true},
+		{"bare", "bob@other.example", "secret", "bob@other.example", []string{"bob", "bob@other.example", "bob@corp.example"}, true},
+		{"whole", "bob", "first", "bob", []string{"bob"}, false},
+		{"whole", "bob@corp.example", "second", "bob@corp.example", []string{"bob@corp.example"}, true},
+	} {
+		login, err := known.Check(t.Context(), []string{x.source}, netip.Addr{}, x.written, x.password)
+		if login != x.login || err != nil {
+			t.Errorf("%s at %s: %q, %v", x.written, x.source, login, err)
+		}
+		if names := known.Names([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
+			t.Errorf("%s at %s has the names %q", x.written, x.source, names)
+		}
+		if may, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); may != x.may || err != nil {
+			t.Errorf("%s at %s may send as bob@corp.example: %t, %v", x.written, x.source, may, err)
+		}
+	}
+}

@@ -1,0 +1,110 @@
+package authresults
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"quorumta/internal/security/mailauth/dmarc"
+	"quorumta/mail/header"
+)
+
+// mostAuthors is how many domains in From are asked.
+const mostAuthors = 5
+
+// authors are the domains in From, in ASCII, each once. There should be one field, with an
+// address in it; what is wrong is said, and the domains are found all the same: whoever forges
+// one is not to get away with it by adding another. hidden says that there may be domains that
+// were not found.
+func authors(h header.Header) (domains []string, wrong string, hidden bool) {
+	fields := h.All("From")
+	switch {
+	case len(fields) == 0:
+		return nil, "no From header", false
+	case len(fields) > 1:
+		wrong = "multiple From headers"
+	}
+	for _, f := range fields {
+		some := false
+		for domain := range header.Domains(f.Value()) {
+			some = true
+			switch {
+			case domain == "":
+				wrong, hidden = "invalid domain in the From header", true
+			case slices.Contains(domains, domain):
+			case len(domains) == mostAuthors:
+				return domains, fmt.Sprintf("From has more than %d domains", mostAuthors), true
+			default:
+				domains = append(domains, domain)
+			}
+		}
+		if !some {
+			wrong = "the From header has no address"
+		}
+	}
+	// A name with an @ and a comma in it looks like an address: Ann @ Home, Inc. <ann@home.example>
+	hasDot := func(domain string) bool { return strings.Contains(domain, ".") }
+	if slices.ContainsFunc(domains, hasDot) {
+		domains = slices.DeleteFunc(domains, func(domain string) bool { return !hasDot(domain) })
+	}
+	return domains, wrong, hidden
+}
+
+// author asks the domain in From what it says of the message. Of several the worst answer
+// counts, and of those the strictest policy (RFC 9989, section 11.5).
+func (m *message) author(ctx context.Context, r *Results) DMARC {
+	domains, wrong, hidden := authors(m.header)
+	otherwise := PermError
+	if hidden {
+		otherwise = Fail
+	}
+	if len(domains) == 0 {
+		return DMARC{Result: otherwise, Reason: wrong}
+	}
+	all, by := make([]dmarc.Finding, len(domains)), r.identities()
+	var asked sync.WaitGroup
+	for i, domain := range domains {
+		asked.Go(func() {
+			bounded, cancel := context.WithTimeout(ctx, m.time)
+			defer cancel()
+			all[i] = dmarc.Check(bounded, m.ask, domain, by)
+		})
+	}
+	asked.Wait()
+	var worst dmarc.Finding
+	of := ""
+	for i, domain := range domains {
+		found := all[i]
+		if of == "" || found.Result > worst.Result || found.Result == worst.Result && strictness(found.Policy) > strictness(worst.Policy) {
+			worst, of = found, domain
+		}
+	}
+	d := DMARC{Result: verdicts[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
+	if wrong != "" && worst.Result != dmarc.Fail {
+		d.Result, d.Reason = otherwise, wrong
+	}
+	return d
+}
+
+// verdicts are the results of DMARC as RFC 8601 names them.
+var verdicts = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc.Unknown: TempError, dmarc.Fail: Fail}
+
+func strictness(p dmarc.Policy) int {
+	return slices.Index([]dmarc.Policy{dmarc.Nothing, dmarc.Quarantine, dmarc.Reject}, p)
+}
+
+// identities are the domains that vouch for the message, or may do so.
+func (r *Results) identities() []dmarc.Identity {
+	var all []dmarc.Identity
+	if r.SPF.Result == Pass || r.SPF.Result == TempError {
+		all = append(all, dmarc.Identity{Domain: strings.ToLower(r.SPF.Domain), SPF: true, Unknown: r.SPF.Result == TempError})
+	}
+	for _, s := range r.DKIM {
+		if s.Result == Pass || s.Result == TempError {
+			all = append(all, dmarc.Identity{Domain: s.Domain, Unknown: s.Result == TempError})
+		}
+	}
+	return all
+}

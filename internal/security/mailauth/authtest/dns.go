@@ -1,0 +1,96 @@
+package authtest
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+
+	ours "quorumta/internal/dns"
+	"quorumta/internal/test/testenv"
+)
+
+// world answers for all names there are, by records; for names that begin with "broken." it
+// says SERVFAIL.
+type world []dns.RR
+
+// parse reads lines of a master file, whose names are absolute.
+func parse(records string) (world, error) {
+	var w world
+	p := dns.NewZoneParser(strings.NewReader(records), ".", "")
+	p.SetDefaultTTL(300)
+	for record, ok := p.Next(); ok; record, ok = p.Next() {
+		w = append(w, record)
+	}
+	return w, p.Err()
+}
+
+// ServeDNS implements dns.Handler.
+func (w world) ServeDNS(to dns.ResponseWriter, q *dns.Msg) {
+	r := new(dns.Msg)
+	r.SetReply(q)
+	r.RecursionAvailable = true
+	name := q.Question[0].Name
+	r.Rcode = dns.RcodeNameError
+	for _, record := range w {
+		h := record.Header()
+		if !dns.IsSubDomain(strings.ToLower(name), strings.ToLower(h.Name)) {
+			continue
+		}
+		r.Rcode = dns.RcodeSuccess // it exists, or a name below it does
+		if strings.EqualFold(h.Name, name) && h.Rrtype == q.Question[0].Qtype {
+			r.Answer = append(r.Answer, record)
+		}
+	}
+	if strings.HasPrefix(strings.ToLower(name), "broken.") {
+		r.Answer, r.Rcode = nil, dns.RcodeServerFailure
+	}
+	if q.IsEdns0() == nil && r.Len() > dns.MinMsgSize && to.RemoteAddr().Network() == "udp" {
+		r.Answer, r.Truncated = nil, true
+	}
+	_ = to.WriteMsg(r)
+}
+
+// serve answers at an address, by UDP and TCP, until the servers are shut down.
+func (w world) serve(address string) (at netip.AddrPort, servers []*dns.Server, err error) {
+	packets, listener, err := testenv.BothPorts(address)
+	if err != nil {
+		return at, nil, err
+	}
+	servers = []*dns.Server{{PacketConn: packets, Handler: w}, {Listener: listener, Handler: w}}
+	for _, s := range servers {
+		go func() { _ = s.ActivateAndServe() }()
+	}
+	return netip.MustParseAddrPort(packets.LocalAddr().String()), servers, nil
+}
+
+// Resolver asks a DNS in which there are these records alone, lines of a master file with
+// absolute names. Names that begin with "broken." cannot be asked for.
+func Resolver(t testing.TB, records string) *ours.Resolver {
+	t.Helper()
+	w, err := parse(records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at, servers, err := w.serve("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings, err := ours.Prepare(ours.Options{Servers: []netip.AddrPort{at}, Timeout: 10 * time.Second, Tries: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := ours.New(settings, 0, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		r.Close()
+		for _, s := range servers {
+			_ = s.Shutdown()
+		}
+	})
+	return r
+}

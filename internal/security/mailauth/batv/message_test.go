@@ -1,0 +1,39 @@
+package batv_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"quorumta/internal/security/mailauth/batv"
+	"quorumta/mail"
+)
+
+func TestTagsNameTheirMessages(t *testing.T) {
+	const id = "06h9c3f11c012wxxev5f"
+	tagger := &batv.Tagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
+	now, ann := time.Date(2026, 12, 25, 12, 0, 0, 0, time.UTC), mail.Address{Local: "ann", Domain: "corp.example"}
+	tagged, err := tagger.TagMessage(ann, id, now)
+	if plain, failed := tagger.Check(tagged, now); err != nil || failed != nil || plain != ann || tagger.Message(tagged, now) != id {
+		t.Fatalf("%s: %v, %v", tagged, err, failed)
+	}
+	for name, local := range map[string]string{
+		"another id":          strings.Replace(tagged.Local, "ev5f", "ev5g", 1),
+		"no id":               strings.Replace(tagged.Local, id, "", 1),
+		"the id in a mailbox": strings.Replace(tagged.Local, id+"=", "="+id, 1),
+		"another mailbox":     tagged.Local + "a",
+	} {
+		forged := mail.Address{Local: local, Domain: ann.Domain}
+		if _, err := tagger.Check(forged, now); err == nil || tagger.Message(forged, now) != "" {
+			t.Errorf("%s: %s is believed", name, forged)
+		}
+	}
+	if got := tagger.Message(tagged, now.AddDate(0, 0, 9)); got != "" {
+		t.Errorf("an old tag names %s", got)
+	}
+	long := mail.Address{Local: strings.Repeat("a", 40), Domain: ann.Domain}
+	short, err := tagger.TagMessage(long, id, now)
+	if plain, _ := tagger.Check(short, now); err != nil || short == long || plain != long || tagger.Message(short, now) != "" {
+		t.Errorf("without room for the id: %s, %v", short, err)
+	}
+}

@@ -1,0 +1,29 @@
+package panics
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+)
+
+func TestCaught(t *testing.T) {
+	var said bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&said, nil))
+	work := func(f func()) (err error) {
+		defer func() { err = Caught(log, "a test", recover()) }()
+		f()
+		return nil
+	}
+	if err := work(func() {}); err != nil || said.Len() > 0 {
+		t.Errorf("%v\n%s", err, &said)
+	}
+	var e *Error
+	if err := work(func() { panic("bad") }); !errors.As(err, &e) || e.Panic != "bad" {
+		t.Error(err)
+	}
+	if s := said.String(); !strings.Contains(s, "a test") || !strings.Contains(s, "TestCaught") {
+		t.Errorf("the log does not say where:\n%s", s)
+	}
+}

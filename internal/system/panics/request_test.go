@@ -1,0 +1,53 @@
+package panics
+
+import (
+	"bytes"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// broken panics in a goroutine of its own.
+func broken(http.ResponseWriter, *http.Request) {
+	var g Group
+	done := false
+	g.Go(func() { done = true })
+	g.Go(func() { panic("no such shard") })
+	defer func() {
+		if !done {
+			panic("the others were not waited for")
+		}
+	}()
+	g.Wait()
+}
+
+func TestAPanicEndsItsRequestAlone(t *testing.T) {
+	var said bytes.Buffer
+	log := slog.New(slog.NewTextHandler(&said, nil))
+	s := httptest.NewServer(Handler(func() *slog.Logger { return log }, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/broken":
+			broken(w, r)
+		case "/left":
+			panic(http.ErrAbortHandler)
+		}
+	})))
+	defer s.Close()
+	for _, x := range []struct {
+		path string
+		ends bool
+	}{{"/broken", false}, {"/left", false}, {"/", true}} {
+		r, err := http.Get(s.URL + x.path)
+		if (err == nil) != x.ends {
+			t.Errorf("%s: %v", x.path, err)
+		}
+		if err == nil {
+			_ = r.Body.Close()
+		}
+	}
+	if text := said.String(); strings.Count(text, "level=ERROR") != 1 || !strings.Contains(text, "no such shard") || !strings.Contains(text, "fault.broken") {
+		t.Errorf("the log says %s", text)
+	}
+}

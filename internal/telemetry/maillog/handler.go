@@ -1,0 +1,106 @@
+package maillog
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+)
+
+// facts are what a line of the program's own log says, by key.
+type facts map[string]string
+
+// reply is the one in a fact; text alone is a reply without a code.
+func (f facts) reply() mail.Reply {
+	s := f["reply"]
+	code, rest, found := strings.Cut(s, " ")
+	if !found || len(code) != 3 || strings.Trim(code, "0123456789") != "" {
+		return mail.Reply{Code: 550, Enhanced: "5.7.1", Text: s}
+	}
+	r := mail.Reply{Code: int(code[0]-'0')*100 + int(code[1]-'0')*10 + int(code[2]-'0'), Text: rest}
+	if enhanced, rest, _ := strings.Cut(rest, " "); strings.Count(enhanced, ".") == 2 && strings.Trim(enhanced, "0123456789.") == "" {
+		r.Enhanced, r.Text = enhanced, rest
+	}
+	return r
+}
+
+// lives are the lines of the program's own log that the queue tells as well, and better.
+var lives = map[string]bool{
+	"accepted": true, "delivered": true, "deferred": true, "failed": true, "expired": true, "expanded": true, "returned": true,
+}
+
+// refusals are those of which formats have words.
+var refusals = map[string]bool{"refused": true, "discarded": true, "login refused": true}
+
+// handler is the program's own log.
+type handler struct {
+	log *Log
+	// rest has the lines for which a format has no words.
+	rest slog.Handler
+}
+
+// Handler is where the program logs to; lines go to put.
+func (l *Log) Handler(put Put, o *slog.HandlerOptions) slog.Handler {
+	l.put = put
+	plain := *o
+	plain.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
+		if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {
+			return slog.Attr{} // the line begins with it
+		}
+		if o.ReplaceAttr != nil {
+			return o.ReplaceAttr(groups, a)
+		}
+		return a
+	}
+	return handler{log: l, rest: slog.NewTextHandler(remainder{l}, &plain)}
+}
+
+// Enabled implements slog.Handler.
+func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
+	return h.rest.Enabled(ctx, level)
+}
+
+// Handle implements slog.Handler.
+func (h handler) Handle(ctx context.Context, r slog.Record) error {
+	if !lives[r.Message] && !refusals[r.Message] {
+		return h.rest.Handle(ctx, r)
+	}
+	f := facts{}
+	r.Attrs(func(a slog.Attr) bool {
+		f[a.Key] = a.Value.Resolve().String()
+		return true
+	})
+	if lives[r.Message] && f["id"] != "" {
+		return nil
+	}
+	lines := h.log.words.refused(r.Message, f)
+	if len(lines) == 0 {
+		return h.rest.Handle(ctx, r)
+	}
+	h.log.writeLines(r.Time, r.Level, lines)
+	return nil
+}
+
+// WithAttrs implements slog.Handler.
+func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return handler{h.log, h.rest.WithAttrs(attrs)}
+}
+
+// WithGroup implements slog.Handler.
+func (h handler) WithGroup(name string) slog.Handler { return handler{h.log, h.rest.WithGroup(name)} }
+
+// remainder takes lines as slog's TextHandler writes them.
+type remainder struct{ *Log }
+
+// Write implements io.Writer.
+func (r remainder) Write(p []byte) (int, error) {
+	level := slog.LevelInfo
+	if rest, found := strings.CutPrefix(string(p[:min(len(p), 16)]), "level="); found {
+		name, _, _ := strings.Cut(rest, " ")
+		_ = level.UnmarshalText([]byte(name))
+	}
+	r.writeLines(time.Now(), level, []said{{own, mail.Printable(strings.TrimSuffix(string(p), "\n"))}})
+	return len(p), nil
+}

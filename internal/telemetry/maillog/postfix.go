@@ -1,0 +1,210 @@
+package maillog
+
+import (
+	"cmp"
+	"fmt"
+	"os/user"
+	"strconv"
+	"strings"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// postfixWords are those of Postfix's daemons.
+type postfixWords struct {
+	// uids are the numbers of accounts by name; they belong to who writes records.
+	uids map[string]string
+}
+
+// uid is the number of an account; that of nobody where this machine does not know it.
+func (w postfixWords) uid(login string) string {
+	if n, known := w.uids[login]; known {
+		return n
+	}
+	n := "65534"
+	if u, err := user.Lookup(login); err == nil {
+		n = u.Uid
+	}
+	if len(w.uids) < known {
+		w.uids[login] = n
+	}
+	return n
+}
+
+func (postfixWords) head(at time.Time, host, program string, bare bool) string {
+	if bare {
+		return pid(program)
+	}
+	return at.Format(time.Stamp) + " " + host + " " + pid(program)
+}
+
+func (postfixWords) ended(id mail.MessageID) said {
+	return said{"postfix/qmgr", id.Hex() + ": removed"}
+}
+
+func (w postfixWords) record(m *letter, r state.Record) []said {
+	var list []said
+	say := func(program, format string, args ...any) {
+		list = append(list, said{"postfix/" + program, r.ID.Hex() + ": " + fmt.Sprintf(format, args...)})
+	}
+	outcomes := func(to []uint32, a *event.Attempt, status string) {
+		for _, n := range to {
+			say(agent(a), "to=<%s>%s", recipientOf(m, n), w.outcome(m, a, r.At, status))
+		}
+	}
+	switch e := r.Event.(type) {
+	case *event.Accepted:
+		return w.arrival(e)
+	case *event.Delivered:
+		outcomes(e.Recipients, &e.Attempt, "sent")
+	case *event.Deferred:
+		outcomes(e.Recipients, &e.Attempt, "deferred")
+	case *event.Failed:
+		outcomes(e.Recipients, &e.Attempt, "bounced")
+	case *event.Expired:
+		if e.Attempt.Number > 0 {
+			outcomes(e.Recipients, &e.Attempt, "deferred")
+		}
+		say("qmgr", "from=<%s>, status=expired, returned to sender", word(m.from.String()))
+	case *event.Expanded:
+		if e.Nobody {
+			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
+		}
+	case *event.Bounced:
+		outcomes(m.open(), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
+	case *event.Held:
+		say("postsuper", "placed on hold")
+	case *event.Released:
+		say("postsuper", "released from hold")
+	case *event.Doubted:
+		for _, n := range e.Recipients {
+			say("qmgr", "to=<%s>, in doubt: %s may have delivered it", recipientOf(m, n), word(cmp.Or(e.By.Node, own)))
+		}
+	}
+	return list
+}
+
+// arrival is what three daemons say of a new message.
+func (w postfixWords) arrival(e *event.Accepted) []said {
+	id, c := e.ID.Hex(), &e.Client
+	var list []said
+	switch {
+	case e.Cause != "":
+	case c.IP == "":
+		list = append(list, said{"postfix/pickup", fmt.Sprintf("%s: uid=%s from=<%s>", id, w.uid(c.Login), word(cmp.Or(c.Login, own)))})
+	default:
+		login := ""
+		if c.Login != "" {
+			login = ", sasl_method=LOGIN, sasl_username=" + word(c.Login)
+		}
+		list = append(list, said{"postfix/smtpd", fmt.Sprintf("%s: client=%s[%s]%s", id, cmp.Or(host(strings.TrimSuffix(c.Name, ".")), "unknown"), word(c.IP), login)})
+	}
+	list = append(list, said{"postfix/cleanup", fmt.Sprintf("%s: message-id=<%s>", id, word(strings.Trim(e.HeaderID, "<> ")))})
+	if e.Cause != "" && !e.Journal {
+		list = append(list, said{"postfix/bounce", fmt.Sprintf("%s: sender notification: %s", e.Cause.Hex(), id)})
+	}
+	return append(list, said{"postfix/qmgr", fmt.Sprintf("%s: from=<%s>, size=%d, nrcpt=%d (queue active)",
+		id, word(e.Envelope.From.String()), e.Size, len(e.Envelope.Recipients))})
+}
+
+// recipientOf is a recipient, with the one in whose place it comes.
+func recipientOf(m *letter, n uint32) string {
+	to, given := m.of(n)
+	if to = word(to); given != "" {
+		to += ">, orig_to=<" + word(given)
+	}
+	return to
+}
+
+// agent is the daemon that speaks of an attempt.
+func agent(a *event.Attempt) string {
+	switch {
+	case a.IP != "" || a.Host != "":
+		return "smtp"
+	case a.Transport != "":
+		return "pipe"
+	}
+	return "error"
+}
+
+// outcome is the rest of a line about a recipient.
+func (postfixWords) outcome(m *letter, a *event.Attempt, at time.Time, status string) string {
+	relay := cmp.Or(host(a.Host), word(a.Transport), "none")
+	if a.IP != "" {
+		relay += "[" + word(a.IP) + "]"
+	}
+	delay := max(0, at.Sub(m.at))
+	took := min(a.Took, delay)
+	enhanced := a.Reply.Enhanced
+	if enhanced == "" {
+		enhanced = map[string]string{"sent": "2.0.0", "deferred": "4.0.0", "bounced": "5.0.0"}[status]
+	}
+	why := a.Reply.Text
+	if a.Reply.Code != 0 {
+		why = a.Reply.String()
+		if a.Host != "" && status != "sent" {
+			why = fmt.Sprintf("host %s said: %s", relay, why)
+		}
+	}
+	return fmt.Sprintf(", relay=%s, delay=%s, delays=0/%s/0/%s, dsn=%s, status=%s (%s)",
+		relay, seconds(delay), seconds(delay-took), seconds(took), word(enhanced), status, text(why))
+}
+
+// seconds has two digits that count, as Postfix has it.
+func seconds(d time.Duration) string {
+	s := d.Seconds()
+	switch {
+	case s < 0.01:
+		return "0"
+	case s < 10:
+		text := strconv.FormatFloat(s, 'g', 2, 64)
+		return text
+	}
+	return strconv.FormatFloat(s, 'f', 0, 64)
+}
+
+func (postfixWords) refused(what string, f facts) []said {
+	reply := f.reply()
+	client := "unknown[" + word(f["client"]) + "]"
+	from, to := word(f["from"]), word(f["to"])
+	if from == "<>" {
+		from = ""
+	}
+	about := fmt.Sprintf("; from=<%s> to=<%s> proto=ESMTP helo=<%s>", from, to, word(f["helo"]))
+	code := fmt.Sprintf("%03d %s", reply.Code, cmp.Or(reply.Enhanced, fmt.Sprintf("%d.7.1", reply.Code/100)))
+	why := strings.ReplaceAll(text(reply.Text), ";", ",")
+	line := ""
+	switch {
+	case what == "login refused":
+		line = fmt.Sprintf("warning: %s: SASL LOGIN authentication failed: %s, sasl_username=%s", client, text(f["reason"]), word(f["login"]))
+	case what == "discarded" && f["to"] == "":
+		return []said{{}} // each recipient was told of
+	case what == "discarded" && f["size"] != "":
+		return []said{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: discard: END-OF-MESSAGE from %s: %s%s", client, text(f["rule"]), about)}}
+	case what == "discarded":
+		line = fmt.Sprintf("NOQUEUE: discard: RCPT from %s: <%s>: Recipient address triggers DISCARD %s%s", client, to, text(f["rule"]), about)
+	case f["stage"] == "connect":
+		line = fmt.Sprintf("NOQUEUE: reject: CONNECT from %s: %s <%s>: Client host rejected: %s; proto=SMTP", client, code, client, why)
+	case f["stage"] == "rcpt":
+		line = fmt.Sprintf("NOQUEUE: reject: RCPT from %s: %s <%s>: %s%s", client, code, to, postfixReason(reply, why), about)
+	case f["stage"] == "rates", f["stage"] == "login":
+		line = fmt.Sprintf("NOQUEUE: reject: MAIL from %s: %s <%s>: Sender address rejected: %s%s", client, code, from, why, about)
+	default:
+		return []said{{"postfix/cleanup", fmt.Sprintf("NOQUEUE: milter-reject: END-OF-MESSAGE from %s: %s%s", client, code[4:]+" "+why, about)}}
+	}
+	return []said{{"postfix/smtpd", line}}
+}
+
+// postfixReason is a refusal in the words that fail2ban waits for, where Postfix has them.
+func postfixReason(r mail.Reply, why string) string {
+	switch {
+	case r.Permanent() && r.Text == "Relaying denied":
+		return "Relay access denied"
+	case r.Enhanced == "5.1.1":
+		return "Recipient address rejected: User unknown"
+	}
+	return "Recipient address rejected: " + why
+}

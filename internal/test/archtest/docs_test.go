@@ -1,0 +1,135 @@
+package archtest
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+// report fails the test for each find.
+func report(t *testing.T, finds []string) {
+	t.Helper()
+	for _, f := range finds {
+		t.Error(f)
+	}
+}
+
+// there reports whether the module has a file or folder.
+func there(name string) bool {
+	_, err := os.Stat(filepath.Join("../../..", filepath.FromSlash(name)))
+	return err == nil
+}
+
+// TestDocsLinks checks that every link and image refers to an existing file and heading.
+func TestDocsLinks(t *testing.T) { report(t, deadLinks(pages(t))) }
+
+func deadLinks(all []page) (finds []string) {
+	byPath := map[string]page{}
+	for _, p := range all {
+		byPath[p.path] = p
+	}
+	for _, p := range all {
+		p.each(links, func(at string, m []string) {
+			target, anchor, _ := strings.Cut(m[2], "#")
+			if strings.Contains(target, ":") {
+				return // another site's
+			}
+			name := p.path
+			if target != "" {
+				name = path.Join(path.Dir(p.path), target)
+			}
+			to, isPage := byPath[name]
+			switch {
+			case !isPage && !there(name):
+				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, name))
+			case anchor != "" && !to.anchors[anchor]:
+				finds = append(finds, fmt.Sprintf("%s: %s has no heading #%s", at, name, anchor))
+			}
+		})
+	}
+	return finds
+}
+
+// TestDocsNamedInCode: the pages that comments and messages of the program name are
+// there.
+func TestDocsNamedInCode(t *testing.T) {
+	named := regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
+	sources(t, func(name, text string) {
+		if strings.HasPrefix(name, "internal/test/archtest/") {
+			return // it speaks of pages that are not there
+		}
+		for _, to := range named.FindAllString(text, -1) {
+			if !there(to) {
+				t.Errorf("%s names %s, which is not there", name, to)
+			}
+		}
+	})
+}
+
+// diary are words by which a page tells what was instead of what is. "No longer than" is
+// a length.
+var diary = regexp.MustCompile(`(?i)\b(no longer(?: than)?|used to be|previously|formerly|until recently|up to now|as of now|at the time of writing|` +
+	`earlier versions?|newest version|has been (?:changed|renamed|replaced)|have been (?:changed|renamed|replaced)|` +
+	`we (?:have )?decided|not yet implemented)\b`)
+
+// TestDocsPresent: pages tell of the present; what was is in the commits.
+func TestDocsPresent(t *testing.T) { report(t, diaries(pages(t))) }
+
+func diaries(all []page) (finds []string) {
+	for _, p := range all {
+		p.each(diary, func(at string, m []string) {
+			if !strings.HasSuffix(strings.ToLower(m[1]), " than") {
+				finds = append(finds, fmt.Sprintf("%s: %q tells of the past: say what is", at, m[1]))
+			}
+		})
+	}
+	return finds
+}
+
+// mostCell is the length of a table's cell that can be read beside others, in characters.
+const mostCell = 220
+
+// TestDocsCells: what is long is a list or a paragraph, not a cell of a table.
+func TestDocsCells(t *testing.T) { report(t, longCells(pages(t))) }
+
+func longCells(all []page) (finds []string) {
+	for _, p := range all {
+		for i, line := range p.lines {
+			if !strings.HasPrefix(line, "|") {
+				continue
+			}
+			for cell := range strings.SplitSeq(strings.ReplaceAll(line, `\|`, "/"), "|") {
+				if n := utf8.RuneCountInString(strings.TrimSpace(cell)); n > mostCell {
+					finds = append(finds, fmt.Sprintf("%s:%d: a cell has %d characters, at most %d can be read in a table", p.path, i+1, n, mostCell))
+				}
+			}
+		}
+	}
+	return finds
+}
+
+// TestDocsFinds: the checks see what is wrong in a page, and only that.
+func TestDocsFinds(t *testing.T) {
+	other := newPage("docs/other.md", "# Two words\n\n## `a.b`: it's 1/2\n\n## Two words\n")
+	for text, want := range map[string]int{
+		"[a](other.md) [b](other.md#two-words-1) [c](other.md#ab-its-12) [d](https://x.example/#y) [e](../go.mod)": 0,
+		"[a](gone.md) [b](other.md#two) [c](#here)":                                                                3,
+		"![a](images/ports.svg) ![b](images/gone.png)":                                                             1,
+		"```\n[a](gone.md)\n```":                                                                                   0,
+		"It takes no longer than a second, where it was put.":                                                      0,
+		"| a | " + strings.Repeat("b", mostCell) + " |":                                                            0,
+		"| a | " + strings.Repeat("b", mostCell) + `\| |`:                                                          1,
+		"It is no longer so. It used to be slow. An earlier version was.":                                          3,
+	} {
+		all := []page{newPage("docs/page.md", text), other}
+		if finds := slices.Concat(deadLinks(all), diaries(all), longCells(all)); len(finds) != want {
+			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(finds), want, finds)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package archtest
+
+import (
+	"go/ast"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// arrows is the import table of the house: what a room may import of ours. A
+// room's name stands for its subpackages too, unless one has a row of its own;
+// a target that ends in / stands for a folder and all below it. A package may
+// import those of its subpackages that have no row of their own.
+var arrows = map[string][]string{
+	"cmd":                           {"*"},
+	"node":                          {"*"},
+	"smtp":                          {"queue", "queue/event", "queue/state", "mail", "mail/", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/mailauth", "internal/security/mailauth/", "internal/policy/submission", "internal/policy/filter", "internal/test/testenv"},
+	"delivery":                      {"delivery/", "internal/policy/providers", "queue", "queue/event", "queue/state", "mail", "internal/policy", "internal/policy/rewrite", "internal/dns", "internal/security/tlspolicy", "internal/security/mailauth", "internal/security/mailauth/", "mail/header", "mail/encoded"},
+	"queue":                         {"queue/", "cluster", "mail", "mail/header", "mail/feedback", "mail/encoded"},
+	"queue/state":                   {"queue/event", "queue/event/codec", "mail"},
+	"queue/event":                   {"mail"},
+	"cluster":                       {"cluster/"},
+	"bench":                         {"bench/", "internal/test/testenv"},
+	"bench/history":                 {"cluster/store/", "queue/event", "queue/state", "queue/state/", "mail"},
+	"deploy":                        {},
+	"mail":                          {},
+	"internal/security/mailauth":    {"mail", "mail/header", "internal/dns", "internal/policy", "internal/test/testenv"},
+	"internal/policy":               {"mail", "mail/parts"},
+	"internal/policy/rewrite":       {"mail", "mail/header", "internal/policy"},
+	"internal/dns":                  {"mail", "internal/test/testenv"},
+	"internal/security/tlspolicy":   {"mail", "internal/dns"},
+	"internal/policy/filter":        {"mail", "mail/header", "internal/policy", "internal/test/testenv"},
+	"internal/policy/lookup":        {},
+	"internal/security/login":       {"mail", "internal/policy/lookup", "internal/policy/lookup/ldapdir", "internal/test/testenv"},
+	"internal/policy/table":         {"mail", "internal/test/testenv"},
+	"internal/policy/providers":     {"mail"},
+	"internal/config":               {"internal/policy/providers", "mail", "mail/header", "internal/policy", "internal/telemetry/outlet"},
+	"internal/config/migrate":       {"mail"},
+	"internal/telemetry":            {"mail"},
+	"internal/telemetry/maillog":    {"mail", "queue/event", "queue/state", "internal/test/testenv"},
+	"internal/system/pressure":      {},
+	"internal/test/testenv":         {},
+	"internal/security/clientlimit": {},
+	"internal/admin/stats":          {"queue/call", "queue/event", "queue/state", "mail"},
+	"internal/admin/rejectlog":      {"queue/call", "queue/search/words", "mail"},
+	"internal/admin/audit":          {"queue/notes"},
+	"internal/admin":                {"internal/admin/audit", "internal/admin/rejectlog", "internal/admin/stats", "internal/security/clientlimit", "queue", "queue/event", "queue/state", "queue/search/words", "queue/feed", "cluster", "mail", "mail/encoded", "internal/policy"},
+	"internal/admin/alert":          {"internal/admin/api"},
+	"internal/admin/webui":          {"internal/admin/api", "internal/security/clientlimit", "internal/security/login", "internal/security/login/lockout", "mail", "internal/test/testenv"},
+	"internal/api":                  {"internal/policy/providers", "queue", "queue/event", "queue/state", "queue/spool", "internal/security/clientlimit", "mail", "mail/header", "internal/admin", "internal/admin/api", "internal/security/login/lockout", "internal/test/testenv"},
+	"internal/test/sim":             {"*"},
+	"internal/test/archtest":        {},
+	"internal/system/textfile":      {},
+	"internal/system/panics":        {},
+
+	"internal/policy/submission":    {"mail", "mail/header"},
+	"internal/policy/policyservice": {"mail", "internal/policy", "internal/test/testenv"},
+	"internal/sendmail":             {"mail", "mail/header", "internal/policy/submission", "internal/test/testenv"},
+}
+
+// common are packages that every room may import.
+var common = []string{"internal/system/textfile", "internal/system/panics"}
+
+// room finds the row for a package: its own or that of the nearest folder
+// above.
+func room(pkg string) (string, bool) {
+	for name := pkg; ; {
+		if _, ok := arrows[name]; ok {
+			return name, true
+		}
+		i := strings.LastIndexByte(name, '/')
+		if i < 0 {
+			return "", false
+		}
+		name = name[:i]
+	}
+}
+
+func TestImportsFollowTheTable(t *testing.T) {
+	tr := load(t)
+	for _, pkg := range tr.names() {
+		name, ok := room(pkg)
+		if !ok {
+			t.Errorf("%s: the import table has no row for it", pkg)
+			continue
+		}
+		for _, target := range tr.ours(pkg) {
+			if !allowed(name, target) {
+				t.Errorf("%s must not import %s", pkg, target)
+			}
+		}
+	}
+}
+
+func allowed(from, target string) bool {
+	if owner, _ := room(target); slices.Contains(common, target) || owner == from {
+		return true
+	}
+	for _, a := range arrows[from] {
+		if a == "*" || a == target || (strings.HasSuffix(a, "/") && strings.HasPrefix(target, a)) {
+			return true
+		}
+	}
+	return false
+}
+
+// layers are the top-level folders, the upper ones first: a package imports none of a layer above
+// its own.
+var layers = [][]string{{"bench", "cmd"}, {"node"}, {"smtp", "delivery"}, {"internal"}, {"queue"}, {"cluster"}, {"mail"}}
+
+// base is below all layers: any package may import it, and it imports nothing else of ours.
+var base = []string{"internal/system", "internal/test/testenv"}
+
+func TestLayers(t *testing.T) {
+	layer := func(pkg string) int {
+		top, _, _ := strings.Cut(pkg, "/")
+		return slices.IndexFunc(layers, func(l []string) bool { return slices.Contains(l, top) })
+	}
+	tr := load(t)
+	for _, pkg := range tr.names() {
+		for _, target := range tr.ours(pkg) {
+			if isBase(pkg) && !isBase(target) || !isBase(target) && layer(target) < layer(pkg) {
+				t.Errorf("%s imports %s, which is above it", pkg, target)
+			}
+		}
+	}
+}
+
+func isBase(pkg string) bool {
+	return slices.ContainsFunc(base, func(b string) bool { return pkg == b || strings.HasPrefix(pkg, b+"/") })
+}
+
+func TestLongestChain(t *testing.T) {
+	const most = 12 // a command asks the node, and a node delivers by conditions that see parts of messages
+	tr := load(t)
+	known := map[string][]string{}
+	var chain func(pkg string) []string
+	chain = func(pkg string) []string {
+		if c, ok := known[pkg]; ok {
+			return c
+		}
+		var longest []string
+		for _, next := range tr.ours(pkg) {
+			if c := chain(next); len(c) > len(longest) {
+				longest = c
+			}
+		}
+		known[pkg] = append([]string{pkg}, longest...)
+		return known[pkg]
+	}
+	for _, pkg := range tr.names() {
+		if c := chain(pkg); len(c) > most {
+			t.Errorf("chain of %d packages, at most %d: %s", len(c), most, strings.Join(c, " → "))
+		}
+	}
+}
+
+// pure packages are functions of their arguments: what they may import.
+var pure = map[string][]string{
+	"queue/event":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "bytes", "cmp", "unicode/utf8", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
+	"queue/event/codec":  {"bytes", "errors", "fmt", "math", "time", "google.golang.org/protobuf/encoding/protowire"},
+	"queue/state":        {"errors", "fmt", "math", "slices", "strings", "strconv", "time", "encoding/binary", "encoding/hex", "bytes", "cmp", "maps", "sort", "crypto/sha256", "google.golang.org/protobuf/encoding/protowire"},
+	"queue/state/roster": {"fmt", "time"},
+	"queue/search/words": {"fmt", "net/netip", "slices", "strconv", "strings", "time", "unicode", "unicode/utf8", "golang.org/x/text/cases", "golang.org/x/text/unicode/norm"},
+}
+
+// clocks are the functions of package time that look at a clock.
+var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "Tick", "NewTimer", "NewTicker"}
+
+func TestPurePackages(t *testing.T) {
+	tr := load(t)
+	for pkg, may := range pure {
+		for _, path := range tr.imports(pkg) {
+			if !strings.HasPrefix(path, module+"/") && !slices.Contains(may, path) {
+				t.Errorf("%s is pure and must not import %s", pkg, path)
+			}
+		}
+		for _, f := range tr.packages[pkg] {
+			ast.Inspect(f.ast, func(n ast.Node) bool {
+				switch n := n.(type) {
+				case *ast.GoStmt:
+					t.Errorf("%s: a pure package starts a goroutine", tr.at(n.Pos()))
+				case *ast.SelectorExpr:
+					if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" && slices.Contains(clocks, n.Sel.Name) {
+						t.Errorf("%s: a pure package calls time.%s", tr.at(n.Pos()), n.Sel.Name)
+					}
+				}
+				return true
+			})
+		}
+	}
+}

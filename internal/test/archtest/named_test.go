@@ -1,0 +1,179 @@
+package archtest
+
+import (
+	"fmt"
+	"go/ast"
+	"go/doc"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestDocsCode: what pages say of the code is there: `path/file.go`, `path/file.go: Name`
+// with Name declared in it, `path/of/package`, tests by name, and the packages that
+// commands are to build or test.
+func TestDocsCode(t *testing.T) {
+	tests := map[string]bool{}
+	declared := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
+	sources(t, func(name, text string) {
+		if strings.HasSuffix(name, "_test.go") {
+			for _, m := range declared.FindAllStringSubmatch(text, -1) {
+				tests[m[1]] = true
+			}
+		}
+	})
+	report(t, deadCode(pages(t), tests))
+}
+
+func deadCode(all []page, tests map[string]bool) (finds []string) {
+	file := regexp.MustCompile(`^([\w./-]+/[\w.-]+\.go)(?:: (.+))?$`)
+	folder := regexp.MustCompile(`^(?:bench|cluster|cmd|delivery|deploy|internal|mail|node|queue|smtp)/[\w./-]+$`)
+	test := regexp.MustCompile(`^(?:Test|Fuzz|Benchmark)[A-Z]\w*$`)
+	argument := regexp.MustCompile(`(?:^|\s)\./((?:bench|cluster|cmd|delivery|internal|mail|node|queue|smtp)(?:/[\w-]+)*)(?:\s|/\.\.\.|` + "`" + `|$)`)
+	for _, p := range all {
+		for _, lines := range [][]string{p.lines, p.blocks} {
+			p.eachOf(lines, argument, func(at string, m []string) {
+				if !there(m[1]) {
+					finds = append(finds, fmt.Sprintf("%s: there is no package ./%s", at, m[1]))
+				}
+			})
+		}
+		p.each(code, func(at string, m []string) {
+			text := m[1]
+			ref := file.FindStringSubmatch(text)
+			switch {
+			case test.MatchString(text) && !tests[text]:
+				finds = append(finds, fmt.Sprintf("%s: there is no test %s", at, text))
+			case ref != nil && !there(ref[1]), ref == nil && folder.MatchString(text) && !there(text):
+				finds = append(finds, fmt.Sprintf("%s: there is no %s", at, text))
+			case ref != nil && ref[2] != "" && !slices.Contains(declarations(ref[1]), ref[2]):
+				finds = append(finds, fmt.Sprintf("%s: %s does not declare %s", at, ref[1], ref[2]))
+			}
+		})
+	}
+	return finds
+}
+
+// declarations are the names that a file declares; a method is Type.Method, and where it
+// has a pointer (*Type).Method as well.
+func declarations(name string) (names []string) {
+	f, err := parser.ParseFile(token.NewFileSet(), filepath.Join("../../..", filepath.FromSlash(name)), nil, parser.SkipObjectResolution)
+	if err != nil {
+		return nil
+	}
+	for _, d := range f.Decls {
+		switch d := d.(type) {
+		case *ast.FuncDecl:
+			names = append(names, called(d)...)
+		case *ast.GenDecl:
+			for _, s := range d.Specs {
+				switch s := s.(type) {
+				case *ast.TypeSpec:
+					names = append(names, s.Name.Name)
+				case *ast.ValueSpec:
+					for _, v := range s.Names {
+						names = append(names, v.Name)
+					}
+				}
+			}
+		}
+	}
+	return names
+}
+
+// called are the ways to name a function.
+func called(d *ast.FuncDecl) []string {
+	if d.Recv == nil {
+		return []string{d.Name.Name}
+	}
+	of, pointer := d.Recv.List[0].Type, false
+	if star, ok := of.(*ast.StarExpr); ok {
+		of, pointer = star.X, true
+	}
+	if generic, ok := of.(*ast.IndexExpr); ok {
+		of = generic.X
+	}
+	base, ok := of.(*ast.Ident)
+	if !ok {
+		return nil
+	}
+	names := []string{base.Name + "." + d.Name.Name}
+	if pointer {
+		names = append(names, "(*"+base.Name+")."+d.Name.Name)
+	}
+	return names
+}
+
+// TestDocsPackages: the first sentence about a package says what it is or does, and is
+// short enough for a list of packages.
+func TestDocsPackages(t *testing.T) {
+	tr := load(t)
+	for _, name := range tr.names() {
+		var texts []string
+		for _, f := range tr.packages[name] {
+			if f.ast.Doc != nil {
+				texts = append(texts, f.ast.Doc.Text())
+			}
+		}
+		if len(texts) != 1 {
+			t.Errorf("%s: %d of its files have a comment on the package, want one", name, len(texts))
+			continue
+		}
+		if fault := unclear(tr.packages[name][0].ast.Name.Name, texts[0]); fault != "" {
+			t.Errorf("%s: %s", name, fault)
+		}
+	}
+}
+
+// mostSentence is the length of a sentence that is read in one breath, in characters.
+const mostSentence = 220
+
+// unclear is what is wrong with the comment on a package; "" if nothing is.
+func unclear(name, text string) string {
+	first := new(doc.Package).Synopsis(text)
+	begin, verb := "Package "+name+" ", 0
+	if name == "main" {
+		begin, verb = "Command ", 1 // after the command's name
+	}
+	rest, ok := strings.CutPrefix(first, begin)
+	words := strings.Fields(rest)
+	switch {
+	case !ok:
+		return fmt.Sprintf("its comment does not begin with %q, but with %q", begin, first)
+	case len(words) < verb+3 || !strings.HasSuffix(words[verb], "s"):
+		return fmt.Sprintf("its first sentence does not say what it is or does: %q", first)
+	case len(first) > mostSentence:
+		return fmt.Sprintf("its first sentence has %d characters, at most %d are one breath", len(first), mostSentence)
+	}
+	return ""
+}
+
+// TestDocsCodeFinds: the checks see what is wrong, and only that.
+func TestDocsCodeFinds(t *testing.T) {
+	for text, want := range map[string]int{
+		"`go test ./internal/test/archtest`\n```\ngo test ./internal/...\n./quorumta\n```":                                                                                0,
+		"`go test ./internal/gone`\n```\ngo test ./smtp/gone/... ./queue\n```":                                                                                            2,
+		"`internal/test/archtest/named_test.go: deadCode` `internal/test/archtest/pages_test.go: (*page).each` `internal/test/archtest` `TestDocsCodeFinds` `text/plain`": 0,
+		"`internal/test/archtest/named_test.go: gone` `internal/test/archtest/pages_test.go: page.gone` `internal/test/archtest/gone.go` `internal/gone` `TestGone`":      5,
+	} {
+		finds := deadCode([]page{newPage("docs/page.md", text)}, map[string]bool{"TestDocsCodeFinds": true})
+		if len(finds) != want {
+			t.Errorf("%s\nhas %d faults, want %d: %q", text, len(finds), want, finds)
+		}
+	}
+	for text, good := range map[string]bool{
+		"Package x keeps rows in memory.":              true,
+		"Package x are commands about rows.":           false,
+		"Package x keeps.":                             false,
+		"It keeps rows in memory.":                     false,
+		"Package x keeps " + strings.Repeat("a ", 110): false,
+	} {
+		if fault := unclear("x", text); (fault == "") != good {
+			t.Errorf("%q: %q", text, fault)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package archtest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode"
+)
+
+// page is one of the pages that a reader is given.
+type page struct {
+	path string // from the module's root
+	// lines are those outside of fenced blocks; the others are empty, so that an index
+	// is still a line's number, less one.
+	lines []string
+	// blocks are the lines of fenced blocks, by the same indexes.
+	blocks []string
+	// anchors are what a link can name after its #.
+	anchors map[string]bool
+}
+
+// pages returns the Markdown files in the root directory, docs and docs/internals.
+func pages(t *testing.T) []page {
+	t.Helper()
+	var paths []string
+	for _, pattern := range []string{"../../../*.md", "../../../docs/*.md", "../../../docs/internals/*.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no pages match %s: %v", pattern, err)
+		}
+		paths = append(paths, found...)
+	}
+	all := make([]page, 0, len(paths))
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, newPage(strings.TrimPrefix(filepath.ToSlash(path), "../../../"), string(text)))
+	}
+	return all
+}
+
+func newPage(path, text string) page {
+	p := page{path: path, lines: strings.Split(text, "\n"), anchors: map[string]bool{}}
+	p.blocks = make([]string, len(p.lines))
+	fenced := false
+	for i, line := range p.lines {
+		if strings.HasPrefix(strings.TrimSpace(line), "```") {
+			fenced = !fenced
+			line = ""
+		}
+		if fenced || strings.HasPrefix(line, "    ") {
+			p.blocks[i], line = line, ""
+		}
+		p.lines[i] = line
+		if title := strings.TrimLeft(line, "#"); title != line && strings.HasPrefix(title, " ") {
+			p.anchor(title)
+		}
+	}
+	return p
+}
+
+var (
+	// links finds [text](target); code finds what stands between backticks.
+	links = regexp.MustCompile(`\[([^\]]*)\]\(([^)\s]+)\)`)
+	code  = regexp.MustCompile("`([^`]+)`")
+)
+
+// anchor notes a heading's anchor, as GitHub makes it.
+func (p *page) anchor(title string) {
+	title = links.ReplaceAllString(strings.TrimSpace(title), "$1")
+	slug := strings.Map(func(r rune) rune {
+		switch {
+		case r == ' ':
+			return '-'
+		case r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsNumber(r):
+			return unicode.ToLower(r)
+		}
+		return -1
+	}, title)
+	name := slug
+	for n := 1; p.anchors[name]; n++ {
+		name = fmt.Sprintf("%s-%d", slug, n)
+	}
+	p.anchors[name] = true
+}
+
+// each calls f for the matches of a pattern outside of fenced blocks, with where they
+// stand.
+func (p *page) each(pattern *regexp.Regexp, f func(at string, match []string)) {
+	p.eachOf(p.lines, pattern, f)
+}
+
+func (p *page) eachOf(lines []string, pattern *regexp.Regexp, f func(at string, match []string)) {
+	for i, line := range lines {
+		for _, m := range pattern.FindAllStringSubmatch(line, -1) {
+			f(fmt.Sprintf("%s:%d", p.path, i+1), m)
+		}
+	}
+}

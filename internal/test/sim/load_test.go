@@ -1,0 +1,306 @@
+package sim_test
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/textproto"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorumta/mail"
+	"quorumta/queue"
+	"quorumta/queue/event"
+)
+
+// fate is what a client was told of its message.
+type fate string
+
+const (
+	acknowledged fate = "acknowledged" // 250
+	refused      fate = "refused"      // nothing was proposed
+	unsettled    fate = "unsettled"    // 451 after the dot
+	unknown      fate = "unknown"      // the connection broke
+	permanent    fate = "permanent"    // 5yz: never
+)
+
+// letter is a message on its way in.
+type letter struct {
+	id   string
+	node string
+	at   time.Time
+	smtp bool // else by the queue's own door
+	to   []string
+	size int
+	rest time.Duration // that the client takes half-way
+	// release is when it may be sent; zero: at once.
+	release time.Time
+	// again: whatever the client hears, it submits the message again, to other nodes.
+	again bool
+	// keyless: it was handed to a node that had not heard yet that keys are written.
+	keyless bool
+
+	fate   fate
+	told   string
+	took   time.Duration  // from at, without the rest
+	queued mail.MessageID // of an acknowledged one
+}
+
+// from is the sender, who is told of failures.
+func (l *letter) from() string { return "s" + l.id + "@sink1.example" }
+
+// content is the message with LF for line ends.
+func (l *letter) content() string {
+	var b strings.Builder
+	for i := 0; b.Len() < l.size; i++ {
+		fmt.Fprintf(&b, "line %d of %s\n..dots\n.\n%s\n", i, l.id, strings.Repeat("x", i%70))
+	}
+	body := b.String()
+	return fmt.Sprintf("Message-ID: <%s@sim>\nSubject: %s\nX-Sim: %s %x\n\n%s", l.id, l.id, l.id, sha256.Sum256([]byte(body)), body)
+}
+
+// write writes the content, with a rest half-way.
+func (l *letter) write(w io.Writer, content string) error {
+	if _, err := io.WriteString(w, content[:len(content)/2]); err != nil {
+		return err
+	}
+	time.Sleep(l.rest)
+	_, err := io.WriteString(w, content[len(content)/2:])
+	return err
+}
+
+// load submits messages, one after the other at its own pace whatever becomes
+// of them.
+type load struct {
+	cluster *Cluster
+	random  *rand.Rand
+	every   time.Duration
+	rests   atomic.Bool // it submits nothing for now
+	again   bool        // some letters come again
+	// upgraded: the cluster began with an older program.
+	upgraded bool
+	sending  sync.WaitGroup
+	letters  []*letter // read after sending
+}
+
+// run submits until ctx ends, and waits for the answers.
+func (s *load) run(ctx context.Context) {
+	tick := time.NewTicker(s.every)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			if s.rests.Load() {
+				continue
+			}
+			l := s.draw()
+			s.letters = append(s.letters, l)
+			s.sending.Go(func() {
+				s.send(l)
+				l.took = time.Since(l.at) - l.rest
+			})
+		case <-ctx.Done():
+			s.sending.Wait()
+			return
+		}
+	}
+}
+
+func (s *load) draw() *letter {
+	r := s.random
+	l := &letter{
+		id:   fmt.Sprint(len(s.letters) + 1),
+		at:   time.Now(),
+		node: s.cluster.someone(r.IntN(60)),
+		smtp: r.IntN(3) > 0,
+		size: 100 + r.IntN(3000),
+	}
+	if r.IntN(50) == 0 {
+		l.size = 300_000 + r.IntN(300_000) // streamed in parts
+	}
+	if r.IntN(4) == 0 {
+		l.rest = time.Duration(r.Int64N(int64(3 * time.Second)))
+	}
+	for i := range 1 + r.IntN(3) {
+		l.to = append(l.to, fmt.Sprintf("r%d@sink%d.example", i, 1+r.IntN(2)))
+	}
+	if r.IntN(20) == 0 {
+		l.to = append(l.to, "nobody@sink2.example")
+	}
+	l.again = s.again && !l.smtp && s.cluster.level(s.upgraded) == event.Newest // else nobody is known again
+	return l
+}
+
+func (s *load) send(l *letter) {
+	if l.smtp {
+		l.fate, l.told = s.speak(l)
+		if l.fate == acknowledged {
+			_, id, _ := strings.Cut(l.told, "queued as ")
+			l.queued = mail.MessageID(strings.TrimSpace(id))
+		}
+		return
+	}
+	s.hand(l)
+	if l.again {
+		s.repeat(l)
+	}
+}
+
+// repeat submits a letter until it is acknowledged, and then once more (PROTOCOL 36).
+func (s *load) repeat(l *letter) {
+	const most = 60
+	perhaps := false // it may have been taken
+	next := func() {
+		perhaps = perhaps || l.fate == unknown || l.fate == unsettled
+		time.Sleep(time.Second) // of virtual time
+		l.node = s.cluster.someone(len(l.id) + l.size + int(time.Now().Unix()))
+		s.hand(l)
+	}
+	for range most {
+		if l.fate == acknowledged {
+			break
+		}
+		next()
+	}
+	if l.fate != acknowledged {
+		if perhaps {
+			l.fate = unknown
+		}
+		return
+	}
+	first := l.queued
+	next()
+	if l.fate == acknowledged && l.queued != first && !l.keyless && !s.cluster.log.isLeaderless() {
+		s.cluster.log.complain("letter %s is %s, and then %s on %s", l.id, first, l.queued, l.node)
+	}
+	l.fate, l.queued = acknowledged, first
+}
+
+// hand hands a letter to the queue of its node.
+func (s *load) hand(l *letter) {
+	p := s.cluster.process(l.node)
+	if p == nil || !p.door.enter() {
+		l.fate, l.told = refused, "the node is down"
+		return
+	}
+	defer p.door.inside.Done()
+	l.keyless = l.keyless || p.node.Map().Level < event.LevelOf(&event.Accepted{Key: event.Key{1}})
+	id, err := submit(p.queue, l)
+	if p.dead.Load() || p.fatal.Load() != nil {
+		l.fate, l.told = unknown, "the node died"
+		return
+	}
+	switch {
+	case err == nil:
+		l.fate, l.queued = acknowledged, id
+	case errors.Is(err, queue.ErrUnavailable), errors.Is(err, queue.ErrDiskFull):
+		l.fate, l.told = refused, err.Error()
+	case errors.Is(err, queue.ErrUnsettled):
+		l.fate, l.told = unsettled, err.Error()
+	default:
+		l.fate, l.told = unknown, err.Error()
+	}
+}
+
+// submit hands a message to the queue as a session does.
+func submit(q *queue.Queue, l *letter) (mail.MessageID, error) {
+	e := mail.Envelope{From: parse(l.from())}
+	for _, to := range l.to {
+		e.Recipients = append(e.Recipients, mail.Recipient{Address: parse(to)})
+	}
+	var fingerprint *queue.Fingerprint
+	if l.again {
+		fingerprint = queue.NewFingerprint("sim", &e, l.id)
+	}
+	u, err := q.BeginOnce(context.Background(), fingerprint, func(id mail.MessageID) []byte {
+		return []byte("Received: with SIM id " + string(id) + "\r\n")
+	})
+	if err != nil {
+		return "", err
+	}
+	if err := l.write(io.MultiWriter(u, fingerprint), strings.ReplaceAll(l.content(), "\n", "\r\n")); err != nil {
+		u.Abort()
+		return "", err
+	}
+	return u.Commit(queue.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Release: l.release, Client: event.Client{IP: "192.0.2.9"}})
+}
+
+func parse(s string) mail.Address {
+	a, err := mail.ParseAddress(s)
+	if err != nil {
+		panic(err)
+	}
+	return a
+}
+
+// answerTime is how long a client waits for each answer: more than the queue
+// takes to give up.
+const answerTime = time.Minute
+
+// speak submits over SMTP.
+func (s *load) speak(l *letter) (fate, string) {
+	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	defer cancel()
+	conn, err := s.cluster.net.Host("client").Dial(ctx, l.node+":25")
+	if err != nil {
+		return refused, err.Error()
+	}
+	defer func() { _ = conn.Close() }()
+	c := textproto.NewConn(conn)
+	ask := func(expect int, command string) (string, error) {
+		if err := conn.SetDeadline(time.Now().Add(answerTime)); err != nil {
+			return "", err
+		}
+		if command != "" {
+			if err := c.PrintfLine("%s", command); err != nil {
+				return "", err
+			}
+		}
+		_, text, err := c.ReadResponse(expect)
+		return text, err
+	}
+	steps := []string{"", "EHLO client.example", "MAIL FROM:<" + l.from() + ">"}
+	for _, to := range l.to {
+		steps = append(steps, "RCPT TO:<"+to+">")
+	}
+	for _, step := range steps {
+		if _, err := ask(2, step); err != nil {
+			return early(err)
+		}
+	}
+	if _, err := ask(354, "DATA"); err != nil {
+		return early(err)
+	}
+	w := c.DotWriter()
+	if err := l.write(w, l.content()); err != nil {
+		return unknown, err.Error()
+	}
+	if err := w.Close(); err != nil {
+		return unknown, err.Error()
+	}
+	text, err := ask(250, "")
+	var reply *textproto.Error
+	switch {
+	case err == nil:
+		return acknowledged, text
+	case errors.As(err, &reply) && reply.Code/100 == 4:
+		return unsettled, err.Error()
+	case errors.As(err, &reply):
+		return permanent, err.Error()
+	}
+	return unknown, err.Error()
+}
+
+// early is the fate of a message whose content was never sent.
+func early(err error) (fate, string) {
+	var reply *textproto.Error
+	if errors.As(err, &reply) && reply.Code/100 == 5 {
+		return permanent, err.Error()
+	}
+	return refused, err.Error()
+}

@@ -1,0 +1,387 @@
+//go:build mutations
+
+package sim_test
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// edit replaces a text that stands once in a file of the module. That of a bug lies within one function.
+type edit struct{ file, old, new string }
+
+// mutation is a bug that the simulation must find.
+type mutation struct {
+	name  string
+	plant []edit
+	room  string // whose tests look for it; "" for these
+	// run are the tests that look for it, and args their flags.
+	run  string
+	args []string
+}
+
+// preparations add what bugs need outside a function's body. They change no behaviour.
+var preparations = []edit{{
+	"cluster/transport/transport.go",
+	"func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}",
+	"func (t *Transport) SetHeartbeatHandler(f func(raft.RPC)) { /* unused */ }\n\nvar beside sync.Map",
+}}
+
+// asynchronous has heartbeats handled beside Raft's main loop, as its own transport does.
+var asynchronous = []edit{{
+	"cluster/transport/transport.go",
+	"/* unused */",
+	"beside.Store(t, f)",
+}, {
+	"cluster/transport/serve.go",
+	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: answered}:",
+	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: answered}\n	if f, ok := beside.Load(t); ok && beats(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
+		"	select {\n	case to <- rpc:",
+}}
+
+// mutations are the planted bugs. A text that is gone fails the test: then the
+// bug must be planted anew where its guard has gone.
+var mutations = []mutation{
+	{
+		// Two lines of defence: a leader that has not heard of the next one yet
+		// has no lease any more, so that a proposal does not reach Raft. Only a
+		// process that is paused between that look and Raft needs the other
+		// line, and it cannot be paused there in virtual time.
+		name: "asynchronous heartbeats",
+		plant: append([]edit{{
+			"cluster/group/propose.go",
+			"	if err == nil && (!r.holds(term) || !r.moves.Propose()) {",
+			"	if err == nil && !r.moves.Propose() {",
+		}}, asynchronous...),
+		run: "^TestNothingIsWrittenInAnothersTerm$",
+	},
+	{
+		name:  "asynchronous heartbeats, alone",
+		plant: asynchronous,
+		room:  "cluster/transport",
+		run:   "^TestHeartbeatsGoThroughTheMainLoop$",
+	},
+	{
+		name: "an empty disk takes its old incarnation",
+		plant: []edit{{
+			"cluster/identity/identity.go",
+			"		o.Incarnation = NewIncarnation()\n",
+			"		o.Incarnation = o.Name\n",
+		}},
+		run: "^TestRebuiltMachineJoinsAsNewIncarnation$",
+	},
+	{
+		name: "a pushed map is ignored",
+		plant: []edit{{
+			"cluster/mapsync.go",
+			`	case member || n.Leader(0) == "":`,
+			`	case member:`,
+		}},
+		run: "^TestReturningNodeFormsQuorumWithNewMember$",
+	},
+	{
+		name: "patience that is promised and not kept",
+		plant: []edit{{
+			"cluster/group/pace.go",
+			"func (f follower) Wait() { f.setTimeouts(whole) }",
+			"func (f follower) Wait() {}",
+		}},
+		room: "cluster/group",
+		run:  "^TestNoTwoLeasesRun$",
+	},
+	{
+		name: "patience that a restart forgets",
+		plant: []edit{{
+			"cluster/group/replica.go",
+			"config.HeartbeatTimeout = g.promise.Kept()",
+			"config.HeartbeatTimeout = g.o.Heartbeat",
+		}},
+		room: "cluster/group",
+		run:  "^TestNoTwoLeasesRun$",
+	},
+	{
+		name: "less patience asked for before the lease is shorter",
+		plant: []edit{{
+			"cluster/group/patience/leader.go",
+			"	l.lease.Shorten(length)\n",
+			"",
+		}},
+		room: "cluster/group/patience",
+		run:  "^TestLeaderCountsOnWhatIsKept$",
+	},
+	{
+		name: "fold reads the clock",
+		plant: []edit{{
+			"queue/state/draft.go",
+			"d.records = append(d.records, f.record(at, &f.bare))",
+			"d.records = append(d.records, f.record(time.Now(), &f.bare))",
+		}},
+		run:  "^TestSchedules$",
+		args: []string{"-seeds", "1", "-lasting", "20s"},
+	},
+	{
+		name: "log cut before the state is flushed",
+		plant: []edit{{
+			"cluster/group/fold/snapshot.go",
+			"	return m.fsm.o.Flush()\n",
+			"	return nil\n",
+		}, { // where it would be noticed
+			"cluster/store/snapshot/sink.go",
+			"state.Restoring() || durable < s.label.Index {",
+			"state.Restoring() || durable > s.label.Index+1<<60 {",
+		}},
+		run: "^TestStatesSurvivePowerLoss$",
+	},
+	{
+		name: "an idle shard pins the content files of the others",
+		plant: []edit{{
+			"cluster/group/compact.go",
+			"applied > label && !r.pending() {",
+			"applied > label+1<<60 && !r.pending() {",
+		}, {
+			"cluster/store/large.go",
+			"		case !moveEntries:\n",
+			"		case !moveEntries || file > 0:\n",
+		}},
+		run:  "^TestSchedules$",
+		args: []string{"-seeds", "1", "-lasting", "10s"},
+	},
+	{
+		name: "claim without the term check",
+		plant: []edit{{
+			"queue/state/fold.go",
+			"	if f.decided != f.term && slices.ContainsFunc(g.Events, bindsTerm) {",
+			"	if false && slices.ContainsFunc(g.Events, bindsTerm) {",
+		}},
+		run: "^TestOldDecisionsAreRefused$",
+	},
+	{
+		name: "vote answered before it is synced",
+		plant: []edit{{
+			"cluster/store/raftlog/stable.go",
+			`l.commit("write term or vote", batch, pebble.Sync)`,
+			`l.commit("write term or vote", batch, pebble.NoSync)`,
+		}},
+		run: "^TestVotesAreKept$",
+	},
+	{
+		name: "snapshot without its applied index",
+		plant: []edit{{
+			"cluster/store/snapshots.go",
+			"	now.Header = headerOf(view.header())\n",
+			"	view.head.Applied = st.Durable()\n	now.Header = headerOf(view.header())\n",
+		}},
+		run: "^TestSnapshotsAreNotFoldedAgain$",
+	},
+	{
+		name: "body dropped while a recipient is open",
+		plant: []edit{{
+			"queue/state/draft.go",
+			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n",
+			"	f.shard.counts.add(d.st.counts(sum, f.shard.era))\n	if !d.born() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			f.w.Delete(f.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
+		}},
+		run:  "^TestSchedules$",
+		args: []string{"-seeds", "1"},
+	},
+	{
+		name: "entries deleted while the disk has no room for those that replace them",
+		plant: []edit{{
+			"cluster/group/journal/journal.go",
+			"		if j.rests() {\n			return ErrRests\n		}\n		j.replaces = true\n",
+			"",
+		}},
+		room: "cluster/group",
+		run:  "^TestEntriesAreReplacedWhenThereIsRoom$",
+	},
+	{
+		name: "a message submitted again taken by another shard while its own has no second zone",
+		plant: []edit{{
+			"queue/again.go",
+			"		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)):",
+			"		case errors.Is(err, cluster.ErrOneZone) && !f.Named():\n		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)):",
+		}},
+		room: "queue",
+		run:  "^TestAHomeIsWaitedFor$",
+	},
+	{
+		name: "a failed withdrawal reported as a message that was not proposed",
+		plant: []edit{{
+			"queue/office/afar.go",
+			`fmt.Errorf("%s: %v", what, err)`,
+			`fmt.Errorf("%s: %w", what, err)`,
+		}},
+		room: "queue/office",
+		run:  "^TestWhatWasNotWithdrawnWasProposed$",
+	},
+	{
+		name: "a message submitted again proposed while the first may still be withdrawn",
+		plant: []edit{{
+			"queue/office/commit.go",
+			`if first := o.first(w.Group); first != "" {`,
+			`if first := o.first(w.Group); first != "" && false {`,
+		}},
+		room: "queue/office",
+		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
+	},
+	{
+		name: "a message sent that was held after its claim",
+		plant: []edit{{
+			"queue/state/query.go",
+			"	if !ok || st.held || s.suspends(st.free) {",
+			"	if !ok || s.suspends(st.free) {",
+		}},
+		room: "queue/office",
+		run:  "^TestAHeldMessageIsNotSent$",
+	},
+	{
+		name: "the dot to an earlier host forgotten",
+		plant: []edit{{
+			"queue/attempt/table.go",
+			"		e.dots--\n",
+			"		e.dots = 0\n",
+		}},
+		room: "queue/office",
+		run:  "^TestTheDotToAnEarlierHostWasSent$",
+	},
+	{
+		name: "reports ended for a joint one that is not on record",
+		plant: []edit{{
+			"delivery/gather.go",
+			"	if err != nil || !replaced {",
+			"	if err != nil && !replaced && false {",
+		}},
+		room: "delivery",
+		run:  "^TestReportsStayWithoutAJointOne$",
+	},
+	{
+		name: "the vote of an earlier term counted in the next",
+		plant: []edit{{
+			"cluster/store/raftlog/stable.go",
+			"	if string(key) == voteTerm {",
+			"	if string(key) == voteTerm && false {",
+		}},
+		room: "cluster/store",
+		run:  "^TestAVoteThatWasCutOffIsNone$",
+	},
+	{
+		name: "an answer that counts for the next append, too",
+		plant: []edit{{
+			"cluster/transport/serve.go",
+			"		for range together {\n",
+			"		for range len(together) + 1 {\n",
+		}},
+		room: "cluster/transport",
+		run:  "^TestAnAnswerCountsForOneAppend$",
+	},
+	{
+		name: "an append that is sent again taken for the next one",
+		plant: []edit{{
+			"cluster/transport/serve.go",
+			"next.PrevLogEntry != end.Index || ",
+			"",
+		}},
+		room: "cluster/transport",
+		run:  "^TestWhatIsSentAgainStandsAlone$",
+	},
+	{
+		name: "a refused append taken for a stored one",
+		plant: []edit{{
+			"cluster/transport/pipeline.go",
+			"	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {",
+			"	resp.Success = err == nil\n	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {",
+		}},
+		room: "cluster/transport",
+		run:  "^TestAFailedAppendEndsThePipeline$",
+	},
+}
+
+// tries is how often a bug may be missed in a row. What happens at the same moment is not
+// ruled by the seed: a vote that is not synced, say, is kept where another shard syncs in
+// time, 1 time in 12.
+const tries = "6"
+
+// The simulation has teeth: it finds every planted bug.
+func TestMutations(t *testing.T) {
+	overlay, dir := writeOverlay(t, plantAll(t)), t.TempDir()
+	binaries := map[string]string{}
+	for _, m := range mutations {
+		t.Run(m.name, func(t *testing.T) {
+			room := filepath.Join(moduleRoot, cmp.Or(m.room, "internal/test/sim"))
+			if binaries[room] == "" {
+				binary := filepath.Join(dir, fmt.Sprintf("%d.test", len(binaries)))
+				build := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", binary, ".")
+				build.Dir = room
+				if b, err := build.CombinedOutput(); err != nil {
+					t.Fatalf("build the mutant: %v\n%s", err, b)
+				}
+				binaries[room] = binary
+			}
+			binary := binaries[room]
+			t.Parallel()
+			began := time.Now()
+			out, failed := m.try(t, binary, room)
+			if !failed {
+				t.Errorf("nobody has found it:\n%s", end(out))
+				return
+			}
+			t.Logf("found in %.1f s:\n%s", time.Since(began).Seconds(), end(out))
+		})
+	}
+}
+
+// try runs the tests with the bug switched on, and reports whether one failed.
+func (m mutation) try(t *testing.T, binary, room string) (out string, failed bool) {
+	t.Helper()
+	run := exec.Command(binary, append([]string{"-test.run", m.run, "-test.v", "-test.failfast", "-test.count", tries, "-test.timeout", "5m"}, m.args...)...)
+	run.Dir, run.Env = room, append(os.Environ(), bugVariable+"="+m.name)
+	b, err := run.CombinedOutput()
+	out = string(b)
+	if !strings.Contains(out, "=== RUN") || strings.Contains(out, "panic: test timed out") {
+		t.Fatalf("the mutant has run no test, or not to its end: %v\n%s", err, end(out))
+	}
+	return out, err != nil
+}
+
+// writeOverlay writes the files, and returns the path of the list of them that -overlay takes.
+func writeOverlay(t *testing.T, files map[string]string) string {
+	t.Helper()
+	root, err := filepath.Abs(moduleRoot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, replaced := t.TempDir(), map[string]string{}
+	for name, text := range files {
+		edited := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if err := os.WriteFile(edited, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		replaced[filepath.Join(root, name)] = edited
+	}
+	b, err := json.Marshal(map[string]any{"Replace": replaced})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(dir, "overlay.json")
+	if err := os.WriteFile(file, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// end is the end of an output, where the complaints are.
+func end(out string) string {
+	const lines, width = 8, 300
+	all := strings.Split(strings.TrimSpace(out), "\n")
+	all = all[max(0, len(all)-lines):]
+	for i, line := range all {
+		all[i] = line[:min(len(line), width)]
+	}
+	return strings.Join(all, "\n")
+}

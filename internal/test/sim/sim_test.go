@@ -1,0 +1,182 @@
+package sim_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"quorumta/internal/test/sim"
+)
+
+var (
+	seeds     = flag.Int("seeds", 4, "how many schedules to play")
+	first     = flag.Uint64("seed", 1, "the seed of the first schedule")
+	lasting   = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
+	logTo     = flag.String("simlog", "", "existing folder that gets a whole log of each run")
+	sleepless = flag.Bool("sleepless", false, "no disk hangs")
+)
+
+// Whatever happens: nothing acknowledged is lost, nothing refused arrives, no
+// copy beyond the in-doubt list, all replicas equal. A seed repeats the
+// schedule of faults, not the interleaving: Raft's timers are its own. Each has a
+// process of its own: what the machines that it killed have left in memory goes with it.
+func TestSchedules(t *testing.T) {
+	for i := range *seeds {
+		seed := *first + uint64(i)
+		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
+			t.Parallel()
+			sim.Apart(t, func(attempt int) {
+				// With some schedules time stands still each time that their disks hang.
+				*sleepless = *sleepless || attempt > 2
+				playInVirtualTime(t, seed)
+			})
+		})
+	}
+}
+
+func playInVirtualTime(t *testing.T, seed uint64) {
+	began := time.Now()
+	log := newDiary(t)
+	judged := false
+	defer func() {
+		if judged && log.leftBehind.Load() {
+			_ = recover() // synctest panics where goroutines are left
+		}
+	}()
+	synctest.Test(t, func(t *testing.T) {
+		play(t, seed, log)
+		judged = true
+	})
+	t.Logf("in %.1f s", time.Since(began).Seconds())
+}
+
+// play plays one schedule.
+func play(t *testing.T, seed uint64, log *diary) {
+	log.begin()
+	defer log.report(t)
+	random := rand.New(rand.NewPCG(seed, 0))
+	l := layoutOf(seed)
+	l.graph = newMailGraph(seed)
+	s := draw(random, l.nodes, *lasting).with(l.changes(random))
+	if seed%4 != 3 { // else the members stay what they are
+		s = s.with(drawChanges(random, *lasting))
+	}
+	l.clocks = newClocks(seed, l.nodes)
+	s = s.with(l.clocks.draw(*lasting))
+	log.note("seed %d, %+v; what goes wrong, in seconds:\n%s", seed, l, s)
+	defer func() {
+		if log.failed() {
+			t.Logf("seed %d, %+v; what goes wrong, in seconds:\n%s", seed, l, s)
+		}
+	}()
+	runLoad(t, l, seed, log, func(c *Cluster, k *sink, _ *load) {
+		c.net.Lengthen(distances(seed))
+		s.play(c, k)
+		c.checkUsage = true
+	})
+}
+
+// distances draws how far nodes are from each other: up to 100 ms each way
+// between two of them, and a tenth more or less for whatever is sent. Clients and
+// sinks are beside all nodes. In every fourth run the nodes are in one place.
+func distances(seed uint64) func(from, to string) time.Duration {
+	if seed%4 == 2 {
+		return nil
+	}
+	const most = 100 * time.Millisecond
+	random := rand.New(rand.NewPCG(seed, 4))
+	return func(from, to string) time.Duration {
+		if from[0] != 'n' || to[0] != 'n' {
+			return 0
+		}
+		link := fnv.New64a()
+		fmt.Fprint(link, min(from, to), max(from, to))
+		d := rand.New(rand.NewPCG(seed, link.Sum64())).Float64() * float64(most)
+		return time.Duration(d * (0.9 + 0.2*random.Float64()))
+	}
+}
+
+// runLoad starts a cluster and a load, has f do what it likes to them, heals
+// all, and judges. It returns what was seen.
+func runLoad(t *testing.T, l layout, seed uint64, log *diary, f func(*Cluster, *sink, *load)) verdict {
+	c := NewCluster(t, l, rand.New(rand.NewPCG(seed, 1)), log)
+	k := newSink(c.net, rand.New(rand.NewPCG(seed, 2)))
+	if err := k.open(); err != nil {
+		t.Fatal(err)
+	}
+	defer k.close()
+	defer c.Close()
+	in := &load{cluster: c, random: rand.New(rand.NewPCG(seed, 3)), every: 50 * time.Millisecond, again: l.again, upgraded: l.level != 0}
+	c.clocks.start(c, in)
+	ctx, cancel := context.WithCancel(context.Background())
+	loaded := make(chan struct{})
+	go func() {
+		defer close(loaded)
+		in.run(ctx)
+	}()
+	c.graph.start(ctx, c)
+	f(c, k, in)
+	cancel()
+	c.heal(k)
+	<-loaded
+	c.finish()
+	c.graph.checkEarly(c)
+	defer c.graph.check(c)
+	c.clocks.check(c, in, k)
+	return conclude(t, c, k, in.letters)
+}
+
+// verdict is what a run that went well has seen.
+type verdict struct {
+	letters []*letter
+	copies  int             // beyond the first
+	doubts  map[doubted]int // recipients in doubt, and how often
+}
+
+// drainTime is how long the queue may take to empty once nothing is wrong.
+const drainTime = 15 * time.Minute
+
+// conclude waits until the mail has gone, and judges.
+func conclude(t *testing.T, c *Cluster, k *sink, letters []*letter) (v verdict) {
+	if c.log.failed() {
+		return v
+	}
+	began := time.Now()
+	err := c.drained(drainTime)
+	c.log.complainOf(c.counted())
+	if err != nil {
+		c.log.complain("the queue does not empty: %v", err)
+	}
+	c.log.complainOf(c.equal())
+	if c.log.failed() {
+		return v
+	}
+	v.letters = letters
+	for _, name := range c.names {
+		rec, err := c.readWhole(name)
+		if err != nil {
+			c.log.complain("read the history on %s: %v", name, err)
+			return v
+		}
+		c.log.complainOf(judge(letters, k, rec, c.log))
+		v.doubts = rec.doubts
+		if c.log.failed() {
+			return v
+		}
+	}
+	for _, n := range k.copies {
+		v.copies += n - 1
+	}
+	fates := map[fate]int{}
+	for _, l := range letters {
+		fates[l.fate]++
+	}
+	t.Logf("%d letters: %v; %d second copies, %d doubts; empty after %s", len(letters), fates, v.copies, len(v.doubts), time.Since(began).Round(time.Second))
+	c.checkDiskUsage()
+	return v
+}

@@ -1,0 +1,144 @@
+package sim_test
+
+import (
+	"context"
+	"log/slog"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster"
+	"quorumta/cluster/store"
+	"quorumta/mail"
+	"quorumta/queue/event"
+	"quorumta/queue/state"
+)
+
+// zonesOfThree has a majority in one zone: to be committed is not yet to be in two.
+var zonesOfThree = []string{"a", "a", "b"}
+
+// Where the only node of the other zone is cut off, clients hear 451 at once, and nothing is
+// taken that would be in one zone alone (PROTOCOL 49). What is there goes out. When the zone is
+// back, all is as before.
+func TestNothingIsTakenInOneZone(t *testing.T) {
+	const soon = 8 * time.Second // in which a cut is noticed, or that it is over
+	var cut, healed time.Time
+	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
+		time.Sleep(10 * time.Second) // of virtual time
+		cut = time.Now()
+		c.log.note("zone b is cut off")
+		c.net.Cut("n1", "n3")
+		c.net.Cut("n2", "n3")
+		time.Sleep(40 * time.Second) // of virtual time
+		if totals, err := c.process("n1").queue.Count(context.Background()); err != nil || totals.Total > 0 {
+			c.log.complain("what is in the queue does not go out: %+v, %v", totals, err)
+		}
+		if err := c.process("n1").node.Accepting(1); err == nil {
+			c.log.complain("shard 1 says that it takes mail")
+		}
+		healed = time.Now()
+		c.log.note("zone b is back")
+		c.net.Heal()
+		time.Sleep(20 * time.Second) // of virtual time
+	}, func(log *diary, v verdict) {
+		taken := 0
+		for _, l := range v.letters {
+			inTwo := l.at.After(healed.Add(soon)) || l.at.Before(cut) && l.at.After(cut.Add(-soon)) && l.rest == 0
+			within := l.at.After(cut.Add(soon)) && l.at.Add(l.rest).Before(healed)
+			switch {
+			case within && (l.fate == acknowledged || l.took > time.Second):
+				log.complain("letter %s on %s at %s, %s after the cut: %s after %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(cut), l.fate, l.took, l.told)
+			case l.at.After(healed.Add(soon)) && l.fate != acknowledged:
+				log.complain("letter %s on %s at %s, %s after the zone was back: %s, %q", l.id, l.node, log.clock(l.at), l.at.Sub(healed), l.fate, l.told)
+			case inTwo && l.fate == acknowledged:
+				taken++
+			}
+		}
+		if taken < 100 {
+			log.complain("only %d letters were taken in two zones", taken)
+		}
+	}, zonesOfThree...)
+}
+
+// When the zone with the majority dies, at whatever moment, the disk of the other one has all
+// that was acknowledged: the node can be recovered from it.
+func TestTheOtherZoneHasAllThatWasAcknowledged(t *testing.T) {
+	has := map[mail.MessageID]bool{}
+	var died time.Time
+	inCluster(t, func(c *Cluster, _ *sink, _ *load) {
+		time.Sleep(10 * time.Second) // of virtual time
+		died = time.Now()
+		c.log.note("zone a dies")
+		for _, name := range c.names {
+			c.PowerLoss(name, 0)
+		}
+		disk := c.machines["n3"].disk.PowerLoss(100, rand.New(rand.NewPCG(1, 1)))
+		s, err := store.Open(store.Options{Dir: "data", FS: disk, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { c.log.complain("%v", err) }})
+		if err != nil {
+			c.log.complain("open what is left: %v", err)
+			return
+		}
+		defer func() { _ = s.Close() }()
+		for shard := range cluster.ShardID(3) {
+			if err := accepted(s, shard+1, has); err != nil {
+				c.log.complain("read what is left of shard %d: %v", shard+1, err)
+			}
+		}
+	}, func(log *diary, v verdict) {
+		count := 0
+		for _, l := range v.letters {
+			if l.fate != acknowledged || l.at.Add(l.rest+l.took).After(died) {
+				continue
+			}
+			if count++; !has[l.queued] {
+				log.complain("letter %s on %s at %s was acknowledged as %s, and zone b does not have it", l.id, l.node, log.clock(l.at), l.queued)
+			}
+		}
+		if count < 100 {
+			log.complain("only %d letters were acknowledged", count)
+		}
+	}, zonesOfThree...)
+}
+
+// accepted notes the messages that the shard's state and log know.
+func accepted(s *store.Store, shard cluster.ShardID, has map[mail.MessageID]bool) error {
+	st, err := s.State(shard, "c1")
+	if err != nil {
+		return err
+	}
+	view := st.View()
+	defer view.Close()
+	note := func(id mail.MessageID) bool { has[id] = true; return true }
+	state.Open(view, "", note)
+	state.Closed(view, note)
+	log, err := s.Log(shard)
+	if err != nil {
+		return err
+	}
+	first, err := log.FirstIndex()
+	if err != nil {
+		return err
+	}
+	last, _ := log.Tail()
+	for index := max(first, 1); index <= last; index++ {
+		var l raft.Log
+		if err := log.GetLog(index, &l); err != nil {
+			return err
+		}
+		if l.Type != raft.LogCommand || len(l.Data) == 0 {
+			continue
+		}
+		entry, err := event.Decode(l.Data)
+		if err != nil {
+			return err
+		}
+		for _, g := range entry.Groups {
+			if g.Events[0].Kind() == event.KindAccepted {
+				has[g.ID] = true
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,70 @@
+package testenv
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// outcome is a test that is told to end, and does not end the one that asks.
+type outcome struct {
+	testing.TB
+	skipped, failed string
+}
+
+func (o *outcome) Skip(args ...any)  { o.skipped, _ = args[0].(string); panic(o) }
+func (o *outcome) Fatal(args ...any) { o.failed, _ = args[0].(string); panic(o) }
+
+func outcomeOf(t *testing.T, f func(testing.TB)) (o *outcome) {
+	t.Helper()
+	o = &outcome{TB: t}
+	defer func() {
+		if r := recover(); r != nil && r != any(o) {
+			panic(r)
+		}
+	}()
+	f(o)
+	return o
+}
+
+// What is there but does not work is absent too: a program without its modules.
+func TestAbsence(t *testing.T) {
+	for name, f := range map[string]func(testing.TB){
+		"no program": func(t testing.TB) { Program(t, "some-package", "no-such-program") },
+		"no module":  func(t testing.TB) { Program(t, "some-package", "sh", "-c", "exit 1") },
+		"no user":    func(t testing.TB) { User(t, "some-package", "no-such-user") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("CI", "")
+			if o := outcomeOf(t, f); !strings.Contains(o.skipped, "some-package") {
+				t.Errorf("skipped with %q", o.skipped)
+			}
+			t.Setenv("CI", "true")
+			if o := outcomeOf(t, f); !strings.Contains(o.failed, "some-package") {
+				t.Errorf("failed with %q", o.failed)
+			}
+		})
+	}
+}
+
+func TestPresence(t *testing.T) {
+	o := outcomeOf(t, func(t testing.TB) {
+		if path := Program(t, "dash", "sh", "-c", "exit 0"); !strings.HasSuffix(path, "/sh") {
+			t.Errorf("found %q", path)
+		}
+	})
+	if o.skipped+o.failed != "" {
+		t.Error(o.skipped, o.failed)
+	}
+}
+
+func TestWhoAsksIsListed(t *testing.T) {
+	list := filepath.Join(t.TempDir(), "needs")
+	t.Setenv("NEED_LIST", list)
+	t.Run("part", func(t *testing.T) { Program(t, "dash", "sh") })
+	User(t, "base-passwd", "root")
+	if got, err := os.ReadFile(list); err != nil || string(got) != strings.Repeat(t.Name()+"\n", 2) {
+		t.Errorf("the list is %q, %v", got, err)
+	}
+}

@@ -1,0 +1,153 @@
+package feedback
+
+import (
+	"cmp"
+	"iter"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"quorumta/mail"
+)
+
+// fields gives the fields of a text with LF at the ends of lines: names in lower case, values in
+// one line. An empty line is a field without a name.
+func fields(text string) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for text != "" {
+			end := lineEnd(text, 0)
+			for end > 1 && end < len(text) && (text[end] == ' ' || text[end] == '\t') {
+				end = lineEnd(text, end)
+			}
+			name, value, _ := strings.Cut(text[:end], ":")
+			text = text[end:]
+			if !yield(strings.ToLower(strings.TrimSpace(name)), strings.TrimSpace(strings.ReplaceAll(value, "\n", " "))) {
+				return
+			}
+		}
+	}
+}
+
+// lineEnd is where the next line begins.
+func lineEnd(text string, from int) int {
+	if n := strings.IndexByte(text[from:], '\n'); n >= 0 {
+		return from + n + 1
+	}
+	return len(text)
+}
+
+// notification reads the fields of a delivery status notification (RFC 3464, section 2). text is
+// its part for people.
+func notification(status, text string) *Report {
+	report, reasons := &Report{}, map[string]string{}
+	for _, p := range paragraphs(text) {
+		reasons[p.address.Key()] = p.reason
+	}
+	group := map[string]string{}
+	flush := func() {
+		if r, ok := failure(group, reasons); ok && len(report.Recipients) < maxRecipients {
+			report.Recipients = append(report.Recipients, r)
+		}
+		clear(group)
+	}
+	for name, value := range fields(status) {
+		switch name {
+		case "":
+			flush()
+		case "reporting-mta":
+			report.Reporter = untyped(value)
+		case "final-recipient", "original-recipient", "action", "status", "diagnostic-code":
+			if _, again := group[name]; again { // the empty line between two recipients is missing
+				flush()
+			}
+			group[name] = value
+		}
+	}
+	if flush(); len(report.Recipients) == 0 {
+		return nil
+	}
+	return report
+}
+
+// failure reads the fields about one recipient, and reports whether that has failed. reasons are
+// what the text for people says of addresses.
+func failure(group, reasons map[string]string) (Recipient, bool) {
+	original := address(group["original-recipient"])
+	r := Recipient{Address: cmp.Or(address(group["final-recipient"]), original), Original: original}
+	if r.Address.IsNull() || !strings.HasPrefix(strings.ToLower(group["action"]), "fail") {
+		return r, false
+	}
+	r.Reply = reply(cmp.Or(untyped(group["diagnostic-code"]), reasons[r.Address.Key()]), group["status"])
+	return r, true
+}
+
+// untyped is a value without its type, as "dns;" or "smtp;".
+func untyped(value string) string {
+	if kind, rest, ok := strings.Cut(value, ";"); ok && !strings.Contains(strings.TrimSpace(kind), " ") {
+		return strings.TrimSpace(rest)
+	}
+	return value
+}
+
+var (
+	// replyCode begins a quoted reply. enhancedCode is a status (RFC 3463), and no part of an IP
+	// address.
+	replyCode    = regexp.MustCompile(`(?:^|[:(]\s*|<<< )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
+	enhancedCode = regexp.MustCompile(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
+	// noMailbox is how servers without status codes say 5.1.1.
+	noMailbox = regexp.MustCompile(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
+)
+
+// reply makes a reply of a reason, and of the status that stands beside it, if any does.
+func reply(reason, status string) mail.Reply {
+	reason = clean(reason, maxParagraph)
+	r := mail.Reply{Text: reason}
+	if m := replyCode.FindStringSubmatchIndex(reason); m != nil {
+		r.Code, _ = strconv.Atoi(reason[m[2]:m[3]])
+		r.Text = reason[m[1]:]
+	}
+	// Exim writes the status 5.0.0 for all failures, and quotes the server's own in the reason.
+	for _, text := range []string{status, reason} {
+		if m := enhancedCode.FindStringSubmatch(text); m != nil && (r.Enhanced == "" || r.Enhanced == "5.0.0") {
+			r.Enhanced = m[1]
+		}
+	}
+	if (r.Enhanced == "" || r.Enhanced == "5.0.0") && r.Code/100 != 4 && noMailbox.MatchString(reason) {
+		r.Enhanced = "5.1.1"
+	}
+	r.Text = clean(r.Text, maxReason)
+	return r
+}
+
+// complaint reads the fields of a feedback report (RFC 5965, section 3). header is that of the
+// message that it is about.
+func complaint(feedback, header string) *Report {
+	report := &Report{}
+	add := func(text string) {
+		// RFC 6590: a provider may hide the local-part.
+		a := address(text)
+		if !a.IsNull() && !strings.Contains(strings.ToLower(text), "redacted") && len(report.Recipients) < maxRecipients {
+			report.Recipients = append(report.Recipients, Recipient{Address: a})
+		}
+	}
+	for name, value := range fields(feedback) {
+		switch name {
+		case "feedback-type":
+			report.Complaint = strings.ToLower(value)
+		case "user-agent":
+			report.Reporter = value
+		case "original-rcpt-to", "removal-recipient":
+			add(value)
+		}
+	}
+	for name, value := range fields(header) {
+		if name == "x-hmxmroriginalrecipient" && len(report.Recipients) == 0 { // where Microsoft names the recipient
+			add(value)
+		}
+	}
+	switch report.Complaint {
+	case "abuse", "fraud", "virus", "other", "opt-out":
+		return report
+	}
+	return nil // not-spam (RFC 6430) and auth-failure (RFC 6591) are no complaints
+}

@@ -1,0 +1,117 @@
+package header
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"pgregory.net/rapid"
+
+	"quorumta/mail"
+)
+
+// edited is a content after the changes, by way of what is recorded of them.
+func edited(t interface {
+	Helper()
+	Fatal(...any)
+}, content string, edits []mail.HeaderEdit) string {
+	t.Helper()
+	got, err := io.ReadAll(Edited(iotest.OneByteReader(strings.NewReader(content)), edits))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(got)
+}
+
+func TestEdits(t *testing.T) {
+	from := Header{"A: 1\r\n", "B: 2\r\n three\r\n", "A: 1\r\n", "C: 4\r\n"}
+	add := Field("X-Spam: yes\r\n")
+	for name, c := range map[string]struct {
+		to    Header
+		edits []mail.HeaderEdit
+	}{
+		"nothing":  {from, nil},
+		"at end":   {append(slices.Clone(from), add), []mail.HeaderEdit{{At: 32, Put: string(add)}}},
+		"at top":   {append(Header{add}, from...), []mail.HeaderEdit{{Put: string(add)}}},
+		"taken":    {Header{from[0], from[2], from[3]}, []mail.HeaderEdit{{At: 6, Cut: 14, Was: "B"}}},
+		"replaced": {Header{from[0], add, from[2], from[3]}, []mail.HeaderEdit{{At: 6, Cut: 14, Was: "B", Put: string(add)}}},
+		"all gone": {nil, []mail.HeaderEdit{{Cut: 6, Was: "A"}, {At: 6, Cut: 14, Was: "B"}, {At: 20, Cut: 6, Was: "A"}, {At: 26, Cut: 6, Was: "C"}}},
+	} {
+		edits := Edits(from, c.to)
+		if !slices.Equal(edits, c.edits) {
+			t.Errorf("%s: %+v", name, edits)
+		}
+		if got := edited(t, string(from.Bytes())+"body", edits); got != string(c.to.Bytes())+"body" {
+			t.Errorf("%s: got\n%s", name, got)
+		}
+	}
+}
+
+// New fields cannot end the header, and are in ASCII where it must be.
+func TestNewFieldsAreSound(t *testing.T) {
+	for text, want := range map[string]string{
+		"X: a\r\n\r\nbody":  "X: a\r\n\tbody\r\n",
+		"X: Grüße\r\n":      "X: =?utf-8?q?Gr=C3=BC=C3=9Fe?=\r\n",
+		"To: ü@b.c":         "To: =?utf-8?q?=C3=BC=40b=2Ec?=:;\r\n",
+		"X: folded\r\n y":   "X: folded\r\n\ty\r\n",
+		"X\r\nY: z":         "",
+		"no field\r\n":      "",
+		"":                  "",
+		"\r\nX: a\r\n":      "",
+		"Gr\xc3\xbc: a\r\n": "",
+	} {
+		made, err := Written(nil, Header{Field(text)}, false)
+		if want == "" {
+			if err == nil {
+				t.Errorf("%q became %q", text, made)
+			}
+			continue
+		}
+		if err != nil || len(made) != 1 || made[0] != Field(want) {
+			t.Errorf("%q became %q, %v", text, made, err)
+		}
+	}
+	if made, err := Written(Header{"X:  ü\r\n"}, Header{"X:  ü\r\n", "To: ü@b.c"}, true); err != nil || made[0] != "X:  ü\r\n" || made[1] != "To: ü@b.c\r\n" {
+		t.Errorf("%q, %v", made, err)
+	}
+}
+
+// Whatever is made of a header, the changes make it, and say how long it is.
+func TestEditsMakeAnyHeader(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		field := rapid.SampledFrom([]Field{"A: 1\r\n", "B: 2\r\n\tthree\r\n", "C: 3\r\n", "D: 4\r\n"})
+		from := Header(rapid.SliceOfN(field, 0, 8).Draw(t, "from"))
+		to := Header(rapid.SliceOfN(field, 0, 8).Draw(t, "to"))
+		edits := Edits(from, to)
+		before := string(from.Bytes()) + "body"
+		got := edited(t, before, edits)
+		if got != string(to.Bytes())+"body" || Grown(edits) != int64(len(got)-len(before)) {
+			t.Fatalf("%q became %q by %+v", before, got, edits)
+		}
+	})
+}
+
+// TestNames: a name is one, whatever is in it, and stands before one address.
+func TestNames(t *testing.T) {
+	for name, want := range map[string]string{
+		"Ann Lee":           `Ann Lee <a@x.example>`,
+		"Doe, John":         `"Doe, John" <a@x.example>`,
+		`The "A" \ B`:       `"The \"A\" \\ B" <a@x.example>`,
+		"Jörg Müller":       `=?utf-8?q?J=C3=B6rg_M=C3=BCller?= <a@x.example>`,
+		"Müller, Jörg":      `=?utf-8?q?M=C3=BCller=2C_J=C3=B6rg?= <a@x.example>`,
+		"a\r\nBcc: <b@c>":   `"a Bcc: <b@c>" <a@x.example>`,
+		"=?utf-8?Q?a=2Cb?=": `"=?utf-8?Q?a=2Cb?=" <a@x.example>`,
+		" ":                 `a@x.example`,
+	} {
+		got := Named(name, mail.Address{Local: "a", Domain: "x.example"})
+		if boxes := Mailboxes(got); got != want || len(boxes) != 1 || boxes[0].Address(got) != "a@x.example" {
+			t.Errorf("%q: got %s, want %s", name, got, want)
+		}
+	}
+	f, ok := Parse(`Reply-To: "Müller, Jörg" <a@x.example>, b@x.example`, false)
+	if want := "Reply-To: =?utf-8?q?M=C3=BCller=2C_J=C3=B6rg?= <a@x.example>, b@x.example\r\n"; !ok || string(f) != want {
+		t.Errorf("got %q, want %q", f, want)
+	}
+}

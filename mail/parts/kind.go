@@ -1,0 +1,73 @@
+package parts
+
+import (
+	"strings"
+
+	"quorumta/mail/encoded"
+	"quorumta/mail/header"
+)
+
+// kind is what a header says of the part that it begins.
+type kind struct {
+	// media is its type, as "text/plain".
+	media string
+	// boundary stands between the parts of a multipart; "" for others.
+	boundary string
+	// encoding is "base64", "quoted-printable" or "" for none.
+	encoding string
+	// names has a name for each extension that the part may be opened with, "" if it has
+	// no name.
+	names []string
+}
+
+// message reports whether the part is a message itself.
+func (k kind) message() bool {
+	return k.media == "message/rfc822" || k.media == "message/global" || k.media == "message/news"
+}
+
+// kindOf reads the header of a part. Where it has a field twice, one that says multipart
+// counts, or the first.
+func kindOf(h header.Header, digest bool) kind {
+	k := kind{media: "text/plain"}
+	if digest {
+		k.media = "message/rfc822"
+	}
+	var names []string
+	for i, f := range h.All("Content-Type") {
+		media, p := parameters(f.Text())
+		if boundary := p.get("boundary"); strings.HasPrefix(media, "multipart/") && boundary != "" && k.boundary == "" {
+			k.media, k.boundary = media, boundary
+		} else if i == 0 && strings.Contains(media, "/") {
+			k.media = media
+		}
+		names = append(names, namesIn(f.Text(), "name", "filename")...)
+	}
+	var disposed []string
+	for _, f := range h.All("Content-Disposition") {
+		disposed = append(disposed, namesIn(f.Text(), "filename", "name")...)
+	}
+	k.names = differing(append(disposed, names...))
+	encoding, _ := parameters(h.Get("Content-Transfer-Encoding").Text())
+	encoding = strings.Trim(encoding, `"`)
+	if encoding == "base64" || encoding == "quoted-printable" {
+		k.encoding = encoding
+	}
+	return k
+}
+
+// namesIn are the file's names in a field. Some programs decode encoded words before they look
+// for parameters, and others afterwards.
+func namesIn(text string, parameter ...string) []string {
+	var names []string
+	_, list := parameters(text)
+	for _, name := range parameter {
+		names = append(names, list.names(name)...)
+	}
+	if plain := encoded.Words(text); plain != text {
+		_, list = parameters(plain)
+		for _, name := range parameter {
+			names = append(names, list.names(name)...)
+		}
+	}
+	return names
+}
