@@ -200,11 +200,23 @@ func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
 				if due.Equal(release) {
 					return due
 				}
-				return t.dueStampUp(due)
+				return t.dueStampUp(t.rebase(due, t.Wall(stamp)))
 			})
 		}
 	}
 	return g
+}
+
+// rebase moves a due time back if it was probably computed just before the newest correction and
+// is only now being committed. A wrong guess costs an early retry, where a missed one would delay
+// the message by the whole clock error.
+func (t Timeline) rebase(due, now time.Time) time.Time {
+	const window, margin = time.Minute, 5 * time.Second
+	at, step := t.Corrected()
+	if step <= window || now.Sub(at) > window || due.Before(at.Add(step-margin)) {
+		return due
+	}
+	return now.Add(max(due.Sub(now)-step, margin))
 }
 
 // Record returns a stored record with wall-clock times.

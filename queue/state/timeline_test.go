@@ -38,13 +38,31 @@ func TestTimelineFollowsAnyClock(t *testing.T) {
 				}
 			}
 			due := now.Add(upTo(40 * time.Hour))
-			stored := timeline.Group(event.Group{Events: []event.Event{&event.Deferred{Due: due}}}, stamp, time.Time{}).Events[0].(*event.Deferred).Due
+			stored := timeline.dueStampUp(due)
 			if late := timeline.dueWall(stored).Sub(due); late < 0 || late > time.Millisecond {
 				t.Fatalf("seed %d: due at %v, read as %v", seed, due, timeline.dueWall(stored))
 			}
 		}
 		if end := timeline.End(); !timeline.Stamp(end).Equal(end) && end.After(now) {
 			t.Fatalf("seed %d: timestamps have not caught up at %v", seed, end)
+		}
+	}
+}
+
+// A due time that the wrong clock computed may be committed just after the correction.
+func TestTimelineRebasesOutcomesInFlight(t *testing.T) {
+	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	timeline, release := Timeline{}.Correct(now.Add(8*time.Hour), now), now.Add(9*time.Hour)
+	for name, c := range map[string]struct{ committed, due, want time.Duration }{
+		"by the wrong clock": {0, 8*time.Hour + time.Minute, time.Minute},
+		"by the right clock": {0, time.Minute, time.Minute},
+		"a long interval":    {time.Hour, 12 * time.Hour, 12 * time.Hour},
+		"the release time":   {0, 9 * time.Hour, 9 * time.Hour},
+	} {
+		g := event.Group{Events: []event.Event{&event.Deferred{Due: now.Add(c.due)}}}
+		stored := timeline.Group(g, timeline.Stamp(now.Add(c.committed)), release).Events[0].(*event.Deferred).Due
+		if got := timeline.recipientDue(stored, &event.Accepted{Due: release}).Sub(now); (got - c.want).Abs() > time.Second {
+			t.Errorf("%s: due in %v, want %v", name, got, c.want)
 		}
 	}
 }
