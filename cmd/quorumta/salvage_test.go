@@ -245,8 +245,16 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	pushWarning(t, survivor.Config)
 	alike(t, "--config", survivor.Config) // all have all
 	refused(t, 1, "stop the node first", "recover", "--config", survivor.Config, "--i-know-what-may-be-lost")
-	tr.Cluster.Kill()
-	looksOver(t, survivor.Config, count)
+	// The log must be ahead of the state, which it is not if the node has just flushed that.
+	waitFor(t, "a kill between two flushes", func(context.Context) bool {
+		tr.Cluster.Kill()
+		if looksOver(t, survivor.Config, count) > 0 {
+			return true
+		}
+		restart(t, tr.Cluster.Nodes...)
+		alike(t, "--config", survivor.Config) // appends an entry to each log
+		return false
+	})
 	data := filepath.Join(filepath.Dir(survivor.Config), "data")
 	told451 := fmt.Appendf(nil, `{"id":%q,"node":"n2","boot":1,"seq":1}`, mail.NewMessageID(time.Now(), 1, [5]byte{}))
 	if err := os.WriteFile(filepath.Join(data, unsettled.File), told451, 0o600); err != nil {
@@ -300,9 +308,9 @@ func TestSurvivorBecomesTheCluster(t *testing.T) {
 	alike(t, "--deep", "--config", survivor.Config)
 }
 
-// looksOver: who only looks is told of what the log has beyond the state, too, and
-// nothing is done.
-func looksOver(t *testing.T, config string, count int) {
+// looksOver checks that a dry run of recover counts all messages, and returns the number of log entries
+// that it reports beyond the state.
+func looksOver(t *testing.T, config string, count int) int {
 	t.Helper()
 	refused(t, 2, "--i-know-what-may-be-lost", "recover", "--config", config)
 	out, _, status := command(t, "recover", "--config", config, "--json")
@@ -315,7 +323,8 @@ func looksOver(t *testing.T, config string, count int) {
 		messages += s.Messages
 		beyond += s.Unconfirmed
 	}
-	if status != 2 || messages != count || beyond == 0 {
-		t.Errorf("status %d, %d messages of %d, %d entries beyond the states", status, messages, count, beyond)
+	if status != 2 || messages != count {
+		t.Errorf("recover exited with %d and counted %d messages, want 2 and %d", status, messages, count)
 	}
+	return beyond
 }
