@@ -7,11 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"quorumta/delivery"
 	"quorumta/delivery/route"
 	"quorumta/delivery/suspension"
+	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/mail"
 	"quorumta/queue"
@@ -26,6 +28,8 @@ type mailGraph struct {
 	copyTo  mail.Address
 	text    strings.Builder // describes the routers
 	sending sync.WaitGroup
+	// submitted counts the graph's messages, and rejected the recipients of DSNs that were rejected.
+	submitted, rejected atomic.Int64
 }
 
 const (
@@ -98,10 +102,31 @@ func (g *mailGraph) addresses(limit int) (list []string) {
 // configure adds the graph to the delivery rules of a node.
 func (g *mailGraph) configure(r delivery.Rules) delivery.Rules {
 	if g != nil {
-		r.Router = mustSucceed(route.New(route.Options{Hostname: "us.example", Resolver: zone{}, Routers: g.routers}))
+		r.Router = mustSucceed(route.New(route.Options{Hostname: "us.example", Resolver: graphZone{graph: g}, Routers: g.routers}))
 		r.DSN.DoubleBounces, r.DSN.Copy = true, g.copyTo
+		r.Tried = func(_ context.Context, f *policy.Facts, failed bool) {
+			if f.Report && failed {
+				g.rejected.Add(1)
+			}
+		}
 	}
 	return r
+}
+
+// graphZone stops all mail when far more DSNs are rejected than any graph explains. A bounce loop
+// grows too fast to be judged otherwise; the history and the full queue then fail the run.
+type graphZone struct {
+	zone
+	graph *mailGraph
+}
+
+// LookupMX implements route.Resolver.
+func (z graphZone) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+	const maxRejectedPerMessage = 200
+	if z.graph.rejected.Load() > maxRejectedPerMessage*(2+z.graph.submitted.Load()) {
+		return nil, dns.Origin{}, dns.ErrTemporary
+	}
+	return z.zone.LookupMX(ctx, domain)
 }
 
 // start submits one message every two seconds until ctx ends.
@@ -117,6 +142,7 @@ func (g *mailGraph) start(ctx context.Context, c *Cluster) {
 				return
 			case <-time.After(2 * time.Second):
 			}
+			g.submitted.Add(1)
 			node, script := c.someone(g.random.IntN(60)), g.drawScript(i)
 			g.sending.Go(func() {
 				p := c.process(node)
