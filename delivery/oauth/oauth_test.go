@@ -171,7 +171,7 @@ func TestWrongResponses(t *testing.T) {
 		"long":        {fault: reply(400, `{"error":"`+strings.Repeat("ü", 5000)+`"}`), want: "replied 400 üü"},
 		"busy":        {fault: reply(429, "s3cret", "Retry-After", "90"), want: "replied 429", after: 90 * time.Second},
 		"busy a week": {fault: reply(503, "", "Retry-After", "604800"), want: "replied 503", after: mostRetryAfter},
-		"redirect":    {fault: reply(307, "", "Location", "https://else.example/"), want: "replies 307"},
+		"redirect":    {fault: reply(307, "", "Location", "https://else.example/"), want: "replied 307"},
 		"a page":      {fault: reply(200, "<html>s3cret</html>"), want: "contains no token"},
 		"empty":       {fault: reply(200, "{}"), want: "contains no token"},
 		"endless":     {fault: reply(200, `{"access_token":"`+strings.Repeat("x", 2<<20)+`"}`), want: "contains no token"},
