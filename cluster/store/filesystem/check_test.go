@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/cockroachdb/pebble/v2/wal"
 )
 
 // quiet is a Pebble's log.
@@ -174,7 +175,12 @@ func TestManifest(t *testing.T) {
 // before what it says to have synced.
 func TestWALs(t *testing.T) {
 	fs, known := crashed(t)
-	wals := files(t, fs, "", ".log")
+	// Pebble deletes flushed WALs in the background, so one from before the last start may be
+	// left. It is never replayed, and Check ignores it.
+	wals := slices.DeleteFunc(files(t, fs, "", ".log"), func(path string) bool {
+		number, _, _ := wal.ParseLogFilename(fs.PathBase(path))
+		return uint64(number) < known.WAL
+	})
 	if len(wals) < 2 {
 		t.Fatalf("WALs are %q", wals)
 	}
