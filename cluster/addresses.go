@@ -8,21 +8,21 @@ import (
 )
 
 const (
-	// farewell is for how long a member that has left may still call, to learn
-	// that it has, while there may be older programs.
+	// departureGrace is how long a removed member may still connect, so that it can learn of its removal. It
+	// applies only while the cluster may contain older versions.
 	farewell = 30 * time.Second
-	// seedInterval is for how long a member that does not answer is looked for
-	// where the map has it, and then where the options have it.
+	// seedInterval is how long an unresponsive member is dialed at one address before switching between its
+	// address in the cluster map and its configured address.
 	seedInterval = 5 * time.Second
 )
 
-// addressBook has the addresses of a cluster's members. It is for one goroutine.
+// addressBook tracks the addresses of the cluster's members. It is not safe for concurrent use.
 type addressBook struct {
-	// Self is the node's Raft id.
+	// Self is this node's Raft ID.
 	Self string
-	// Seeds are name and address of members as the options have them.
+	// Seeds maps member names to their configured addresses.
 	Seeds map[string]string
-	// Alive reports whether a member answers.
+	// Alive reports whether a member is responsive.
 	Alive func(name string) bool
 
 	parting map[string]parting
@@ -30,14 +30,15 @@ type addressBook struct {
 	began   time.Time
 }
 
-// parting is who has left.
+// departedMember is a removed member that may still connect until a deadline.
 type parting struct {
 	address string
 	until   time.Time
 }
 
-// Turn notes who left from one map to the next. Programs that know of certificates are
-// told that they have left when they are refused; others have to ask for the map.
+// Turn records which members were removed between two cluster maps, and lets them connect for departureGrace.
+// From control.CertifiedLevel on this is unnecessary: a removed member learns of its removal when its
+// connection is rejected.
 func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 	if next.Level >= control.CertifiedLevel {
 		return
@@ -52,8 +53,8 @@ func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 	}
 }
 
-// Addresses are name and address of all who may call and be called, and
-// whether that has changed since the last time.
+// Addresses returns the address of every node that may send or receive RPCs, by name, and whether the result
+// differs from that of the previous call.
 func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]string, changed bool) {
 	if b.began.IsZero() {
 		b.began = now
@@ -77,9 +78,9 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 	return all, changed
 }
 
-// where is a member's address: that of the map, or, every other time while it
-// does not answer there, that of the options. When all have moved while they
-// were down, none knows another's new address but from its own configuration.
+// chooseAddress returns the address at which to dial a member. While the member is unresponsive, it alternates
+// between the address in the cluster map and the configured one: if all nodes moved while they were down, only
+// the configuration has the new addresses.
 func (b *addressBook) where(name, address string, now time.Time) string {
 	seed := b.Seeds[name]
 	switch {

@@ -13,25 +13,25 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// Admits reports whether a certificate with a member's name is that member's. A node that is
-// on no map yet was named by the options, and its name is enough.
+// Admits reports whether a certificate belongs to the member that it names. For a node that is not on the
+// cluster map yet, the name alone is enough, because it comes from the options.
 func (n *Node) Admits(c control.Certificate) bool {
 	m := n.atlas.Now().Map
 	_, known := m.Member(c.Name)
 	return !known || m.Admits(c)
 }
 
-// refusal is what this node answers to another one that is no member: the version of the map
-// here, and which incarnation of that name is a member.
+// rejectionDetail returns the text sent to a node that is rejected as a non-member: the version of this node's
+// cluster map, and the incarnation that is a member under that name.
 func (n *Node) refusal(name string) string {
 	m := n.atlas.Now().Map
 	x, _ := m.Member(name)
 	return fmt.Sprintf("%d %s", m.Version, x.Incarnation)
 }
 
-// refused is called when another node has refused this one, with what its refusal says. It
-// ends this node if the other one has a newer map. The text can be believed: it comes over a
-// connection whose other side has shown that it is a member.
+// handleRejection is called with the rejectionDetail of a node that has rejected this one. It shuts this node
+// down if a newer cluster map shows that it has been removed or replaced. The text can be trusted because the
+// peer has authenticated as a member.
 func (n *Node) refused(what string) {
 	number, incarnation, _ := strings.Cut(what, " ")
 	version, err := strconv.ParseUint(number, 10, 64)
@@ -41,8 +41,8 @@ func (n *Node) refused(what string) {
 	n.resign(incarnation)
 }
 
-// resign ends this node, which is no member any more. incarnation is the one that has
-// replaced it, "" where it has left the cluster.
+// shutDownAsRemoved shuts this node down with ErrRemoved. incarnation is the incarnation that has replaced it,
+// or "" if the node has been removed.
 func (n *Node) resign(incarnation string) {
 	if incarnation != "" {
 		n.end(fmt.Errorf("%w: incarnation %s of %s has replaced incarnation %s, so the data in %s is obsolete: "+
@@ -53,22 +53,22 @@ func (n *Node) resign(incarnation string) {
 	n.end(fmt.Errorf("%w: %s has left the cluster, and %s can be deleted", ErrRemoved, n.o.Name, n.o.Dir))
 }
 
-// Authorities are the certificates, DER, of the CAs that the members trust, the newest
-// last; none means that of the options.
+// Authorities returns the DER certificates of the CAs that the members trust, newest last. An empty result
+// means that the CA in the options is trusted.
 func (n *Node) Authorities() [][]byte { return n.atlas.Now().Authorities }
 
-// Role is what an administrator may do.
+// Role is an administrator's permission level.
 type Role = control.Role
 
-// What administrators may do.
+// The viewer, operator and admin roles.
 const (
 	Look       = control.Look
 	Operate    = control.Operate
 	Administer = control.Administer
 )
 
-// RoleOf is what the owner of the certificate may do at the admin port; "" for nothing. A
-// member may do everything.
+// RoleOf returns the role that a certificate has on the admin port, or "" if it has none. Members have the
+// admin role.
 func (n *Node) RoleOf(cert *x509.Certificate) Role {
 	m, c := n.atlas.Now().Map, control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
@@ -80,17 +80,17 @@ func (n *Node) RoleOf(cert *x509.Certificate) Role {
 	return m.RoleOf(c, hash[:], time.Now())
 }
 
-// RoleOfToken is what the owner of the token may do there, and the owner's name.
+// RoleOfToken returns the role that a token has on the admin port, and the name of its owner.
 func (n *Node) RoleOfToken(secret []byte) (Role, string) {
 	hash := sha256.Sum256(secret)
 	a := n.atlas.Now().RoleByHash(hash[:], true, time.Now())
 	return a.Role, a.Name
 }
 
-// MapChanged is closed when the map has changed since the call.
+// MapChanged returns a channel that is closed at the next change of the cluster map.
 func (n *Node) MapChanged() <-chan struct{} { return n.atlas.Changed() }
 
-// certificate is what this node's own certificate says; the zero value where there is none.
+// certificate returns the identity in this node's own certificate, or the zero value if it has none.
 func (n *Node) certificate() control.Certificate {
 	c, err := wire.Own(n.o.TLS)
 	if err != nil {
@@ -99,16 +99,16 @@ func (n *Node) certificate() control.Certificate {
 	return c
 }
 
-// Access is an administrator's right to the admin port.
+// Access is an administrator's permission to use the admin port.
 type Access = control.Access
 
-// AuthorityPool has the CAs that the members trust; nil means that of the options.
+// AuthorityPool returns the CAs that the members trust. Nil means that the CA in the options is trusted.
 func (n *Node) AuthorityPool() *x509.CertPool { return wire.Pool(n.Authorities()) }
 
-// HasTokens reports whether any administrator has a token.
+// HasTokens reports whether any administrator has an access token.
 func (n *Node) HasTokens() bool {
 	return slices.ContainsFunc(n.atlas.Now().Access, func(a Access) bool { return a.Token })
 }
 
-// Backdating is how long before its issue a certificate of the cluster's begins to be valid.
+// Backdating is how long before its issue time a cluster certificate becomes valid.
 const Backdating = control.Backdating

@@ -9,8 +9,8 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// alike are the settings that all members have to have alike, by their keys in the
-// configuration. A witness takes no mail, so that it has no part in when that counts.
+// sharedSettings returns this node's values of the settings that must be the same on all members, by
+// configuration key. A witness accepts no mail, so it omits cluster.acknowledge.
 func (n *Node) alike() map[string]string {
 	all := map[string]string{"cluster.heartbeat": "not set"}
 	if n.o.Heartbeat == n.o.mostHeartbeat {
@@ -25,10 +25,10 @@ func (n *Node) alike() map[string]string {
 	return all
 }
 
-// Differences are settings that are not alike on all members, as they have to be.
+// Differences returns the settings that must be the same on all members but differ.
 func (n *Node) Differences() []survey.Difference { return survey.Differences(n.Nodes()) }
 
-// publishDifferences tells the metrics of them, until stop is called.
+// publishDifferences exports Differences as a metric until stop is called.
 func (n *Node) publishDifferences() (stop func() error, err error) {
 	gauge, err := n.o.Meter.Int64ObservableGauge("quorumta_raft_settings_differ",
 		metric.WithDescription("1 if a setting that must be the same on all nodes differs. The values label lists each node's value; by setting, values"))

@@ -8,48 +8,48 @@ import (
 	"quorumta/cluster/control"
 )
 
-// chart is a map and what is often asked of it. Nobody changes one.
+// mapSnapshot is an immutable cluster map with precomputed lookups.
 type chart struct {
 	control.Map
-	// IDs are the shards, ascending.
+	// IDs lists the shards in ascending order.
 	IDs []control.ShardID
-	// Lead is which member should lead each shard.
+	// Lead names the preferred leader of each shard.
 	Lead map[control.ShardID]string
 	// received is when this node got the map.
 	received time.Time
 }
 
-// atlas has the newest map. Its methods are safe for concurrent use.
+// mapCache holds the newest cluster map that this node has seen. It is safe for concurrent use.
 type atlas struct {
 	now  atomic.Pointer[chart]
-	news chan struct{} // holds one when the map has changed
+	news chan struct{} // holds a value after the map has changed
 
-	mu     sync.Mutex    // held while the map changes; guards turned
+	mu     sync.Mutex    // held while the map is replaced; guards changed
 	turned chan struct{} // closed by the next change
 }
 
-// newAtlas makes an atlas that begins with the map.
+// newMapCache returns a cache that holds m.
 func newAtlas(m control.Map) *atlas {
 	a := &atlas{news: make(chan struct{}, 1), turned: make(chan struct{})}
 	a.set(m)
 	return a
 }
 
-// Now is the newest map.
+// Now returns the newest cluster map.
 func (a *atlas) Now() *chart { return a.now.Load() }
 
-// News has a value when the map has changed since the last one was taken. It
-// is for one reader.
+// News returns a channel that delivers one value if the map has changed since the previous receive. It
+// supports only one receiver.
 func (a *atlas) News() <-chan struct{} { return a.news }
 
-// Changed is closed when the map has changed since the call.
+// Changed returns a channel that is closed at the next change of the map.
 func (a *atlas) Changed() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.turned
 }
 
-// Begin takes a first map, of version 0, unless the atlas has a map already.
+// Begin installs an initial map of version 0, unless the cache already has a map.
 func (a *atlas) Begin(m control.Map) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -58,7 +58,7 @@ func (a *atlas) Begin(m control.Map) {
 	}
 }
 
-// Offer takes the map if it is newer.
+// Offer installs m if it is newer than the cached map.
 func (a *atlas) Offer(m control.Map) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -67,6 +67,7 @@ func (a *atlas) Offer(m control.Map) {
 	}
 }
 
+// set installs m and notifies all listeners.
 func (a *atlas) set(m control.Map) {
 	c := &chart{Map: m, Lead: m.Leads(), received: time.Now()}
 	for _, s := range m.Shards {

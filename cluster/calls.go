@@ -13,16 +13,16 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// Calls between the nodes themselves. A name and its JSON may change only with
-// the version of the cluster.
+// methodPing is the RPC that fetches a member's status report. As with all RPCs between nodes, its name and
+// JSON may change only with the cluster's format version.
 const methodPing = "cluster.ping"
 
-// callJSON calls a method whose request and answer are JSON.
+// callJSON calls an RPC method on a node, with a JSON request and response.
 func (n *Node) callJSON(ctx context.Context, node, method string, request, answer any) error {
 	return jsoncall.Call(n.Call).Do(ctx, node, method, request, answer)
 }
 
-// handleOwn installs the handlers of this package.
+// registerHandlers registers the RPC handlers of this package.
 func (n *Node) handleOwn() {
 	n.Handle(methodPing, jsoncall.Handler(n.servePing))
 	n.Handle(bootstrap.Method, jsoncall.Handler(n.first.agreement.Status))
@@ -41,7 +41,7 @@ func (n *Node) handleOwn() {
 	n.Handle(digest.MethodVerdict, jsoncall.Handler(n.digests.Hear))
 }
 
-// report is this node's answer to a ping.
+// report returns this node's status, which it sends in response to a ping.
 func (n *Node) report() peers.Report {
 	c := n.atlas.Now()
 	r := peers.Report{

@@ -10,13 +10,13 @@ import (
 
 const methodOrder = "cluster.order"
 
-// The control group's results.
+// Results of applying an entry in the control group.
 const (
 	folded  Result = 1
 	refused Result = 2
 )
 
-// controlMachine is the machine of the control group: it folds changes into the map.
+// controlMachine is the state machine of the control group. It applies changes to the cluster map.
 type controlMachine struct{ node *Node }
 
 // Apply implements Machine.
@@ -35,8 +35,8 @@ func (c *controlMachine) Lead(uint64) {}
 // Unlead implements Machine.
 func (c *controlMachine) Unlead() {}
 
-// controlMap is the map as this node's replica of the control group has it, of
-// version 0 where it has none.
+// controlMap returns the cluster map stored in this node's replica of the control group, or a map of version 0
+// if there is none.
 func (n *Node) controlMap() control.Map {
 	view, done, err := n.View(0)
 	if err != nil {
@@ -46,7 +46,7 @@ func (n *Node) controlMap() control.Map {
 	return controller.Read(view)
 }
 
-// controlGroup is the control group as the controller reaches it.
+// controlGroup adapts the control group (shard 0) to controller.ControlGroup.
 type controlGroup struct{ node *Node }
 
 // Leader implements controller.ControlGroup.
@@ -64,8 +64,8 @@ func (g controlGroup) Propose(ctx context.Context, term uint64, change []byte) (
 // Map implements controller.ControlGroup.
 func (g controlGroup) Map() control.Map { return g.node.controlMap() }
 
-// newController makes what changes the cluster's map while this node leads the control
-// group, and asks that group's leader while it does not.
+// newController creates the controller, which changes the cluster map while this node leads the control group
+// and otherwise forwards commands to that group's leader.
 func (n *Node) newController() *controller.Controller {
 	return controller.New(controller.Options{
 		Group: controlGroup{n},

@@ -14,15 +14,14 @@ import (
 	"quorumta/cluster/identity"
 )
 
-// ShardDigest compares the replicas of a shard.
+// ShardDigest is the result of comparing the replicas of a shard.
 type ShardDigest = digest.Shard
 
-// ReplicaDigest is what one replica said.
+// ReplicaDigest is the digest reported by one replica.
 type ReplicaDigest = digest.Replica
 
-// Digest compares the replicas of every shard; deep, their whole states. It
-// only looks: what a difference leads to is decided by the comparisons that
-// run by themselves.
+// Digest compares the replicas of every shard; if deep is set, it compares their complete states. It only
+// reports differences. Only the periodic background comparisons act on them.
 func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
 	shards := n.Shards()
 	digests := make([]ShardDigest, len(shards))
@@ -34,8 +33,8 @@ func (n *Node) Digest(ctx context.Context, deep bool) ([]ShardDigest, error) {
 	return digests, ctx.Err()
 }
 
-// compareShard has the shard's leader compare its replicas. A lead that moves is no
-// fault of theirs, so it tries again for as long as an election may take.
+// compareShard requests a comparison of a shard's replicas from its leader. It retries for as long as an
+// election may take, so that a leadership change is not reported as a failure.
 func (n *Node) compareShard(ctx context.Context, r digest.Request) ShardDigest {
 	const election, pause = 3 * time.Second, 50 * time.Millisecond
 	for end := time.Now().Add(election); ; time.Sleep(pause) {
@@ -54,7 +53,7 @@ func (n *Node) compareShard(ctx context.Context, r digest.Request) ShardDigest {
 	}
 }
 
-// comparedReplicas are this node's replicas as package digest compares them.
+// comparedReplicas adapts this node's replicas to digest.Replicas.
 type comparedReplicas struct{ node *Node }
 
 // Checkpoint implements digest.Replicas.
@@ -87,7 +86,7 @@ func (c comparedReplicas) Applied(shard uint16) uint64 {
 	return 0
 }
 
-// Stop implements digest.Replicas. The replica does not start with the next process either.
+// Stop implements digest.Replicas. The replica stays stopped after a restart.
 func (c comparedReplicas) Stop(shard uint16, why error) {
 	r, open := localOf(c.node).replicas.Get(shard)
 	if !open {
@@ -100,6 +99,7 @@ func (c comparedReplicas) Stop(shard uint16, why error) {
 	r.Stop(why)
 }
 
+// newComparer creates the service that compares the replicas of the shards that this node leads.
 func (n *Node) newComparer() (*digest.Comparer, error) {
 	return digest.New(digest.Options{
 		Self:     n.o.Name,
@@ -113,7 +113,7 @@ func (n *Node) newComparer() (*digest.Comparer, error) {
 	})
 }
 
-// led are the groups that this node leads, the control group included.
+// activeLeaderships returns the groups of which this node is the active leader, including the control group.
 func (n *Node) led() (all []digest.Led) {
 	for _, r := range localOf(n).replicas.All() {
 		if term, ok := r.Term(); ok {
@@ -123,7 +123,7 @@ func (n *Node) led() (all []digest.Led) {
 	return all
 }
 
-// votersOf are who votes in the shard.
+// comparableVoters returns the shard's voters other than witnesses, sorted by name.
 func (n *Node) votersOf(shard uint16) (all []digest.Voter) {
 	r, open := localOf(n).replicas.Get(shard)
 	if !open {
@@ -132,7 +132,7 @@ func (n *Node) votersOf(shard uint16) (all []digest.Voter) {
 	for _, id := range r.Status().Voters {
 		name := nameOf(id)
 		if n.marks(shard, name) {
-			continue // it has nothing to be compared
+			continue // a witness has no state to compare
 		}
 		o, alive := n.peers.Get(name)
 		other := name != n.o.Name
@@ -146,7 +146,7 @@ func (n *Node) votersOf(shard uint16) (all []digest.Voter) {
 	return all
 }
 
-// nameOf is the name in a Raft id.
+// nameOf returns the node name in a Raft ID.
 func nameOf(id raft.ServerID) string {
 	name, _, _ := strings.Cut(string(id), "/")
 	return name

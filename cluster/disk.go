@@ -14,6 +14,7 @@ import (
 	"quorumta/cluster/store"
 )
 
+// newDiskWatch creates the monitor for the latency and free space of this node's disk.
 func (n *Node) newDiskWatch() (*disk.Watch, error) {
 	return disk.New(disk.Options{
 		Ages: func() (ages []disk.Age) {
@@ -58,7 +59,7 @@ func (o *Options) reclaimStep() int64 {
 	return max(o.TrailingBytes, o.SnapshotBytes)
 }
 
-// mostAreSlow reports whether a majority of the members has slow disks.
+// majorityHasSlowDisks reports whether a majority of the members have slow disks.
 func (n *Node) mostAreSlow() bool {
 	slow := n.peers.Slow()
 	if n.disk.Slow() {
@@ -67,27 +68,26 @@ func (n *Node) mostAreSlow() bool {
 	return slow > (len(n.peers.Names())+1)/2
 }
 
-// ballastOf is how many bytes of disk are kept for the moment at which it is full, where a
-// floor of free space is set.
+// ballastSize returns how many bytes to reserve for use when the disk is full, given the configured minimum
+// free space.
 func ballastOf(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }
 
-// free is the free space of the data directory's disk, bytes. The file system does not tell
-// of a quota; writes that fail do.
+// freeDiskBytes returns the free space on the data directory's disk. It returns 0 after a write has failed for
+// lack of space, because the file system's figures do not reflect quotas.
 func (n *Node) free() uint64 {
 	if s := localOf(n).store; s != nil && s.Full() {
 		return 0
 	}
 	usage, err := n.o.FS.GetDiskUsage(n.o.Dir)
 	if err != nil {
-		return math.MaxInt64 // a file system that cannot tell has no floor
+		return math.MaxInt64 // the minimum cannot be enforced on this file system
 	}
 	return usage.AvailBytes
 }
 
-// Accepting reports whether new messages may be proposed to the shard: it has
-// a leader in reach, does not retire, and a majority of its replicas is alive and above
-// the floor of free disk. The error is ErrNotLeader, ErrRetires, ErrOneZone,
-// ErrDiskFull or ErrNoSuchShard.
+// Accepting returns nil if new messages may be proposed to the shard: it has a reachable leader, is not
+// retiring, and a majority of its replicas are alive and have the minimum free space. Otherwise the error is
+// ErrNotLeader, ErrRetires, ErrOneZone, ErrDiskFull or ErrNoSuchShard.
 func (n *Node) Accepting(shard ShardID) error {
 	s, ok := n.atlas.Now().Shard(shard)
 	switch {
@@ -97,7 +97,7 @@ func (n *Node) Accepting(shard ShardID) error {
 		return fmt.Errorf("%w: %d", ErrRetires, shard)
 	case n.err() != nil || n.Waiting() != nil:
 		return fmt.Errorf("%w: %w", ErrNotLeader, cmp.Or(n.err(), n.Waiting(), ErrStarting))
-	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // the others need not wait for this disk
+	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
 		return fmt.Errorf("%w: this node's disk is slow", ErrNotLeader)
 	}
 	if err := cmp.Or(n.reaches(shard), n.spreads(shard)); err != nil || n.o.FreeDisk == 0 {
@@ -109,15 +109,15 @@ func (n *Node) Accepting(shard ShardID) error {
 	return nil
 }
 
-// unfit reports whether this node's disk is too full, or too slow beside those of the others, for
-// it to lead.
+// unfitToLead reports whether this node's disk is too full, or too slow compared with the other members'
+// disks, for it to lead.
 func (n *Node) unfit() bool { return n.disk.Low() || n.disk.Slower() }
 
-// low reports whether less disk is free than this node wants.
+// lowOnDisk reports whether free space is below the configured minimum.
 func (n *Node) low() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 
-// roomy is how many of the nodes that replicate the shard are alive and have room, and the
-// names of those that have none.
+// countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
+// and the names of the live nodes that lack it.
 func (n *Node) roomy(s control.Shard) (roomy int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
@@ -141,8 +141,8 @@ func (n *Node) roomy(s control.Shard) (roomy int, full []string) {
 	return roomy, full
 }
 
-// rests reports whether this node's replica of the shard takes no entries for want of
-// disk: hardly any is left, and the others are enough without it.
+// pausedForSpace reports whether this node's replica of the shard should reject new entries: the disk is
+// almost full, and the other replicas form a quorum without it.
 func (n *Node) rests(shard ShardID) bool {
 	if n.o.FreeDisk == 0 || !n.disk.Scarce() {
 		return false
@@ -155,8 +155,8 @@ func (n *Node) rests(shard ShardID) bool {
 	return roomy > len(s.Replicas)/2
 }
 
-// reaches reports whether the shard has a leader that can propose now, as far
-// as this node can tell.
+// checkLeaderReachable returns an error unless, as far as this node knows, the shard has a leader that can
+// propose entries now.
 func (n *Node) reaches(shard ShardID) error {
 	leader := n.Leader(shard)
 	if leader != n.o.Name {

@@ -1,18 +1,20 @@
-// Package cluster runs the Raft groups of a node over Pebble and knows nothing
-// of mail.
+// Package cluster runs a node's Raft groups on top of Pebble. It knows nothing about mail.
 //
-// A Node has one replica of each shard that the cluster's map gives it. A shard's replicas
-// feed committed entries to a Machine, whose effects and the applied index reach the state
-// in one batch. Only a shard's leader proposes; Propose returns when a majority has the entry
-// on stable storage and this node has applied it.
+// A Node has one replica of each shard that the cluster map assigns to it. A replica feeds committed entries
+// to a Machine, whose effects are stored in the same batch as the applied index. Only a shard's leader
+// proposes. Propose returns when a majority has the entry on stable storage and this node has applied it.
 //
-// The map (package control) is replicated by the control group. Mail does not wait for that
-// group: a node works by the last map that it has. It opens and deletes replicas as the map
-// says (keeper.go), and the leader of a shard brings the shard's configuration to what the
-// map says (reconciler.go).
+// The cluster map (package control) is replicated by the control group. Mail never waits for that group: a
+// node works with the last map that it has. It opens and deletes replicas to match the map (mapfollower.go),
+// and each shard's leader changes the shard's Raft configuration to match it (reconciler.go).
 //
-// Words: shard (one Raft group), office (a node's leadership of a shard in a
-// term), lease (the time in which no other node can hold the office), member
-// (a node with its incarnation), map (who the members are, and which of them
-// replicate each shard).
+// The methods of Node are safe for concurrent use unless documented otherwise.
+//
+// Terms:
+//
+//   - shard: one Raft group
+//   - active leader: a leader that has applied all entries of earlier terms
+//   - lease: the period in which no other node can become the leader
+//   - member: a node name together with an incarnation
+//   - cluster map: the members, and which of them replicate each shard
 package cluster

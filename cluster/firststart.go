@@ -79,7 +79,8 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 	return nil
 }
 
-// prepareFirstStart is called by Open, after the atlas has been created.
+// prepareFirstStart sets up the bootstrap agreement, and marks a new node as waiting for membership. Open
+// calls it after creating the map cache.
 func (n *Node) prepareFirstStart() {
 	o := bootstrap.Options{
 		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
@@ -139,7 +140,7 @@ func (n *Node) becomeMember(ctx context.Context) {
 	}
 }
 
-// advance makes one attempt to get this node onto the cluster map, and returns what prevents that.
+// tryBecomeMember makes one attempt to get this node onto the cluster map, and returns what prevents that.
 func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration) error {
 	initial := n.initialMembers()
 	switch {
@@ -159,7 +160,7 @@ func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration)
 	return err
 }
 
-// askForMap returns why a joining node has not received the cluster map, or nil if it has now.
+// requestMap fetches the cluster map from any reachable member. If none provides it, the error says why.
 func (n *Node) askForMap(ctx context.Context) error {
 	var reasons []error
 	for _, name := range n.peers.Names() {
@@ -201,6 +202,7 @@ type waitLog struct {
 	at     time.Duration
 }
 
+// record logs the reason, unless it is unchanged and was logged within waitLogInterval.
 func (w *waitLog) note(reason error, waited time.Duration) {
 	if reason.Error() == w.reason && waited-w.at < waitLogInterval {
 		return

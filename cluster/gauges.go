@@ -1,7 +1,7 @@
 package cluster
 
-// publish tells of the store, its disk and settings that differ for as long as the node runs. A metric that
-// cannot be made keeps no mail.
+// publishMetrics exports the metrics for storage and differing settings until stop is called. Failures are
+// only logged, because a missing metric must not stop mail.
 func (n *Node) publish() (stop func()) {
 	unregister, err := localOf(n).store.PublishMetrics(n.o.Meter)
 	if err != nil {
@@ -13,5 +13,5 @@ func (n *Node) publish() (stop func()) {
 		n.o.Log.Warn("failed to register the metric for differing settings", "err", err)
 		unregisterToo = func() error { return nil }
 	}
-	return func() { _, _ = unregister(), unregisterToo() } // they fail only for a meter that is gone
+	return func() { _, _ = unregister(), unregisterToo() } // they fail only if the meter has shut down
 }

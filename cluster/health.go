@@ -6,22 +6,21 @@ import (
 	"sync/atomic"
 )
 
-// health is whether this node's storage can be trusted, and how the node ends where it
-// cannot.
+// health records whether the node has failed, and why.
 type health struct {
-	failed    atomic.Pointer[error] // why the node is not trusted any longer
-	ended     atomic.Pointer[error] // why it ends by itself
+	failed    atomic.Pointer[error] // why the node has stopped acknowledging writes
+	ended     atomic.Pointer[error] // why the node shut itself down; returned by Run
 	closePort atomic.Pointer[context.CancelFunc]
 }
 
-// close closes the port, and Run ends with it.
+// close closes the cluster port, which makes Run return.
 func (h *health) close() {
 	if closePort := h.closePort.Load(); closePort != nil {
 		(*closePort)()
 	}
 }
 
-// whyEnded is why the node ended by itself, or nil.
+// shutdownCause returns the error with which the node shut itself down, or nil.
 func (h *health) whyEnded() error {
 	if err := h.ended.Load(); err != nil {
 		return *err
@@ -29,9 +28,8 @@ func (h *health) whyEnded() error {
 	return nil
 }
 
-// fatal says that the node's storage cannot be trusted any longer. Nothing is
-// acknowledged afterwards, and the port closes: a process that cannot end
-// would keep it open.
+// fatal marks the node's storage as untrustworthy and calls Options.Fatal. Nothing is acknowledged afterward.
+// It closes the port first, because a process that cannot exit would keep it open.
 func (n *Node) fatal(err error) {
 	if !n.health.failed.CompareAndSwap(nil, &err) {
 		return
@@ -40,7 +38,7 @@ func (n *Node) fatal(err error) {
 	n.o.Fatal(err)
 }
 
-// end has Run end with the error: the cluster goes on without this node.
+// shutDown makes Run return err. The cluster continues without this node.
 func (n *Node) end(err error) {
 	if !n.health.failed.CompareAndSwap(nil, &err) {
 		return
@@ -50,7 +48,7 @@ func (n *Node) end(err error) {
 	n.health.close()
 }
 
-// err is why the node is not trusted any longer, or nil.
+// failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
 func (n *Node) err() error {
 	if err := n.health.failed.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStopped, *err)
@@ -58,6 +56,6 @@ func (n *Node) err() error {
 	return nil
 }
 
-// Healthy reports whether the node can lead and deliver: its storage works, and
-// the disk's writes return within a second.
+// Healthy reports whether the node can lead and deliver: its storage works, and disk writes complete within a
+// second.
 func (n *Node) Healthy() bool { return n.err() == nil && !n.disk.Slow() }

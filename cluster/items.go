@@ -14,23 +14,23 @@ import (
 
 const methodContent = "cluster.content"
 
-// Item is something that the cluster keeps for its members.
+// Item describes a versioned cluster object, such as a configuration or a certificate.
 type Item = control.Item
 
-// ErrOvertaken: somebody else has kept an item of the name meanwhile.
+// ErrOvertaken means that another version of the item was stored concurrently.
 var ErrOvertaken = control.ErrOvertaken
 
-// ErrNoContent: no member that answers has what the item holds. Try again.
+// ErrNoContent means that no reachable member has the item's content. The caller can retry.
 var ErrNoContent = errors.New("no reachable member has the content")
 
-// Keep has an item kept in the place of the one before, the newest of its name; 0 for the
-// first. Of each name the newest ones are kept, so many in all. The map names them, and every
-// member learns of that by MapChanged. It fails with ErrOvertaken.
+// Keep stores a new version of an item. before is the number of the current version, or 0 if there is none; if
+// it is out of date, Keep fails with ErrOvertaken. Only the newest versions of each name are retained, up to
+// most. The cluster map lists them, so every member learns of the change through MapChanged.
 func (n *Node) Keep(ctx context.Context, x Item, content []byte, before uint64, most int) error {
 	return n.controller.Order(ctx, controller.Order{Act: controller.Keep, Item: &x, Content: content, Index: before, Count: most})
 }
 
-// Content is what an item holds, from this node or another one.
+// Content returns an item's content from this node or another one, after verifying its hash.
 func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 	number := strconv.FormatUint(x.Number, 10)
 	whole := func(content []byte) bool {
@@ -52,7 +52,8 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 	return nil, fmt.Errorf("%s %d: %w", x.Name, x.Number, errors.Join(ErrNoContent, err))
 }
 
-// contentHere is what this node's replica of the control group has.
+// localContent returns the content of the item with the given number from this node's replica of the control
+// group.
 func (n *Node) contentHere(number string) ([]byte, error) {
 	id, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {

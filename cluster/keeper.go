@@ -15,20 +15,20 @@ import (
 
 const keepInterval = time.Second
 
-// keeper makes this node what the cluster's map says of it: a member, with these replicas.
-// It belongs to one goroutine.
+// mapFollower brings this node's membership and replicas in line with the cluster map. It is owned by one
+// goroutine.
 type keeper struct {
 	*Node
-	current   *chart      // the map that was written to disk and acted on last
+	current   *chart      // the map that was processed last
 	stored    control.Map // the map on disk
 	addresses addressBook
 	replicas  *replicas.Keeper
 	announcer *controller.Announcer
 	leaving   leaving
-	told      *chart // the map whose addresses the port has
+	told      *chart // the map whose addresses were last given to the port
 }
 
-// keep acts on the newest map until ctx ends.
+// followMapLoop acts on the newest cluster map until ctx is done.
 func (n *Node) keep(ctx context.Context) {
 	k := &keeper{
 		Node:      n,
@@ -62,7 +62,7 @@ func (n *Node) keep(ctx context.Context) {
 	}
 }
 
-// follow writes a new map to disk and acts on it. It reports whether the node goes on.
+// applyMap stores a new cluster map on disk and acts on it. It returns false if the node must stop.
 func (k *keeper) follow(c *chart) bool {
 	old := k.current
 	k.current = c
@@ -89,13 +89,13 @@ func (k *keeper) follow(c *chart) bool {
 		return false
 	}
 	if err := localOf(k.Node).store.Raise(c.Level); err != nil {
-		return false // it has told why
+		return false // the store has reported the error
 	}
 	k.addresses.Turn(old.Map, c.Map, time.Now())
 	return true
 }
 
-// tellAddresses tells the port and the peers who the other members are, and where.
+// updateAddresses passes the current members and their addresses to the port and the peer monitor.
 func (k *keeper) tellAddresses(c *chart) {
 	all, changed := k.addresses.Addresses(c.Map, time.Now())
 	if !changed && k.told == c {
@@ -106,14 +106,14 @@ func (k *keeper) tellAddresses(c *chart) {
 	k.peers.Set(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == k.o.Name }))
 }
 
-// isResponsive reports whether the member has answered lately.
+// isResponsive reports whether the member has responded to a recent ping.
 func (n *Node) isResponsive(name string) bool {
 	_, alive := n.peers.Get(name)
 	return alive
 }
 
-// adoptOldCluster makes the first map of a cluster whose older program had none. There all
-// members replicated all shards, so that each finds the same in its own replicas.
+// adoptOldCluster creates the first cluster map for a cluster created by a version that had none. In those
+// versions every member replicated every shard, so all members derive the same map from their own replicas.
 func (k *keeper) adoptOldCluster(c *chart) {
 	held := slices.DeleteFunc(k.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
 	if len(c.Members) > 0 || len(held) == 0 || !k.identity.Old() {
@@ -134,7 +134,7 @@ func (k *keeper) adoptOldCluster(c *chart) {
 	}
 	m := control.Found(members, k.o.Replication, len(held))
 	m.WantShards = k.o.Shards
-	m.Level = min(1, k.o.Level) // what the older versions wrote
+	m.Level = min(1, k.o.Level) // the format that those versions wrote
 	if err := k.identity.KeepMap(m.Encode()); err != nil {
 		k.fatal(err)
 		return
@@ -142,7 +142,7 @@ func (k *keeper) adoptOldCluster(c *chart) {
 	k.atlas.Begin(m)
 }
 
-// member is this node as a member.
+// member returns this node's entry for the cluster map.
 func (n *Node) member() control.Member {
 	c := n.certificate()
 	return control.Member{

@@ -5,24 +5,24 @@ import (
 	"sync"
 )
 
-// OnLeaving sets the function that has this process take no mail any more. It is called
-// once, when the map says that the node is to leave the cluster. The node stays on the map
-// until the function has returned, so that no client is refused because a member leaves. An
-// error is logged, and the node leaves all the same. OnLeaving is called before Run; a node
-// without it leaves as soon as it has no replica.
+// OnLeaving sets the function that stops this process from accepting mail. It is called once, when the cluster
+// map marks this node as leaving. The node stays on the map until the function has returned, so that no client
+// is rejected because of the removal. If the function fails, the error is logged and the node leaves anyway.
+//
+// OnLeaving must be called before Run. Without it, the node leaves as soon as it has no replicas.
 func (n *Node) OnLeaving(stopServing func(context.Context) error) {
 	n.stopServing = stopServing
 	n.serves.Store(true)
 }
 
-// leaving has the process take no mail any more, once. It belongs to the keeper.
+// leaving runs the OnLeaving function at most once. It is owned by the mapFollower.
 type leaving struct {
 	begun   bool
 	running sync.WaitGroup
 }
 
-// check begins that when the map says that the node is to leave, and does not wait for the
-// end.
+// startIfLeaving starts the OnLeaving function in the background if the cluster map marks this node as
+// leaving.
 func (l *leaving) check(ctx context.Context, k *keeper) {
 	x, ok := k.current.Member(k.o.Name)
 	if l.begun || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {

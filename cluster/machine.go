@@ -10,13 +10,13 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// ShardID names a shard: 1 to 4095, never reused. 0 is the control group, which
-// no method of a Node names.
+// ShardID identifies a shard. IDs range from 1 to 4095 and are never reused. ID 0 is the control group, which
+// is internal to this package.
 type ShardID = uint16
 
-// What a shard replicates into, and what it is given.
+// Types used by a shard's state machine.
 type (
-	// Machine folds the entries of a shard.
+	// Machine applies the entries of a shard.
 	Machine = group.Machine
 	// View reads a shard's state.
 	View = group.View
@@ -28,61 +28,59 @@ type (
 	Result = group.Result
 )
 
-// Emptier is a Machine that can tell when its shard holds nothing any more, so
-// that a shard that retires can go. Without it a shard never goes.
+// Emptier is a Machine that can report when its shard holds no data, so that a retiring shard can be deleted.
+// Without it, a shard is never deleted.
 type Emptier interface {
-	// Empty is called on the shard's leader, about once a second, while the
-	// shard retires.
+	// Empty is called on the shard's leader about once a second while the shard is retiring.
 	Empty(view View) bool
 }
 
-// Closer is a Machine that is told that this node's replica is gone for good.
+// Closer is a Machine that is notified when this node's replica is deleted.
 type Closer interface {
-	// Close is called once, after the last Apply and Unlead. The shard may be
-	// opened again later, with a machine of its own.
+	// Close is called once, after the last Apply and Unlead. If the shard is opened again later, it gets a new
+	// machine.
 	Close()
 }
 
-// Handler answers a call from another node. from is the caller's name as its
-// certificate says.
+// Handler serves an RPC from another node. from is the name in the caller's certificate.
 type Handler = wire.Handler
 
 // CallError is an error that a handler on another node returned.
 type CallError = wire.CallError
 
-// MaxEntry is the longest entry that can be proposed, bytes.
+// MaxEntry is the maximum size of a proposed entry, in bytes.
 const MaxEntry = group.MaxEntry
 
-// What Propose, Barrier, View and Call fail with.
+// Errors returned by the methods of Node.
 var (
-	// ErrNotLeader: nothing was proposed; ask the leader, or use another shard.
+	// ErrNotLeader means that nothing was proposed. Retry at the leader, or use another shard.
 	ErrNotLeader = group.ErrNotLeader
-	// ErrUnknownOutcome: the entry may or may not commit; ask the same shard
-	// until it is known (PROTOCOL 19).
+	// ErrUnknownOutcome means that the entry may or may not commit. Query the same shard until the outcome is
+	// known (PROTOCOL 19).
 	ErrUnknownOutcome = group.ErrUnknownOutcome
-	// ErrTooLarge: the entry is longer than MaxEntry; nothing was proposed.
+	// ErrTooLarge means that the entry exceeds MaxEntry and was not proposed.
 	ErrTooLarge = group.ErrTooLarge
-	// ErrStopped: the shard's replica on this node has stopped for good.
+	// ErrStopped means that this node's replica of the shard has stopped.
 	ErrStopped = group.ErrStopped
-	// ErrNoSuchShard: the node has no replica of it, or it does not exist.
+	// ErrNoSuchShard means that the shard does not exist or has no replica on this node.
 	ErrNoSuchShard = errors.New("this node has no replica of the shard")
-	// ErrUnreachable: the node could not be called; the call may have run.
+	// ErrUnreachable means that an RPC got no response. The handler may have run.
 	ErrUnreachable = wire.ErrUnreachable
-	// ErrNoMethod: the node runs a program that does not know the method. It comes with
+	// ErrNoMethod means that the other node's version lacks the RPC method. The error also matches
 	// ErrUnreachable.
 	ErrNoMethod = wire.ErrNoMethod
-	// ErrToken: the join token is unknown, used or expired.
+	// ErrToken means that the join token is unknown, used or expired.
 	ErrToken = control.ErrToken
-	// ErrRemoved: Run ended because the node is no member any more.
+	// ErrRemoved is returned by Run when the node is no longer a member.
 	ErrRemoved = errors.New("this node is no longer a cluster member")
-	// ErrDiskFull: too few replicas of the shard are above their floor of free disk.
+	// ErrDiskFull means that too few of the shard's replicas have the minimum free space.
 	ErrDiskFull = errors.New("too many replicas have a full disk")
-	// ErrRetires: the shard takes no new mail and will be gone. It is an ErrNotLeader.
+	// ErrRetires means that the shard accepts no new mail and will be deleted. It wraps ErrNotLeader.
 	ErrRetires = fmt.Errorf("%w: the shard is retiring", ErrNotLeader)
 )
 
-// remoteErrors are the errors that stay what they are when a handler on another
-// node returns them.
+// remoteErrors lists the errors that still match with errors.Is after a handler on another node has returned
+// them.
 var remoteErrors = map[string]error{
 	"not-leader":      ErrNotLeader,
 	"unknown-outcome": ErrUnknownOutcome,

@@ -8,15 +8,14 @@ import (
 	"quorumta/cluster/control"
 )
 
-// Map is the newest map of the cluster that this node has seen. The caller
-// does not change it.
+// Map returns the newest cluster map that this node has seen. The caller must not modify it.
 func (n *Node) Map() control.Map { return n.atlas.Now().Map }
 
-// Shards are the shards of the cluster, ascending, those that retire included.
+// Shards returns the cluster's shards in ascending order, including retiring ones.
 func (n *Node) Shards() []ShardID { return slices.Clone(n.atlas.Now().IDs) }
 
-// firstMap is the map before any was seen: what was kept, or what the options
-// tell of a cluster that is being founded. A node that joins waits for one.
+// firstMap returns the cluster map to start with: the result of storedMap, or an empty map while a restore is
+// unconfirmed.
 func (n *Node) firstMap() (control.Map, error) {
 	if n.isUnconfirmedRestore() {
 		return control.Map{}, nil
@@ -24,7 +23,8 @@ func (n *Node) firstMap() (control.Map, error) {
 	return n.storedMap()
 }
 
-// storedMap is firstMap for a data directory that may be used.
+// storedMap returns the cluster map on disk or, failing that, builds the initial map of a new cluster from the
+// options. It returns an empty map if the node must get one from other members.
 func (n *Node) storedMap() (control.Map, error) {
 	text, err := n.identity.Map()
 	if err == nil && text != nil {
@@ -50,7 +50,7 @@ func (n *Node) storedMap() (control.Map, error) {
 		}
 		x := control.Member{Name: name, Incarnation: incarnation, Address: n.o.Members[name]}
 		if name == n.o.Name {
-			x = n.member() // the others tell what they are
+			x = n.member() // the other members announce their own details
 		}
 		members = append(members, x)
 	}
@@ -58,7 +58,8 @@ func (n *Node) storedMap() (control.Map, error) {
 	return m, n.identity.KeepMap(m.Encode())
 }
 
-// tooOld is why the program cannot take part under the map, or nil.
+// checkFormatVersion returns an error if the cluster map requires a newer format version than this binary
+// supports.
 func (n *Node) tooOld(m control.Map) error {
 	if m.Level <= n.o.Level {
 		return nil

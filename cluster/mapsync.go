@@ -24,7 +24,7 @@ const (
 	pushDelay = 2 * time.Second
 )
 
-// heard synchronizes maps with a member that has responded to a ping.
+// syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
 func (n *Node) heard(ctx context.Context, name string, r peers.Report) {
 	switch c := n.atlas.Now(); {
 	case r.Map > c.Version:

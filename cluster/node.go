@@ -27,13 +27,12 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// Node is one member of the cluster. Its methods are safe for concurrent use
-// unless it is said.
+// Node is one member of the cluster. Its methods are safe for concurrent use unless documented otherwise.
 type Node struct {
 	o          Options
 	identity   *identity.Identity
 	boot       uint64
-	local      any // a *local: see there
+	local      any // always a *local; see that type
 	port       *wire.Port
 	atlas      *atlas
 	peers      *peers.Peers
@@ -48,9 +47,9 @@ type Node struct {
 	hosted
 }
 
-// local is a Node with its store and its replicas, whose types lead to Pebble's. The compiler makes
-// the code of Pebble's generic types anew in each package that can reach them by fields or methods,
-// also unexported ones. That takes a second for each, so no field or method of Node names them.
+// local is a Node together with its store and replicas, whose types refer to Pebble's. The compiler
+// instantiates Pebble's generic types again in every package that can reach them through fields or methods,
+// even unexported ones. That costs a second per package, so no field or method of Node mentions these types.
 type local struct {
 	*Node
 	store    *store.Store
@@ -58,35 +57,36 @@ type local struct {
 	ready    []group.Options // replicas that were opened before Host
 }
 
+// localOf returns the node with access to its store and replicas.
 func localOf(n *Node) *local { return n.local.(*local) }
 
-// serving is whether this process takes mail (see OnLeaving).
+// serving records whether this process accepts mail (see OnLeaving).
 type serving struct {
-	stopServing func(context.Context) error // given to OnLeaving
-	serves      atomic.Bool                 // stopServing was given, and has not returned
+	stopServing func(context.Context) error // set by OnLeaving
+	serves      atomic.Bool                 // stopServing is set and has not returned yet
 }
 
-// hosted are the machines that fold the shards' entries.
+// hosted holds the state machines of this node's replicas.
 type hosted struct {
-	machine func(ShardID) Machine // given by Host
-	// machines are those that were made and not closed. They belong to the goroutine that
-	// calls Host, and then to the keeper's.
+	machine func(ShardID) Machine // set by Host
+	// machines holds the machines that have been created and not closed. It is owned by the goroutine that
+	// calls Host, and later by the mapFollower.
 	machines map[ShardID]Machine
 }
 
-// Levels of the cluster's format that are about nodes: until a level is reached each can go
-// back to an older program.
+// Format versions that change how nodes store or exchange data. Until the cluster reaches one, its nodes can
+// be downgraded to a version without that feature.
 const (
-	// largeLevel is the first at which a node keeps large values in files of their own.
+	// valueSeparationLevel is the first format version that stores large values in separate files.
 	largeLevel = 4
-	// framedLevel is the first at which replicas send appends in frames of our own.
+	// framedLevel is the first format version that sends AppendEntries in our own framing.
 	framedLevel = 5
-	// patientLevel is the first at which a leader asks followers for patience: an older
-	// program would forget after a restart what it has promised.
+	// adaptiveTimeoutLevel is the first format version in which a leader may request a longer heartbeat
+	// timeout from its followers. An older version would forget its promise after a restart.
 	patientLevel = 7
 )
 
-// newNode has all that needs no disk.
+// newNode creates the parts of a node that need no disk access.
 func newNode(o Options) *Node {
 	n := &Node{o: o, hosted: hosted{machines: map[ShardID]Machine{}}}
 	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
@@ -98,7 +98,7 @@ func newNode(o Options) *Node {
 	return n
 }
 
-// Open opens the node's stores and identity. Nothing runs before Run.
+// Open opens the node's stores and identity. Nothing runs until Run is called.
 func Open(o Options) (*Node, error) {
 	if err := o.complete(); err != nil {
 		return nil, err
@@ -177,10 +177,9 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 	})
 }
 
-// Host gives the node the maker of its shards' machines. It is called once,
-// before Run; machine is called then for the shards that are here, and later,
-// from another goroutine, for those that come. What a Machine can be beside:
-// group.Skipper, group.Restorer, Emptier, Closer.
+// Host sets the function that creates each shard's state machine. It must be called once, before Run. machine
+// is called at once for the existing replicas, and later, from another goroutine, for new ones. A Machine may
+// also implement group.Skipper, group.Restorer, Emptier and Closer.
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.machine = machine
 	for _, spec := range localOf(n).ready {
@@ -193,16 +192,16 @@ func (n *Node) Host(machine func(ShardID) Machine) {
 	n.handleOwn()
 }
 
-// Handle gives the node the handler of a method. It is called before Run.
+// Handle registers the handler of an RPC method. It must be called before Run.
 func (n *Node) Handle(method string, h Handler) { n.port.Handle(method, h) }
 
-// Run runs the node until ctx ends; when it returns nothing of it is running.
-// It ends by itself with ErrRemoved when the node is no member any more.
+// Run runs the node until ctx is done, and returns when all its goroutines have stopped. It returns ErrRemoved
+// early if the node ceases to be a member.
 func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer n.publish()()
-	// The port outlives the groups, which hand over and answer to the last.
+	// The port outlives the groups, which transfer leadership and respond to RPCs until they stop.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
 	n.health.closePort.Store(&closePort)
@@ -219,7 +218,7 @@ func (n *Node) Run(ctx context.Context) error {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })
-	// The watch of the disk ends last: replicas would wait for ever for one that hangs.
+	// The disk monitor stops last, because otherwise replicas would wait forever for a stalled disk.
 	var watching sync.WaitGroup
 	watchCtx, endWatch := context.WithCancel(context.WithoutCancel(ctx))
 	watching.Go(func() { n.disk.Run(watchCtx) })
@@ -231,22 +230,22 @@ func (n *Node) Run(ctx context.Context) error {
 	return errors.Join(<-ended, n.health.whyEnded())
 }
 
-// Close closes the stores. It is called after Run has returned.
+// Close closes the stores. Call it after Run has returned.
 func (n *Node) Close() error { return localOf(n).store.Close() }
 
-// Name is the node's name.
+// Name returns the node's name.
 func (n *Node) Name() string { return n.o.Name }
 
-// Incarnation identifies the node's data directory.
+// Incarnation returns the ID of the node's data directory.
 func (n *Node) Incarnation() string { return n.identity.Incarnation() }
 
-// Boot is drawn when the node is opened: it tells one run from the next.
+// Boot returns a random number, generated by Open, that distinguishes this run of the node from others.
 func (n *Node) Boot() uint64 { return n.boot }
 
-// ClusterID is the cluster's random id.
+// ClusterID returns the cluster's random ID.
 func (n *Node) ClusterID() string { return n.identity.Cluster() }
 
-// group is the shard's replica here.
+// group returns this node's replica of the shard, or ErrNoSuchShard.
 func (n *local) group(shard ShardID) (*replica, error) {
 	r, open := n.replicas.Get(shard)
 	if !open {
@@ -255,7 +254,8 @@ func (n *local) group(shard ShardID) (*replica, error) {
 	return r, nil
 }
 
-// holder is the shard's replica here, if that has a state: a witness's has none.
+// statefulReplica returns this node's replica of the shard. It returns ErrNoSuchShard if there is none, or if
+// it is a witness and therefore has no state.
 func (n *local) holder(shard ShardID) (*replica, error) {
 	if n.bears(shard) {
 		return nil, fmt.Errorf("%w: %d (a witness holds no queue)", ErrNoSuchShard, shard)
@@ -263,8 +263,8 @@ func (n *local) holder(shard ShardID) (*replica, error) {
 	return n.group(shard)
 }
 
-// Leader is who leads the shard as far as this node knows; "" if nobody does.
-// Without a replica that knows, it is who has said so lately.
+// Leader returns the name of the shard's leader as far as this node knows, or "" if there is none. If the
+// local replica is missing or knows no leader, it relies on the peers' recent reports.
 func (n *Node) Leader(shard ShardID) string {
 	r, open := localOf(n).replicas.Get(shard)
 	if open {
@@ -274,15 +274,14 @@ func (n *Node) Leader(shard ShardID) string {
 	}
 	leader, at := n.peers.Leader(shard)
 	if open && at.Term < r.Status().Term {
-		return "" // it was said of a term that is over
+		return "" // the report is from an earlier term
 	}
 	return leader
 }
 
-// Term is the term of the office that this node holds and may act in: Lead was
-// called and the lease runs. ok is false otherwise, and while the replicas of
-// the shard are known to differ without a majority that is equal (PROTOCOL 23):
-// what is proposed then is taken, but nothing may be delivered.
+// Term returns the term in which this node is the shard's active leader: Lead has been called and the lease is
+// valid. Otherwise ok is false. It is also false while the shard's replicas are known to differ and no
+// majority agrees (PROTOCOL 23); proposals are still accepted then, but nothing may be delivered.
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)
 	if err != nil || n.err() != nil || n.digests.Doubted(shard) {
@@ -291,11 +290,10 @@ func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	return g.Term()
 }
 
-// Propose has the entry committed and applied and returns the machine's
-// results. It fails with ErrNotLeader when this node does not hold the office
-// of the term, and nothing was proposed; with ErrUnknownOutcome when it cannot
-// tell; with ErrTooLarge beyond MaxEntry. The data are the log's from then on, also
-// when it fails: they must not be changed.
+// Propose commits and applies an entry, and returns the machine's results. It returns ErrNotLeader, having
+// proposed nothing, if this node is not the active leader in term; ErrUnknownOutcome if the entry may or may
+// not commit; and ErrTooLarge if the entry exceeds MaxEntry. The log takes ownership of data even on failure,
+// so the caller must not modify it.
 func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []byte) ([]Result, error) {
 	g, err := localOf(n).group(shard)
 	if err != nil {
@@ -308,7 +306,7 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 		return nil, fmt.Errorf("%w: shard %d has retired", ErrNotLeader, shard)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
-		return g.Propose(ctx, term, data) // for many at once: a span of its own would belong to nothing
+		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan
 	}
 	ctx, span := n.o.Tracer.Start(ctx, "raft.commit", trace.WithAttributes(
 		attribute.Int("quorumta.shard", int(shard)), attribute.Int("shard", int(shard))))
@@ -321,8 +319,8 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 	return results, err
 }
 
-// RoundTrip is how long a majority of the shard's replicas takes to answer this node at least,
-// their disks left aside; 0 where it does not lead the shard, or does not know.
+// RoundTrip returns the minimum time for a quorum of the shard's replicas to respond to this node, excluding
+// disk latency. It returns 0 if this node is not the leader or has no measurement.
 func (n *Node) RoundTrip(shard ShardID) time.Duration {
 	g, err := localOf(n).group(shard)
 	if err != nil {
@@ -331,8 +329,8 @@ func (n *Node) RoundTrip(shard ShardID) time.Duration {
 	return g.RoundTrip()
 }
 
-// Barrier returns when this node, as the shard's leader, has applied every
-// entry committed before the call. It fails as Propose does.
+// Barrier returns when this node, as the shard's leader, has applied every entry committed before the call. It
+// returns the same errors as Propose.
 func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
 	g, err := localOf(n).group(shard)
 	if err != nil {
@@ -341,8 +339,8 @@ func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
 	return g.Barrier(ctx)
 }
 
-// View is a consistent view of this node's replica as it is now. The caller
-// closes it soon: it pins memory and files.
+// View returns a consistent snapshot of this node's replica, and a function that closes it. Close it soon,
+// because it pins memory and files.
 func (n *Node) View(shard ShardID) (View, func(), error) {
 	g, err := localOf(n).holder(shard)
 	if err != nil {
@@ -352,8 +350,8 @@ func (n *Node) View(shard ShardID) (View, func(), error) {
 	return v, v.Close, nil
 }
 
-// Row reads one key of this node's replica as it is now; nil if there is none. It costs less
-// than a view, for who needs no two rows of one moment. It must not be changed.
+// Row returns the current value of one key in this node's replica, or nil if there is none. It is cheaper than
+// View, but two calls are not consistent with each other. The caller must not modify the result.
 func (n *Node) Row(shard ShardID, key []byte) ([]byte, error) {
 	g, err := localOf(n).holder(shard)
 	if err != nil {
@@ -362,9 +360,8 @@ func (n *Node) Row(shard ShardID, key []byte) ([]byte, error) {
 	return g.Row(key), nil
 }
 
-// Call runs a method on another node, or on this one. An error that the
-// handler returned comes back as *CallError; ErrUnreachable means that it may
-// or may not have run.
+// Call runs an RPC method on any node, including this one. An error from the handler is returned as a
+// *CallError. ErrUnreachable means that the handler may or may not have run.
 func (n *Node) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	return n.port.Call(ctx, node, method, request)
 }

@@ -22,24 +22,24 @@ import (
 	"quorumta/cluster/store/filesystem"
 )
 
-// Options says what a node is. Zero means a default only where it is said.
+// Options configures a node. A zero value selects a default only where documented.
 type Options struct {
 	// Name is the node's name in Members.
 	Name string
-	// Zone is where the node is, as the others are told; "" where that is not said.
+	// Zone is the failure zone that this node announces, or "" if it has none.
 	Zone string
-	// Quiet: it takes no mail from clients. Where there are zones it leads no shard then, if
-	// others can.
+	// Quiet is set if the node accepts no mail from clients. In a cluster with zones, such a node leads a
+	// shard only if no other can.
 	Quiet bool
-	// AcrossZones: a shard takes new mail only where it can be in two zones, and those who
-	// propose it wait for that by AwaitZones.
+	// AcrossZones makes a shard accept new mail only while it can be stored in two zones. Proposers wait for
+	// that with AwaitZones.
 	AcrossZones bool
 	// Listen is the address of the cluster port, host:port.
 	Listen string
-	// Members are name and cluster address of all nodes, this one included. They
-	// found the cluster at its first start; later they are who is asked first,
-	// until the node has the cluster's map, and where this node is itself.
-	// Nil means a node of its own, which needs neither identity nor port.
+	// Members maps the name of every node, including this one, to its cluster address. At the first start
+	// these nodes bootstrap the cluster. Later they are the seeds contacted until the node has the cluster
+	// map, and this node's entry is its advertised address. Nil means a standalone node, which needs no
+	// prepared identity and no port.
 	Members map[string]string
 	// FirstStart permits a start on an empty Dir, together with ClusterID. It is ignored
 	// once the node has been a member.
@@ -47,83 +47,76 @@ type Options struct {
 	// Incarnations is an alternative to FirstStart: an empty Dir adopts its incarnation from
 	// here and votes at once. The caller must guarantee that no other directory has ever had it.
 	Incarnations map[string]string
-	// ClusterID is the cluster's random id as init wrote it. "" takes the id
-	// that Dir has.
+	// ClusterID is the cluster's random ID, as written by init. If empty, the ID stored in Dir is used.
 	ClusterID string
-	// Joining: the cluster runs already and has taken this node in; Incarnations
-	// has its own alone, and its first start founds nothing.
+	// Joining is set if a running cluster has admitted this node. Incarnations then has only this node's
+	// entry, and the first start does not bootstrap a cluster.
 	Joining bool
-	// Witness: the node votes and keeps the end of the logs, and has no mail (PROTOCOL 48).
-	// It joins a cluster that runs, and is one for as long as it has its data.
+	// Witness makes the node vote and store recent log entries, but hold no queue (PROTOCOL 48). A witness
+	// must join a running cluster, and remains a witness for the lifetime of its data directory.
 	Witness bool
-	// Shards is how many shards a new cluster has; 0 means one per member, and
-	// that it goes on to follow the number of members.
+	// Shards is the number of shards in a new cluster. 0 means one per member, also as the membership changes.
 	Shards int
-	// Replication is how many replicas a shard has in a new cluster, where there
-	// are members enough: 1, 3 or 5; 0 means 3. A cluster that is founded keeps
-	// its own.
+	// Replication is the number of replicas per shard in a new cluster, given enough members: 1, 3 or 5; 0
+	// means 3. An existing cluster keeps its own setting.
 	Replication int
-	// Level is the newest level of the format that this program knows: of events, which
-	// are their proposer's matter, from 4 on of what a node has on disk, and from 5 on of
-	// how entries travel.
+	// Level is the newest format version that this binary supports. It covers events, for which the proposer
+	// is responsible, the on-disk format (from version 4) and the replication protocol (from version 5).
 	Level int
-	// Dir holds the node's data: id, log, state, bulk, snapshots and marks below it.
+	// Dir is the data directory. It holds the identity, log, state, bulk files, snapshots and high-water
+	// marks.
 	Dir string
-	// FS is the file system of Dir; nil means the machine's own.
+	// FS is the file system of Dir; nil means the operating system's.
 	FS vfs.FS
-	// TLS is the configuration of both sides of the cluster port: certificate
-	// of this node, CA, client certificates required. Nil means plain TCP,
-	// which is for tests alone.
+	// TLS configures both sides of the cluster port, with this node's certificate, the CA and mandatory client
+	// certificates. Nil means plain TCP, which is only for tests.
 	TLS *tls.Config
-	// Network makes the connections; nil means TCP.
+	// Network creates the connections; nil means TCP.
 	Network Network
-	// Heartbeat is Raft's heartbeat and election time-out. 0 means 1 s, and up to 5 s
-	// where a majority of a shard's replicas takes long to answer (PROTOCOL 50).
+	// Heartbeat is Raft's heartbeat and election timeout. 0 means 1 s, growing to at most 5 s if a shard's
+	// quorum is slow to respond (PROTOCOL 50).
 	Heartbeat     time.Duration
 	mostHeartbeat time.Duration
-	// FreeDisk is the floor of PROTOCOL 31, bytes; 0 means none.
+	// FreeDisk is the minimum free space in bytes (PROTOCOL 31); 0 means no minimum.
 	FreeDisk uint64
-	// TrailingBytes is how much log a shard keeps behind its snapshot, so that a
-	// replica which was away needs no whole state (PROTOCOL 9); 0 means 1 GiB.
+	// TrailingBytes is how much log a shard retains before its snapshot, so that a replica that was down can
+	// catch up without a full state transfer (PROTOCOL 9); 0 means 1 GiB.
 	TrailingBytes int64
-	// SnapshotBytes is by how much a shard's log grows before a snapshot is
-	// taken and the log is cut; 0 means TrailingBytes, but at least 16 and at
-	// most 256 MiB.
+	// SnapshotBytes is how much a shard's log grows before a snapshot is taken and the log is compacted; 0
+	// means TrailingBytes, clamped to between 16 and 256 MiB.
 	SnapshotBytes int64
-	// MemoryBytes bounds memtables and caches of both stores together; 0
-	// means 256 MiB.
+	// MemoryBytes limits the memtables and caches of both stores together; 0 means 256 MiB.
 	MemoryBytes int64
-	// Scrub is how often the whole states of a shard's replicas are compared; 0
-	// means once a day.
+	// Scrub is the interval between comparisons of the complete states of a shard's replicas; 0 means one day.
 	Scrub time.Duration
-	// Join answers a node that has no certificate yet and wants to join, or says
-	// why not; nil refuses. CA is the CA's certificate, DER, for who joins.
+	// Join handles the join request of a node that has no certificate yet; nil rejects all requests. CA is the
+	// DER certificate of the CA, which is presented to joining nodes.
 	Join func(ctx context.Context, request []byte) ([]byte, error)
 	CA   []byte
 	// Version is reported to the other members.
 	Version string
-	// Log gets what happens; nil means slog.Default.
+	// Log is the logger; nil means slog.Default.
 	Log *slog.Logger
-	// Tracer and Meter; nil means none.
+	// Tracer and Meter are optional.
 	Tracer trace.Tracer
 	Meter  metric.Meter
-	// Fatal is called once when the node's storage cannot be trusted any
-	// longer, and must not return to its caller's work: the process ends, or a
-	// test's node counts as dead. Nil means: log, and exit with status 1.
+	// Fatal is called once when the node's storage can no longer be trusted. It must not let the node
+	// continue: the process exits, or a test treats the node as dead. Nil means that the error is logged and
+	// the process exits with status 1.
 	Fatal func(error)
 }
 
-// Disk is the machine's file system for a store, which gets its files also when others have used up
-// all that may be open.
+// Disk returns the operating system's file system with a reserve of file descriptors, so that the store can
+// open files even when the process has reached its limit.
 func Disk(log *slog.Logger) vfs.FS { return filesystem.Reserve(vfs.Default, log) }
 
-// Network makes and takes the connections between nodes.
+// Network creates and accepts the connections between nodes.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// complete fills in the defaults and checks what has none.
+// applyDefaults fills in the default values and validates the options.
 func (o *Options) complete() error {
 	if o.alone() {
 		o.Name = cmp.Or(o.Name, "n1")
@@ -180,8 +173,8 @@ func (o *Options) complete() error {
 	return nil
 }
 
-// alone reports whether the node is a cluster of its own: it has no members
-// beside it, and no identity was prepared for it.
+// standalone reports whether the node forms a cluster by itself, with no other members and no prepared
+// identity.
 func (o *Options) alone() bool {
 	return len(o.Members) == 0 || (len(o.Members) == 1 && o.FS != nil && o.ClusterID == "")
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/cluster/lead"
 )
 
-// ledGroups are this node's groups as package lead moves their leads.
+// ledGroups adapts this node's replicas to lead.Groups.
 type ledGroups struct{ node *Node }
 
 // All implements lead.Groups.
@@ -38,6 +38,7 @@ func (l ledGroups) Transfer(ctx context.Context, shard uint16, id string) error 
 	return r.Transfer(ctx, raft.ServerID(id))
 }
 
+// newMover creates the service that transfers shard leadership between nodes.
 func (n *Node) newMover() *lead.Mover {
 	return lead.New(lead.Options{
 		Self:      n.o.Name,
@@ -54,13 +55,14 @@ func (n *Node) newMover() *lead.Mover {
 	})
 }
 
+// leadershipStatus describes a replica for package lead.
 func leadOf(r *replica) lead.Group {
 	s := r.Status()
 	return lead.Group{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: strs(s.Voters)}
 }
 
-// Transfer hands the shard's lead to the node, which must be a caught-up
-// voter. It can be called on any member.
+// Transfer transfers the shard's leadership to the named node, which must be an up-to-date voter. It can be
+// called on any member.
 func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	leader := n.Leader(shard)
 	if leader == "" {
@@ -72,7 +74,6 @@ func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 	return n.callJSON(ctx, leader, lead.MethodTransfer, lead.Request{Shard: shard, To: to}, &struct{}{})
 }
 
-// Drain hands every lead away and takes none until the process ends. It
-// returns when this node leads nothing, with ctx, or at once when there is
-// nobody to hand anything to: all others are down or draining as well.
+// Drain transfers all of this node's leaderships and declines new ones until the process exits. It returns
+// when the node leads nothing or ctx is done, or at once if all other nodes are down or draining.
 func (n *Node) Drain(ctx context.Context) error { return n.mover.Drain(ctx) }

@@ -13,11 +13,11 @@ import (
 	"quorumta/cluster/reconcile"
 )
 
-// closeEnough is how many entries a replica may be behind to get a vote.
+// maxPromotionLag is how many entries a replica may be behind and still be promoted to voter.
 const closeEnough = 1024
 
-// reconcile moves the configurations of the groups led here towards the map,
-// until ctx ends.
+// reconcile changes the Raft configurations of the groups that this node leads to match the cluster map, until
+// ctx is done.
 func (n *Node) reconcile(ctx context.Context) {
 	reconcile.Run(ctx, reconcile.Options{
 		Groups: func() (ids []ShardID) {
@@ -32,7 +32,8 @@ func (n *Node) reconcile(ctx context.Context) {
 	})
 }
 
-// nextStep is what is to be changed of a group, if this node holds its office.
+// nextStep returns the next configuration change for a shard. It returns the zero Step if there is nothing to
+// do, or if this node is not the active leader.
 func (n *Node) nextStep(shard ShardID) reconcile.Step {
 	c := n.atlas.Now()
 	r, open := localOf(n).replicas.Get(shard)
@@ -52,7 +53,7 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 		now = append(now, reconcile.Server{ID: string(server.ID), Voter: server.Suffrage == raft.Voter})
 	}
 	commit := r.Status().Commit
-	// told is what the replica's node says of it, if it is alive and still has it.
+	// told returns the status that the replica's node last reported, and whether that incarnation is alive.
 	told := func(id string) (peers.Replica, bool) {
 		name := control.NameOf(id)
 		o, alive := n.peers.Get(name)
@@ -72,14 +73,14 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 		Witness: func(id string) bool { return n.marks(shard, control.NameOf(id)) },
 		CaughtUp: func(id string) bool {
 			at, ok := told(id)
-			// What was said before the configuration came to the replica may be of
-			// one that it has deleted since.
+			// A report from before the replica received this configuration may describe a replica that has
+			// since been deleted.
 			return ok && !at.Stopped && !at.Blank && at.Applied >= index && at.Applied+closeEnough >= commit
 		},
 	})
 }
 
-// change makes one change.
+// executeStep performs one configuration change or leadership transfer.
 func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) error {
 	r, err := localOf(n).group(shard)
 	if err != nil {
@@ -99,7 +100,7 @@ func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) e
 	return fmt.Errorf("no such action: %d", step.Action)
 }
 
-// reportOf is what this node tells the other members about its replica.
+// replicaReport returns the status of a replica that this node reports to the other members.
 func (n *local) reportOf(r *replica, c *chart) peers.Replica {
 	s := r.Status()
 	at := peers.Replica{
@@ -143,8 +144,8 @@ func (n *local) reportOf(r *replica, c *chart) peers.Replica {
 	return at
 }
 
-// allSealed reports whether all others that replicate the shard, or are to, have
-// said that it is sealed.
+// allSealed reports whether every other current or planned replica of the shard has reported that it is
+// sealed.
 func (n *Node) allSealed(o *peers.Office, s control.Shard) bool {
 	for _, id := range slices.Concat(o.Voters, o.Others, s.Replicas) {
 		name := control.NameOf(id)

@@ -15,8 +15,8 @@ const (
 	releaseTimeout = time.Second
 )
 
-// released asks the shard's leader whether this node's replica is out of the shard's
-// configuration.
+// isReleased queries the shard's leader and reports whether this node's replica has been removed from the
+// shard's Raft configuration.
 func (n *Node) released(ctx context.Context, r replicas.Request) bool {
 	leader, _ := n.peers.Leader(r.Shard)
 	if leader == "" {
@@ -29,7 +29,7 @@ func (n *Node) released(ctx context.Context, r replicas.Request) bool {
 	return err == nil && yes
 }
 
-// releasedHere answers that, on the shard's leader.
+// serveReleased is the leader's side of isReleased.
 func (n *Node) releasedHere(_ context.Context, r replicas.Request) (bool, error) {
 	if !r.Sound(n.atlas.Now().Map) {
 		return false, nil

@@ -16,12 +16,12 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// replica is this node's replica of a shard, from when it is opened until it is closed.
+// replica is this node's open replica of a shard.
 type replica struct {
 	*group.Group
 	shard   ShardID
 	machine Machine
-	sealed  uint64 // the version of the map that had sealed the shard
+	sealed  uint64 // the version of the cluster map that sealed the shard, or 0
 }
 
 var _ replicas.Replica = (*replica)(nil)
@@ -35,7 +35,7 @@ func (r *replica) Sealed() uint64 { return r.sealed }
 // Stopped implements replicas.Replica.
 func (r *replica) Stopped() (poison uint64, why error) { return r.Status().Poison, r.Err() }
 
-// openGroup opens the replica that the map gives to this node.
+// openGroup opens a replica that the cluster map assigns to this node.
 func (n *local) openGroup(s control.Shard) error {
 	spec, err := n.prepareGroup(s)
 	if err != nil {
@@ -44,8 +44,8 @@ func (n *local) openGroup(s control.Shard) error {
 	return n.host(spec, s.Sealed)
 }
 
-// prepareGroup opens the stores of a replica, and writes the shard's first
-// configuration where that is this node's to do.
+// prepareGroup opens a replica's stores. If this node is one of the shard's initial members and has not done
+// so yet, it also writes the initial Raft configuration.
 func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 	stage, err := n.stageOf(s)
 	if err != nil {
@@ -72,15 +72,15 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 	return spec, n.identity.Set(identity.Held, s.ID)
 }
 
-// host makes the group whose stores are open; sealed is the version of the map that has
-// sealed the shard, or 0. A shard that was open before keeps its machine.
+// addReplica creates a Raft group on open stores and adds it to the node. sealed is the version of the cluster
+// map that sealed the shard, or 0. A shard that is reopened keeps its machine.
 func (n *local) host(spec group.Options, sealed uint64) error {
 	machine := n.machines[spec.Shard]
 	switch {
 	case machine != nil:
 	case spec.Shard == 0:
 		machine = &controlMachine{node: n.Node}
-	case n.bears(spec.Shard): // it folds nothing
+	case n.bears(spec.Shard): // a witness applies nothing
 	default:
 		machine = n.machine(spec.Shard)
 	}
@@ -98,7 +98,7 @@ func (n *local) host(spec group.Options, sealed uint64) error {
 	return nil
 }
 
-// localReplicas are this node's replicas as replicas.Keeper opens, closes and deletes them.
+// localReplicas adapts this node to replicas.Node.
 type localReplicas struct{ node *Node }
 
 // Replicas implements replicas.Node.
@@ -127,14 +127,14 @@ func (l localReplicas) Drop(shard uint16) error {
 	return localOf(l.node).store.Drop(shard)
 }
 
-// newReplicaKeeper makes what opens, closes and deletes replicas while the node runs.
+// newReplicaKeeper creates the manager that opens, closes and deletes replicas while the node runs.
 func (n *Node) newReplicaKeeper() *replicas.Keeper {
 	return replicas.NewKeeper(replicas.Options{
 		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.released, Log: n.o.Log,
 	})
 }
 
-// openStores opens what the node has of a shard.
+// openStores opens a shard's log, state, snapshots and high-water mark, and returns the options for its group.
 func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 	spec = group.Options{
 		Shard:         shard,
@@ -176,8 +176,8 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 	return spec, err
 }
 
-// stageOf is how far this node is with its replica of the shard, which the map gives to it,
-// and notes that on disk.
+// recordStage determines the lifecycle stage of a replica that the cluster map assigns to this node, and
+// records it on disk.
 func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
 	stage := n.identity.Stage(s.ID)
 	switch {
@@ -191,11 +191,11 @@ func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
 	return stage, n.identity.Set(stage, s.ID)
 }
 
-// openAll opens the stores of what the node has had before, and of what the
-// first map gives it. What was being deleted is deleted.
+// openAll opens the stores of the node's existing replicas and, on a first start, of those that the initial
+// map assigns to it. It also completes interrupted deletions.
 func (n *local) openAll() error {
 	if n.isUnconfirmedRestore() {
-		return nil // the keeper opens the replicas later
+		return nil // the mapFollower opens the replicas later
 	}
 	c := n.atlas.Now()
 	ids := n.identity.Replicas()
@@ -215,11 +215,11 @@ func (n *local) openAll() error {
 		}
 		s, ok := c.Shard(id)
 		if !ok {
-			s.ID = id // the identity knows it, and the map does not
+			s.ID = id // the identity lists the shard, but the map does not
 		}
 		spec, err := n.prepareGroup(s)
 		if n.identity.Stage(id) == identity.Damaged {
-			continue // the other shards are not concerned
+			continue // the other shards are unaffected
 		}
 		if err != nil {
 			return err
@@ -229,7 +229,7 @@ func (n *local) openAll() error {
 	return nil
 }
 
-// assigned reports whether the map gives a shard to a node.
+// assigned reports whether the cluster map assigns a replica of the shard to the node.
 func (n *Node) assigned(shard ShardID, id raft.ServerID) bool {
 	s, _ := n.atlas.Now().Shard(shard)
 	return slices.Contains(s.Replicas, string(id))

@@ -12,7 +12,7 @@ import (
 
 const methodStanding = "cluster.standing"
 
-// groupPeers are the other nodes as a group asks them beside Raft.
+// groupPeers implements group.Peers, the queries that a group sends to other nodes outside Raft.
 type groupPeers struct{ node *Node }
 
 var _ group.Peers = groupPeers{}
@@ -23,7 +23,7 @@ func (p groupPeers) Refused(ctx context.Context, id raft.ServerID) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// standingRequest asks for a group.Standing.
+// standingRequest is the RPC request for a group.Standing.
 type standingRequest struct {
 	Shard ShardID       `json:"shard"`
 	Dead  raft.ServerID `json:"dead"`
@@ -35,7 +35,7 @@ func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16
 	return at, err
 }
 
-// standingHere is this node's answer.
+// serveStanding returns the local replica's assessment of a leader that the caller suspects to be dead.
 func (n *Node) standingHere(ctx context.Context, r standingRequest) (group.Standing, error) {
 	h, err := localOf(n).group(r.Shard)
 	if err != nil {

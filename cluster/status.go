@@ -15,7 +15,7 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// What Nodes and Status tell.
+// Result types of Nodes and Status.
 type (
 	// NodeStatus is what this node knows of a member.
 	NodeStatus = survey.Node
@@ -25,7 +25,7 @@ type (
 	ReplicaStatus = survey.Replica
 )
 
-// Nodes are the members as this node knows them, by name.
+// Nodes returns the status of every member as this node knows it, sorted by name.
 func (n *Node) Nodes() (nodes []NodeStatus) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
@@ -42,7 +42,7 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 	return nodes
 }
 
-// members are those of the map; before there is one, those of the options.
+// members returns the members in the cluster map, or those in the options if there is no map yet.
 func (n *Node) members() []control.Member {
 	if c := n.atlas.Now(); len(c.Members) > 0 {
 		return c.Members
@@ -54,8 +54,8 @@ func (n *Node) members() []control.Member {
 	return all
 }
 
-// Status is the state of every shard as this node knows it, ascending. Where it
-// has no replica it tells what the leader said.
+// Status returns the state of every shard as this node knows it, in ascending order. For a shard without a
+// local replica, it uses the leader's last report.
 func (n *Node) Status() []ShardStatus {
 	var shards []ShardStatus
 	for _, id := range n.Shards() {
@@ -64,9 +64,11 @@ func (n *Node) Status() []ShardStatus {
 	return shards
 }
 
-// ControlStatus is the state of the control group, as a shard of id 0.
+// ControlStatus returns the state of the control group, as shard 0.
 func (n *Node) ControlStatus() ShardStatus { return n.statusOf(0) }
 
+// shardStatus returns the state of one shard, from the local replica if there is one and otherwise from the
+// leader's last report.
 func (n *Node) statusOf(shard ShardID) ShardStatus {
 	_, at := n.peers.Leader(shard)
 	seen := survey.Reported(n.Leader(shard), at)
@@ -92,6 +94,7 @@ func (n *Node) statusOf(shard ShardID) ShardStatus {
 	return survey.OfShard(shard, s, seen)
 }
 
+// idStrings converts Raft IDs to strings.
 func strs(ids []raft.ServerID) []string {
 	var all []string
 	for _, id := range ids {

@@ -10,26 +10,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tcp is the network of real machines. What is sent between nodes is paced by their
-// answers (CUBIC, RFC 9438) where the system allows it: BBR, which some machines have for
-// all connections, paces by a timer, and that takes longer than the way to the next rack.
+// tcp is the real network. Connections use CUBIC congestion control (RFC 9438) if the system allows it. BBR,
+// the default on some machines, paces with a timer whose delay exceeds the latency to the next rack.
 //
-// CUBIC takes every packet that is lost for a sign that the line is full. Where lines lose
-// some all the time it uses a quarter of 10 Mbit/s. So a connection that notices that goes on
-// with BBR.
+// CUBIC treats every lost packet as congestion, and on links with constant loss it reaches only a quarter of
+// 10 Mbit/s. A connection that detects such loss therefore switches to BBR.
 type tcp struct{}
 
 const (
 	nearby = "cubic"
 	lossy  = "bbr"
 
-	// lookEvery is after how many bytes a connection looks at what was lost.
+	// lossCheckBytes is how many bytes a connection sends between two checks for packet loss.
 	lookEvery = 256 << 10
-	// lostOf is how many of its segments a connection has sent for each one that it had to
-	// send again, when it is taken for lossy, and fewLost how many those are at least.
+	// A connection is lossy if it has retransmitted at least one in lossRatio segments, and at least
+	// minRetransmits in total.
 	lostOf  = 200
 	fewLost = 4
-	// shortWay is the round trip below which a connection stays as it is.
+	// minLossyRTT is the round-trip time below which a connection never switches to BBR.
 	shortWay = 2 * time.Millisecond
 )
 
@@ -49,26 +47,28 @@ func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return watched(d.DialContext(ctx, "tcp", address))
 }
 
+// useCubic selects CUBIC congestion control for a socket.
 func paced(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
-		// Where it may not be chosen the system's way is good enough.
+		// If CUBIC is not allowed, the system's default is good enough.
 		_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, nearby)
 	})
 }
 
-// listener has its connections watched.
+// listener monitors its accepted connections for packet loss.
 type listener struct{ net.Listener }
 
 // Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) { return watched(l.Listener.Accept()) }
 
-// line is a connection that looks at what gets lost of what it sends.
+// lossAwareConn is a TCP connection that switches to BBR when it detects packet loss.
 type line struct {
 	*net.TCPConn
-	unseen atomic.Int64 // bytes since it has looked
-	chosen atomic.Bool  // it has asked for BBR, which the system may not have
+	unseen atomic.Int64 // bytes written since the last check
+	chosen atomic.Bool  // BBR has been requested, though the system may lack it
 }
 
+// monitorLoss wraps a successfully established TCP connection in a lossAwareConn.
 func watched(c net.Conn, err error) (net.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok && err == nil {
 		return &line{TCPConn: t}, nil
@@ -86,8 +86,8 @@ func (l *line) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// look goes on with BBR where the connection loses too much for CUBIC. That is asked for once: for
-// root, Linux looks for a module each time.
+// switchIfLossy switches to BBR if the connection loses too many packets for CUBIC. BBR is requested only
+// once, because for root, Linux tries to load a module on every request.
 func (l *line) look() {
 	raw, err := l.SyscallConn()
 	if err != nil {
@@ -102,7 +102,7 @@ func (l *line) look() {
 	})
 }
 
-// loses reports whether a connection loses packets all the time.
+// isLossy reports whether a connection's statistics show constant packet loss.
 func loses(i *unix.TCPInfo) bool {
 	return time.Duration(i.Min_rtt)*time.Microsecond >= shortWay &&
 		i.Total_retrans >= fewLost && uint64(i.Total_retrans)*lostOf >= uint64(i.Data_segs_out)

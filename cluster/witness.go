@@ -7,28 +7,26 @@ import (
 )
 
 const (
-	// witnessSnapshot is by how much the log of a shard grows on a witness before it is cut,
-	// bytes.
+	// witnessSnapshotBytes limits how much a shard's log grows on a witness before it is compacted.
 	witnessSnapshot = 8 << 20
-	// witnessFloor is how much free disk a witness wants at most: other members say what
-	// they want, and have more.
+	// witnessMaxFreeDisk caps the minimum free space on a witness, which needs less than other members.
 	witnessFloor = 256 << 20
 )
 
-// errFounder: a witness cannot be one of those who found a cluster, as the others would not
-// know what it is.
+// errInitialWitness rejects a witness as an initial member, because the other members would not know that it
+// is a witness.
 var errFounder = errors.New("a witness cannot be an initial member: bootstrap the cluster without it, then run quorumta init --join HOST:PORT --token TOKEN --witness")
 
-// bears reports whether this node is a witness of the shard. The control group is folded
-// everywhere: it is small.
+// selfIsWitness reports whether this node is a witness for the shard. The control group is small, so every
+// node applies it.
 func (n *Node) bears(shard ShardID) bool { return n.o.Witness && shard != 0 }
 
-// marks reports whether the member is a witness of the shard.
+// isWitness reports whether the named member is a witness for the shard.
 func (n *Node) marks(shard ShardID, name string) bool {
 	return shard != 0 && n.atlas.Now().Witness(name)
 }
 
-// appliedBy is what another replica of the shard has last said that it applied.
+// appliedBy returns the applied index that another replica of the shard last reported.
 func (n *Node) appliedBy(id raft.ServerID, shard ShardID) (index uint64, known bool) {
 	name := nameOf(id)
 	o, _ := n.peers.Get(name)

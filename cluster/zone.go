@@ -1,10 +1,10 @@
 package cluster
 
-// zonedLevel is the first level of the format at which replicas send each other what spares
-// the way between zones.
+// zonedLevel is the first format version that supports the messages that reduce traffic between zones.
 const zonedLevel = 7
 
-// otherZone is where a member is, if both it and this node say so and it is another zone.
+// otherZone returns the member's zone if both nodes have zones, they differ, and the format version supports
+// zones. Otherwise it returns "".
 func (n *Node) otherZone(member string) string {
 	m := n.atlas.Now()
 	here, _ := m.Member(n.o.Name)

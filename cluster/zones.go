@@ -12,22 +12,22 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// ErrOneZone: new mail has to be in two zones, and none of the shard's replicas in another one
-// keeps up with its leader. It is an ErrNotLeader.
+// ErrOneZone means that new mail must be stored in two zones, but no replica in another zone is keeping up
+// with the leader. It wraps ErrNotLeader.
 var ErrOneZone = fmt.Errorf("%w: no replica in another zone is up to date", ErrNotLeader)
 
-// AcrossZones reports whether new mail counts only when replicas in two zones have it.
+// AcrossZones reports whether new mail is acknowledged only after replicas in two zones have stored it.
 func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
 
-// Near reports whether the member is in this node's zone, or nobody has said that it is not.
+// Near reports whether the member is in this node's zone. It also returns true if either zone is unknown.
 func (n *Node) Near(name string) bool {
 	x, ok := n.atlas.Now().Member(name)
 	return !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone
 }
 
-// AwaitZones reports whether a replica of the shard in another zone has on disk what this node
-// has applied by now, as the leader of the term. It waits for as long as such a replica keeps
-// up and ctx lasts. It fails with ErrUnknownOutcome when another node may lead.
+// AwaitZones waits until a replica in another zone has stored everything that this node, the leader in term,
+// has applied so far. It returns false if no such replica is keeping up or ctx is done, and ErrUnknownOutcome
+// if another node may have become the leader.
 func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool, error) {
 	g, err := localOf(n).group(shard)
 	if err != nil {
@@ -36,8 +36,8 @@ func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool
 	return g.Afar(ctx, term, n.elsewhere(shard))
 }
 
-// OneZone reports whether the shard, which this node leads, can take no new mail because that
-// would be in one zone alone.
+// OneZone reports whether this node leads the shard and cannot accept new mail because it would be stored in
+// only one zone.
 func (n *Node) OneZone(shard ShardID) bool {
 	if !n.o.AcrossZones || shard == 0 {
 		return false
@@ -46,9 +46,9 @@ func (n *Node) OneZone(shard ShardID) bool {
 	return err == nil && g.Alone(n.elsewhere(shard))
 }
 
-// elsewhere tells which replicas of the shard are in another zone, and can give back what they
-// have. Where nobody has said in which zone a replica is, it may be this one. A witness can for
-// as long as its log has all that the others lack (PROTOCOL 48).
+// inOtherZone returns a predicate for the shard's replicas whose copies count as being in another zone. A
+// replica with an unknown zone does not count. A witness counts only while its log has all entries that other
+// replicas lack (PROTOCOL 48).
 func (n *Node) elsewhere(shard ShardID) func(raft.ServerID) bool {
 	m := n.atlas.Now().Map
 	return func(id raft.ServerID) bool {
@@ -64,14 +64,14 @@ func (n *Node) elsewhere(shard ShardID) func(raft.ServerID) bool {
 	}
 }
 
-// Zones are those that members are in, and what the loss of each would cost as things are.
+// Zones returns the members' zones, and the effect that losing each one would have now.
 func (n *Node) Zones() []survey.Zone {
 	c := n.atlas.Now()
 	alive := func(name string) bool { return name == n.o.Name || n.isResponsive(name) }
 	return survey.Zones(c.Members, alive, c.Shards, n.o.AcrossZones)
 }
 
-// spreads is why the shard takes no new mail for want of a second zone, or nil.
+// checkSecondZone returns ErrOneZone if the shard cannot accept new mail for lack of a second zone.
 func (n *Node) spreads(shard ShardID) error {
 	if !n.o.AcrossZones {
 		return nil
@@ -88,8 +88,8 @@ func (n *Node) spreads(shard ShardID) error {
 	return nil
 }
 
-// watchZones tells the log and the metrics which shards that are led here take no new mail
-// for want of a second zone, until ctx ends.
+// watchZones logs and counts the shards led by this node that cannot accept mail for lack of a second zone,
+// until ctx is done.
 func (n *Node) watchZones(ctx context.Context) {
 	if !n.o.AcrossZones {
 		return

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Role is what an administrator may do. Each role may do what those before it may.
+// Role is an administrator's permission level. Each role includes the ones before it.
 type Role string
 
-// The roles. An empty one may do nothing.
+// The viewer, operator and admin roles. The empty role permits nothing.
 const (
 	Look       Role = "look"
 	Operate    Role = "operate"
@@ -21,39 +21,40 @@ const (
 
 var roles = []Role{Look, Operate, Administer}
 
-// Includes reports whether the role may do what is for the other one.
+// Includes reports whether r permits everything that other permits.
 func (r Role) Includes(other Role) bool {
 	return r != "" && slices.Index(roles, r) >= slices.Index(roles, other)
 }
 
-// mostAccess bounds how many administrators the map has.
+// maxAccess limits the number of Access entries in the map.
 const mostAccess = 1000
 
-// FirstAdministrator is the name in the certificate that init writes for the admin
-// port. It needs no Access and may do everything, until it is revoked.
+// FirstAdministrator is the name in the admin certificate that init creates. It has the admin role without an
+// Access entry, until it is revoked.
 const FirstAdministrator = "admin"
 
-// Access is an administrator's right to the admin port.
+// Access is an administrator's permission to use the admin port.
 type Access struct {
 	Name string `json:"name"`
 	Role Role   `json:"role,omitempty"`
 	// Hash is the SHA-256 of the certificate's public key, or of a token.
 	Hash []byte `json:"hash,omitempty"`
-	// Token: Hash is a token's.
+	// Token is set if Hash is that of a token.
 	Token bool `json:"token,omitempty"`
 	// Given and Expires are Unix seconds.
 	Given   int64 `json:"given,omitempty"`
 	Expires int64 `json:"expires,omitempty"`
-	// By is who gave it, or took it away.
+	// By names the administrator who granted or revoked the access.
 	By string `json:"by,omitempty"`
 }
 
 var errOldLevel = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
 
-// ErrFounding is for decisions that wait for a new cluster's first level, a second or so.
+// ErrFounding is returned for decisions that must wait until a new cluster has chosen its format version,
+// which takes about a second.
 var ErrFounding = errors.New("the cluster is still bootstrapping: try again in a moment")
 
-// old is the error for a map whose members do not know of rights and certificates yet.
+// requireCertifiedLevel returns an error if the map's format version is below CertifiedLevel.
 func (m Map) old() error {
 	switch {
 	case m.Level == 0:
@@ -64,7 +65,7 @@ func (m Map) old() error {
 	return nil
 }
 
-// Grant decides that an administrator gets a right. Repeating it changes nothing.
+// Grant returns the events that give an administrator access and remove expired entries. It is idempotent.
 func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	a.Given = now.Unix()
 	_, member := m.Member(a.Name)
@@ -82,14 +83,14 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	case a.Expires <= a.Given:
 		return nil, errors.New("the expiry time is in the past")
 	case slices.ContainsFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) }):
-		return nil, nil // it was given, and the answer got lost
+		return nil, nil // a retry after a lost response
 	case len(m.Access)-len(events) >= mostAccess:
 		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", mostAccess)
 	}
 	return append(events, Event{Kind: Granted, Access: &a}), nil
 }
 
-// lapsed are the ends of the rights that have expired.
+// expiredAccessEvents returns a Revoked event for each expired Access.
 func (m Map) lapsed(now time.Time) (events []Event) {
 	for i := range m.Access {
 		if m.Access[i].Expires <= now.Unix() {
@@ -99,15 +100,14 @@ func (m Map) lapsed(now time.Time) (events []Event) {
 	return events
 }
 
-// Revoke decides that all certificates and tokens of the name that were given until
-// now have no rights any more.
+// Revoke returns the events that revoke all certificates and tokens issued for the name so far.
 func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 	if err := m.old(); err != nil {
 		return nil, err
 	}
 	var events []Event
 	for i := range m.Access {
-		if strings.EqualFold(m.Access[i].Name, name) { // "Lena" keeps nothing when lena loses it
+		if strings.EqualFold(m.Access[i].Name, name) { // revoking "lena" also covers "Lena"
 			gone := m.Access[i]
 			gone.By = by
 			events = append(events, Event{Kind: Revoked, Access: &gone})
@@ -122,6 +122,7 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 	return events, nil
 }
 
+// applyAccess applies a Granted or Revoked event.
 func (m *Map) foldAccess(e Event) error {
 	if e.Access == nil {
 		return errUnfit
@@ -142,8 +143,8 @@ func (m *Map) foldAccess(e Event) error {
 	return nil
 }
 
-// RoleOf is what who shows the certificate may do at the admin port, "" for nothing.
-// hash is that of its public key.
+// RoleOf returns the role that a certificate has on the admin port, or "" if it has none. hash is the SHA-256
+// of its public key.
 func (m Map) RoleOf(c Certificate, hash []byte, now time.Time) Role {
 	switch {
 	case m.Admits(c):
@@ -156,7 +157,7 @@ func (m Map) RoleOf(c Certificate, hash []byte, now time.Time) Role {
 	return ""
 }
 
-// RoleByHash is the right that belongs to a hash; the zero value where there is none.
+// RoleByHash returns the unexpired Access for a token or public key hash, or the zero value if there is none.
 func (m Map) RoleByHash(hash []byte, token bool, now time.Time) Access {
 	for _, a := range m.Access {
 		if bytes.Equal(a.Hash, hash) && a.Token == token && now.Unix() < a.Expires {
@@ -166,11 +167,11 @@ func (m Map) RoleByHash(hash []byte, token bool, now time.Time) Access {
 	return Access{}
 }
 
-// mostAuthorities bounds how many CAs are trusted at once.
+// maxAuthorities limits how many CAs are trusted at once.
 const mostAuthorities = 4
 
-// Trust decides which CAs the members trust in the place of those before: certificates,
-// DER. Repeating it changes nothing.
+// Trust returns the event that replaces the trusted CAs (DER certificates). It fails if the current ones
+// differ from before, and is idempotent.
 func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	switch {
 	case m.old() != nil:

@@ -8,32 +8,32 @@ import (
 )
 
 const (
-	// CertifiedLevel is the level of the format from which on the map knows
-	// certificates, administrators and authorities.
+	// CertifiedLevel is the first format version in which the map records certificates, administrators and
+	// CAs.
 	CertifiedLevel = 7
 
-	// Backdating is how long before its issue a certificate is valid that names
-	// an incarnation: the clocks of others may be behind.
+	// Backdating is how long before its issue time a certificate becomes valid, to allow for clock skew. It
+	// applies to certificates that name an incarnation or a person.
 	Backdating = time.Hour
 
-	// personUnit marks, as organizational unit, the certificate of a person, which
-	// is never a member's.
+	// personUnit is the organizational unit of an administrator's certificate, which never identifies a
+	// member.
 	personUnit = "administrator"
 )
 
-// Certificate is what a certificate of the cluster's CA says of who has it.
+// Certificate is the identity in a certificate issued by the cluster's CA.
 type Certificate struct {
 	Name string
-	// Incarnation is the member's that it was signed for. "" means that it does not
-	// say: older versions did not write it, and an operator's own tools do not.
+	// Incarnation is the incarnation for which it was issued. It is empty in certificates from older versions
+	// and from an operator's own tools.
 	Incarnation string
-	// Issued is when it was signed, Unix seconds.
+	// Issued is the time of issue, in Unix seconds.
 	Issued int64
-	// Person: it is an administrator's, who is no member whatever the name.
+	// Person is set for an administrator's certificate, which is never a member's, whatever its name.
 	Person bool
 }
 
-// Subject is how a certificate says it.
+// Subject returns the X.509 subject that encodes c.
 func (c Certificate) Subject() pkix.Name {
 	s := pkix.Name{CommonName: c.Name, Organization: []string{"quorumta"}, SerialNumber: c.Incarnation}
 	if c.Person {
@@ -42,8 +42,7 @@ func (c Certificate) Subject() pkix.Name {
 	return s
 }
 
-// ReadCertificate reads what a certificate says; whether it may be believed is
-// its verifier's matter.
+// ReadCertificate extracts the identity from a certificate. It does not verify the certificate.
 func ReadCertificate(x *x509.Certificate) Certificate {
 	c := Certificate{
 		Name: x.Subject.CommonName, Incarnation: x.Subject.SerialNumber,
@@ -55,11 +54,10 @@ func ReadCertificate(x *x509.Certificate) Certificate {
 	return c
 }
 
-// Admits reports whether the certificate is of a member as it is now. One that
-// names an incarnation is good for that one alone; one that names none is good if it
-// was not issued before the one with which the member came, for it may be that of
-// an earlier member of the name. While the map does not know that yet, the name is
-// enough.
+// Admits reports whether the certificate belongs to a current member. One that names an incarnation must match
+// the member's incarnation, or that of the certificate with which it joined. One that names none must not be
+// older than that certificate, or it could belong to an earlier member with the same name. Until the map
+// records that certificate, the name is enough.
 func (m Map) Admits(c Certificate) bool {
 	x, has := m.Member(c.Name)
 	switch {
@@ -101,8 +99,8 @@ func (m Map) Renewal(x Member) Certificate {
 	return Certificate{Name: x.Name, Incarnation: x.Incarnation}
 }
 
-// Inherit is the first map of a cluster that takes the place of another one: who may do
-// what stays, and whose certificates do not count any more.
+// Inherit returns m, the first map of a cluster that replaces an earlier one, with that cluster's
+// administrators, CAs and certificate cutoffs.
 func (m Map) Inherit(before Map) Map {
 	m = m.clone()
 	m.Access, m.Initial, m.Authorities = slices.Clone(before.Access), before.Initial, before.Authorities
@@ -114,8 +112,8 @@ func (m Map) Inherit(before Map) Map {
 	return m
 }
 
-// certified is a member as a map of this level has it: what older programs do not
-// know stays away until none of them can be a member.
+// stripUnsupported clears the fields of x that the map's format version lacks, because older binaries may
+// still be members.
 func (m Map) certified(x Member) Member {
 	if m.Level < CertifiedLevel {
 		x.Certified, x.Issued, x.Zone, x.Quiet, x.Witness = "", 0, "", false, false

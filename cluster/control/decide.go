@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// mostTokens bounds how many tokens wait to be used.
+// maxTokens limits the number of unused join tokens.
 const mostTokens = 64
 
-// ErrToken: the token is unknown, used or expired. Make a new one.
+// ErrToken means that a join token is unknown, used or expired.
 var ErrToken = errors.New("the join token is unknown, used or expired: create a new one by running quorumta cluster token on a member")
 
-// Join decides that a node becomes a member, or the new incarnation of one
-// whose old one is not alive. Repeating it changes nothing.
+// Join returns the events that add a member, or replace a member's incarnation if the old one is not alive. It
+// is idempotent.
 func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
 		return nil, fmt.Errorf("join %q: a member needs an incarnation, an address, and a name without slashes or spaces", x.Name)
@@ -55,7 +55,8 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 	return []Event{{Kind: Joined, Member: &x}}, nil
 }
 
-// Announce decides that a member's address, version, level or zone have changed.
+// Announce returns the event that updates a member's own details, such as its address, version or zone. It
+// returns none if they are unchanged.
 func (m Map) Announce(x Member) ([]Event, error) {
 	x = m.certified(x)
 	old, has := m.Member(x.Name)
@@ -68,26 +69,27 @@ func (m Map) Announce(x Member) ([]Event, error) {
 	return []Event{{Kind: Announced, Member: &x}}, nil
 }
 
-// differs reports whether what the member says of itself is news to the map.
+// differs reports whether m, a member's description of itself, has anything to update in its map entry old.
 func (m Member) differs(old Member) bool {
 	return m.Address != old.Address || m.Version != old.Version || m.Level != old.Level || m.Zone != old.Zone || m.Quiet != old.Quiet ||
 		old.Issued == 0 && m.Issued != 0 || m.renewed(old)
 }
 
-// renewed reports whether the member has a certificate of its own incarnation at last,
-// where it came with another.
+// hasRenewedCertificate reports whether a member that joined with another incarnation's certificate now has
+// one for its own.
 func (m Member) renewed(old Member) bool {
 	return m.Certified == old.Incarnation && old.Certified != old.Incarnation
 }
 
-// Says reports whether the map is to be told what a member says of itself.
+// Says reports whether x is a current member whose details differ from the map, so that it should announce
+// them.
 func (m Map) Says(x Member) bool {
 	old, has := m.Member(x.Name)
 	return m.Version != 0 && has && old.RaftID() == x.RaftID() && m.certified(x).differs(old)
 }
 
-// Remove decides that a member leaves. Without force it is refused where no
-// majority of those that remain is alive.
+// Remove returns the event that marks a member as leaving. Unless force is set, a majority of the remaining
+// members must be alive.
 func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Event, error) {
 	x, has := m.Member(name)
 	switch {
@@ -118,7 +120,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
 
-// Count decides how many shards take new mail; 0 means one per member.
+// Count returns the event that sets how many shards accept new mail; 0 means one per member.
 func (m Map) Count(shards int) ([]Event, error) {
 	if shards < 0 || shards > int(LastShard) {
 		return nil, fmt.Errorf("invalid number of shards %d: use 1 to %d, or 0 for one per member", shards, LastShard)
@@ -129,8 +131,8 @@ func (m Map) Count(shards int) ([]Event, error) {
 	return []Event{{Kind: Counted, Count: shards}}, nil
 }
 
-// Upgrade decides that events of the newest level that all members know may be
-// written. From then on no older program can be a member.
+// Upgrade returns the event that raises the format version to the newest one that all members support. Older
+// binaries cannot be members afterward.
 func (m Map) Upgrade() ([]Event, error) {
 	least := leastLevel(m.Members)
 	if least <= m.Level {
@@ -139,10 +141,9 @@ func (m Map) Upgrade() ([]Event, error) {
 	return []Event{{Kind: Upgraded, Count: least}}, nil
 }
 
-// Skip decides that no replica of the shard folds the entry. stopped are the
-// members whose replica has stopped at an entry, and at which; without force
-// one of them must have stopped at this one: an entry that can be folded is
-// mail.
+// Skip returns the event that makes all replicas of a shard skip an entry. stopped maps member names to the
+// entry at which their replica has stopped. Unless force is set, one must have stopped at this entry, because
+// skipping a valid entry loses mail.
 func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]uint64) ([]Event, error) {
 	if _, has := m.Shard(shard); !has || shard == 0 {
 		return nil, fmt.Errorf("skip: there is no shard %d", shard)
@@ -166,11 +167,11 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	return []Event{{Kind: Skipped, Shard: shard, Index: index}}, nil
 }
 
-// MakeToken decides on a token that is good until it expires.
+// MakeToken returns the events that add a join token and remove expired ones. It is idempotent.
 func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	hash := hashOf(secret)
 	if slices.ContainsFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, hash) }) {
-		return nil, nil // it was made, and the answer got lost
+		return nil, nil // a retry after a lost response
 	}
 	events := m.expired(now)
 	if len(m.Tokens)-len(events) >= mostTokens {
@@ -179,7 +180,7 @@ func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	return append(events, Event{Kind: TokenMade, Token: &Token{hash, expires}}), nil
 }
 
-// Redeem decides that a node joins by a token, which is used up.
+// Redeem returns the events that add a member, as Join does, and consume its join token.
 func (m Map) Redeem(secret []byte, now time.Time, x Member, alive func(name string) bool) ([]Event, error) {
 	hash := hashOf(secret)
 	i := slices.IndexFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, hash) })
@@ -193,7 +194,7 @@ func (m Map) Redeem(secret []byte, now time.Time, x Member, alive func(name stri
 	return append(joined, Event{Kind: TokenGone, Token: &m.Tokens[i]}), nil
 }
 
-// expired are the ends of the tokens that are too old.
+// expiredTokenEvents returns a TokenGone event for each expired join token.
 func (m Map) expired(now time.Time) (events []Event) {
 	for i := range m.Tokens {
 		if !now.Before(m.Tokens[i].Expires) {
@@ -203,6 +204,7 @@ func (m Map) expired(now time.Time) (events []Event) {
 	return events
 }
 
+// hashOf returns the SHA-256 of its argument.
 func hashOf(secret []byte) []byte {
 	sum := sha256.Sum256(secret)
 	return sum[:]

@@ -1,14 +1,14 @@
-// Package control is the cluster's map: which members there are, which shards,
-// and which members replicate each. The control group, Raft group 0, folds
-// Changes into it; its leader alone decides them.
+// Package control defines the cluster map: the members, the shards, and which members replicate each shard.
 //
-// The package is pure. Apply folds a change; the functions that return events
-// decide, from a map and from what the caller has seen. A change names the map
-// version it was decided on and is refused as a whole when the map has moved
-// on, so that a decision is never folded into a map it does not fit.
+// The control group (Raft group 0) applies Changes to the map, and only its leader decides them. The package
+// is pure. Map.Apply applies a change, and the functions that return events make decisions from a map and the
+// caller's observations. A change names the map version on which it was decided, and is rejected as a whole if
+// the map has changed since. Maps are never modified in place, so goroutines can share them.
 //
-// What always holds: shard ids are never reused; from one map to the next a
-// shard gains at most one replica and loses at most one, counted from the
-// voters that its leader has reported; a shard that is gone had been reported
-// empty by a leader that takes nothing any more.
+// Invariants:
+//
+//   - Shard IDs are never reused.
+//   - From one map to the next, a shard gains at most one replica and loses at most one, relative to the
+//     voters that its leader has reported.
+//   - A shard is deleted only after its leader has reported it empty while it was sealed.
 package control

@@ -10,36 +10,36 @@ import (
 	"time"
 )
 
-// Kind says what an Event is about. A kind is never given a second meaning.
+// Kind is the type of an Event. The meaning of a kind never changes.
 type Kind string
 
-// The kinds, and which fields of an Event they use.
+// The kinds, and the fields of Event that each one uses.
 const (
-	Founded   Kind = "founded"    // Map: the first one
-	Joined    Kind = "joined"     // Member: new, or a new incarnation
-	Announced Kind = "announced"  // Member: address, version, level, zone and whether it is quiet are these now
+	Founded   Kind = "founded"    // Map: the initial map
+	Joined    Kind = "joined"     // Member: a new member or a new incarnation
+	Announced Kind = "announced"  // Member: its updated details
 	Leaving   Kind = "leaving"    // Name
 	Left      Kind = "left"       // Name
 	Opened    Kind = "opened"     // Shard, Replicas: a new shard
 	Assigned  Kind = "assigned"   // Shard, Replicas
-	Retired   Kind = "retired"    // Shard: takes no new mail
-	Revived   Kind = "revived"    // Shard: takes new mail again
-	Sealed    Kind = "sealed"     // Shard: proposes nothing any more
-	Unsealed  Kind = "unsealed"   // Shard: holds something after all
-	Closed    Kind = "closed"     // Shard: is gone
-	Counted   Kind = "counted"    // Count: how many shards take new mail
+	Retired   Kind = "retired"    // Shard: accepts no new mail
+	Revived   Kind = "revived"    // Shard: accepts new mail again
+	Sealed    Kind = "sealed"     // Shard: accepts no more proposals
+	Unsealed  Kind = "unsealed"   // Shard: the seal is lifted
+	Closed    Kind = "closed"     // Shard: is deleted
+	Counted   Kind = "counted"    // Count: how many shards accept new mail
 	TokenMade Kind = "token_made" // Token
 	TokenGone Kind = "token_gone" // Token: used or expired
-	Upgraded  Kind = "upgraded"   // Count: the level
+	Upgraded  Kind = "upgraded"   // Count: the format version
 	Skipped   Kind = "skipped"    // Shard, Index
-	Granted   Kind = "granted"    // Access (level 7)
-	Revoked   Kind = "revoked"    // Access; without a hash: all without one, issued before (level 7)
-	Trusted   Kind = "trusted"    // Authorities: these from now on (level 7)
-	Kept      Kind = "kept"       // Item, Content (level 7)
-	Dropped   Kind = "dropped"    // Item: its number (level 7)
+	Granted   Kind = "granted"    // Access (format version 7)
+	Revoked   Kind = "revoked"    // Access; without a hash, init's admin certificates issued before Given (format version 7)
+	Trusted   Kind = "trusted"    // Authorities: the new set (format version 7)
+	Kept      Kind = "kept"       // Item, Content (format version 7)
+	Dropped   Kind = "dropped"    // Item: its number (format version 7)
 )
 
-// Event is a fact about the cluster.
+// Event is one change to the cluster map.
 type Event struct {
 	Kind     Kind     `json:"kind"`
 	Shard    ShardID  `json:"shard,omitempty"`
@@ -58,28 +58,27 @@ type Event struct {
 	Content []byte `json:"content,omitempty"`
 }
 
-// Change is an entry of the control group: events that are folded together, or
-// refused together.
+// Change is a log entry of the control group. Its events are applied or rejected together.
 type Change struct {
-	// Base is the version of the map that they were decided on.
+	// Base is the version of the map on which the events were decided.
 	Base   uint64    `json:"base"`
 	Time   time.Time `json:"time"`
 	Events []Event   `json:"events"`
 }
 
 var (
-	// ErrStale: the map has changed since the decision; decide again.
+	// ErrStale means that the map has changed since the decision, which must be made again.
 	ErrStale = errors.New("the cluster map was changed concurrently")
-	// ErrUnknown: a newer program wrote the change; the replica must stop.
+	// ErrUnknown means that a newer version wrote the change. The replica must stop.
 	ErrUnknown = errors.New("this version does not support a change to the cluster map: upgrade quorumta on this node")
-	// errUnfit: an event does not fit the map it is said to be decided on.
+	// errInconsistent means that an event is invalid for the map on which it claims to be based.
 	errUnfit = errors.New("the event is inconsistent with the cluster map")
 )
 
-// Encode is the change as an entry.
+// Encode returns the change as a log entry.
 func (c Change) Encode() ([]byte, error) { return json.Marshal(c) }
 
-// DecodeChange reads an entry. The error wraps ErrUnknown.
+// DecodeChange parses a log entry. Any error wraps ErrUnknown.
 func DecodeChange(entry []byte) (c Change, err error) {
 	d := json.NewDecoder(bytes.NewReader(entry))
 	d.DisallowUnknownFields()
@@ -89,9 +88,9 @@ func DecodeChange(entry []byte) (c Change, err error) {
 	return c, nil
 }
 
-// Apply folds the change at the index of the control group. The error is
-// ErrStale or another refusal, and the map stays as it was; ErrUnknown is for
-// the caller to stop at.
+// Apply returns the map after the change at the given index of the control group's log. On error it returns
+// the map unchanged. After ErrUnknown the caller must stop; any other error, such as ErrStale, only rejects
+// the change.
 func (m Map) Apply(index uint64, c Change) (Map, error) {
 	if c.Base != m.Version {
 		return m, ErrStale
@@ -106,7 +105,7 @@ func (m Map) Apply(index uint64, c Change) (Map, error) {
 	return next, nil
 }
 
-// fold changes the map by one event.
+// applyEvent applies one event to the map in place. index is that of its log entry.
 func (m *Map) fold(e Event, index uint64) error {
 	if m.Version == 0 && e.Kind != Founded {
 		return errUnfit
@@ -142,6 +141,7 @@ func (m *Map) fold(e Event, index uint64) error {
 	return nil
 }
 
+// applyMember applies a Joined, Announced, Leaving or Left event.
 func (m *Map) foldMember(e Event) error {
 	name := e.Name
 	if e.Member != nil {
@@ -171,6 +171,7 @@ func (m *Map) foldMember(e Event) error {
 	return nil
 }
 
+// applyOpened adds the shard that an Opened event creates.
 func (m *Map) foldOpened(e Event) error {
 	if e.Shard != m.Next || e.Shard > LastShard || len(e.Replicas) == 0 {
 		return errUnfit
@@ -180,6 +181,7 @@ func (m *Map) foldOpened(e Event) error {
 	return nil
 }
 
+// applyShard applies an event about an existing shard.
 func (m *Map) foldShard(e Event, index uint64) error {
 	s := m.shard(e.Shard)
 	if s == nil || (e.Shard == 0 && e.Kind != Assigned) {
@@ -210,6 +212,7 @@ func (m *Map) foldShard(e Event, index uint64) error {
 	return nil
 }
 
+// applyToken applies a TokenMade or TokenGone event.
 func (m *Map) foldToken(e Event) error {
 	if e.Token == nil {
 		return errUnfit

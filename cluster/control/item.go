@@ -8,29 +8,30 @@ import (
 	"time"
 )
 
-// MostItem is the longest content of an item, bytes: it goes into the log in one entry.
+// MostItem is the maximum size of an item's content in bytes. The content must fit into one log entry.
 const MostItem = 512 << 10
 
-// Item is something that the cluster keeps for its members, such as a configuration. The map
-// names it; the content lies beside the map, with the members of the control group.
+// Item describes one version of a cluster object, such as a configuration. The map lists the item, and the
+// replicas of the control group store its content separately.
 type Item struct {
-	// Name says what it is. There may be several of one name, the newest last.
+	// Name identifies the object. All its versions have the same name.
 	Name string `json:"name"`
-	// Number is the index of the control entry that made it: no other item has it.
+	// Number is the index of the log entry that created the item, and is unique.
 	Number uint64 `json:"number,omitempty"`
 	// Hash is the SHA-256 of its content.
 	Hash []byte `json:"hash,omitempty"`
-	// Label is what its owner wants everybody to know of it.
+	// Label is metadata from the item's owner that every member can read.
 	Label string `json:"label,omitempty"`
-	// By is who made it, At when, in Unix seconds; 0 asks for the time when it is kept.
+	// By names the item's author, and At is its creation time in Unix seconds. Keep replaces a zero At with
+	// the current time.
 	By string `json:"by,omitempty"`
 	At int64  `json:"at,omitempty"`
 }
 
-// ErrOvertaken: somebody else has kept an item of that name meanwhile.
+// ErrOvertaken means that another version of the item was stored concurrently.
 var ErrOvertaken = errors.New("another version was stored concurrently")
 
-// Newest is the newest item of a name; of number 0 where there is none.
+// Newest returns the newest item with the name. Its Number is 0 if there is none.
 func (m Map) Newest(name string) (newest Item) {
 	for _, x := range m.Items {
 		if x.Name == name {
@@ -40,11 +41,11 @@ func (m Map) Newest(name string) (newest Item) {
 	return newest
 }
 
-// MayKeep says why no item can be kept yet; nil: some can.
+// MayKeep returns an error if the cluster's format version does not support items yet.
 func (m Map) MayKeep() error { return m.old() }
 
-// Keep decides that an item is kept, and of those of its name the newest ones, so many in all.
-// It is refused with ErrOvertaken unless the newest is that of the number before.
+// Keep returns the events that store a new version of an item and drop old ones, so that no more than most
+// remain. It returns ErrOvertaken unless before is the number of the newest version.
 func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time) ([]Event, error) {
 	newest := m.Newest(x.Name)
 	hash := hashOf(content)
@@ -56,7 +57,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 	case len(content) > MostItem:
 		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MostItem)
 	case newest.Number != before && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
-		return nil, nil // it was kept, and the answer got lost
+		return nil, nil // a retry after a lost response
 	case newest.Number != before:
 		return nil, fmt.Errorf("%s: %w", x.Name, ErrOvertaken)
 	}
@@ -77,7 +78,7 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 	return append(events, Event{Kind: Kept, Item: &x, Content: content}), nil
 }
 
-// foldItem folds what is kept, at the index of its entry, and what is dropped.
+// applyItem applies a Kept or Dropped event. A new item gets index as its number.
 func (m *Map) foldItem(e Event, index uint64) error {
 	if e.Item == nil {
 		return errUnfit
@@ -96,7 +97,7 @@ func (m *Map) foldItem(e Event, index uint64) error {
 	return nil
 }
 
-// Redacted is the change without what items hold, which may be secret.
+// Redacted returns the change as JSON without the content of items, which may be secret.
 func (c Change) Redacted() string {
 	c.Events = slices.Clone(c.Events)
 	for i := range c.Events {

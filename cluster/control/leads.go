@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Leads is which member should lead each shard: one of its replicas, and as
-// evenly as they allow. Equal maps give equal answers.
+// Leads returns the preferred leader of each shard, spread as evenly as the replica placement allows. The
+// result is deterministic.
 func (m Map) Leads() map[ShardID]string {
 	leads := map[ShardID]string{}
 	count := map[string]int{}
 	names := m.leaders()
 	for _, s := range m.Shards {
 		if may := names[s.ID]; len(may) > 0 {
-			// Equally loaded ones take turns.
+			// Break ties in round-robin order.
 			turn := int(s.ID-1) % len(m.Members)
 			slices.SortStableFunc(may, func(a, b string) int {
 				if d := count[a] - count[b]; d != 0 {
@@ -30,7 +30,7 @@ func (m Map) Leads() map[ShardID]string {
 	return leads
 }
 
-// leaders are the members that may lead each shard.
+// eligibleLeaders returns the names of the members that may lead each shard.
 func (m Map) leaders() map[ShardID][]string {
 	names := map[ShardID][]string{}
 	defer m.keepQuiet(names)
@@ -44,14 +44,14 @@ func (m Map) leaders() map[ShardID][]string {
 	return names
 }
 
-// after is the member's place in the order of names that begins at turn.
+// rotatedIndex returns the member's position in the member list when that is rotated to start at index turn.
 func (m Map) after(name string, turn int) int {
 	i := slices.IndexFunc(m.Members, func(x Member) bool { return x.Name == name })
 	return (i - turn + len(m.Members)) % len(m.Members)
 }
 
-// spread moves leads along a chain of members, from one with the most to one
-// that has at least two fewer; it reports whether there was one.
+// balanceOnce shifts leadership along a chain of members, from the one that leads the most shards to one that
+// leads at least two fewer. It reports whether it found such a chain.
 func (m Map) spread(leads map[ShardID]string, count map[string]int, names map[ShardID][]string) bool {
 	if len(count) == 0 {
 		return false

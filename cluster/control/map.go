@@ -8,128 +8,123 @@ import (
 	"time"
 )
 
-// ShardID names a Raft group: 0 is the control group, shards count from 1.
+// ShardID identifies a Raft group. 0 is the control group, and shards start at 1.
 type ShardID = uint16
 
 const (
-	// LastShard is what the twelve bits of a message id allow.
+	// LastShard is the highest shard ID that fits into the 12 bits reserved in a message ID.
 	LastShard ShardID = 4095
-	// DefaultReplication is how many replicas a shard has where nobody says.
+	// DefaultReplication is the default number of replicas per shard.
 	DefaultReplication = 3
-	// controlReplicas is how many members the control group has at most.
+	// controlReplicas is the maximum number of replicas of the control group.
 	controlReplicas = 5
 )
 
-// Map is what the members agree on. Its zero value is the map of a cluster
-// that was not founded yet.
+// Map is the cluster map: the membership and placement on which the members agree. The zero value describes a
+// cluster that has not been bootstrapped.
 type Map struct {
-	// Version is the index of the control entry that made it; 0 for none.
+	// Version is the index of the control group's log entry that produced the map, or 0.
 	Version uint64 `json:"version"`
-	// Members stand by name.
+	// Members is sorted by name.
 	Members []Member `json:"members"`
-	// Control is the control group's own entry, of id 0.
+	// Control describes the control group, whose ID is 0.
 	Control Shard `json:"control"`
-	// Shards stand by id, ascending.
+	// Shards is sorted by ID.
 	Shards []Shard `json:"shards"`
-	// Next is the id of the next new shard.
+	// Next is the ID of the next new shard.
 	Next ShardID `json:"next"`
-	// Replication is how many replicas a shard has where there are members
-	// enough; an even number counts as one less.
+	// Replication is the number of replicas per shard, given enough members. An even number is rounded down.
 	Replication int `json:"replication"`
-	// WantShards is how many shards take new mail; 0: one per member.
+	// WantShards is how many shards should accept new mail; 0 means one per member.
 	WantShards int `json:"want_shards"`
-	// Tokens may be redeemed, each once.
+	// Tokens lists the unused join tokens.
 	Tokens []Token `json:"tokens,omitempty"`
-	// Level is the newest event level that may be written. It begins with what
-	// all founders know; 0: that is not known yet, and only what every program
-	// knows may be written.
+	// Level is the newest format version that may be written. It starts as the newest that all initial members
+	// support. While it is 0, that is unknown, and only the oldest format may be written.
 	Level int `json:"level"`
-	// Skips are entries that no replica folds (PROTOCOL 22).
+	// Skips lists the entries that no replica applies (PROTOCOL 22).
 	Skips []Skip `json:"skips,omitempty"`
-	// Access are the administrators whose rights the cluster gave. (Level 7.)
+	// Access lists the administrators' permissions. (Format version 7.)
 	Access []Access `json:"access,omitempty"`
-	// Initial is from when on the certificate of an administrator without an Access
-	// must have been issued, Unix seconds; 0: any counts. (Level 7.)
+	// Initial is the earliest issue time, in Unix seconds, at which a FirstAdministrator certificate is still
+	// accepted; 0 accepts all. (Format version 7.)
 	Initial int64 `json:"initial,omitempty"`
-	// Authorities are the certificates, DER, of the CAs that the members trust; none:
-	// that of their configurations. There are several while they are exchanged, the
-	// newest last. (Level 7.)
+	// Authorities holds the DER certificates of the trusted CAs, newest last. There are several during a
+	// rotation. If it is empty, members trust their configured CA. (Format version 7.)
 	Authorities [][]byte `json:"authorities,omitempty"`
-	// Items are what the cluster keeps for its members, the newest last. (Level 7.)
+	// Items lists the stored cluster objects, newest last. (Format version 7.)
 	Items []Item `json:"items,omitempty"`
 }
 
 // Member is a node of the cluster.
 type Member struct {
 	Name string `json:"name"`
-	// Incarnation tells the node from one of the same name that lost its data.
+	// Incarnation distinguishes the node from earlier nodes with the same name.
 	Incarnation string `json:"incarnation"`
 	// Address is its cluster port, host:port.
 	Address string `json:"address"`
-	// Version is its program's; Level the newest event level that this knows.
+	// Version is the version of its binary, and Level the newest format version that it supports.
 	Version string `json:"version"`
 	Level   int    `json:"level"`
-	// Leaving: its replicas move away, and it is dropped when it has none.
+	// Leaving is set while its replicas move away. It is dropped when it has none left.
 	Leaving bool `json:"leaving,omitempty"`
-	// Certified and Issued are of the certificate with which this incarnation came:
-	// the incarnation that it names, and when it was issued, Unix seconds; 0 while that
-	// is not known. (Level 7.)
+	// Certified and Issued describe the certificate with which this incarnation joined: the incarnation that
+	// it names, and its issue time in Unix seconds, or 0 if unknown. (Format version 7.)
 	Certified string `json:"certified,omitempty"`
 	Issued    int64  `json:"issued,omitempty"`
-	// Zone is where the member is: what is in one zone can be lost together. "" is not
-	// said. (Level 7.)
+	// Zone names its failure zone, whose members may fail together. It may be empty. (Format version 7.)
 	Zone string `json:"zone,omitempty"`
-	// Quiet: it takes no mail from clients. (Level 7.)
+	// Quiet is set if it accepts no mail from clients. (Format version 7.)
 	Quiet bool `json:"quiet,omitempty"`
-	// Witness: it votes and keeps the end of the logs, and has no mail (PROTOCOL 48).
-	// (Level 7.)
+	// Witness is set if it votes and stores recent log entries, but holds no queue (PROTOCOL 48). (Format
+	// version 7.)
 	Witness bool `json:"witness,omitempty"`
 }
 
-// RaftID is the member's id in Raft configurations, name/incarnation.
+// RaftID returns the member's ID in Raft configurations, name/incarnation.
 func (m Member) RaftID() string { return m.Name + "/" + m.Incarnation }
 
-// NameOf is the name in a Raft id.
+// NameOf returns the node name in a Raft ID.
 func NameOf(raftID string) string {
 	name, _, _ := strings.Cut(raftID, "/")
 	return name
 }
 
-// Shard is a Raft group and where its replicas should be.
+// Shard describes a Raft group and the desired placement of its replicas.
 type Shard struct {
 	ID ShardID `json:"id"`
-	// Replicas are Raft ids, in order.
+	// Replicas lists Raft IDs, sorted.
 	Replicas []string `json:"replicas"`
-	// Founders are the Raft ids of the first configuration. Each of them writes
-	// it when it opens the shard for the first time, and nobody else does.
+	// Founders lists the Raft IDs of the initial configuration. Only they write it, when they first open the
+	// shard.
 	Founders []string `json:"founders"`
-	// Retiring: no new mail goes there.
+	// Retiring is set if the shard accepts no new mail.
 	Retiring bool `json:"retiring,omitempty"`
-	// Sealed is the map version from which on the shard proposes nothing any
-	// more, because its leader said that it holds nothing; 0 while it does.
+	// Sealed is the map version from which the shard accepts no proposals, because its leader has reported it
+	// empty. It is 0 if the shard is not sealed.
 	Sealed uint64 `json:"sealed,omitempty"`
 }
 
-// Token lets one node join.
+// Token is a join token, which admits one node.
 type Token struct {
 	// Hash is the SHA-256 of the secret.
 	Hash    []byte    `json:"hash"`
 	Expires time.Time `json:"expires"`
 }
 
-// Skip names an entry that no replica folds.
+// Skip identifies a log entry that no replica applies.
 type Skip struct {
 	Shard ShardID `json:"shard"`
 	Index uint64  `json:"index"`
 }
 
-// Found is the first map of a cluster: so many shards, 0 meaning one per
-// member, spread evenly. The members' levels are 0 where they are not known.
+// Found returns the initial map of a new cluster, with its shards spread evenly over the members. If shards is
+// 0, there is one per member. A member's Level is 0 if unknown.
 func Found(members []Member, replication, shards int) Map {
 	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, Next: 1}
 	slices.SortFunc(m.Members, byName)
 	for i, x := range m.Members {
-		m.Members[i] = m.certified(x) // one of the founders may have an older program
+		m.Members[i] = m.certified(x) // an initial member may run an older version
 	}
 	m.Level = leastLevel(m.Members)
 	if m.Replication == 0 {
@@ -154,9 +149,9 @@ func Found(members []Member, replication, shards int) Map {
 	return m
 }
 
-// factor is how many replicas a group should have: at most most, and an odd
-// number. Two members are a case of their own: a second replica is not added,
-// because the death of either would stop the group, but is not given up.
+// replicaCount returns how many replicas a group should have: the largest odd number that exceeds neither
+// limit nor members. If only two are possible, a second replica is not added, because either failure would
+// stop the group, but a group that has two keeps both.
 func factor(most, members, has int) int {
 	n := min(most, members)
 	if n == 2 && has >= 2 {
@@ -168,7 +163,7 @@ func factor(most, members, has int) int {
 	return max(n, 1)
 }
 
-// leastLevel is the newest level that all members know; 0 while one has not said.
+// leastLevel returns the newest format version that all members support, or 0 if one has not reported it.
 func leastLevel(members []Member) int {
 	if len(members) == 0 {
 		return 0
@@ -176,9 +171,10 @@ func leastLevel(members []Member) int {
 	return slices.MinFunc(members, func(a, b Member) int { return a.Level - b.Level }).Level
 }
 
+// byName orders members by name.
 func byName(a, b Member) int { return strings.Compare(a.Name, b.Name) }
 
-// Member is the member of that name.
+// Member returns the member with the given name.
 func (m Map) Member(name string) (Member, bool) {
 	i, ok := slices.BinarySearchFunc(m.Members, name, func(x Member, name string) int { return strings.Compare(x.Name, name) })
 	if !ok {
@@ -187,13 +183,13 @@ func (m Map) Member(name string) (Member, bool) {
 	return m.Members[i], true
 }
 
-// Current reports whether the Raft id is a member's as it is now.
+// Current reports whether the Raft ID belongs to a member's current incarnation.
 func (m Map) Current(raftID string) bool {
 	x, ok := m.Member(NameOf(raftID))
 	return ok && x.RaftID() == raftID
 }
 
-// Shard is the shard of that id; 0 is the control group.
+// Shard returns the shard with the given ID; 0 is the control group.
 func (m Map) Shard(id ShardID) (Shard, bool) {
 	if id == 0 {
 		return m.Control, len(m.Control.Replicas) > 0
@@ -204,7 +200,7 @@ func (m Map) Shard(id ShardID) (Shard, bool) {
 	return Shard{}, false
 }
 
-// shard is the shard in its place, to be changed there; nil if there is none.
+// shard returns a pointer to the shard within the map, or nil if there is none.
 func (m *Map) shard(id ShardID) *Shard {
 	if id == 0 {
 		return &m.Control
@@ -216,7 +212,7 @@ func (m *Map) shard(id ShardID) *Shard {
 	return &m.Shards[i]
 }
 
-// Groups are the control group, where there is one, and the shards.
+// Groups returns the control group, if it exists, followed by the shards.
 func (m Map) Groups() []Shard {
 	if len(m.Control.Replicas) == 0 {
 		return m.Shards
@@ -224,7 +220,7 @@ func (m Map) Groups() []Shard {
 	return append([]Shard{m.Control}, m.Shards...)
 }
 
-// Addresses are the members' names and addresses.
+// Addresses returns the members' cluster addresses by name.
 func (m Map) Addresses() map[string]string {
 	all := make(map[string]string, len(m.Members))
 	for _, x := range m.Members {
@@ -233,13 +229,13 @@ func (m Map) Addresses() map[string]string {
 	return all
 }
 
-// Skipped reports whether the entry is not to be folded.
+// Skipped reports whether replicas must skip the entry.
 func (m Map) Skipped(shard ShardID, index uint64) bool {
 	return slices.Contains(m.Skips, Skip{shard, index})
 }
 
-// clone is a copy that can be changed: the lists are its own, what they share
-// is only ever replaced.
+// clone returns a copy that can be modified. The slices that it still shares with m are only ever replaced,
+// never modified.
 func (m Map) clone() Map {
 	m.Members = slices.Clone(m.Members)
 	m.Shards = slices.Clone(m.Shards)
@@ -250,7 +246,7 @@ func (m Map) clone() Map {
 	return m
 }
 
-// Encode is the map as JSON: the same bytes for the same map.
+// Encode returns the map as JSON. Equal maps give identical bytes.
 func (m Map) Encode() []byte {
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -259,7 +255,7 @@ func (m Map) Encode() []byte {
 	return text
 }
 
-// DecodeMap reads what Encode wrote.
+// DecodeMap parses the output of Encode.
 func DecodeMap(text []byte) (m Map, err error) {
 	if err := json.Unmarshal(text, &m); err != nil {
 		return m, fmt.Errorf("decode map: %w", err)

@@ -5,34 +5,33 @@ import (
 	"slices"
 )
 
-// Facts are what the control leader has seen.
+// Facts is the cluster state observed by the control group's leader.
 type Facts struct {
-	// Alive: the member answers, and is of the incarnation that the map names.
+	// Alive reports whether the member responds and has the incarnation in the map.
 	Alive func(name string) bool
-	// Serves: the member answers, and said that it may still take mail.
+	// Serves reports whether the member responds and may still accept mail.
 	Serves func(name string) bool
-	// Groups are what the leaders of groups, 0 included, said of them.
+	// Groups holds the reports of the groups' leaders, including the control group's.
 	Groups map[ShardID]Report
 }
 
-// Report is what the leader of a group said of it.
+// Report is a group's status according to its leader.
 type Report struct {
-	// Voters and Others are the Raft ids in its configuration; Settled: it is
-	// committed.
+	// Voters and Others are the Raft IDs of the voters and non-voters. Settled is set if no configuration
+	// change is pending.
 	Voters, Others []string
 	Settled        bool
-	// Empty: the shard is retiring and holds nothing. Seen is the version of
-	// the map that the leader knew when it looked.
+	// Empty is set if the shard is retiring and holds no data. Seen is the leader's map version at the time of
+	// the report.
 	Empty bool
 	Seen  uint64
-	// Ended is the version that sealed the shard, where the leader has found it
-	// empty after every replica had ended what it proposed before the seal.
+	// Ended is the map version that sealed the shard. It is set once the leader has found the shard empty
+	// after all proposals from before the seal had finished.
 	Ended uint64
 }
 
-// Next is what should happen now: a member that has nothing any more is
-// dropped, shards are opened, retired and closed, and replicas move, one of a
-// group at a time.
+// Next returns the events that move the map toward its desired state. They drop members that have finished
+// leaving, open, retire and close shards, and move at most one replica per group.
 func Next(m Map, f Facts) []Event {
 	p := &plan{m: m.clone(), Facts: f}
 	p.settleLevel()
@@ -43,29 +42,28 @@ func Next(m Map, f Facts) []Event {
 	return p.events
 }
 
-// plan is a map while it is being changed by events.
+// plan accumulates events and applies them to a copy of the map.
 type plan struct {
 	Facts
 	m      Map
 	events []Event
 }
 
+// emit applies an event to the plan's map and records it. An invalid event is discarded.
 func (p *plan) do(e Event) {
 	if p.m.fold(e, p.m.Version+1) == nil {
 		p.events = append(p.events, e)
 	}
 }
 
-// settleLevel decides on the first level of a new cluster when all its founders
-// have said what they know.
+// chooseInitialLevel sets a new cluster's format version once all initial members have reported theirs.
 func (p *plan) settleLevel() {
 	if least := leastLevel(p.m.Members); p.m.Level == 0 && least > 0 {
 		p.do(Event{Kind: Upgraded, Count: least})
 	}
 }
 
-// dropMembers drops who is leaving, is replica of nothing any more and has
-// ended what its clients had under way.
+// dropMembers drops leaving members that have no replicas left and have stopped accepting mail.
 func (p *plan) dropMembers() {
 	for _, x := range slices.Clone(p.m.Members) {
 		if x.Leaving && !p.holds(x.Name) && !p.Serves(x.Name) {
@@ -74,8 +72,7 @@ func (p *plan) dropMembers() {
 	}
 }
 
-// holds reports whether any incarnation of the member is, or may be, replica of
-// a group.
+// mayHoldReplica reports whether any incarnation of the member is, or may be, a replica of any group.
 func (p *plan) holds(name string) bool {
 	named := func(id string) bool { return NameOf(id) == name }
 	for _, s := range p.m.Groups() {
@@ -88,7 +85,7 @@ func (p *plan) holds(name string) bool {
 	return false
 }
 
-// staying are the members that do not leave; alive are those that answer.
+// stayingMembers returns the members that are not leaving, and those of them that are alive.
 func (p *plan) staying() (all, alive []Member) {
 	for _, x := range p.m.Members {
 		if x.Leaving {
@@ -102,9 +99,8 @@ func (p *plan) staying() (all, alive []Member) {
 	return all, alive
 }
 
-// countShards brings the number of shards that take mail to what is wanted.
-// Without a number it follows the members: up when they are alive, down when
-// they leave.
+// adjustShardCount retires, revives or opens shards until the desired number accept mail. By default that
+// follows the membership: it grows with live members, and shrinks when members leave.
 func (p *plan) countShards() {
 	all, alive := p.staying()
 	all, alive = holders(all), holders(alive)
@@ -140,7 +136,7 @@ func (p *plan) countShards() {
 	}
 }
 
-// load is how many replicas of shards each member has.
+// replicasPerMember returns how many shard replicas each member has, by name.
 func (p *plan) load() map[string]int {
 	load := map[string]int{}
 	for _, s := range p.m.Shards {
@@ -151,11 +147,10 @@ func (p *plan) load() map[string]int {
 	return load
 }
 
-// closeShards ends shards that hold nothing any more. One is sealed first: when
-// every replica knows that nothing may be proposed, nothing proposed before is
-// still on its way, and the leader finds it empty after that, nothing can come
-// in any more. Replicas do not move while a shard is sealed, so whoever will never say that
-// it is has to be replaced before.
+// closeShards deletes retiring shards that are empty. A shard is sealed first. Once every replica knows of the
+// seal, no earlier proposal is in flight, and the leader still finds the shard empty, nothing can be added.
+// Replicas do not move while a shard is sealed, so it is unsealed to replace one that will never confirm the
+// seal.
 func (p *plan) closeShards() {
 	for _, s := range slices.Clone(p.m.Shards) {
 		r, known := p.Groups[s.ID]
@@ -178,16 +173,16 @@ func (p *plan) closeShards() {
 	}
 }
 
-// lacking reports whether a replica of the shard is gone for good: its node is down, and
-// comes back as another incarnation, or not at all.
+// hasLostReplica reports whether one of the shard's replicas is gone for good: it has been replaced or
+// removed, or is leaving and down.
 func (p *plan) lacking(s Shard, r Report) bool {
 	return slices.ContainsFunc(slices.Concat(s.Replicas, r.Voters, r.Others), func(id string) bool {
 		return !p.stays(id) && p.lives(id) == 0
 	})
 }
 
-// place moves replicas to where they should be. Evenness comes last, one
-// replica of the whole cluster at a time.
+// placeReplicas moves each group one step toward its desired replicas. Only when all groups are stable does it
+// rebalance, one replica per call.
 func (p *plan) place() {
 	resting := true
 	for _, s := range p.m.Groups() {
@@ -212,24 +207,25 @@ func (p *plan) place() {
 	}
 }
 
-// awaits reports whether the group waits for a newcomer that can still come.
+// awaitsNewVoter reports whether the group has an assigned replica that is alive and staying, but not a voter
+// yet.
 func (p *plan) awaits(s Shard, r Report) bool {
 	return slices.ContainsFunc(s.Replicas, func(id string) bool {
 		return !slices.Contains(r.Voters, id) && p.stays(id) && p.Alive(NameOf(id))
 	})
 }
 
-// stays reports whether the Raft id is of a member that does not leave.
+// isStaying reports whether the Raft ID belongs to a current member that is not leaving.
 func (p *plan) stays(id string) bool {
 	x, ok := p.m.Member(NameOf(id))
 	return ok && x.RaftID() == id && !x.Leaving
 }
 
-// step is the set of replicas that a group should come to next, from the voters
-// it has: one fewer, one more, one exchanged, or the same.
+// nextReplicas returns the replica set that a group should have next: its current voters with at most one
+// added, removed or exchanged.
 func (p *plan) step(s Shard, r Report) []string {
 	most := p.most(s.ID)
-	// Who must go: the dead first, for what they did to the majority.
+	// Remove dead voters first, because they weaken the quorum.
 	var going, staying []string
 	for _, id := range r.Voters {
 		if !p.stays(id) || p.odd(s.ID, r.Voters, id) {
@@ -262,8 +258,8 @@ func (p *plan) step(s Shard, r Report) []string {
 	return r.Voters
 }
 
-// onItsWay reports whether the group is already losing a voter that must go, or
-// one of too many, and no dead one waits for that.
+// removalInProgress reports whether the map already removes a suitable voter from the group. Removing a live
+// voter is unsuitable while a dead one remains.
 func (p *plan) onItsWay(s Shard, r Report, going []string) bool {
 	for _, id := range r.Voters {
 		if same(s.Replicas, without(r.Voters, id)) {
@@ -274,7 +270,7 @@ func (p *plan) onItsWay(s Shard, r Report, going []string) bool {
 	return false
 }
 
-// lives is 1 for the Raft id of a live member, and 0 otherwise.
+// liveness returns 1 if the Raft ID belongs to a live member and 0 otherwise, for use as a sort key.
 func (p *plan) lives(id string) int {
 	if p.m.Current(id) && p.Alive(NameOf(id)) {
 		return 1
@@ -282,9 +278,8 @@ func (p *plan) lives(id string) int {
 	return 0
 }
 
-// newcomer is the Raft id of the live member that should get a replica of the group beside
-// those that stay: the one of that name, or the one that crowds the zones least, and of these
-// the one with the fewest; "" if there is none.
+// chooseNewReplica returns the Raft ID of the live member that should join the staying replicas, or "". It
+// prefers the member with the given name, then the best spread across zones, then the fewest replicas.
 func (p *plan) newcomer(shard ShardID, voters, staying []string, name string) string {
 	load := p.load()
 	best := ""
@@ -303,15 +298,17 @@ func (p *plan) newcomer(shard ShardID, voters, staying []string, name string) st
 	return best
 }
 
-// same compares two sets of Raft ids.
+// sameSet reports whether a and b contain the same Raft IDs.
 func same(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
+// withID returns a sorted copy of ids with id added.
 func with(ids []string, id string) []string {
 	return slices.Sorted(slices.Values(append(slices.Clone(ids), id)))
 }
 
+// withoutID returns a sorted copy of ids with id removed.
 func without(ids []string, id string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(ids)), func(x string) bool { return x == id })
 }

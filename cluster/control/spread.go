@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// zone tells where the member can be lost together with others. One that does not say where
-// it is, is a zone of its own: so without zones every choice of replicas is as good.
+// zone returns the member's failure zone. A member without one counts as a zone of its own, so without zones
+// all placements are equally good.
 func (m Member) zone() string { return cmp.Or(m.Zone, "/"+m.Name) }
 
-// ZoneOf is the zone of the member with the Raft id, as Member.zone has it.
+// ZoneOf returns the failure zone of the member with the Raft ID. A member without one gets a unique name.
 func (m Map) ZoneOf(raftID string) string {
 	x, ok := m.Member(NameOf(raftID))
 	if !ok {
@@ -18,10 +18,9 @@ func (m Map) ZoneOf(raftID string) string {
 	return x.zone()
 }
 
-// Crowded tells how unevenly the replicas are spread over zones: the sum of the squares of
-// how many each zone has. Of two sets of one size the one with less is spread better, and
-// where any set keeps every zone from a majority, the least crowded one does. An exchange
-// of one replica at a time leads there, since there are no other valleys.
+// Crowded measures how unevenly replicas are spread over zones, as the sum of the squared replica counts per
+// zone. For sets of equal size, lower is better, and if any set denies every zone a majority, the least
+// crowded one does. There are no local minima, so exchanging one replica at a time reaches the optimum.
 func (m Map) Crowded(raftIDs []string) (squares int) {
 	zones := map[string]int{}
 	for _, id := range raftIDs {
@@ -33,8 +32,9 @@ func (m Map) Crowded(raftIDs []string) (squares int) {
 	return squares
 }
 
-// keepQuiet leaves shards to those who take mail, where there are zones: mail goes to a shard
-// that is led where it comes in, so that it waits for one way to another zone, and not for two.
+// excludeQuiet removes members that accept no mail from each shard's eligible leaders, if the cluster has
+// zones and another leader remains. Mail can then go to a shard led where it arrives, and waits for one trip
+// between zones instead of two.
 func (m Map) keepQuiet(names map[ShardID][]string) {
 	if !slices.ContainsFunc(m.Members, func(x Member) bool { return x.Zone != "" }) {
 		return
@@ -50,7 +50,7 @@ func (m Map) keepQuiet(names map[ShardID][]string) {
 	}
 }
 
-// choose are n of the members, as spread as they allow, and of equal ones those with the
+// chooseSpread returns the Raft IDs of n of the members, preferring the best spread across zones and then the
 // fewest replicas.
 func (p *plan) choose(from []Member, n int) (ids []string) {
 	load := p.load()
@@ -63,9 +63,9 @@ func (p *plan) choose(from []Member, n int) (ids []string) {
 	return slices.Sorted(slices.Values(ids))
 }
 
-// even exchanges one replica: for one that leaves its group less crowded, or else, without
-// crowding it, from the member with the most to one with at least two fewer. The control
-// group's replicas are few and small, and no load.
+// rebalanceOne exchanges at most one replica, either to improve a group's spread across zones or, without
+// worsening it, to move a replica to a member that has at least two fewer. Replicas of the control group are
+// small and do not count as load.
 func (p *plan) even() {
 	load := p.load()
 	_, alive := p.staying()

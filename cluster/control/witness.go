@@ -2,14 +2,14 @@ package control
 
 import "slices"
 
-// Witness reports whether the member is a witness: it votes and keeps the end of the logs,
-// and has no mail. In the control group it is a member like any other (PROTOCOL 48).
+// Witness reports whether the named member is a witness, which votes and stores recent log entries but holds
+// no queue. In the control group it is an ordinary replica (PROTOCOL 48).
 func (m Map) Witness(name string) bool {
 	x, ok := m.Member(name)
 	return ok && x.Witness
 }
 
-// kind is what the member is, in words.
+// kind describes for error messages whether the member is a witness.
 func (m Member) kind() string {
 	if m.Witness {
 		return "a witness"
@@ -17,12 +17,12 @@ func (m Member) kind() string {
 	return "no witness"
 }
 
-// holders are those of the members that can have mail.
+// fullMembers returns the members that are not witnesses.
 func holders(members []Member) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(x Member) bool { return x.Witness })
 }
 
-// most is how many replicas a group has where there are members enough.
+// maxReplicas returns how many replicas a group has if there are enough members.
 func (p *plan) most(shard ShardID) int {
 	if shard == 0 {
 		return controlReplicas
@@ -30,10 +30,10 @@ func (p *plan) most(shard ShardID) int {
 	return p.m.Replication
 }
 
-// wantsWitness reports whether the last replica of a group is to be a witness's. It is a shard
-// then, there is a witness that stays, and the members that can have mail are an even number
-// below most, of which half cannot be lost; or one zone would have a majority of the replicas
-// without the witness, and none has with it.
+// wantsWitness reports whether a shard should have a witness as its last replica. That requires a staying
+// witness and one of two conditions: the number of full members is even and below the replication factor, so
+// that losing half of them would lose the quorum; or one zone would have a majority of the replicas without a
+// witness, and none would with one.
 func (p *plan) wantsWitness(shard ShardID) bool {
 	all, _ := p.staying()
 	mail := holders(all)
@@ -49,7 +49,7 @@ func (p *plan) wantsWitness(shard ShardID) bool {
 	})
 }
 
-// topHeavy reports whether one zone has a majority of the replicas.
+// oneZoneHasMajority reports whether a majority of the replicas are in the same zone.
 func (p *plan) topHeavy(ids []string) bool {
 	return slices.ContainsFunc(ids, func(id string) bool {
 		same := 0
@@ -62,7 +62,7 @@ func (p *plan) topHeavy(ids []string) bool {
 	})
 }
 
-// room is how many members can have a replica of the group.
+// countEligibleMembers returns how many members could hold a replica of the group.
 func (p *plan) room(shard ShardID) int {
 	all, _ := p.staying()
 	switch {
@@ -74,7 +74,7 @@ func (p *plan) room(shard ShardID) int {
 	return len(holders(all))
 }
 
-// odd reports whether the replica is a witness's, and the group has another one or wants none.
+// isSurplusWitness reports whether the replica is a witness in a shard that needs none or already has another.
 func (p *plan) odd(shard ShardID, voters []string, id string) bool {
 	if shard == 0 || !p.m.Witness(NameOf(id)) {
 		return false
@@ -83,8 +83,8 @@ func (p *plan) odd(shard ShardID, voters []string, id string) bool {
 	return !p.wantsWitness(shard) || first >= 0 && voters[first] != id
 }
 
-// candidates are the live members of which one can get a replica of the group beside those
-// that stay there: a witness, where the group wants one and has all the others.
+// candidates returns the live members that could join the staying replicas. For a shard these are the
+// witnesses if it needs one and has all its other replicas, and otherwise the full members.
 func (p *plan) candidates(shard ShardID, staying []string) []Member {
 	_, alive := p.staying()
 	if shard == 0 {
@@ -95,8 +95,8 @@ func (p *plan) candidates(shard ShardID, staying []string) []Member {
 	return slices.DeleteFunc(alive, func(x Member) bool { return x.Witness != witness })
 }
 
-// exchanges reports whether the member may have the replica's place: a witness takes that of
-// another one, or the first where the group wants one.
+// mayReplace reports whether member x may replace the replica id. A member may replace one of its own kind,
+// and a witness may replace a full member if the shard needs a witness and has none.
 func (p *plan) exchanges(s Shard, id string, x Member) bool {
 	if s.ID == 0 || x.Witness == p.m.Witness(NameOf(id)) {
 		return true
@@ -105,8 +105,8 @@ func (p *plan) exchanges(s Shard, id string, x Member) bool {
 	return x.Witness && !has && p.wantsWitness(s.ID)
 }
 
-// founders are n members for a new shard, of those that live and can have mail, and a witness
-// where it wants one; fewer where too few live.
+// chooseInitialReplicas returns n Raft IDs for a new shard: live full members, plus a witness if it needs one.
+// It returns fewer if too few members are alive.
 func (p *plan) founders(alive []Member, n int) []string {
 	mail := n
 	if p.wantsWitness(p.m.Next) {

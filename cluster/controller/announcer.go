@@ -8,25 +8,23 @@ import (
 	"quorumta/cluster/control"
 )
 
-// announceTimeout bounds one attempt to tell the control group of a change.
+// announceTimeout limits one attempt to announce a change.
 const announceTimeout = 5 * time.Second
 
-// Announcer tells the control group what has changed of this node since it was
-// told last. It belongs to one goroutine.
+// Announcer keeps this node's entry in the cluster map up to date. It is not safe for concurrent use.
 type Announcer struct {
 	controller *Controller
 	self       func() control.Member
-	telling    chan struct{} // a place for who tells
+	telling    chan struct{} // holds a value while an announcement is in flight
 	tellers    sync.WaitGroup
 }
 
-// NewAnnouncer makes an announcer for the node; self is the member that it is now.
+// NewAnnouncer returns an Announcer. self returns this node's current details.
 func (c *Controller) NewAnnouncer(self func() control.Member) *Announcer {
 	return &Announcer{controller: c, self: self, telling: make(chan struct{}, 1)}
 }
 
-// Look compares the node with what the map says of it, and tells a difference
-// without waiting for the answer.
+// Look compares this node with its entry in m, and announces any difference in the background.
 func (a *Announcer) Look(ctx context.Context, m control.Map) {
 	own := a.self()
 	if !m.Says(own) {
@@ -35,7 +33,7 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 	select {
 	case a.telling <- struct{}{}:
 	default:
-		return // it is being told
+		return // an announcement is already in flight
 	}
 	a.tellers.Go(func() {
 		defer func() { <-a.telling }()
@@ -47,5 +45,5 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 	})
 }
 
-// Wait returns when nothing is being told any more.
+// Wait blocks until no announcement is in flight.
 func (a *Announcer) Wait() { a.tellers.Wait() }

@@ -1,6 +1,8 @@
-// Package controller changes the cluster's map: who is a member, and who has
-// which shard. The leader of the control group decides; other nodes send it what
-// they are asked to order.
+// Package controller makes the changes to the cluster map that package control decides on.
+//
+// Only the active leader of the control group proposes changes, and other nodes forward their commands to it.
+// A change that was decided on an outdated map is rejected and decided again, so a Controller needs no lock
+// and is safe for concurrent use.
 package controller
 
 import (
@@ -13,56 +15,53 @@ import (
 )
 
 const (
-	// interval is how often the control leader looks whether anything should
-	// change.
+	// interval is how often the control group's leader checks whether the map should change.
 	interval = time.Second
-	// orderTimeout bounds an order whose caller sets no end; while the control
-	// group has no leader it is asked for again after orderPause.
+	// orderTimeout limits a command. While the control group has no leader, the command is retried every
+	// orderPause.
 	orderTimeout = 10 * time.Second
 	orderPause   = 200 * time.Millisecond
-	// foundingTimeout bounds how long an order waits for the cluster to be founded. It
-	// is shorter than the caller's patience, who is told what is missing.
+	// bootstrapTimeout limits a command on the leader, which may wait for the cluster to bootstrap. It is
+	// shorter than orderTimeout so that the caller learns the reason.
 	foundingTimeout = orderTimeout / 2
 )
 
-// ControlGroup is the control group as this node reaches it. Its methods may be called from
-// any goroutine.
+// ControlGroup is this node's interface to the control group. It must be safe for concurrent use.
 type ControlGroup interface {
-	// Leader is who leads the group, "" while nobody does.
+	// Leader returns the name of the group's leader, or "".
 	Leader() string
-	// Term is the term of this node's office in the group.
+	// Term returns the term in which this node is the group's active leader.
 	Term() (term uint64, ok bool)
-	// Propose has a change committed, and reports whether it was folded.
+	// Propose commits a change, and reports whether it was applied or rejected.
 	Propose(ctx context.Context, term uint64, change []byte) (folded bool, err error)
-	// Map is the map as this node's replica of the group has it.
+	// Map returns the cluster map in this node's replica of the group.
 	Map() control.Map
 }
 
-// Options say what a controller works with; every field is needed.
+// Options configures a Controller. Every field is required.
 type Options struct {
 	Group ControlGroup
-	// First is the map to begin with.
+	// First returns the initial cluster map.
 	First func() control.Map
-	// Sight is what this node has seen of the others.
+	// Sight provides this node's observations of the cluster.
 	Sight Sight
-	// Ask has the leader carry an order out, by Here.
+	// Ask sends a command to the leader, which executes it with Here.
 	Ask func(ctx context.Context, leader string, o Order) error
-	// Again reports whether an order that failed so may be given once more.
+	// Again reports whether a command that failed with the error may be retried.
 	Again func(error) bool
-	// NotLeader is the error where the control group cannot decide.
+	// NotLeader is the error to return if the control group has no usable leader.
 	NotLeader error
 	Log       *slog.Logger
 }
 
-// Controller is a node's part in the decisions. Its methods are safe for
-// concurrent use.
+// Controller executes or forwards changes to the cluster map. It is safe for concurrent use.
 type Controller struct{ o Options }
 
-// New makes a controller.
+// New returns a Controller.
 func New(o Options) *Controller { return &Controller{o} }
 
-// Run decides what should change, while this node leads the control group,
-// until ctx ends.
+// Run periodically commits the changes that control.Next calls for while this node leads the control group,
+// until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -81,9 +80,8 @@ func (c *Controller) Run(ctx context.Context) {
 	}
 }
 
-// decide has the control group fold what is decided on its newest map; the
-// first of all is the one that the cluster was founded with. It fails as
-// Propose does, or with the decision's error.
+// decideAndCommit calls decision on the newest map and commits the resulting events, retrying if the map
+// changes meanwhile. If the control group has no map yet, it commits the initial map first.
 func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]control.Event, error)) error {
 	for {
 		term, ok := c.o.Group.Term()
@@ -114,7 +112,7 @@ func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]c
 			return fmt.Errorf("the control group: %w", err)
 		}
 		if !folded {
-			continue // decided on a map that is old by now
+			continue // the map has changed since the decision
 		}
 		c.o.Log.Info("the cluster map has changed", "change", decided.Redacted())
 		if m.Version > 0 {

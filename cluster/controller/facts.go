@@ -5,17 +5,17 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// Sight is what a node sees of the cluster: the map, what it knows of itself,
-// and what the others have reported.
+// Sight is a node's observation of the cluster: the cluster map, its own status and the other members'
+// reports.
 type Sight struct {
-	// Self is this node's name, Incarnation its own.
+	// Self and Incarnation identify this node.
 	Self, Incarnation string
 	Map               func() control.Map
 	Own               func() peers.Report
 	Peers             *peers.Peers
 }
 
-// Alive reports whether the member answers and is who the map says.
+// Alive reports whether the member responds and has the incarnation in the map.
 func (s Sight) Alive(name string) bool {
 	x, ok := s.Map().Member(name)
 	if !ok {
@@ -28,7 +28,7 @@ func (s Sight) Alive(name string) bool {
 	return alive && o.Report.Incarnation == x.Incarnation
 }
 
-// facts are what the control leader decides by.
+// facts collects the observed state on which control.Next bases its decisions.
 func (s Sight) facts() control.Facts {
 	own := s.Own()
 	f := control.Facts{
@@ -59,8 +59,8 @@ func (s Sight) facts() control.Facts {
 	return f
 }
 
-// poisoned are the members that say that their replica of the shard has stopped
-// at an entry, and at which.
+// poisonedReplicas returns, by member name, the entry at which each live member's replica of the shard has
+// stopped because of a panic.
 func (s Sight) poisoned(shard control.ShardID) map[string]uint64 {
 	all := map[string]uint64{}
 	note := func(name string, r peers.Report) {

@@ -7,7 +7,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-// mapKey is where the control group's state has the map.
+// mapKey is the key of the cluster map in the control group's state.
 const mapKey = "map"
 
 // View reads the control group's state.
@@ -15,21 +15,20 @@ type View interface {
 	Get(key []byte) (value []byte, ok bool)
 }
 
-// Batch writes it.
+// Batch writes the control group's state.
 type Batch interface {
 	Set(key, value []byte)
 	Delete(key []byte)
 }
 
-// contentKey is where the state has what an item holds.
+// contentKey returns the key of an item's content.
 func contentKey(number uint64) []byte { return fmt.Appendf(nil, "item/%020d", number) }
 
-// Content is what the item of that number holds, if there is one.
+// Content returns the content of the item with the given number.
 func Content(view View, number uint64) (content []byte, ok bool) { return view.Get(contentKey(number)) }
 
-// Fold folds a change, the entry of that index, into the map. ok is false where
-// the change is refused. It panics at what this program does not know: the
-// replica must stop.
+// Fold applies the log entry at index to the control group's state, and returns the new map. ok is false if
+// the change is rejected. It panics on a change that this version does not support, which stops the replica.
 func Fold(view View, batch Batch, index uint64, entry []byte) (m control.Map, ok bool) {
 	change, err := control.DecodeChange(entry)
 	if err != nil {
@@ -54,8 +53,7 @@ func Fold(view View, batch Batch, index uint64, entry []byte) (m control.Map, ok
 	return m, true
 }
 
-// Read is the map in the control group's state; its version is 0 before the
-// first change.
+// Read returns the cluster map in the control group's state. Its version is 0 before the first change.
 func Read(view View) (m control.Map) {
 	text, ok := view.Get([]byte(mapKey))
 	if !ok {

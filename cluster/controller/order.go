@@ -9,7 +9,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-// The acts of an Order. A name may change only with the version of the cluster.
+// Values of Order.Act. They may change only with the cluster's format version.
 const (
 	Join     = "join"
 	Remove   = "remove"
@@ -25,7 +25,7 @@ const (
 	Keep     = "keep"
 )
 
-// Order is what the leader of the control group is asked to decide.
+// Order is a command for the leader of the control group.
 type Order struct {
 	Act     string          `json:"act"`
 	Member  control.Member  `json:"member,omitzero"`
@@ -43,13 +43,13 @@ type Order struct {
 	Authorities [][]byte `json:"authorities,omitempty"`
 
 	Item *control.Item `json:"item,omitempty"`
-	// Content is the item's. Index is the number of the one before it, and Count how many
-	// of its name are kept.
+	// Content is the item's content. For Keep, Index is the number of the previous version, and Count is how
+	// many versions to retain.
 	Content []byte `json:"content,omitempty"`
 }
 
-// Here carries an order out on the leader of the control group. One that comes while the
-// cluster is being founded waits for that.
+// Here executes a command on this node, which must lead the control group. If the cluster is still
+// bootstrapping, it retries for up to bootstrapTimeout.
 func (c *Controller) Here(ctx context.Context, o Order) error {
 	ctx, cancel := context.WithTimeout(ctx, foundingTimeout)
 	defer cancel()
@@ -66,6 +66,7 @@ func (c *Controller) Here(ctx context.Context, o Order) error {
 	}
 }
 
+// execute turns a command into events and commits them.
 func (c *Controller) carryOut(ctx context.Context, o Order) error {
 	return c.decide(ctx, func(m control.Map) ([]control.Event, error) {
 		switch o.Act {
@@ -104,8 +105,8 @@ func (c *Controller) carryOut(ctx context.Context, o Order) error {
 	})
 }
 
-// Order has the leader of the control group carry an order out. While there is
-// no leader it waits, up to orderTimeout; orders may be repeated.
+// Order sends a command to the leader of the control group, and retries for up to orderTimeout while there is
+// none. A command may therefore be executed more than once.
 func (c *Controller) Order(ctx context.Context, o Order) error {
 	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()

@@ -1,6 +1,7 @@
-// Package digest compares the replicas of a shard, and acts on a difference
-// (PROTOCOL 23): a replica that a majority disagrees with stops, and where
-// there is no majority nothing is delivered until there is.
+// Package digest compares the replicas of a shard and acts on differences (PROTOCOL 23).
+//
+// A replica that differs from a majority is stopped. If no majority agrees, delivery is paused until one does.
+// The shard's leader runs the comparison, and a Comparer is safe for concurrent use.
 package digest
 
 import (
@@ -16,44 +17,42 @@ import (
 )
 
 const (
-	// markTimeout bounds a comparison, deepTimeout one of whole states.
+	// checkpointTimeout limits a comparison of running digests, and deepTimeout one of complete states.
 	checkpointTimeout = 30 * time.Second
 	deepTimeout       = 30 * time.Minute
-	// patience is how long whoever looks waits for a replica that does not come
-	// to the checkpoint, and for one that does not answer; slack is for the answer's way.
+	// replicaTimeout is how long an on-demand comparison waits for a replica to reach the checkpoint. An RPC
+	// gets responseSlack more for its response.
 	patience = 3 * time.Second
 	slack    = time.Second
-	// mostTries is how many checkpoints are proposed at most for one comparison.
+	// maxTries limits the number of checkpoints proposed for one comparison.
 	mostTries = 3
-	// passedPoll is how often a replica that waits for a checkpoint looks whether it
-	// has passed it.
+	// passedPoll is how often a replica that is waiting for a checkpoint checks whether it has passed it.
 	passedPoll = time.Second
 )
 
-// The calls between the nodes. A name and its JSON may change only with the
-// version of the cluster.
+// RPC methods. Their names and JSON may change only with the cluster's format version.
 const (
 	MethodCompare = "cluster.digest"
 	MethodAt      = "cluster.digest_at"
 	MethodVerdict = "cluster.digest_verdict"
 )
 
-// Shard compares the replicas of a shard.
+// Shard is the result of comparing the replicas of a shard.
 type Shard struct {
 	ID       uint16
 	Replicas []Replica
 }
 
-// Replica is the running digest of a replica: Chain is taken after the entry
-// Applied. SHA256 is that of the whole state at Applied, only where a deep
-// digest was asked for. Error is set for a replica that did not answer.
+// Replica is one replica's digest. Chain is the running digest after the entry Applied. SHA256 is the digest
+// of the complete state there, and is set only in a deep comparison. Error is set if the replica provided no
+// digest.
 type Replica struct {
 	Node    string
 	Applied uint64
 	Chain   string // hex
 	SHA256  string // hex, or ""
 	Error   string
-	// Passed: a snapshot has taken it beyond the place that was agreed on.
+	// Passed is set if the replica installed a snapshot that is past the checkpoint.
 	Passed bool `json:",omitempty"`
 }
 
@@ -63,21 +62,21 @@ type Request struct {
 	Deep  bool   `json:"deep"`
 }
 
-// CheckpointRequest asks a replica what it was at a checkpoint, whose entry has the index.
+// CheckpointRequest requests a replica's digest at the checkpoint in the log entry Index.
 type CheckpointRequest struct {
 	Shard      uint16 `json:"shard"`
 	Checkpoint []byte `json:"mark"`
 	Index      uint64 `json:"index"`
 	Deep       bool   `json:"deep"`
-	// Within is how long the replica may take to come to the checkpoint, nanoseconds;
-	// 0: as long as a comparison may take.
+	// Within limits how long the replica may take to reach the checkpoint; 0 means the timeout of the
+	// comparison.
 	Within time.Duration `json:"within,omitempty"`
 }
 
-// Differs reports whether two replicas that answered are not equal.
+// Differs reports whether any two replicas provided different digests.
 func (d Shard) Differs() bool { return len(d.kinds()) > 1 }
 
-// kinds are the nodes that answered, those that are equal together, most first.
+// groupByDigest groups the names of the responding replicas by digest, largest group first.
 func (d Shard) kinds() [][]string {
 	type digest struct {
 		applied       uint64
@@ -100,8 +99,8 @@ func (d Shard) kinds() [][]string {
 	return all
 }
 
-// judge says which replicas are wrong, because a majority of all voters is equal
-// and they are not like it; doubt means that they differ and there is none.
+// findDiverged returns the replicas that differ from a majority of all compared replicas. doubt is set if they
+// differ and no majority agrees.
 func (d Shard) judge() (wrong []string, doubt bool) {
 	kinds := d.kinds()
 	if len(kinds) < 2 {
@@ -113,17 +112,15 @@ func (d Shard) judge() (wrong []string, doubt bool) {
 	return slices.Concat(kinds[1:]...), false
 }
 
-// Compare compares the replicas of a shard that this node leads, for whoever
-// looks: a replica that is missing is named and not waited for.
+// Compare serves MethodCompare. It compares the replicas of a shard that this node leads, and reports a
+// lagging or unreachable replica as an error after a few seconds.
 func (c *Comparer) Compare(ctx context.Context, r Request) (Shard, error) {
 	return c.compare(ctx, r, patience)
 }
 
-// compare compares the replicas of a shard that this node leads. The leader
-// proposes a checkpoint, and every replica says what it was when it came there, so
-// that all speak of the same place in the log. Where a snapshot has carried one
-// past it, another checkpoint is tried. within bounds the wait for one that lags; 0
-// is as long as a comparison may take.
+// compare compares the replicas of a shard that this node leads. It proposes a checkpoint, so that every
+// replica reports its digest at the same log position, and tries another if a snapshot has carried a replica
+// past it. within limits the wait for a lagging replica; 0 means the timeout of the comparison.
 func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration) (Shard, error) {
 	limit := checkpointTimeout
 	if r.Deep {
@@ -140,6 +137,7 @@ func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration)
 	}
 }
 
+// compareOnce proposes one checkpoint and collects every voter's digest at it.
 func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Duration) (Shard, error) {
 	d := Shard{ID: r.Shard}
 	var id [16]byte
@@ -175,8 +173,8 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 	return d, nil
 }
 
-// question asks a voter what it was at the checkpoint. One that is silent is given a
-// chance; adding up a whole state takes its time.
+// queryVoter requests a voter's digest at the checkpoint. It uses a short timeout if the voter is
+// unresponsive, or for a shallow on-demand comparison; hashing a complete state takes longer.
 func (c *Comparer) question(ctx context.Context, v Voter, at CheckpointRequest) (found Replica) {
 	if v.Silent || (at.Within > 0 && !at.Deep) {
 		var cancel context.CancelFunc
@@ -190,7 +188,7 @@ func (c *Comparer) question(ctx context.Context, v Voter, at CheckpointRequest) 
 	return found
 }
 
-// At is what this node's replica was at the checkpoint.
+// At serves MethodAt. It waits for this node's replica to reach the checkpoint, and returns its digest there.
 func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error) {
 	limit := checkpointTimeout
 	if r.Deep {
@@ -199,7 +197,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, limit))
 	defer cancel()
 	for {
-		within, stop := context.WithTimeout(ctx, passedPoll) // for coming there, not for adding up
+		within, stop := context.WithTimeout(ctx, passedPoll) // limits reaching the checkpoint, not hashing
 		found, err := c.o.Replicas.At(within, r.Shard, r.Checkpoint)
 		stop()
 		switch {
@@ -213,7 +211,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 	}
 }
 
-// passed reports whether the replica has applied what the checkpoint stands behind.
+// hasPassed reports whether the replica's applied index has reached that of the checkpoint.
 func (c *Comparer) passed(r CheckpointRequest) bool {
 	return r.Index > 0 && c.o.Replicas.Applied(r.Shard) >= r.Index
 }

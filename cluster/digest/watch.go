@@ -14,61 +14,61 @@ import (
 )
 
 const (
-	// look is how often the shards led here are looked at; one is compared when
-	// its lead is new and then at the interval, where something has happened.
+	// The shards led by this node are checked every checkInterval. A shard is compared after a leadership
+	// change, and then once per interval if its log has grown.
 	look           = 5 * time.Second
 	interval       = time.Minute
 	verdictTimeout = 5 * time.Second
 )
 
-// ErrWrong is why a replica stops that a majority of the others disagreed with.
+// ErrWrong is the reason for stopping a replica that differs from a majority.
 var ErrWrong = errors.New("the replica differs from a majority of the others; " +
 	"to rebuild it, empty the node's data directory and run quorumta cluster join")
 
-// Replicas are the replicas of this node. The methods may be called from any goroutine.
+// Replicas gives access to this node's replicas. It must be safe for concurrent use.
 type Replicas interface {
-	// Checkpoint proposes a checkpoint to a shard that is led here.
+	// Checkpoint proposes a checkpoint in a shard that this node leads.
 	Checkpoint(ctx context.Context, shard uint16, id [16]byte, deep bool) (checkpoint []byte, err error)
-	// At waits until the replica has come to the checkpoint, and says what it was there.
+	// At waits until the replica has reached the checkpoint, and returns its digest there.
 	At(ctx context.Context, shard uint16, checkpoint []byte) (Replica, error)
-	// Applied is what the replica has applied.
+	// Applied returns the replica's applied index.
 	Applied(shard uint16) uint64
-	// Stop stops the replica for good.
+	// Stop stops the replica permanently.
 	Stop(shard uint16, why error)
 }
 
-// Options say what is compared; every field is needed.
+// Options configures a Comparer. Every field is required.
 type Options struct {
 	Self string // the node's name
-	// Led are the shards whose office this node holds.
+	// Led returns the shards of which this node is the active leader.
 	Led func() []Led
-	// Voters are who votes in a shard that is led here.
+	// Voters returns the voters to compare in a shard that this node leads.
 	Voters   func(shard uint16) []Voter
 	Replicas Replicas
-	// Ask calls a method of another node, or of this one.
+	// Ask calls an RPC method on any node, including this one.
 	Ask func(ctx context.Context, node, method string, request, answer any) error
-	// Scrub is how often whole states are compared.
+	// Scrub is the interval between comparisons of complete states.
 	Scrub time.Duration
 	Log   *slog.Logger
 	Meter metric.Meter
 }
 
-// Voter is a replica that votes. Gone: its incarnation is not the node's any
-// more. Silent: the node has not answered lately.
+// Voter is a voting replica. Gone is set if its node now has another incarnation, and Silent if the node has
+// not responded recently.
 type Voter struct {
 	Node         string
 	Gone, Silent bool
 }
 
-// Led is a shard whose office this node holds.
+// Led is a shard of which this node is the active leader.
 type Led struct {
 	Shard  uint16
 	Term   uint64
 	Commit uint64
 }
 
-// Comparer compares the replicas of the shards led here from time to time. Its
-// methods are safe for concurrent use.
+// Comparer periodically compares the replicas of the shards that this node leads. It is safe for concurrent
+// use.
 type Comparer struct {
 	o      Options
 	differ metric.Int64Gauge
@@ -79,17 +79,17 @@ type Comparer struct {
 	scrubbed map[uint16]time.Time
 }
 
-// Verdict tells a node what came of a comparison.
+// Verdict is the result of a comparison, as sent to each replica.
 type Verdict struct {
 	Shard uint16 `json:"shard"`
 	Deep  bool   `json:"deep"`
-	// Doubt: the replicas differ, and no majority is equal.
+	// Doubt is set if the replicas differ and no majority agrees.
 	Doubt bool `json:"doubt"`
-	// Wrong: a majority is equal, and this node's replica is not like it.
+	// Wrong is set if the recipient's replica differs from the majority.
 	Wrong bool `json:"wrong"`
 }
 
-// New makes a comparer.
+// New returns a Comparer.
 func New(o Options) (*Comparer, error) {
 	differ, err := o.Meter.Int64Gauge("quorumta_raft_digest_differs",
 		metric.WithDescription("1 if the replicas of a shard that this node leads have diverged; by shard"))
@@ -99,14 +99,14 @@ func New(o Options) (*Comparer, error) {
 	return &Comparer{o: o, differ: differ, doubts: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbed: map[uint16]time.Time{}}, nil
 }
 
-// last is the last comparison of a shard.
+// lastComparison records a shard's position at its most recent comparison.
 type last struct {
 	term, commit uint64
 	at           time.Time
 }
 
-// Run compares until ctx ends. Every shard's states are compared whole once in
-// Options.Scrub, whoever leads it, as long as the nodes run.
+// Run compares replicas periodically until ctx is done. As long as the nodes keep running, each shard's
+// complete states are compared once per Options.Scrub, even if its leader changes.
 func (c *Comparer) Run(ctx context.Context) {
 	compared := map[uint16]last{}
 	tick := time.NewTicker(look)
@@ -133,8 +133,8 @@ func (c *Comparer) Run(ctx context.Context) {
 	}
 }
 
-// scrubDue reports whether the shard's states are to be compared whole. The
-// first time counts from when it was first led here.
+// scrubDue reports whether a comparison of the shard's complete states is due. The first interval starts at
+// the first call.
 func (c *Comparer) scrubDue(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -144,7 +144,7 @@ func (c *Comparer) scrubDue(shard uint16) bool {
 	return time.Since(c.scrubbed[shard]) >= c.o.Scrub
 }
 
-// examine compares a shard and tells every voter what came of it.
+// compareAndNotify compares a shard's replicas and sends the verdict to each of them.
 func (c *Comparer) examine(ctx context.Context, r Request) error {
 	d, err := c.compare(ctx, r, 0)
 	if err != nil {
@@ -173,8 +173,8 @@ func (c *Comparer) examine(ctx context.Context, r Request) error {
 	return nil
 }
 
-// alarm sets the gauge. It stays up while a replica is stopped for it: until all
-// answer and are equal.
+// updateGauge sets the divergence metric. Once raised, it stays at 1 until all replicas respond and agree, so
+// stopping the diverged replica does not clear it.
 func (c *Comparer) alarm(ctx context.Context, d Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -187,7 +187,8 @@ func (c *Comparer) alarm(ctx context.Context, d Shard) {
 	c.differ.Record(ctx, is, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
 }
 
-// Hear acts on a verdict about this node's replica.
+// Hear serves MethodVerdict. It stops this node's replica if that has diverged, and pauses or resumes delivery
+// according to v.Doubt.
 func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	c.mu.Lock()
 	had := c.doubts[v.Shard]
@@ -208,8 +209,7 @@ func (c *Comparer) Hear(_ context.Context, v Verdict) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// Doubted reports whether nothing of the shard may be delivered, because its
-// replicas differ and no majority is equal.
+// Doubted reports whether the shard's delivery is paused because its replicas differ and no majority agrees.
 func (c *Comparer) Doubted(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,5 +1,7 @@
-// Package disk notices a disk that hangs (PROTOCOL 30): while a write waits for more than a second
-// the node takes mail for the other leaders only, and it gives up when that lasts.
+// Package disk monitors the latency and free space of a node's disk (PROTOCOL 30).
+//
+// While a write has been pending for more than a second, the node accepts mail only for shards led by other
+// nodes. If the stall lasts, the node fails. A Watch is safe for concurrent use.
 package disk
 
 import (
@@ -16,58 +18,59 @@ import (
 
 const (
 	interval = 100 * time.Millisecond
-	// How long a write may hang before the node gives up: a leader's work waits
-	// for it, a follower's does not.
+	// How long a write may stall before the node fails. The limit is shorter for a leader, because its shards
+	// wait for it.
 	leaderPatience   = 10 * time.Second
 	followerPatience = 30 * time.Second
 )
 
-// Options say what is watched; every field is needed.
+// Options configures a Watch. Every field is required.
 type Options struct {
-	// Ages are how long the oldest write of each group has been waiting.
+	// Ages returns the age of each group's oldest pending write.
 	Ages func() []Age
-	// Slow is from what age on the disk is slow.
+	// Slow is the age above which the disk counts as slow.
 	Slow time.Duration
-	// Excused reports that writes wait for room, or that a majority of the members has
-	// slow disks, as in a storage fail-over. Such time does not count towards giving up.
+	// Excused reports whether writes are waiting for free space, or a majority of the members have slow disks,
+	// as during a storage failover. Such time does not count toward failing the node.
 	Excused func() bool
-	// Fail is called when the node gives up.
+	// Fail is called when a write has stalled for too long.
 	Fail func(error)
-	// Free is the free space of the disk, bytes.
+	// Free returns the disk's free space in bytes.
 	Free func() uint64
-	// Floor is how much must be free for new mail, bytes; 0: there is no floor.
+	// Floor is the minimum free space for accepting mail, in bytes; 0 means no minimum.
 	Floor uint64
-	// Others are how long syncs take at the other members, of those that can tell.
+	// Others returns the fsync latencies that the other members have reported.
 	Others func() []time.Duration
 	Dir    string
 	Log    *slog.Logger
 	Meter  metric.Meter
 }
 
-// Age is how long the oldest write of a group has been waiting.
+// Age is the age of a group's oldest pending write.
 type Age struct {
 	Age   time.Duration
 	Leads bool // the node leads the group, or did when the write began
 }
 
-// Watch looks at a disk. Its methods are safe for concurrent use.
+// Watch monitors a disk. It is safe for concurrent use.
 type Watch struct {
 	o Options
 	meters
 	pace    pace
 	slow    atomic.Bool
 	slower  atomic.Bool
-	low     atomic.Bool // what was last told of the free space
+	low     atomic.Bool // the last logged result of Low
 	space   atomic.Pointer[space]
-	excused time.Time // when a slow disk was last excused; of Run alone
+	excused time.Time // when a slow disk was last excused; owned by Run
 }
 
-// meters are the instruments. slow, slower and lack are 1 while it is so.
+// meters holds the metrics. Each gauge is 1 while its condition holds.
 type meters struct {
 	slow, slower, lack metric.Int64Gauge
 	syncs              metric.Float64Histogram
 }
 
+// newMeters registers the disk metrics.
 func newMeters(m metric.Meter) (x meters, err error) {
 	var errs [4]error
 	x.slow, errs[0] = m.Int64Gauge("quorumta_raft_slow_disk",
@@ -85,39 +88,39 @@ func newMeters(m metric.Meter) (x meters, err error) {
 	return x, nil
 }
 
-// space is what was free at a time.
+// spaceSample is a measurement of free space.
 type space struct {
 	at    time.Time
 	bytes uint64
 }
 
-// New makes a watch.
+// New returns a Watch. Monitoring starts with Run.
 func New(o Options) (*Watch, error) {
 	x, err := newMeters(o.Meter)
 	if err != nil {
 		return nil, err
 	}
-	x.lack.Record(context.Background(), 0) // an alarm needs to see it begin
+	x.lack.Record(context.Background(), 0) // start at zero, so that an alert sees the change
 	return &Watch{o: o, meters: x}, nil
 }
 
-// Synced notes how long a sync of the log has taken.
+// Synced records the duration of one fsync of the log.
 func (w *Watch) Synced(took time.Duration) {
 	w.pace.note(took)
 	w.syncs.Record(context.Background(), took.Seconds())
 }
 
-// Sync is how long syncs take, the median of the last ones; 0 while there were too few.
+// Sync returns the median of the recent fsync latencies, or 0 if there are too few samples.
 func (w *Watch) Sync() time.Duration { return w.pace.median() }
 
-// Slower reports whether syncs take much longer here than at the other members.
+// Slower reports whether fsync is much slower on this node than on the other members.
 func (w *Watch) Slower() bool { return w.slower.Load() }
 
-// Slow reports whether a write has been waiting for too long.
+// Slow reports whether a write has been pending for longer than Options.Slow.
 func (w *Watch) Slow() bool { return w.slow.Load() }
 
-// Free is the free space of the disk, bytes, as it was at most a tenth of a
-// second ago: it is asked for with every message.
+// Free returns the disk's free space in bytes. The value is cached for 100 ms, because it is needed for every
+// message.
 func (w *Watch) Free() uint64 {
 	s := w.space.Load()
 	if s == nil || time.Since(s.at) > interval {
@@ -127,14 +130,14 @@ func (w *Watch) Free() uint64 {
 	return s.bytes
 }
 
-// Low reports whether less than the floor is free.
+// Low reports whether free space is below Options.Floor.
 func (w *Watch) Low() bool { return w.Free() < w.o.Floor }
 
-// Scarce reports whether so little is free that only what cannot go elsewhere may be
-// written.
+// Scarce reports whether free space is below half of Options.Floor, so that only data that cannot go elsewhere
+// should be written.
 func (w *Watch) Scarce() bool { return w.Free() < w.o.Floor/2 }
 
-// Run watches until ctx ends.
+// Run monitors the disk until ctx is done.
 func (w *Watch) Run(ctx context.Context) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -148,6 +151,7 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
+// check updates the disk's status, and calls Options.Fail if a write has stalled for too long.
 func (w *Watch) look(ctx context.Context) {
 	w.logFreeSpace(ctx)
 	w.compare(ctx)
@@ -178,7 +182,7 @@ func (w *Watch) look(ctx context.Context) {
 	}
 }
 
-// compare says when the disk gets slower than those of the others, and when it is as good again.
+// compareWithPeers updates, logs and exports whether this disk is much slower than those of the other members.
 func (w *Watch) compare(ctx context.Context) {
 	slower, changed := w.pace.compare(time.Now(), w.o.Others())
 	if !changed {
@@ -194,12 +198,12 @@ func (w *Watch) compare(ctx context.Context) {
 	w.meters.slower.Record(ctx, 0, w.dir())
 }
 
-// dir is the label that says which disk is meant.
+// dirLabel returns the metric label that identifies the disk.
 func (w *Watch) dir() metric.RecordOption {
 	return metric.WithAttributes(attribute.String("dir", w.o.Dir))
 }
 
-// logFreeSpace says when the free space falls below the floor, and when it is above it again.
+// logFreeSpace logs and exports each time free space crosses the minimum.
 func (w *Watch) logFreeSpace(ctx context.Context) {
 	low := w.Low()
 	if w.low.Swap(low) == low {

@@ -7,29 +7,29 @@ import (
 )
 
 const (
-	// remembered is how many syncs the median is taken of, fewest how many it needs.
+	// The median is taken over the last windowSize syncs, and needs at least minSamples.
 	remembered = 64
 	fewest     = 16
-	// A disk is slower than others when its syncs take so many times as long as theirs, and
-	// longer than bearable in any case: disks may differ without harm.
+	// A disk counts as slower if its latency exceeds both slowFactor times that of the others and
+	// tolerableLatency. Smaller differences are harmless.
 	times    = 5
 	bearable = 20 * time.Millisecond
-	// slowerAfter is for how long that must be so before leads move away, and asGoodAfter for how
-	// long syncs must take less than half of it before they come back.
+	// That must last for slowerAfter before leadership moves away. It returns once the latency has been below
+	// half the limit for recoveredAfter.
 	slowerAfter = 10 * time.Second
 	asGoodAfter = time.Minute
 )
 
-// pace is how long the syncs of a disk take. Its methods may be called from any goroutine.
+// syncLatency tracks a disk's recent fsync latencies. It is safe for concurrent use.
 type pace struct {
 	mu     sync.Mutex // guards the rest
 	last   [remembered]time.Duration
 	count  int
 	slower bool
-	since  time.Time // from when on the opposite of slower holds; zero while it does not
+	since  time.Time // since when the measurements have contradicted slower; zero if they do not
 }
 
-// note adds a sync.
+// record adds the duration of one fsync.
 func (p *pace) note(took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,7 +37,7 @@ func (p *pace) note(took time.Duration) {
 	p.count++
 }
 
-// median is that of the last syncs; 0 while there are too few.
+// median returns the median of the recent latencies, or 0 if there are too few.
 func (p *pace) median() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,19 +47,19 @@ func (p *pace) median() time.Duration {
 	return median(slices.Clone(p.last[:min(p.count, remembered)]))
 }
 
-// median sorts the durations. Of an even number it is the upper one.
+// median sorts the durations in place and returns the upper median.
 func median(all []time.Duration) time.Duration {
 	slices.Sort(all)
 	return all[len(all)/2]
 }
 
-// compare reports whether the disk is slower than the others, whose medians are given, and
-// whether that is new.
+// compare reports whether the disk is slower than the others, whose medians are given, and whether that has
+// just changed.
 func (p *pace) compare(now time.Time, others []time.Duration) (slower, changed bool) {
 	own := p.median()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if own == 0 || len(others) == 0 { // nobody can tell
+	if own == 0 || len(others) == 0 { // nothing to compare
 		p.since = time.Time{}
 		return p.slower, false
 	}

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lookAgain is how often somebody who waits for followers looks whether they still answer.
+// followerPollInterval is how often Afar checks that the followers are still responding.
 const lookAgain = 100 * time.Millisecond
 
-// patienceAfar is how long a follower may not have answered that counts as there: more than
-// an election takes, so that a short silence refuses no mail.
+// remoteFollowerTimeout returns how long a follower may be unresponsive and still count as keeping up. It
+// exceeds the duration of an election, so that a short outage causes no mail to be deferred.
 func (g *Group) patienceAfar() time.Duration { return 2 * g.o.Heartbeat }
 
-// afar are the voters that count.
+// otherVoters returns the voters other than this replica that satisfy counts.
 func (r *replica) afar(counts func(raft.ServerID) bool) (ids []raft.ServerID) {
 	for _, id := range r.voters() {
 		if id != r.g.o.Self && counts(id) {
@@ -25,15 +25,15 @@ func (r *replica) afar(counts func(raft.ServerID) bool) (ids []raft.ServerID) {
 	return ids
 }
 
-// Afar reports whether one of the other voters that count has on disk all that this node has
-// applied by now, as the leader of the term. It waits for as long as one of them keeps up and
-// ctx lasts. With ErrUnknownOutcome another node may lead.
+// Afar waits until another voter that satisfies counts has stored everything that this node, the leader in
+// term, has applied so far. It returns false if no such voter is keeping up or ctx is done, and
+// ErrUnknownOutcome if another node may have become the leader.
 func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID) bool) (bool, error) {
 	r, err := g.replica()
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
-	// Raft answers a proposal when the state has it, and may count it as applied only then.
+	// Raft completes a proposal once the state has it, and may advance its applied index only afterward.
 	folded, _ := g.o.State.Applied()
 	index, followers := max(r.raft.AppliedIndex(), folded), r.afar(counts)
 	progress := &r.lease.Progress
@@ -61,7 +61,7 @@ func (g *Group) Afar(ctx context.Context, term uint64, counts func(raft.ServerID
 	}
 }
 
-// Alone reports whether this node leads, and none of the other voters that count keeps up.
+// Alone reports whether this node is the active leader and no other voter that satisfies counts is keeping up.
 func (g *Group) Alone(counts func(raft.ServerID) bool) bool {
 	r, err := g.replica()
 	if err != nil {

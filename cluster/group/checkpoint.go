@@ -6,12 +6,12 @@ import (
 	"quorumta/cluster/group/checkpoint"
 )
 
-// Digest is a replica's running digest exactly behind a checkpoint, and the digest of
-// the whole state there if the question wants that, too.
+// Digest is a replica's running digest immediately after a checkpoint entry. For a deep checkpoint it also has
+// the digest of the complete state.
 type Digest = checkpoint.Digest
 
-// Checkpoint has every replica look at its state in the same place, behind an entry
-// that this node, the leader, proposes. It returns what names the place.
+// Checkpoint proposes an entry at which every replica computes a digest of its state, and returns the
+// identifier to pass to DigestAt. This node must be the leader.
 func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte, error) {
 	r, err := g.replica()
 	if err != nil {
@@ -24,8 +24,7 @@ func (g *Group) Checkpoint(ctx context.Context, id [16]byte, deep bool) ([]byte,
 	return entry.Extensions, nil
 }
 
-// DigestAt is this replica's digest at the checkpoint; it waits until the replica has
-// come there.
+// DigestAt waits until this replica has applied the checkpoint, and returns its digest there.
 func (g *Group) DigestAt(ctx context.Context, checkpoint []byte) (Digest, error) {
 	return g.fsm.Digests.Wait(ctx, checkpoint)
 }

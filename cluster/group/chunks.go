@@ -13,11 +13,11 @@ import (
 	"quorumta/cluster/store/transfer"
 )
 
-// measureRate leaves the disk to the mail while a state is read for its
-// manifest, bytes a second.
+// manifestReadRate limits how fast the state is read to build a manifest, in bytes per second, to leave disk
+// bandwidth for mail.
 const measureRate = 128 << 20
 
-// sharedSnapshots is a shard's snapshots as others fetch them, and as they are fetched.
+// sharedSnapshots implements both sides of a chunked snapshot transfer for one shard.
 type sharedSnapshots struct {
 	shard     uint16
 	state     *store.State
@@ -27,7 +27,7 @@ type sharedSnapshots struct {
 
 var _ fetch.Chunks = sharedSnapshots{}
 
-// newSharedSnapshots makes the snapshots of a shard, which is closed by Close.
+// newSharedSnapshots returns the transfer state for a shard. The caller must call Close.
 func newSharedSnapshots(shard uint16, state *store.State, snapshots *store.Snapshots) sharedSnapshots {
 	return sharedSnapshots{shard, state, snapshots, transfer.NewPins()}
 }
@@ -65,7 +65,7 @@ func (s sharedSnapshots) Resume(manifest []byte) (id [16]byte, d fetch.Download,
 	return m.ID, checkedDownload{down}, err
 }
 
-// checkedDownload is a transfer.Download.
+// checkedDownload adapts a transfer.Download to fetch.Download by translating its corruption error.
 type checkedDownload struct{ *transfer.Download }
 
 // Add implements fetch.Download.

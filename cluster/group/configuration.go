@@ -12,7 +12,7 @@ import (
 	"quorumta/cluster/group/journal"
 )
 
-// split tells the voters from the others.
+// splitVoters separates voters from non-voters.
 func split(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {
@@ -24,8 +24,8 @@ func split(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 	return voters, nonvoters
 }
 
-// committed is the newest configuration that is known to be committed; its
-// index is 0 if none is.
+// committedConfig returns the newest Raft configuration known to be committed. Its index is 0 if there is
+// none.
 func (g *Group) committed() fold.Configuration {
 	var c fold.Configuration
 	if newest := g.fsm.Newest(); newest != nil {
@@ -37,22 +37,23 @@ func (g *Group) committed() fold.Configuration {
 	return c
 }
 
-// latest are the servers of the newest configuration in the log.
+// latestServers returns the servers of the newest configuration in the log, which may be uncommitted.
 func (r *replica) latest() []raft.Server {
 	return r.raft.GetConfiguration().Configuration().Servers
 }
 
-// voters are those of the newest configuration in the log.
+// voters returns the voters of the newest configuration in the log.
 func (r *replica) voters() []raft.ServerID {
 	voters, _ := split(r.latest())
 	return voters
 }
 
-// member reports whether the replica is in the newest configuration.
+// isMember reports whether id is in the newest configuration.
 func (r *replica) member(id raft.ServerID) bool { return slices.ContainsFunc(r.latest(), is(id)) }
 
-// newVoter reports whether a candidate may have got its vote by entries that this replica lacks: it has
-// a longer log, and the map gives it the shard (PROTOCOL 56). now is nil before Raft is there.
+// mayBeNewVoter reports whether a candidate may have been made a voter by entries that this replica lacks: it
+// has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). now is nil until Raft has
+// started.
 func (r *replica) newVoter(now *raft.Raft, candidate raft.ServerID, end journal.Position) bool {
 	if now == nil || r.g.o.Assigned == nil {
 		return false
@@ -62,20 +63,20 @@ func (r *replica) newVoter(now *raft.Raft, candidate raft.ServerID, end journal.
 	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.Assigned(candidate)
 }
 
-// Configuration is who replicates the shard by the newest configuration that
-// this replica knows to be committed, and the index of its entry; both are zero
-// when it knows of none. settled means that its log has none beyond, so that on
-// the holder of the office this is the shard's configuration.
+// Configuration returns the servers and log index of the newest configuration that this replica knows to be
+// committed; both are zero if it knows of none. settled means that the log has no later change, so on the
+// active leader this is the shard's current configuration.
 func (g *Group) Configuration() (servers []raft.Server, index uint64, settled bool) {
 	c := g.committed()
 	r, err := g.replica()
 	return c.Servers, c.Index, err == nil && c.Index > 0 && slices.Equal(c.Servers, r.latest())
 }
 
-// AddNonvoter adds a replica that gets the log and does not vote. Like every
-// change of the configuration it is made by the holder of the office, one at a
-// time, and has been committed when it returns. It fails as Propose does, or
-// with ErrRefused. A change that has been made already is a success.
+// AddNonvoter adds a replica that receives the log but does not vote.
+//
+// Like all configuration changes, it must be called on the active leader, one change at a time, and the change
+// is committed when it returns nil. It returns ErrRefused or the errors of Propose. Repeating a completed
+// change succeeds.
 func (g *Group) AddNonvoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		if slices.ContainsFunc(servers, is(id)) {
@@ -87,8 +88,8 @@ func (g *Group) AddNonvoter(ctx context.Context, id raft.ServerID) error {
 	})
 }
 
-// AddVoter gives a non-voter its vote. The caller has seen that it keeps up:
-// until it has the log it may be what a majority waits for.
+// AddVoter promotes a non-voter to voter. The caller must have checked that it is up to date, because commits
+// may otherwise stall until it has caught up.
 func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		i := slices.IndexFunc(servers, is(id))
@@ -102,8 +103,8 @@ func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 	})
 }
 
-// RemoveServer removes a replica. The leader itself is refused: it hands the
-// lead over first, or nobody would lead until an election.
+// RemoveServer removes a replica from the configuration. It refuses to remove the leader, which must transfer
+// leadership first; otherwise the shard would have no leader until the next election.
 func (g *Group) RemoveServer(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
 		if id == g.o.Self {
@@ -115,13 +116,13 @@ func (g *Group) RemoveServer(ctx context.Context, id raft.ServerID) error {
 	})
 }
 
-// is tells the server with the id.
+// hasID returns a predicate that matches the server with the given ID.
 func is(id raft.ServerID) func(raft.Server) bool {
 	return func(s raft.Server) bool { return s.ID == id }
 }
 
-// reconfigure has Raft make a change of the configuration; next says what comes
-// of it.
+// reconfigure performs one change of the Raft configuration. next computes the resulting configuration, and
+// make submits the change to Raft.
 func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raft.Server, error), make func(r *raft.Raft, base uint64) raft.Future) error {
 	r, err := g.replica()
 	if err != nil {
@@ -149,7 +150,7 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	return nil
 }
 
-// names writes a configuration for the log: a non-voter in brackets.
+// formatServers formats a configuration for logging, with non-voters in parentheses.
 func names(servers []raft.Server) []string {
 	var all []string
 	for _, s := range servers {
@@ -162,14 +163,15 @@ func names(servers []raft.Server) []string {
 	return all
 }
 
-// change keeps the lease true to the configuration: while one is being changed
-// somebody could be elected under the old one and under the new one.
+// configChange keeps the lease informed of a configuration change in progress, during which a leader could be
+// elected under either the old or the new configuration.
 type change struct {
-	mu     sync.Mutex      // guards the rest, and the order of what the lease is told
-	target []raft.ServerID // the voters that are to be; nil while none are
+	mu     sync.Mutex      // guards target, and orders the updates of the lease
+	target []raft.ServerID // the voters after the change; nil if none is in progress
 }
 
-// begin tells the lease of a change before Raft is, unless one is under way.
+// begin adds the target configuration to the lease before Raft learns of it. It returns false if another
+// change is in progress.
 func (c *change) begin(r *replica, target []raft.Server) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,8 +183,8 @@ func (c *change) begin(r *replica, target []raft.Server) bool {
 	return true
 }
 
-// end tells the lease that the outcome is known: what was to be is in the log,
-// or will never be.
+// end updates the lease once the outcome is known: the target configuration is either in the log or never will
+// be.
 func (c *change) end(r *replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,13 +192,14 @@ func (c *change) end(r *replica) {
 	c.tellLocked(r)
 }
 
-// updateLease tells the lease who votes.
+// updateLease passes the current voters to the lease.
 func (c *change) updateLease(r *replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.tellLocked(r)
 }
 
+// updateLeaseLocked passes the current voters, and those of a pending change, to the lease.
 func (c *change) tellLocked(r *replica) {
 	voters := [][]raft.ServerID{r.voters()}
 	if c.target != nil {

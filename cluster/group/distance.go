@@ -2,11 +2,11 @@ package group
 
 import "time"
 
-// RoundTrip is how long a majority of the replicas takes to answer this node at least, their
-// disks left aside. It is 0 where this node does not lead, or does not know.
+// RoundTrip returns the minimum time for a quorum to respond to this node, excluding disk latency. It returns
+// 0 if this node is not the leader or has no measurement.
 func (g *Group) RoundTrip() time.Duration { return time.Duration(g.roundTrip.Load()) }
 
-// measure notes it.
+// updateRoundTrip refreshes the value that RoundTrip returns.
 func (r *replica) measure() {
 	var d time.Duration
 	if r.office.Load() != 0 {

@@ -1,23 +1,23 @@
-// Package group is one Raft group of a node, with guards around what
-// hashicorp/raft v1.8.0 gets wrong.
+// Package group runs one Raft group on a node, with guards against the defects of hashicorp/raft v1.8.0.
 //
-// A Group outlives its replica: Run opens a replica, serves, and closes it
-// again, when it must be reopened (PROTOCOL 6, 8, 29) or the node stops. The
-// office is this node's leadership in a term; it begins when a barrier of that
-// term has been applied and ends with the first sign of its loss. The lease is
-// the time in which nobody else can hold the office, kept from the send times
-// of answered appends.
+// A Group outlives its replica: Run opens a replica, serves it, and closes it when it must be reopened
+// (PROTOCOL 6, 8, 29) or the node stops. The node is the active leader from the time a barrier of its term has
+// been applied until the first sign that it has lost leadership. The lease is the period in which no other
+// node can become the leader; it is computed from the send times of acknowledged appends. The methods of Group
+// are safe for concurrent use.
 //
-// The guards that are not in package transport, each with a test that fails
-// without it: a dead leader is followed at once (takeover.go), one whose disk
-// hangs offers the office to another (resign.go, succession.go), a log that lost
-// its tail does not vote (open.go), an install over a longer log reopens
-// (open.go), a transfer that never ends reopens (office.go), no future is left
-// behind (futures).
+// Package transport has some of the guards. The others are listed here, and each has a test that fails without
+// it:
 //
-// The configuration, who replicates the shard, is changed by the holder of the
-// office, one replica at a time (configuration.go); the lease knows the next one
-// before Raft does. A replica may begin empty where the node joins
-// (Options.Joining). A large state is fetched beside Raft (fetch). An entry whose
-// fold panics stops every replica, until it is skipped (fold, stop.go).
+//   - A dead leader is replaced immediately (takeover.go).
+//   - A leader whose disk stalls offers leadership to another replica (resign.go, succession.go).
+//   - A replica that has lost the end of its log does not vote (open.go).
+//   - Installing a snapshot over a longer log reopens the replica (open.go).
+//   - A leadership transfer that never completes reopens the replica (leadership.go).
+//   - No Raft future is abandoned (package futures).
+//
+// The active leader changes the Raft configuration one replica at a time (configuration.go), and the lease
+// learns of each change before Raft does. A replica may start empty on a joining node (Options.Joining). Large
+// snapshots are fetched outside Raft (package fetch). An entry that panics when applied stops every replica
+// until it is skipped (package fold, stop.go).
 package group

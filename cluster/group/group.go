@@ -23,97 +23,95 @@ import (
 )
 
 const (
-	// MaxEntry is the longest entry that can be proposed, bytes.
+	// MaxEntry is the maximum size of a proposed entry, in bytes.
 	MaxEntry = 1 << 20
-	// largeEntry is from what length on an entry is paced; largeInFlight is
-	// how many bytes of such entries are in flight (PROTOCOL 12).
+	// Entries of at least largeEntry bytes are throttled to largeInFlight bytes in flight (PROTOCOL 12).
 	largeEntry    = 64 << 10
 	largeInFlight = 4 << 20
-	// reopenPause keeps a replica that cannot live from reopening all day.
+	// reopenPause keeps a replica that fails repeatedly from reopening in a tight loop.
 	reopenPause = 100 * time.Millisecond
 )
 
-// Options says what a group is; every field is needed unless it is said.
+// Options configures a group. Every field is required unless documented otherwise.
 type Options struct {
 	Shard uint16
-	// Self is this replica's Raft id, name/incarnation.
+	// Self is this replica's Raft ID, name/incarnation.
 	Self raft.ServerID
-	// Entries, State, Snapshots and Mark are the shard's stores; Flush makes
-	// the state durable, and Failed is why the store failed, or nil.
+	// Entries, State, Snapshots and Mark are the shard's stores. Flush makes the state durable, and Failed
+	// returns the store's fatal error, or nil.
 	Entries   *store.Log
 	State     *store.State
 	Snapshots *store.Snapshots
 	Mark      *store.Mark
 	Flush     func() error
 	Failed    func() error
-	// Machine is nil for a witness, which votes and keeps the end of the log, and folds
-	// nothing (PROTOCOL 48).
+	// Machine is nil for a witness, which votes and stores recent log entries but applies nothing (PROTOCOL
+	// 48).
 	Machine Machine
-	// Applied is what another replica has said that it applied; known
-	// is false where it has said nothing yet.
+	// Applied returns the applied index that another replica has reported; known is false if it has reported
+	// none.
 	Applied func(peer raft.ServerID) (index uint64, known bool)
-	// Low reports that the disk has little room, so that a witness keeps what it must alone.
-	// Nil: never.
+	// Low reports whether disk space is low, in which case less log is retained for lagging replicas. Nil
+	// means never.
 	Low func() bool
-	// Joining reports that an empty replica is legal: the cluster has given
-	// the shard to this node, which has never had anything of it. Nil: never.
+	// Joining reports whether the replica may be empty, because the shard is newly assigned to this node. Nil
+	// means never.
 	Joining func() bool
-	// Joined is called before such a replica stores its first entry or
-	// snapshot. What it notes must be durable when it returns: from then on an
-	// empty log is a lost one. Nil: Joining's side has noted it already.
+	// Joined is called before such a replica stores its first entry or snapshot. It must durably record that
+	// an empty log now means data loss. It may be nil if that has already been recorded.
 	Joined func() error
-	// Assigned reports whether the cluster's map gives the shard to a node (PROTOCOL 56). Nil: to none.
+	// Assigned reports whether the cluster map assigns the shard to a node (PROTOCOL 56). Nil means to no
+	// node.
 	Assigned func(raft.ServerID) bool
-	// Connect opens the stream layer of one opening of the group; lost is
-	// called when a peer's connection to us breaks, and does not block.
+	// Connect opens the stream layer each time the replica is opened. lost is called when an inbound
+	// connection from a peer breaks, and does not block.
 	Connect func(lost func(peer string)) *wire.Layer
-	// Framed reports whether every member understands appends in frames of ours
-	// (transport.Options).
+	// Framed reports whether every member supports our own AppendEntries framing (see transport.Options).
 	Framed func() bool
 	Peers  Peers
-	// Heartbeat is Raft's heartbeat and election time-out, and for how long any follower
-	// waits for a silent leader. A leader may ask for more (PROTOCOL 50), up to
-	// MostHeartbeat, once Patient says that every member understands it.
+	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
+	// unresponsive leader. A leader may request up to MostHeartbeat (PROTOCOL 50) once Patient reports that
+	// every member supports such requests.
 	Heartbeat, MostHeartbeat time.Duration
 	Patient                  func() bool
-	// TrailingBytes is how much log stays behind a snapshot; a snapshot is
-	// taken whenever the log has grown by SnapshotBytes.
+	// TrailingBytes is how much log is retained before a snapshot. A snapshot is taken whenever the log has
+	// grown by SnapshotBytes.
 	TrailingBytes int64
 	SnapshotBytes int64
-	// Excused reports that a majority of the nodes has slow disks, so that
-	// falling silent would help nobody; Passive that this node drains.
+	// Excused reports whether a majority of the nodes have slow disks, so that stepping down would not help.
+	// Passive reports whether this node should avoid leadership, for example while draining.
 	Excused func() bool
 	Passive func() bool
-	// Rests reports whether the replica takes no entries from a leader for want of disk,
-	// as the others are enough without it. Nil: never.
+	// Rests reports whether the replica should reject entries because its disk is nearly full and the others
+	// form a quorum without it. Nil means never.
 	Rests func() bool
-	// Skip reports that the cluster has decided to skip the entry (PROTOCOL 22):
-	// it is given to the machine's Skipper instead of Apply. It must be the same
-	// on every replica. Nil: none.
+	// Skip reports whether the cluster has decided to skip an entry (PROTOCOL 22), which then goes to the
+	// machine's Skipper instead of Apply. The result must be the same on every replica. Nil means that nothing
+	// is skipped.
 	Skip func(index uint64) bool
-	// Poison keeps an entry whose fold has panicked where an operator can look
-	// at it, and says where that is (KeepPoison). Nil: it is not kept.
+	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
+	// location (see KeepPoison). If it is nil, the entry is not saved.
 	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
 	Log    *slog.Logger
 	Meter  metric.Meter
-	// Tracer makes the spans of appends. Nil: there are none.
+	// Tracer creates spans for appends. It may be nil.
 	Tracer trace.Tracer
 }
 
-// Peers reaches the other replicas beside Raft.
+// Peers queries the other replicas outside Raft.
 type Peers interface {
-	// Refused reports whether the peer's machine answers and its process is
-	// gone: a connection was refused.
+	// Refused reports whether a connection to the peer is refused, which shows that its machine is up and its
+	// process is gone.
 	Refused(ctx context.Context, peer raft.ServerID) bool
-	// Standing asks the peer what it makes of a leader that seems dead.
+	// Standing requests the peer's assessment of a leader that is suspected to be dead.
 	Standing(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (Standing, error)
 }
 
-// times is what the replicas' time-outs come from.
+// timing holds the state from which Raft's timeouts are derived. It outlives each replica.
 type times struct {
 	reloads   sync.Mutex // held while Raft's configuration is read and changed
 	promise   *patience.Promise
-	roundTrip atomic.Int64 // of RoundTrip
+	roundTrip atomic.Int64 // returned by RoundTrip
 }
 
 // Group is one shard on this node. Its methods are safe for concurrent use.
@@ -122,21 +120,21 @@ type Group struct {
 	fsm     *fold.FSM
 	metrics *instruments
 	pace    *semaphore.Weighted
-	chunks  sharedSnapshots // what others fetch here
-	fetcher *fetch.Fetcher  // what is fetched from them
-	told    told            // of a witness, by its replica's loop
+	chunks  sharedSnapshots // serves snapshots to other replicas
+	fetcher *fetch.Fetcher  // downloads snapshots from them
+	told    told            // owned by the replica's main loop
 	times
 	progress
 
 	mu      sync.Mutex    // guards the rest
-	current *replica      // nil while closed
-	stopped error         // why it will not open again
-	wake    chan struct{} // ends the rest of a stopped replica
-	halted  chan struct{} // closed by Stop,
-	halt    error         // and why
+	current *replica      // nil while no replica is open
+	stopped error         // why the replica has stopped, or nil
+	wake    chan struct{} // signaled by Resume
+	halted  chan struct{} // closed by Stop
+	halt    error         // the reason given to Stop
 }
 
-// New makes a group; nothing runs before Run.
+// New creates a group. Nothing runs until Run is called.
 func New(o Options) (*Group, error) {
 	m, err := newInstruments(o.Meter, o.Shard)
 	if err != nil {
@@ -174,9 +172,9 @@ func New(o Options) (*Group, error) {
 	return g, nil
 }
 
-// Run keeps a replica open until ctx ends; when it returns nothing of the
-// group is running. A replica that cannot go on stops alone, until Resume:
-// Status says why.
+// Run keeps a replica open until ctx is done, and returns when all the group's goroutines have stopped. A
+// replica that fails stays stopped until Resume is called, without affecting other shards; Status reports the
+// reason.
 func (g *Group) Run(ctx context.Context) {
 	defer g.fsm.Digests.Clear()
 	defer g.chunks.Close()
@@ -199,13 +197,13 @@ func (g *Group) Run(ctx context.Context) {
 	}
 }
 
-// reopenError says that a replica must be opened anew.
+// reopenError indicates that the replica must be closed and opened again.
 type reopenError struct{ why string }
 
 // Error implements error.
 func (e *reopenError) Error() string { return e.why }
 
-// serve opens a replica, runs it and closes it. It returns nil when ctx ended.
+// runReplica opens a replica, runs it and closes it. It returns nil if it stopped because ctx is done.
 func (g *Group) serve(ctx context.Context) error {
 	if g.final() {
 		return g.halt
@@ -227,8 +225,8 @@ func (g *Group) serve(ctx context.Context) error {
 	return err
 }
 
-// replica is the one that is open; the error is ErrStopped, or ErrNotLeader
-// while the group is being reopened.
+// replica returns the open replica. It returns ErrStopped if the replica has stopped, and ErrNotLeader while
+// it is being opened.
 func (g *Group) replica() (*replica, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -248,12 +246,11 @@ func (g *Group) Reopen(why string) {
 	}
 }
 
-// View is a consistent view of the replica's state, which the caller closes
-// soon.
+// View returns a consistent snapshot of the replica's state. The caller must close it soon.
 func (g *Group) View() *store.View { return g.o.State.View() }
 
-// Row reads one key of the replica's state as it is now; nil if there is none. It must not
-// be changed.
+// Row returns the current value of one key in the replica's state, or nil if there is none. The caller must
+// not modify it.
 func (g *Group) Row(key []byte) []byte {
 	if g.o.State.Restoring() {
 		return nil
@@ -265,25 +262,25 @@ func (g *Group) Row(key []byte) []byte {
 	return row
 }
 
-// DiskAge is how long the oldest write or fold under way has been waiting for the disk.
+// DiskAge returns how long the oldest pending write or apply has been waiting for the disk.
 func (g *Group) DiskAge() time.Duration {
 	fold := g.fsm.Age()
-	if fold > 0 && fold < stuckFold { // on a busy machine it may just wait for a processor
+	if fold > 0 && fold < stuckFold { // on a busy machine it may only be waiting for CPU time
 		fold = min(fold, g.o.State.OldestRead())
 	}
 	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), fold)
 }
 
-// Owes reports whether something is not synced yet that this replica has appended as
-// the leader, which it may not be any more.
+// Owes reports whether entries that this replica appended as the leader are still unsynced. It may have lost
+// leadership since.
 func (g *Group) Owes() bool { return g.o.Entries.Synced() != math.MaxUint64 }
 
-// silent reports whether this replica must fall silent as a leader, so that
-// others elect (PROTOCOL 30).
+// mustStepDown reports whether this replica's disk is so slow that it must stop acting as the leader and let
+// the others elect a new one (PROTOCOL 30).
 func (g *Group) silent() bool { return g.DiskAge() > SlowDisk && !g.o.Excused() }
 
-// stuckFold is from when on the fold of an entry counts as a disk that hangs, whatever it waits for.
+// stuckApplyAge is the time after which applying an entry counts as a stalled disk, whatever the cause.
 const stuckFold = 5 * time.Second
 
-// SlowDisk is from what age of a write on a disk is slow.
+// SlowDisk is how long a write may be pending before the disk counts as slow.
 const SlowDisk = time.Second

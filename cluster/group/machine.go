@@ -6,7 +6,7 @@ import (
 	"quorumta/cluster/group/fold"
 )
 
-// What a Machine works with (package fold).
+// Types used by a Machine, defined in package fold.
 type (
 	// View reads a shard's state.
 	View = fold.View
@@ -16,35 +16,33 @@ type (
 	Entry = fold.Entry
 	// Result is the machine's verdict on one group of an entry.
 	Result = fold.Result
-	// Skipper is a Machine that is told of entries which are skipped.
+	// Skipper is a Machine that is notified of skipped entries.
 	Skipper = fold.Skipper
-	// Restorer is a Machine that is told that its state was replaced.
+	// Restorer is a Machine that is notified when its state has been replaced by a snapshot.
 	Restorer = fold.Restorer
 )
 
-// Machine is what a shard replicates into.
+// Machine is a shard's replicated state machine.
 type Machine interface {
 	fold.Machine
-	// Lead says that this node holds the office of the term and has applied
-	// everything of the terms before. It must not block; Unlead ends it. The
-	// two alternate, called from one goroutine per shard.
+	// Lead is called when this node has become the leader in term and has applied all entries of earlier
+	// terms. It must not block. Unlead is called when that leadership ends. The calls alternate and come from
+	// one goroutine per shard.
 	Lead(term uint64)
 	Unlead()
 }
 
-// What the methods of a Group fail with.
+// Errors returned by the methods of Group.
 var (
-	// ErrNotLeader: nothing was proposed; ask the leader, or use another shard.
+	// ErrNotLeader means that nothing was proposed. Retry at the leader, or use another shard.
 	ErrNotLeader = errors.New("not the leader of the shard")
-	// ErrUnknownOutcome: the entry may or may not commit; ask the same shard
-	// until it is known (PROTOCOL 19).
+	// ErrUnknownOutcome means that the entry may or may not commit. Query the same shard until the outcome is
+	// known (PROTOCOL 19).
 	ErrUnknownOutcome = errors.New("the outcome is not known")
-	// ErrTooLarge: the entry is longer than MaxEntry; nothing was proposed.
+	// ErrTooLarge means that the entry exceeds MaxEntry and was not proposed.
 	ErrTooLarge = errors.New("entry longer than 1 MiB")
-	// ErrRefused: the change makes no sense as the shard's configuration is;
-	// nothing was proposed.
+	// ErrRefused means that the change is invalid for the shard's current configuration and was not proposed.
 	ErrRefused = errors.New("refused")
-	// ErrStopped: the shard's replica on this node has stopped for good;
-	// Status says why.
+	// ErrStopped means that this node's replica of the shard has stopped. Status reports the reason.
 	ErrStopped = errors.New("stopped")
 )

@@ -16,23 +16,24 @@ import (
 	"quorumta/cluster/store/transfer"
 )
 
-// errNothing: a witness was asked for a state, and has none. Another replica has it.
+// errWitnessHasNoState is returned when a snapshot is requested from a witness. It must come from another
+// replica.
 var errNothing = errors.New("a witness cannot send a snapshot; bring back an up-to-date replica")
 
 const (
-	// headMost is more than the longest header of a stream, bytes.
+	// maxHeaderBytes exceeds the size of any snapshot stream header.
 	headMost = 70 << 10
-	// answerPause is how long Raft waits to hear that there is none: it asks again at once.
+	// pinFailureDelay delays a witness's failure to provide a snapshot, because Raft retries immediately.
 	answerPause = time.Second
 )
 
-// sendNothing is called before a snapshot is sent, and has none sent: who restored a mark would
-// take an empty state for all the mail.
+// refuseSnapshotSend keeps a witness from sending its metadata-only snapshot. A replica that restored it would
+// replace all its mail with an empty state.
 func sendNothing(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
 	return nil, errNothing
 }
 
-// markSnapshots are the store's. Those that come from others are kept as marks.
+// metadataSnapshots is a witness's snapshot store. It keeps only the metadata of received snapshots.
 type markSnapshots struct{ *store.Snapshots }
 
 var (
@@ -49,11 +50,11 @@ func (s markSnapshots) Create(version raft.SnapshotVersion, index, term uint64, 
 	return &markSink{SnapshotSink: to}, nil
 }
 
-// markSink makes a mark of the stream that is written to it. Without a byte it makes the
-// replica's own snapshot, as ever.
+// metadataSink stores the header of the snapshot stream written to it and discards the rest. If nothing is
+// written, it creates an ordinary local snapshot.
 type markSink struct {
 	raft.SnapshotSink
-	head   []byte // what came, until the header is whole
+	head   []byte // buffers the input until the header is complete
 	marked bool
 }
 
@@ -71,7 +72,7 @@ func (s *markSink) Write(b []byte) (int, error) {
 	case len(s.head) > headMost:
 		return 0, fmt.Errorf("read the header of a snapshot: %w", err)
 	}
-	return len(b), nil // more of it is to come
+	return len(b), nil // the header is still incomplete
 }
 
 // Close implements raft.SnapshotSink.
@@ -82,13 +83,13 @@ func (s *markSink) Close() error {
 	return s.SnapshotSink.Close()
 }
 
-// writeMark writes a stream that says what was applied, and has nothing of it.
+// writeMetadataOnly writes a snapshot stream that has a header but no data.
 func writeMark(to io.Writer, h stream.Header) error {
 	_, err := stream.NewWriter(to, h).Close()
 	return err
 }
 
-// noChunks are what a witness fetches: nothing.
+// noChunks implements fetch.Chunks for a witness, which neither serves nor downloads snapshot data.
 type noChunks struct{}
 
 // Pin implements fetch.Chunks.
@@ -121,7 +122,7 @@ func (noChunks) Take(sink raft.SnapshotSink, manifest []byte) error {
 	return writeMark(sink, m.Header)
 }
 
-// wholeDownload is a download of which nothing is missing.
+// completedDownload is a download with no chunks left to fetch.
 type wholeDownload struct{}
 
 // Next implements fetch.Download.

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// instruments are a group's metrics; all carry the shard.
+// instruments holds a group's metrics. All have a shard label.
 type instruments struct {
 	shard    metric.MeasurementOption
 	commit   metric.Float64Histogram
@@ -29,9 +29,10 @@ type instruments struct {
 	timeouts
 }
 
-// timeouts are those of PROTOCOL 50.
+// timeouts holds the gauges for the adaptive heartbeat timeout (PROTOCOL 50).
 type timeouts struct{ heartbeat, roundTrip metric.Float64Gauge }
 
+// newInstruments registers the metrics of one shard.
 func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	i := &instruments{shard: metric.WithAttributeSet(attribute.NewSet(attribute.Int("shard", int(shard))))}
 	var errs []error
@@ -45,7 +46,7 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 		c, err := m.Int64Counter(name, metric.WithDescription(what))
 		errs = append(errs, err)
 		if err == nil {
-			c.Add(context.Background(), 0, i.shard) // the first event must be seen to be one
+			c.Add(context.Background(), 0, i.shard) // start at zero, so that the first event shows as an increase
 		}
 		return c
 	}
@@ -80,10 +81,12 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 	return i, nil
 }
 
+// recordCommit records the latency of one proposal.
 func (i *instruments) committed(d time.Duration) {
 	i.commit.Record(context.Background(), d.Seconds(), i.shard)
 }
 
+// recordApply records the duration and size of one applied batch.
 func (i *instruments) applied(d time.Duration, entries int) {
 	i.apply.Record(context.Background(), d.Seconds(), i.shard)
 	i.entries.Add(context.Background(), int64(entries), i.shard)
@@ -95,7 +98,7 @@ func (i *instruments) resigned() { i.resigns.Add(context.Background(), 1, i.shar
 func (i *instruments) skipped()  { i.skips.Add(context.Background(), 1, i.shard) }
 func (i *instruments) reopened() { i.reopens.Add(context.Background(), 1, i.shard) }
 
-// observe sets the gauges.
+// updateGauges sets the gauges from the replica's current state.
 func (i *instruments) observe(r *replica) {
 	ctx := context.Background()
 	_, leader := r.raft.LeaderWithID()
@@ -108,6 +111,7 @@ func (i *instruments) observe(r *replica) {
 	i.lag.Record(ctx, int64(r.raft.CommitIndex())-int64(r.applied()), i.shard)
 }
 
+// boolToInt returns 1 for true and 0 for false.
 func number(b bool) int64 {
 	if b {
 		return 1

@@ -12,12 +12,12 @@ import (
 	"quorumta/cluster/transport"
 )
 
-// lastAnswers is how long a leader that gives the lead away waits for the answers to what it has
-// proposed: a few milliseconds, if all is well.
+// proposalDrainTimeout is how long a leadership transfer waits for pending proposals, which normally complete
+// within milliseconds.
 const lastAnswers = 100 * time.Millisecond
 
-// keepOffice calls Lead and Unlead, until ctx ends. Every value of notify is
-// read, or Raft's main loop would wait.
+// leadershipLoop calls the machine's Lead and Unlead as leadership changes, until ctx is done. It must receive
+// every value from notify, or Raft's main loop would block.
 func (r *replica) keepOffice(ctx context.Context) {
 	defer r.leave()
 	var reached chan barrier
@@ -45,8 +45,8 @@ func (r *replica) keepOffice(ctx context.Context) {
 				reached = r.reach(ctx)
 			}
 		case term := <-r.resigned:
-			// Raft may notice only when the disk is well again. What waits for this node's
-			// office would wait as long.
+			// Raft may not notice until the disk recovers, and callers that depend on this node's leadership
+			// would wait just as long.
 			if r.office.Load() == term {
 				r.leave()
 			}
@@ -56,14 +56,15 @@ func (r *replica) keepOffice(ctx context.Context) {
 	}
 }
 
-// barrier is where a term's first barrier was applied.
+// barrier is the result of a new leader's first barrier.
 type barrier struct {
 	term uint64
 	err  error
 }
 
-// reach has a barrier applied: everything before the term is applied then. The
-// term is read where nobody can be wrong about it, in the log.
+// startBarrier applies a barrier in the background, which ensures that all entries of earlier terms are
+// applied, and returns a channel for the result. The term is read from the barrier's log entry, the only
+// reliable source.
 func (r *replica) reach(ctx context.Context) chan barrier {
 	reached := make(chan barrier, 1)
 	r.helpers.Go(func() {
@@ -84,13 +85,14 @@ func (r *replica) reach(ctx context.Context) chan barrier {
 	return reached
 }
 
-// enter takes the office of the term, if it is still there to be taken.
+// activateLeadership makes this node the active leader and calls Lead, unless it has already lost leadership
+// of the term.
 func (r *replica) enter(term uint64) {
 	if !r.leads(term) || r.lease.Over(term) {
 		return
 	}
-	// Every configuration before the term's barrier is committed, and only the
-	// holder of the office makes new ones.
+	// All configurations before the term's barrier are committed, and only the active leader proposes new
+	// ones.
 	r.change.updateLease(r)
 	r.office.Store(term)
 	r.g.metrics.entered()
@@ -98,7 +100,8 @@ func (r *replica) enter(term uint64) {
 	r.g.o.Machine.Lead(term)
 }
 
-// leave gives the office up, and returns its term; 0: there was none.
+// deactivateLeadership ends the active leadership and calls Unlead. It returns the term, or 0 if this node was
+// not the active leader.
 func (r *replica) leave() (term uint64) {
 	if term = r.office.Swap(0); term != 0 {
 		r.g.o.Log.Info("leads no longer", "shard", r.g.o.Shard, "term", term)
@@ -107,13 +110,13 @@ func (r *replica) leave() (term uint64) {
 	return term
 }
 
-// leads reports whether Raft leads in the term.
+// isRaftLeader reports whether Raft considers this replica the leader in term.
 func (r *replica) leads(term uint64) bool {
 	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term
 }
 
-// Term is the term of the office that this node holds and may act in: it has
-// applied everything of the terms before, and its lease runs.
+// Term returns the term in which this node is the active leader. ok is true only if it has applied all entries
+// of earlier terms and its lease is valid.
 func (g *Group) Term() (term uint64, ok bool) {
 	r, err := g.replica()
 	if err != nil {
@@ -123,8 +126,8 @@ func (g *Group) Term() (term uint64, ok bool) {
 	return term, term != 0 && r.leads(term) && r.lease.Runs(term, time.Now())
 }
 
-// Leader is the Raft id of who leads as far as this node knows, or "". It is not this node once that
-// has offered the office to another.
+// Leader returns the Raft ID of the leader as far as this node knows, or "". It does not return this node
+// after it has offered leadership to another.
 func (g *Group) Leader() raft.ServerID {
 	r, err := g.replica()
 	if err != nil {
@@ -137,9 +140,8 @@ func (g *Group) Leader() raft.ServerID {
 	return id
 }
 
-// Transfer hands the lead to a voter, and returns when this node has lost it.
-// When the target was told and did not take over, the office is given up all
-// the same: the lease of the term is spent.
+// Transfer transfers leadership to a voter, and returns when this node has lost it. If the target was told to
+// take over and did not, this node still steps down, because it has given up its lease for the term.
 func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 	r, err := g.replica()
 	if err != nil {
@@ -166,8 +168,8 @@ func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
 	return nil
 }
 
-// transferred ends a transfer. It was none where Raft says that another one is under way: who has
-// to give the lead away tries again and again, and that must not hide one which never ends.
+// finishTransfer records the result of a leadership transfer. An attempt rejected because another transfer is
+// in progress does not count as a transfer; otherwise repeated attempts would hide one that never completes.
 func (r *replica) transferred(err error) {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		r.moves.End()
@@ -177,8 +179,8 @@ func (r *replica) transferred(err error) {
 	r.stuck(err)
 }
 
-// stuck notes an error of a proposal or a transfer. A transfer that is said to be under way,
-// and is not ours, never ends (#696).
+// reopenIfTransferStuck reopens the replica if err reports a leadership transfer in progress that this node
+// has not started recently. Such a transfer never completes (hashicorp/raft#696).
 func (r *replica) stuck(err error) {
 	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.moves.None(r.patience()+transport.Timeout) {
 		r.askReopen("Raft reports a leadership transfer that this node did not start")

@@ -12,12 +12,11 @@ import (
 	"quorumta/cluster/store"
 )
 
-// errRejoin ends the words about every replica that cannot vote any more: it
-// rejoins as new.
+// errRejoin is wrapped by every error that bars a replica from voting. The replica must rejoin as a new one.
 var errRejoin = fmt.Errorf("the replica does not vote: %w", store.ErrDamaged)
 
-// Bootstrap writes the first configuration of a shard: all members vote. Every
-// member writes the same. A start that was cut off is finished.
+// Bootstrap writes a shard's initial Raft configuration. Every initial member must write the same one. It
+// completes an interrupted earlier attempt.
 func Bootstrap(o Options, servers []raft.Server) error {
 	configuration := raft.Configuration{Servers: servers}
 	has, err := raft.HasExistingState(o.Entries, o.Entries, o.Snapshots)
@@ -40,11 +39,11 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	return nil
 }
 
-// slowOpening is after how long the log says that a replica is still being opened.
+// slowOpening is how long opening a replica may take before a warning is logged.
 const slowOpening = 10 * time.Second
 
-// logSlowOpening says why a replica is not there yet, if that takes long, until done is called. Raft
-// reads all entries behind the last snapshot before it begins.
+// logSlowOpening logs a warning unless done is called within slowOpening. Opening can be slow because Raft
+// first reads all entries after the last snapshot.
 func (g *Group) logSlowOpening() (done func()) {
 	began := time.Now()
 	label, _ := g.o.Snapshots.Label()
@@ -60,9 +59,8 @@ func (g *Group) logSlowOpening() (done func()) {
 	}
 }
 
-// prepare brings log, snapshots and state into agreement before Raft sees
-// them, and refuses a replica that has lost something (PROTOCOL 2, 3, 6, 7). A
-// blank one is legal while the node joins.
+// prepare makes the log, snapshots and state consistent before Raft opens them, and fails if the replica has
+// lost data (PROTOCOL 2, 3, 6, 7). An empty replica is allowed only while the node is joining.
 func (g *Group) prepare() (blank bool, err error) {
 	if err := g.restoreReceived(); err != nil {
 		return false, err
@@ -79,23 +77,22 @@ func (g *Group) prepare() (blank bool, err error) {
 		return false, fmt.Errorf("the log ends at entry %d of term %d, but entry %d of term %d was synced: %w",
 			have.Index, have.Term, mark.Index, mark.Term, errRejoin)
 	}
-	// The state may be ahead of the log: a received snapshot can be newer than
-	// its label.
+	// The state may be ahead of the log: a received snapshot can be newer than its metadata says.
 	if applied, _ := g.o.State.Applied(); applied < label {
 		return false, fmt.Errorf("the state ends at entry %d, before the snapshot's %d: %w", applied, label, errRejoin)
 	}
 	return blank, g.dropForeignLog(label, labelTerm)
 }
 
-// blank reports whether the replica has neither log nor snapshot.
+// isBlank reports whether the replica has neither a log nor a snapshot.
 func (g *Group) blank() bool {
 	label, _ := g.o.Snapshots.Label()
 	last, _ := g.o.Entries.Tail()
 	return label == 0 && last == 0
 }
 
-// has reports whether the log has the entry, or the snapshot ends there: then
-// the replica has everything up to there.
+// hasEntry reports whether the log contains the entry or the snapshot ends at it. If so, the replica also has
+// all earlier entries.
 func (g *Group) has(index, term uint64) bool {
 	if label, labelTerm := g.o.Snapshots.Label(); label == index && labelTerm == term {
 		return true
@@ -104,14 +101,14 @@ func (g *Group) has(index, term uint64) bool {
 	return g.o.Entries.GetLog(index, &at) == nil && at.Term == term
 }
 
-// outdated reports whether a snapshot with that label must not be installed:
-// the replica has what it holds, and what came after would be forgotten.
+// isSnapshotOutdated reports whether a snapshot at index and term must not be installed, because the replica
+// already has its content and would lose later entries.
 func (g *Group) outdated(index, term uint64) bool {
 	label, _ := g.o.Snapshots.Label()
 	return index < label || g.has(index, term)
 }
 
-// restoreReceived restores a snapshot that was received and not restored.
+// restoreReceived restores a received snapshot that has not been restored yet, if there is one.
 func (g *Group) restoreReceived() error {
 	id, index, _, ok := g.o.Snapshots.Received()
 	if !ok {
@@ -135,9 +132,8 @@ func (g *Group) restoreReceived() error {
 	return nil
 }
 
-// dropForeignLog drops a log that does not go on from the snapshot: what it
-// holds at the label is absent or of another term. The log that begins right
-// behind the label does go on.
+// dropDivergedLog deletes a log that does not continue from the snapshot, because its entry at the snapshot's
+// index is missing or has another term. A log that starts immediately after the snapshot is kept.
 func (g *Group) dropForeignLog(label, term uint64) error {
 	log := g.o.Entries
 	first, err := log.FirstIndex()

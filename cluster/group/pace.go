@@ -11,15 +11,15 @@ import (
 	"quorumta/cluster/group/patience"
 )
 
-// MostHeartbeat is the longest heartbeat time-out that a leader asks for by itself.
+// MostHeartbeat is the longest heartbeat timeout that a leader requests by default.
 const MostHeartbeat = patience.Most
 
-// whole is for setTimeouts: all of the patience.
+// unscaled is the argument to setTimeouts that selects the full heartbeat timeout.
 func whole(d time.Duration) time.Duration { return d }
 
-// setTimeouts gives Raft the time-outs that follow from this replica's patience. When they
-// become shorter it looks at its timers at once. A leader sends heartbeats as often as the
-// least patient follower needs them.
+// setTimeouts sets Raft's election and heartbeat timeouts to this replica's promised timeout, transformed by
+// of. Raft checks its timers immediately when they become shorter. A leader sends heartbeats often enough for
+// a follower with the minimum timeout.
 func (r *replica) setTimeouts(of func(patience time.Duration) time.Duration) {
 	r.reload(func(c *raft.ReloadableConfig) {
 		c.ElectionTimeout = of(r.g.promise.Kept())
@@ -30,8 +30,8 @@ func (r *replica) setTimeouts(of func(patience time.Duration) time.Duration) {
 	})
 }
 
-// patience is for how long this replica waits for a silent leader, and has its followers
-// wait where it leads.
+// heartbeatTimeout returns how long this replica waits for an unresponsive leader or, if it is the leader, the
+// timeout that it requests from its followers.
 func (r *replica) patience() time.Duration {
 	if term := r.office.Load(); term != 0 {
 		if wanted, ok := r.asks.Wanted(term); ok {
@@ -41,8 +41,8 @@ func (r *replica) patience() time.Duration {
 	return r.g.promise.Kept()
 }
 
-// keepPatience agrees with the followers on their patience while this replica leads
-// (PROTOCOL 50).
+// negotiateTimeoutLoop adapts the followers' heartbeat timeout to the round-trip time while this replica is
+// the leader (PROTOCOL 50).
 func (r *replica) keepPatience(ctx context.Context) {
 	pace := patience.Pace{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
 	var led uint64
@@ -76,8 +76,8 @@ func (r *replica) keepPatience(ctx context.Context) {
 	}
 }
 
-// distance is within what time a majority of the voters answers a heartbeat: one that is
-// far from all others makes nobody wait longer.
+// quorumLatency returns the time within which a majority of the voters acknowledge a heartbeat. A single
+// distant replica therefore does not lengthen the timeout.
 func (r *replica) distance() (d time.Duration, known bool) {
 	if r.office.Load() == 0 {
 		return 0, false
@@ -97,15 +97,15 @@ func (r *replica) distance() (d time.Duration, known bool) {
 	return all[needed-1], true
 }
 
-// follower is a replica that promises patience.
+// follower adapts a replica to patience.Voter.
 type follower struct{ *replica }
 
 var _ patience.Voter = follower{}
 
 // Term implements patience.Voter.
 func (f follower) Term() (uint64, error) {
-	// One that is being closed would promise for the next opening, which has begun with
-	// other time-outs.
+	// A closing replica must not promise anything for its successor, which has already started with other
+	// timeouts.
 	if now, err := f.g.replica(); err != nil || now != f.replica {
 		return 0, fmt.Errorf("%w: the replica is closing", ErrNotLeader)
 	}

@@ -11,14 +11,13 @@ import (
 	"quorumta/cluster/group/fold"
 )
 
-// enqueueTimeout bounds how long a proposal waits for Raft's main loop.
+// enqueueTimeout limits how long a proposal waits for Raft's main loop.
 const enqueueTimeout = 2 * time.Second
 
-// Propose has the entry committed and applied, and returns the machine's
-// results. It fails with ErrNotLeader when this node does not hold the office
-// of the term, and nothing was proposed; with ErrUnknownOutcome when it cannot
-// tell. The data are the log's from then on, also when it fails: they must not be
-// changed. Where the span in ctx is sampled, what followers do has spans below it.
+// Propose commits and applies an entry, and returns the machine's results. It returns ErrNotLeader, having
+// proposed nothing, if this node is not the active leader in term, and ErrUnknownOutcome if the entry may or
+// may not commit. The log takes ownership of data even on failure, so the caller must not modify it. If the
+// span in ctx is sampled, followers record child spans.
 func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result, error) {
 	if len(data) > MaxEntry {
 		return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(data))
@@ -52,13 +51,13 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	return done.Results, nil
 }
 
-// holds reports whether this node holds the office of the term, lease and all.
+// isActiveLeader reports whether this node is the active leader in term and has a valid lease.
 func (r *replica) holds(term uint64) bool {
 	return term != 0 && r.office.Load() == term && r.leads(term) && r.lease.Runs(term, time.Now())
 }
 
-// propose gives an entry to Raft and waits for the fold's answer. release is
-// called when Raft has let go of the entry.
+// propose submits an entry to Raft and waits for the state machine's response. release, if not nil, is called
+// when Raft is done with the entry.
 func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (answer any, err error) {
 	var future raft.ApplyFuture
 	_, err = r.awaitThen(ctx, release, func() raft.Future {
@@ -74,7 +73,8 @@ func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (
 	return future.Response(), nil
 }
 
-// outcome says whether something may have been proposed (PROTOCOL 19).
+// classifyError wraps a Raft error in ErrNotLeader if nothing was proposed, and otherwise in ErrUnknownOutcome
+// (PROTOCOL 19).
 func (r *replica) outcome(err error) error {
 	r.stuck(err)
 	for _, not := range []error{raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress, errClosing} {
@@ -85,8 +85,8 @@ func (r *replica) outcome(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 }
 
-// Barrier returns when this node, as the leader, has applied every entry that
-// was committed before the call. It fails as Propose does.
+// Barrier returns when this node, as the leader, has applied every entry committed before the call. It returns
+// the same errors as Propose.
 func (g *Group) Barrier(ctx context.Context) error {
 	r, err := g.replica()
 	if err != nil {
@@ -101,17 +101,16 @@ func (g *Group) Barrier(ctx context.Context) error {
 	return nil
 }
 
-// errClosing: the replica is being closed, and nothing was given to Raft.
+// errClosing means that the replica is closing and nothing was submitted to Raft.
 var errClosing = errors.New("the replica is closing")
 
-// await has a future made and waits for it, or for ctx. It returns the entry's
-// index where there is one.
+// await calls start and waits until the returned future completes or ctx is done. It returns the entry's index
+// if the future has one.
 func (r *replica) await(ctx context.Context, start func() raft.Future) (uint64, error) {
 	return r.awaitThen(ctx, nil, start)
 }
 
-// awaitThen is await; then is called when the future is answered, which can be
-// long after ctx has ended.
+// awaitThen is like await, but also calls then when the future completes, which can be long after ctx is done.
 func (r *replica) awaitThen(ctx context.Context, then func(), start func() raft.Future) (uint64, error) {
 	if !r.futures.Begin() {
 		if then != nil {

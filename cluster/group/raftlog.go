@@ -12,14 +12,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger gives Raft's log to slog, a level lower: a failed heartbeat is an
-// error to Raft, and every day to an operator.
+// raftLogger forwards Raft's log to slog one level lower, because Raft's errors, such as a failed heartbeat,
+// are routine for an operator.
 type raftLogger struct {
-	hclog.Logger // the methods that Raft does not use
+	hclog.Logger // provides the methods that Raft does not use
 	to           *slog.Logger
 }
 
-// newRaftLogger makes one that writes to slog.
+// newRaftLogger returns an hclog.Logger that writes to a slog.Logger.
 func newRaftLogger(to *slog.Logger) hclog.Logger {
 	return &raftLogger{hclog.NewNullLogger(), to}
 }
@@ -48,14 +48,14 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.to.Log(context.Background(), to, "raft: "+msg, args...)
 }
 
-// talkFailures is how errors begin that are about talking with another member.
+// networkFailurePrefixes lists the prefixes of Raft's log messages about failed communication with a peer.
 var talkFailures = []string{
 	"failed to heartbeat", "failed to appendEntries", "failed to pipeline", "failed to start pipeline", "failed to make request",
 	"failed to decode incoming", "failed to flush response",
 }
 
-// everyday reports whether an error is what each shard says of a member that
-// restarts, several times a second: that it is away is told by who leads.
+// isRoutineError reports whether a Raft error message is one that every shard logs several times a second
+// while a member restarts. The leader logs the outage separately.
 func everyday(msg string, args []any) bool {
 	if strings.HasPrefix(msg, "peer has newer term") {
 		return true

@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reclaimPause is the least time between two attempts to take a lost office back: a leader that
-// loses it again and again gives way to another.
+// regainInterval is the minimum time between two attempts to regain leadership, so that a leader that keeps
+// losing it gives way to another.
 const reclaimPause = 10 * time.Second
 
-// reclaim takes the office of the term back that this replica has just lost, where a majority of the
-// voters still follows it. A process that gets no processor for a second misses their answers,
-// and Raft has it step down before it has read them. Its old lease ends, and the next term
-// has one of its own, so that it acts only when they have answered anew.
+// regainLeadership starts an election if this replica has just lost the leadership of term although a majority
+// still follows it. This happens when the process gets no CPU time for a second, and Raft steps down before
+// reading the followers' responses. The old lease ends, so the replica acts again only after a quorum has
+// responded in the new term.
 func (r *replica) reclaim(ctx context.Context, term uint64) {
 	if r.raft.CurrentTerm() != term || r.lease.Over(term) || r.g.modest() || r.g.DiskAge() > wellDisk {
 		return

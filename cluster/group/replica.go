@@ -19,43 +19,42 @@ import (
 )
 
 const (
-	// never is an interval for what we do ourselves.
+	// never is the interval that disables Raft's periodic snapshots; this package takes them itself.
 	never = 100 * 365 * 24 * time.Hour
-	// watchInterval is how often a replica looks after itself.
+	// watchInterval is the interval of a replica's periodic maintenance.
 	watchInterval = 250 * time.Millisecond
 )
 
-// replica is one opening of a group.
+// replica is one Raft instance of a group, from opening to closing.
 type replica struct {
 	g     *Group
 	raft  *raft.Raft
 	trans *transport.Transport
-	agent *fetch.Agent // of snapshots
+	agent *fetch.Agent // transfers snapshots
 	tenure
-	grace time.Time // until when no vote is given
+	grace time.Time // no vote is granted before this time
 
-	notify chan bool          // from Raft: leadership won, lost
-	again  chan string        // why to reopen
-	lost   chan raft.ServerID // a peer's connection broke
-	office atomic.Uint64      // the term in which Lead was called; 0 for none
+	notify chan bool          // from Raft: leadership won or lost
+	again  chan string        // reasons to reopen the replica
+	lost   chan raft.ServerID // peers whose connection broke
+	office atomic.Uint64      // the term in which Lead was called, or 0
 	moves  futures.Transfers
-	follow atomic.Pointer[dead] // the fast takeover under way
-	change change               // of the configuration, under way
+	follow atomic.Pointer[dead] // the fast failover in progress
+	change change               // the configuration change in progress
 
 	futures futures.Futures
-	helpers sync.WaitGroup // our goroutines
+	helpers sync.WaitGroup // this replica's goroutines
 }
 
-// tenure is for how long this replica leads for certain, and what it asks of the others for
-// that.
+// tenure holds the leader's lease and the timeout requests on which its length depends.
 type tenure struct {
 	lease *transport.Lease
 	asks  *patience.Leader
-	// resigned gets the term whose office was offered to another because the disk hangs.
+	// resigned receives the term in which leadership was offered to another replica because of a stalled disk.
 	resigned chan uint64
 }
 
-// raftConfig is Raft's configuration.
+// raftConfig returns the hashicorp/raft configuration for a group.
 func raftConfig(o Options) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = o.Self
@@ -66,14 +65,14 @@ func raftConfig(o Options) *raft.Config {
 	c.BatchApplyCh = true
 	c.ShutdownOnRemove = false
 	c.NoLegacyTelemetry = true
-	c.NoSnapshotRestoreOnStart = true // prepare has restored what must be
+	c.NoSnapshotRestoreOnStart = true // prepare has already restored any pending snapshot
 	c.SnapshotInterval = never
 	c.SnapshotThreshold = 1 << 62
 	c.Logger = newRaftLogger(o.Log.With("shard", o.Shard))
 	return c
 }
 
-// open opens the replica.
+// open checks the stores and starts a Raft instance on them.
 func (g *Group) open() (*replica, error) {
 	blank, err := g.prepare()
 	if err != nil {
@@ -103,7 +102,7 @@ func (g *Group) open() (*replica, error) {
 		Unread: func() { r.askReopen("a snapshot was received and cannot be opened") },
 	}, stream)
 	r.asks = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
-	var started atomic.Pointer[raft.Raft] // requests may come before Raft is there
+	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.trans = transport.New(transport.Options{
 		Stream:    stream,
 		Framed:    g.o.Framed,
@@ -144,7 +143,7 @@ func (g *Group) open() (*replica, error) {
 	return r, nil
 }
 
-// untilDone calls f until it has succeeded once.
+// onceSuccessful returns a function that calls f until f has succeeded once, and does nothing afterward.
 func untilDone(f func() error) func() error {
 	var mu sync.Mutex
 	done := false
@@ -160,7 +159,7 @@ func untilDone(f func() error) func() error {
 	}
 }
 
-// termOf is Raft's term; 0 before it is there.
+// termOf returns Raft's current term, or 0 if r is nil.
 func termOf(r *raft.Raft) uint64 {
 	if r == nil {
 		return 0
@@ -168,10 +167,10 @@ func termOf(r *raft.Raft) uint64 {
 	return r.CurrentTerm()
 }
 
-// isLeader reports whether Raft is there, and leads.
+// isLeader reports whether r is non-nil and the leader.
 func isLeader(r *raft.Raft) bool { return r != nil && r.State() == raft.Leader }
 
-// commitOf is Raft's commit index; 0 before it is there.
+// commitOf returns Raft's commit index, or 0 if r is nil.
 func commitOf(r *raft.Raft) uint64 {
 	if r == nil {
 		return 0
@@ -179,8 +178,8 @@ func commitOf(r *raft.Raft) uint64 {
 	return r.CommitIndex()
 }
 
-// hurry has a replica that is the only voter take the lead at once: it need
-// not wait for anybody. Shortened time-outs make Raft look at its timers.
+// campaignIfSoleVoter makes the only voter of a group elect itself without waiting for the election timeout.
+// It does so by shortening the timeouts, which makes Raft check its timers.
 func (r *replica) hurry() {
 	if r.raft.State() == raft.Follower && slices.Equal(r.voters(), []raft.ServerID{r.g.o.Self}) {
 		r.setTimeouts(func(d time.Duration) time.Duration { return d + time.Millisecond })
@@ -188,15 +187,15 @@ func (r *replica) hurry() {
 	}
 }
 
-// connectionLost is called by the stream layer and does not block.
+// connectionLost signals the main loop that a peer's connection has broken. It does not block.
 func (r *replica) connectionLost(peer string) {
 	select {
 	case r.lost <- raft.ServerID(peer):
-	default: // one is enough: they come in threes
+	default: // one signal is enough; a peer's connections break together
 	}
 }
 
-// askReopen has the replica closed and opened again.
+// requestReopen signals the main loop to close the replica and open it again.
 func (r *replica) askReopen(why string) {
 	select {
 	case r.again <- why:
@@ -204,8 +203,8 @@ func (r *replica) askReopen(why string) {
 	}
 }
 
-// run serves until ctx ends, which is nil, or until the replica must be closed
-// for another reason.
+// run is the replica's main loop. It returns nil when ctx is done, and otherwise the reason why the replica
+// must be closed.
 func (r *replica) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -237,7 +236,7 @@ func (r *replica) run(ctx context.Context) error {
 	}
 }
 
-// watch looks after what nobody tells.
+// runPeriodicChecks polls the conditions for which there is no notification, and updates the metrics.
 func (r *replica) watch() {
 	r.endTakeover()
 	r.hurry()
@@ -246,7 +245,7 @@ func (r *replica) watch() {
 	r.g.metrics.observe(r)
 }
 
-// snapshot makes the state durable and cuts the log to the trailing bytes.
+// snapshot takes a Raft snapshot, which makes the state durable and compacts the log.
 func (r *replica) snapshot() {
 	if !r.futures.Begin() {
 		return
@@ -256,8 +255,8 @@ func (r *replica) snapshot() {
 		c.TrailingLogs = max(r.g.trailing(), r.agent.Trailing(r.raft.LastIndex()), 1)
 	})
 	err := r.raft.Snapshot().Error()
-	// Another one was installed meanwhile, and Raft takes this one for the newest: it would
-	// refuse whatever comes behind the other.
+	// Another snapshot was installed meanwhile, but Raft considers this one the newest and would reject the
+	// entries that follow the other.
 	if label, _ := r.g.o.Snapshots.Label(); r.raft.LastIndex() < label && !r.pending() {
 		r.askReopen("a newer snapshot was installed while one was taken")
 	}
@@ -266,13 +265,13 @@ func (r *replica) snapshot() {
 	}
 }
 
-// pending reports whether a snapshot was received that is not in the state yet.
+// hasPendingSnapshot reports whether a received snapshot has not been restored yet.
 func (r *replica) pending() bool {
 	_, _, _, pending := r.g.o.Snapshots.Received()
 	return pending
 }
 
-// reload changes what can be changed of Raft's configuration.
+// reloadConfig applies change to Raft's reloadable configuration.
 func (r *replica) reload(change func(*raft.ReloadableConfig)) {
 	r.g.reloads.Lock()
 	defer r.g.reloads.Unlock()
@@ -283,12 +282,11 @@ func (r *replica) reload(change func(*raft.ReloadableConfig)) {
 	}
 }
 
-// close stops Raft, and returns when nothing of the replica is running. run has
-// returned.
+// close stops Raft and waits for all the replica's goroutines. It must be called after run has returned.
 func (r *replica) close() {
 	stopped := make(chan struct{})
 	defer close(stopped)
-	go func() { // or the main loop would wait for a reader
+	go func() { // drain notify, or Raft's main loop would block
 		for {
 			select {
 			case <-r.notify:
@@ -302,11 +300,10 @@ func (r *replica) close() {
 	applied, _ := r.g.o.State.Applied()
 	label, _ := r.g.o.Snapshots.Label()
 	if applied > label && !r.g.fsm.Failed() && r.g.o.Failed() == nil {
-		r.snapshot() // the next start has less to replay
+		r.snapshot() // leaves less to replay at the next start
 	}
 	r.futures.Close()
-	// Without connections a leader steps down, and what it has in flight is
-	// answered.
+	// Without connections a leader steps down, which completes its pending futures.
 	_ = r.trans.Close()
 	r.futures.Wait()
 	if err := r.raft.Shutdown().Error(); err != nil {

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// diskInterval is how often a leader looks whether its disk hangs, and
-	// looks again for a successor while it does.
+	// diskInterval is how often a leader checks whether its disk has stalled and, while it has, looks for a
+	// successor.
 	diskInterval = 50 * time.Millisecond
-	// wellDisk is up to what age of its own oldest write a replica takes the
-	// office from a leader whose disk hangs: a storage that stops them all stops
-	// the leader's write a moment before theirs.
+	// maxHealthyDiskAge is the longest pending write with which a replica still takes over from a leader whose
+	// disk has stalled. It is below SlowDisk because shared storage that stalls all replicas stalls the
+	// leader's write a moment earlier.
 	wellDisk = SlowDisk / 2
 )
 
-// serve answers what other replicas ask beside Raft.
+// registerHandler serves the requests that other replicas send outside Raft.
 func (r *replica) serve(stream raft.StreamLayer) {
 	layer, ok := stream.(fetch.Caller)
 	if !ok {
@@ -39,8 +39,8 @@ func (r *replica) serve(stream raft.StreamLayer) {
 	})
 }
 
-// watchDisk gives the office up when this replica leads and its disk hangs,
-// once a term (PROTOCOL 30).
+// watchDisk gives up leadership, at most once per term, if this replica is the leader and its disk stalls
+// (PROTOCOL 30).
 func (r *replica) watchDisk(ctx context.Context) {
 	tick := time.NewTicker(diskInterval)
 	defer tick.Stop()
@@ -57,8 +57,8 @@ func (r *replica) watchDisk(ctx context.Context) {
 	}
 }
 
-// resign offers the office of the term to another, if enough are well to elect
-// it. The lease ends before anybody is told.
+// resign offers leadership to another replica if enough healthy voters remain to elect one, and reports
+// whether it did. The lease ends before the offer is sent.
 func (r *replica) resign(ctx context.Context, term uint64) bool {
 	voters := r.voters()
 	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self })
@@ -77,7 +77,7 @@ func (r *replica) resign(ctx context.Context, term uint64) bool {
 	return true
 }
 
-// end is the end of this replica's log.
+// lastPosition returns the end of this replica's log or snapshot, whichever is later.
 func (r *replica) end() journal.Position {
 	last, term := r.g.o.Entries.Tail()
 	label, labelTerm := r.g.o.Snapshots.Label()

@@ -7,13 +7,12 @@ import (
 	"quorumta/cluster/store/transfer"
 )
 
-// rests reports whether the replica accepts no entries because its disk is nearly full.
+// pausedForSpace reports whether the replica accepts no entries because its disk is nearly full.
 func (g *Group) rests() bool { return g.o.Rests != nil && g.o.Rests() }
 
-// lacksSpaceFor reports whether a snapshot of the size must be rejected (PROTOCOL 31). A
-// resting replica never learns that its mail was delivered, so it accepts a snapshot that
-// frees space: one that is less than half of its state, and fits on the disk both as a
-// download and as tables.
+// lacksSpaceFor reports whether a snapshot of the size must be rejected (PROTOCOL 31). A paused replica never
+// learns that its mail was delivered, so it accepts a snapshot that frees space: one that is less than half of
+// its state, and fits on the disk both as a download and as tables.
 func (g *Group) lacksSpaceFor(size int64) bool {
 	if !g.rests() {
 		return false

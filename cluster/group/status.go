@@ -18,22 +18,22 @@ type Status struct {
 	// Voters and Nonvoters are the members of the newest configuration in this
 	// replica's log, which may not be committed.
 	Voters, Nonvoters []raft.ServerID
-	// Leads: this node holds the office.
+	// Leads is set if this node is the active leader.
 	Leads bool
-	// Heartbeat is for how long this replica waits for a silent leader, and has the
-	// others wait where it leads.
+	// Heartbeat is how long this replica waits for an unresponsive leader or, on the leader, the timeout
+	// requested from the followers.
 	Heartbeat time.Duration
-	// Contacts is when the others last accepted an append of ours.
+	// Contacts records when each follower last accepted an append from this replica.
 	Contacts map[raft.ServerID]time.Time
-	// Lacking are the voters that lack entries which this replica, a witness, has no more.
+	// Lacking lists the voters that need entries that this replica, a witness, has already discarded.
 	Lacking []raft.ServerID
-	// Stopped says why the replica stopped, "" while it runs.
+	// Stopped is the reason why the replica has stopped, or "" while it runs.
 	Stopped string
-	// Poison is the entry whose fold has panicked, where that is why, or 0.
+	// Poison is the index of the entry that stopped the replica by panicking, or 0.
 	Poison uint64
 }
 
-// Status is the group's state.
+// Status returns the group's current state.
 func (g *Group) Status() Status {
 	r, err := g.replica()
 	if err != nil {
@@ -70,13 +70,12 @@ func (g *Group) Status() Status {
 	}
 }
 
-// applied is the last index whose effects are in the state. Raft counts an
-// entry as applied when it hands it over, and the state does not count those
-// without effects, so both are looked at.
+// appliedIndex returns the last index whose effects are in the state. It consults both Raft, which counts an
+// entry as applied once it is handed over, and the state, which does not count entries without effects.
 func (r *replica) applied() uint64 {
 	handed := r.raft.AppliedIndex()
 	if folded, _ := r.g.o.State.Applied(); folded >= handed {
-		return handed // Stats formats some twenty values
+		return handed // avoids Stats, which formats about twenty values
 	}
 	pending, _ := strconv.Atoi(r.raft.Stats()["fsm_pending"])
 	if pending == 0 && r.g.fsm.Age() == 0 {

@@ -10,17 +10,16 @@ import (
 	"quorumta/cluster/group/poison"
 )
 
-// PoisonError is why a shard stops: the fold of an entry panicked (PROTOCOL
-// 22). Every replica stops there; the way past it is to skip the entry.
+// PoisonError reports that applying an entry panicked (PROTOCOL 22). Every replica stops at that entry until
+// it is skipped.
 type PoisonError = poison.Error
 
-// KeepPoison keeps entries as files named shard-index.bin in the directory, for
-// Options.Poison.
+// KeepPoison returns a function for Options.Poison that saves entries in dir as SHARD-INDEX.bin.
 func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
 	return poison.Keep(fs, dir)
 }
 
-// rest keeps the replica closed until Resume or the end of ctx.
+// waitForResume marks the replica as stopped, and blocks until Resume or Stop is called or ctx is done.
 func (g *Group) rest(ctx context.Context, why error) {
 	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", why)
 	g.mu.Lock()
@@ -28,7 +27,7 @@ func (g *Group) rest(ctx context.Context, why error) {
 	g.mu.Unlock()
 	halted := g.halted
 	if g.final() {
-		halted = nil // it is why
+		halted = nil // Stop has already been called
 	}
 	select {
 	case <-g.wake:
@@ -42,16 +41,15 @@ func (g *Group) rest(ctx context.Context, why error) {
 	}
 }
 
-// Err is why the replica has stopped, or nil while it runs. store.ErrDamaged
-// means that nothing of it can be relied on, and that it can only be made anew
-// from the others; a *PoisonError that an entry is to be skipped.
+// Err returns why the replica has stopped, or nil while it runs. After store.ErrDamaged the replica must be
+// rebuilt from the others. After a *PoisonError the entry must be skipped.
 func (g *Group) Err() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.stopped
 }
 
-// final reports whether the replica was stopped for good.
+// isHalted reports whether Stop has been called.
 func (g *Group) final() bool {
 	select {
 	case <-g.halted:
@@ -61,9 +59,8 @@ func (g *Group) final() bool {
 	}
 }
 
-// Resume opens a replica again that has stopped: why it stopped should be gone,
-// as when the entry is now to be skipped. It fails when the replica has not
-// stopped, or for good.
+// Resume reopens a stopped replica after the cause has been removed, for example by skipping the entry. It
+// fails if the replica has not stopped, or was stopped by Stop.
 func (g *Group) Resume() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -75,13 +72,12 @@ func (g *Group) Resume() error {
 	}
 	select {
 	case g.wake <- struct{}{}:
-	default: // it is being resumed
+	default: // a resume is already pending
 	}
 	return nil
 }
 
-// Stop closes the replica for good, as far as this process goes. Its state can
-// still be viewed.
+// Stop closes the replica for the rest of this process's life. Its state can still be read.
 func (g *Group) Stop(reason error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

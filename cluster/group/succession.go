@@ -16,33 +16,32 @@ import (
 	"quorumta/cluster/group/journal"
 )
 
-// A leader whose disk hangs passes its lead on (PROTOCOL 30). If it merely fell silent, it
-// would be missed only after a heartbeat time-out; it says so while it still can, over the
-// connections that its disk does not slow down.
+// A leader whose disk stalls hands over leadership (PROTOCOL 30). If it only stopped sending heartbeats,
+// failover would take a heartbeat timeout. Instead it uses connections that do not depend on its disk.
 //
-// It asks the voters who could succeed it. Once a majority of them is well it lets go of its
-// lease, and then offers the lead to the one with the longest log. A request that comes late, or
-// from nobody's leader, is refused: it names the term.
+// It polls the voters that could succeed it. Once a majority of the voters are healthy, it gives up its lease
+// and then offers leadership to the one with the longest log. Each request names the term, so a late request,
+// or one from a node that is not the leader, is rejected.
 
-// What a leader asks, the kind before the term in 8 bytes, big endian:
+// A request is one byte for its kind, followed by the term in 8 bytes, big endian:
 //
-//	'H'  could you succeed me? The answer is a successor in JSON
-//	'O'  the lead is yours; the answer is empty
+//	'H'  can the replica take over? The response is a successor in JSON
+//	'O'  take over now; the response is empty
 const (
 	askSuccessor     = 'H'
 	offerLead        = 'O'
 	successionLength = 9
 )
 
-// successionTime bounds each of the two questions: two round trips and more where nodes are far
-// from each other.
+// successionTimeout limits each of the two requests. It allows for more than two round trips between distant
+// nodes.
 const successionTime = 500 * time.Millisecond
 
-// successor is what a voter answers to a leader that looks for one.
+// successor is a voter's response to a leader that is looking for a successor.
 type successor struct {
-	// Able: it follows this leader in this term, and its own disk is well.
+	// Able is set if the voter follows this leader in this term and has a healthy disk.
 	Able bool `json:"able"`
-	// Draining: it leads only if nobody else does.
+	// Draining is set if the voter should lead only when no other can.
 	Draining bool `json:"modest,omitempty"`
 	// Term and Index are the end of its log.
 	Term  uint64 `json:"term"`
@@ -51,16 +50,17 @@ type successor struct {
 	id raft.ServerID
 }
 
-// isSuccession reports whether a request is about who succeeds a leader.
+// isSuccession reports whether request is a succession request.
 func isSuccession(request []byte) bool {
 	return len(request) == successionLength && (request[0] == askSuccessor || request[0] == offerLead)
 }
 
+// successionRequest encodes a succession request.
 func successionRequest(kind byte, term uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kind}, term)
 }
 
-// answerSuccession answers the request of a leader, which isSuccession.
+// handleSuccession serves a request for which isSuccession is true.
 func (r *replica) answerSuccession(ctx context.Context, leader raft.ServerID, request []byte) ([]byte, error) {
 	term := binary.BigEndian.Uint64(request[1:])
 	own := r.asSuccessor(leader, term)
@@ -73,7 +73,7 @@ func (r *replica) answerSuccession(ctx context.Context, leader raft.ServerID, re
 	return nil, r.trans.Campaign(ctx, term)
 }
 
-// asSuccessor is what this replica would be to the leader of the term.
+// asSuccessor reports whether this replica could succeed the leader of term, and where its log ends.
 func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
 	_, known := r.raft.LeaderWithID()
 	if known != leader || r.raft.State() != raft.Follower || r.raft.CurrentTerm() != term ||
@@ -84,8 +84,8 @@ func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
 	return successor{Able: true, Draining: r.g.modest(), Term: at.Term, Index: at.Index}
 }
 
-// successors are those of the voters that could succeed this node in the term, the one with the
-// longest log first, and those that drain last. The voters do not include this node.
+// pollSuccessors queries the voters, which must not include this node, and returns those that could succeed
+// it. They are sorted by longest log first, with draining voters last.
 func (r *replica) successors(ctx context.Context, term uint64, voters []raft.ServerID) []successor {
 	ctx, cancel := context.WithTimeout(ctx, successionTime)
 	defer cancel()
@@ -121,8 +121,8 @@ func (r *replica) successors(ctx context.Context, term uint64, voters []raft.Ser
 	return able
 }
 
-// passOn offers the lead to one after the other until one stands for election, and returns
-// which. This node's lease of the term has ended before.
+// offerLeadership offers leadership to each successor in turn until one starts an election, and returns that
+// one. This node's lease for the term must already have ended.
 func (r *replica) passOn(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
 	errs := []error{errors.New("no replica accepted leadership")}
 	for _, s := range to {

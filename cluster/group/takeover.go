@@ -13,42 +13,43 @@ import (
 )
 
 const (
-	// standingTimeout bounds looking at the leader, and asking the others who do: two round
-	// trips and more where nodes are far from each other.
+	// standingTimeout limits probing the leader, and polling other replicas that probe it. It allows for more
+	// than two round trips between distant nodes.
 	standingTimeout = time.Second
-	// leastAsking is for how long the others are asked at least. More is free while the
-	// leader's lease may run.
+	// minPollTimeout is the minimum time allowed for polling the other replicas. Waiting longer costs nothing
+	// while the leader's lease may still be valid.
 	leastAsking = 500 * time.Millisecond
-	// headStart is how much later the replica that should win begins.
+	// headStart is how long the replica that should win delays its campaign.
 	headStart = 60 * time.Millisecond
-	// A process that is being killed can lose its connections a moment before
-	// its port: it is probed several times.
+	// A process that is being killed can lose its connections a moment before its listener, so it is probed
+	// several times.
 	probes     = 6
 	probePause = 20 * time.Millisecond
 )
 
-// dead is a leader that is being followed fast.
+// failover describes a fast failover from a leader that is suspected to be dead.
 type dead struct {
 	leader raft.ServerID
-	term   uint64 // the last of which it may have been the leader
+	term   uint64 // the last term in which it may have been the leader
 	since  time.Time
-	faster bool // the time-outs are shortened
+	faster bool // Raft's timeouts have been shortened
 }
 
-// Standing is what a replica makes of a leader that seems dead (PROTOCOL 26).
+// Standing is a replica's assessment of a leader that is suspected to be dead (PROTOCOL 26).
 type Standing struct {
-	// Agrees: it finds the leader dead as well.
+	// Agrees is set if this replica also finds the leader dead.
 	Agrees bool `json:"agrees"`
 	// Term and Index are the end of its log.
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
-	// Witness: it takes the lead only if it alone has the end of the log.
+	// Witness is set for a witness, which should win only if no other replica has an equally long log.
 	Witness bool `json:"witness,omitempty"`
-	// Wait is how long the leader's lease may still run by its clock.
+	// Wait is how long the leader's lease may still be valid, by this replica's clock.
 	Wait time.Duration `json:"wait"`
 }
 
-// suspect looks into a broken connection; several come for one death.
+// startFailover starts a fast failover in the background if the peer whose connection broke is the leader. It
+// ignores further calls while one is in progress.
 func (r *replica) suspect(ctx context.Context, peer raft.ServerID) {
 	if _, leader := r.raft.LeaderWithID(); leader != peer {
 		return
@@ -63,13 +64,12 @@ func (r *replica) suspect(ctx context.Context, peer raft.ServerID) {
 	})
 }
 
-// takeOver has the election begin as soon as no lease can run any more,
-// instead of after a time-out that is drawn at random. It reports whether the
-// time-outs were shortened.
+// runFailover confirms that the leader is dead, and triggers an election as soon as its lease must have
+// expired, instead of after a random timeout. It reports whether it has shortened Raft's timeouts to do so.
 func (r *replica) takeOver(ctx context.Context, leader raft.ServerID) bool {
 	term := r.raft.CurrentTerm()
-	// What the leader sent before it died may still be read from a buffer, and
-	// counts as contact, here or elsewhere: then the wait begins again.
+	// Data that the leader sent before it died may still be read from a buffer, on this replica or another.
+	// That counts as contact and restarts the wait.
 	for range 5 {
 		o, ok := r.rank(ctx, leader)
 		if !ok {
@@ -98,8 +98,8 @@ func (r *replica) takeOver(ctx context.Context, leader raft.ServerID) bool {
 	return false
 }
 
-// waiting reports whether one of those that should have forgotten the leader
-// by now has not: it would give no vote, and the next attempt would come late.
+// anyStillWaiting reports whether any of the agreeing replicas is still waiting for the leader's lease to
+// expire. It would deny its vote, and the next election would start late.
 func (r *replica) waiting(ctx context.Context, leader raft.ServerID, agreeing []raft.ServerID) bool {
 	for _, s := range r.pollReplicas(ctx, leader, agreeing, standingTimeout) {
 		if s.Wait > 0 {
@@ -109,16 +109,16 @@ func (r *replica) waiting(ctx context.Context, leader raft.ServerID, agreeing []
 	return false
 }
 
-// order is this replica's place among those that find the leader dead.
+// campaignPlan is this replica's turn among the replicas that find the leader dead.
 type order struct {
-	at       time.Time // when it campaigns
-	best     bool      // it should win
+	at       time.Time // when to campaign
+	best     bool      // this replica should win
 	agreeing []raft.ServerID
 }
 
-// rank is when this replica campaigns. All but the one
-// with the longest log begin first: they cannot win against it, but they forget
-// the dead leader, and a follower that knows a leader gives no pre-vote.
+// planCampaign decides when this replica campaigns; ok is false if it does not find the leader dead. The
+// replica with the longest log goes last. The others cannot beat it, but campaigning makes them forget the
+// dead leader, and a follower that knows a leader grants no pre-vote.
 func (r *replica) rank(ctx context.Context, leader raft.ServerID) (o order, ok bool) {
 	own := r.standing(ctx, leader)
 	if !own.Agrees {
@@ -141,13 +141,14 @@ func (r *replica) rank(ctx context.Context, leader raft.ServerID) (o order, ok b
 	return o, true
 }
 
-// agreeing is the standing of another replica that agrees.
+// agreement is the standing of another replica that also finds the leader dead.
 type agreeing struct {
 	Standing
-	ends time.Time // when its wait does
+	ends time.Time // when its Wait expires
 }
 
-// pollReplicas asks others of the replicas for so long, and returns those that agree.
+// pollReplicas requests the standing of the other replicas, and returns those that find the leader dead within
+// the time limit.
 func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, within time.Duration) map[raft.ServerID]agreeing {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -172,7 +173,7 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 	return all
 }
 
-// standing looks at the leader with this replica's eyes.
+// assessLeader probes the leader and returns this replica's standing.
 func (r *replica) standing(ctx context.Context, leader raft.ServerID) Standing {
 	_, known := r.raft.LeaderWithID()
 	if r.raft.State() == raft.Leader || !slices.Contains(r.voters(), r.g.o.Self) || (known != leader && known != "") {
@@ -191,7 +192,8 @@ func (r *replica) standing(ctx context.Context, leader raft.ServerID) Standing {
 	return Standing{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.witness(), Wait: max(time.Until(end), 0)}
 }
 
-// refused reports whether the leader's process is gone.
+// refusesConnections reports whether the leader's port refuses connections, which shows that its process is
+// gone.
 func (r *replica) refused(ctx context.Context, leader raft.ServerID) bool {
 	for range probes {
 		if r.g.o.Peers.Refused(ctx, leader) {
@@ -206,7 +208,7 @@ func (r *replica) refused(ctx context.Context, leader raft.ServerID) bool {
 	return false
 }
 
-// endTakeover restores the time-outs once a leader is known, or after a while.
+// finishFailover restores Raft's timeouts once a new leader is known, or after ten heartbeat timeouts.
 func (r *replica) endTakeover() {
 	f := r.follow.Load()
 	if f == nil || !f.faster {
@@ -221,8 +223,8 @@ func (r *replica) endTakeover() {
 	r.follow.Store(nil)
 }
 
-// Standing answers another replica that finds the leader dead. Who agrees
-// takes part, even if it has noticed nothing itself.
+// Standing returns this replica's assessment of a leader that another replica finds dead. If it agrees, it
+// joins the failover even if it has not noticed a broken connection itself.
 func (g *Group) Standing(ctx context.Context, leader raft.ServerID) Standing {
 	r, err := g.replica()
 	if err != nil {

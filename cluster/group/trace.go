@@ -11,19 +11,21 @@ import (
 )
 
 const (
-	// An entry that somebody waits for whose span is sampled names that span in its
-	// Extensions, so that followers can say what they took for it. No mark has that
-	// length, nor the sum of an entry's data.
+	// If the proposer's span is sampled, the entry's Extensions carry its context, so that followers can
+	// record child spans. The length distinguishes it from the other uses of Extensions, checkpoints and
+	// checksums.
 	//
 	//	| trace id | span id | flags |
 	//	| 16       | 8       | 1     |
 	traceLength = 16 + 8 + 1
 
-	// traceFor is for how long: a replica that catches up is waited for by nobody.
+	// maxTraceAge is the age after which an entry gets no span, because no client waits for a replica that is
+	// catching up.
 	traceFor = 10 * time.Second
 )
 
-// traceOf names the span in ctx; nil where it is not sampled.
+// encodeSpan encodes the span context in ctx for an entry's Extensions. It returns nil if the span is not
+// sampled.
 func traceOf(ctx context.Context) []byte {
 	c := trace.SpanContextFromContext(ctx)
 	if !c.IsSampled() {
@@ -33,7 +35,7 @@ func traceOf(ctx context.Context) []byte {
 	return append(append(append(make([]byte, 0, traceLength), id[:]...), span[:]...), byte(c.TraceFlags()))
 }
 
-// spanIn is the span that an entry names; false where it names none.
+// decodeSpan returns the span context in an entry's Extensions, if there is one.
 func spanIn(l *raft.Log) (trace.SpanContext, bool) {
 	if l.Type != raft.LogCommand || len(l.Extensions) != traceLength {
 		return trace.SpanContext{}, false
@@ -44,8 +46,9 @@ func spanIn(l *raft.Log) (trace.SpanContext, bool) {
 	}), true
 }
 
-// traced begins a span for each of the entries that are traced, from their arrival
-// here until the leader gets its answer: they are stored and synced then.
+// startAppendSpans starts a span for each traced entry that a follower has received. The returned function,
+// which is nil if there are no spans, ends them when the follower responds, after storing and syncing the
+// entries.
 func (g *Group) traced(entries []*raft.Log) (answered func(raft.RPCResponse)) {
 	if g.o.Tracer == nil {
 		return nil

@@ -15,22 +15,23 @@ import (
 )
 
 const (
-	// witnessTail is how much log a witness keeps that every other replica has, bytes.
+	// witnessTail is how many bytes of log a witness retains even if every other replica has them.
 	witnessTail = 4 << 20
-	// witnessPause is between two tries of a witness to hand the lead over.
+	// witnessPause is the pause between a witness's attempts to transfer leadership.
 	witnessPause = 50 * time.Millisecond
-	// witnessPatience is after what time it is told that a witness leads and nobody can.
+	// witnessLeadWarnAfter is how long a witness may remain the leader before a warning is logged.
 	witnessPatience = 10 * time.Second
 )
 
-// witness reports whether this replica votes and keeps the end of the log, and folds nothing
-// (PROTOCOL 48).
+// isWitness reports whether this replica is a witness, which votes and stores recent log entries but applies
+// nothing (PROTOCOL 48).
 func (g *Group) witness() bool { return g.o.Machine == nil }
 
-// modest reports whether this replica leaves the office to others, where they can take it.
+// avoidsLeadership reports whether this replica should lead only when no other can.
 func (g *Group) modest() bool { return g.witness() || g.o.Passive() }
 
-// snapshots are where the replica keeps snapshots, and what others fetch of them.
+// snapshotStores returns the replica's snapshot store and its chunked transfer implementation. A witness
+// stores only snapshot metadata.
 func (g *Group) snapshots() (fetch.Snapshots, fetch.Chunks) {
 	if g.witness() {
 		return markSnapshots{Snapshots: g.o.Snapshots}, noChunks{}
@@ -38,15 +39,15 @@ func (g *Group) snapshots() (fetch.Snapshots, fetch.Chunks) {
 	return g.o.Snapshots, guardedChunks{g.chunks, g.lacksSpaceFor}
 }
 
-// ahead reports whether a log that ends there lacks something that only this witness may
-// have.
+// witnessIsAhead reports whether this replica is a witness whose log extends beyond the given term and index.
+// It may then be the only replica with those entries.
 func (g *Group) ahead(term, index uint64) bool {
 	last, lastTerm := g.o.Entries.Tail()
 	return g.witness() && (lastTerm > term || lastTerm == term && last > index)
 }
 
-// handOver gives the lead of the term away, which a witness has won because its log was the
-// longest: everything in it is committed. The voters that follow are offered it in turn.
+// transferFromWitness offers leadership to each responsive voter in turn until this witness is no longer the
+// leader in term. The witness was elected because its log was the longest, and all of it is now committed.
 func (r *replica) handOver(ctx context.Context, term uint64) {
 	jammed := jam{time.Now()}
 	for turn := 0; r.leads(term) && ctx.Err() == nil; turn++ {
@@ -67,13 +68,14 @@ func (r *replica) handOver(ctx context.Context, term uint64) {
 	}
 }
 
-// jam notices that Raft says for ever that another transfer is under way, as it does after one
-// to a replica that has died (hashicorp/raft#696).
+// transferWatchdog detects that Raft keeps reporting a leadership transfer in progress, as it does after a
+// transfer to a replica that has died (hashicorp/raft#696).
 type jam struct {
-	free time.Time // when it said anything else
+	free time.Time // when Raft last returned any other result
 }
 
-// by reports whether it has said so for longer than patience, with this error.
+// isStuck records the result of a transfer attempt, and reports whether Raft has returned only
+// ErrLeadershipTransferInProgress for longer than patience.
 func (j *jam) by(err error, patience time.Duration) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		j.free = time.Now()
@@ -81,7 +83,8 @@ func (j *jam) by(err error, patience time.Duration) bool {
 	return time.Since(j.free) > patience
 }
 
-// followers are the other voters that follow this leader, the one heard of last first.
+// responsiveVoters returns the other voters that have responded within the heartbeat timeout, most recent
+// first.
 func (r *replica) followers(term uint64) []raft.ServerID {
 	heard := r.lease.Contacts(term)
 	ids := slices.DeleteFunc(r.voters(), func(id raft.ServerID) bool {
@@ -91,16 +94,16 @@ func (r *replica) followers(term uint64) []raft.ServerID {
 	return ids
 }
 
-// needed is the first entry that a witness must keep: behind what every other replica has
-// applied, and not further back than TrailingBytes go, or the disk allows. Of a replica that has said nothing
-// since the start it must be feared that it has nothing.
+// witnessFirstNeeded returns the first entry that a witness must retain: the lowest applied index of the other
+// replicas, limited by TrailingBytes, or by witnessTail if disk space is low. A replica that has not reported
+// since startup is assumed to have nothing.
 func (g *Group) needed(replicas []raft.Server) uint64 {
 	last, _ := g.o.Entries.Tail()
 	from := last + 1 - min(g.o.Entries.EntriesWithin(witnessTail), last)
 	for _, s := range replicas {
 		if s.ID != g.o.Self {
 			applied, _ := g.o.Applied(s.ID)
-			from = min(from, applied) // which the next one is compared with
+			from = min(from, applied) // the leader checks the next entry against this one
 		}
 	}
 	bound := g.o.TrailingBytes
@@ -110,8 +113,8 @@ func (g *Group) needed(replicas []raft.Server) uint64 {
 	return max(from, last+1-min(g.o.Entries.EntriesWithin(bound), last))
 }
 
-// trailing is how many entries stay behind a snapshot. Those of a witness depend on what the
-// others have, which the journal asks for in the moment of the cut.
+// trailingEntries returns how many entries Raft retains before a snapshot. For a witness it returns 1, because
+// the log store decides what to retain at the time of compaction.
 func (g *Group) trailing() uint64 {
 	if g.witness() {
 		return 1
@@ -119,8 +122,8 @@ func (g *Group) trailing() uint64 {
 	return g.o.Entries.EntriesWithin(g.o.TrailingBytes)
 }
 
-// lacking are the replicas that lack entries which this witness has no more. If all others
-// die, their mail is there and cannot be led.
+// strandedVoters returns the voters that need entries that this witness has already discarded. If all other
+// replicas fail, these still hold mail but cannot become the leader.
 func (r *replica) lacking() (ids []raft.ServerID) {
 	if !r.g.witness() {
 		return nil
@@ -134,14 +137,15 @@ func (r *replica) lacking() (ids []raft.ServerID) {
 	return ids
 }
 
-// told is what the log has said of a witness.
+// witnessWarnings records which warnings a witness has logged, so that they are not repeated.
 type told struct {
 	lacking []raft.ServerID
-	since   time.Time // from when on it leads; zero while it does not
+	since   time.Time // when the witness became the leader; zero while it is not
 	stuck   bool
 }
 
-// watchWitness tells when a witness cannot do what it is there for.
+// watchWitness warns when a witness has discarded entries that a replica needs, or cannot hand over
+// leadership.
 func (r *replica) watchWitness() {
 	if !r.g.witness() {
 		return
@@ -164,7 +168,8 @@ func (r *replica) watchWitness() {
 	}
 }
 
-// keeps is what the journal is told to keep; nil where this is no witness.
+// witnessRetention returns the function that gives the log store the first entry to retain, or nil if this
+// replica is not a witness.
 func (g *Group) keeps(started *atomic.Pointer[raft.Raft]) func() uint64 {
 	if !g.witness() {
 		return nil
@@ -172,13 +177,13 @@ func (g *Group) keeps(started *atomic.Pointer[raft.Raft]) func() uint64 {
 	return func() uint64 {
 		now := started.Load()
 		if now == nil {
-			return 0 // everything, until it is known who the others are
+			return 0 // retain everything until the other replicas are known
 		}
 		return g.needed(now.GetConfiguration().Configuration().Servers)
 	}
 }
 
-// sender is what the transport calls before it sends a snapshot.
+// snapshotSender returns the hook that the transport calls before it sends a snapshot.
 func (g *Group) sender(a *fetch.Agent) func(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
 	if g.witness() {
 		return sendNothing

@@ -1,7 +1,7 @@
-// Package identity is what a node keeps in its data directory about itself: the
-// file "id", which says who it is and what it has of each shard, and the file
-// "map", the last map of the cluster that it saw.
+// Package identity stores a node's own metadata in its data directory: who the node is, which replicas it has,
+// and the last cluster map that it saw.
 //
-// The file "id" tells a replica that was lost from one that never was. A stage
-// is durable before what it allows happens.
+// The file "id" holds the identity and the stage of each replica, which distinguishes a lost replica from one
+// that never existed. A stage is durable before the action that it permits. The file "map" holds the cluster
+// map. Both files are checksummed and replaced atomically. An Identity is safe for concurrent use.
 package identity

@@ -13,17 +13,17 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// sealMark begins a file's last line: the CRC32C, in hex, of what is before it.
+// checksumPrefix starts a file's last line, which holds the CRC32C of the preceding lines in hex.
 const sealMark = "crc32c "
 
-// seal is the text with its checksum.
+// addChecksum returns text followed by a checksum line.
 func seal(text []byte) []byte {
 	text = append(bytes.TrimRight(bytes.Clone(text), "\n"), '\n')
 	return fmt.Appendf(text, "%s%08x\n", sealMark, crc32.Checksum(text, castagnoli))
 }
 
-// open checks and removes the checksum. sealed is false for a text that has
-// none, as in older versions.
+// verifyChecksum checks and removes the checksum line. sealed is false if there is none, as in files written
+// by older versions.
 func open(path string, text []byte) (content []byte, sealed bool, err error) {
 	i := bytes.LastIndex(text, []byte("\n"+sealMark))
 	if i < 0 {
@@ -35,6 +35,7 @@ func open(path string, text []byte) (content []byte, sealed bool, err error) {
 	return text[:i], true, nil
 }
 
+// checksumError returns the error for a corrupt file.
 func damaged(path string) error {
 	return fmt.Errorf("%s is damaged (checksum mismatch). To rejoin as a new node, "+
 		"empty the data directory and run quorumta cluster join", path)
@@ -42,7 +43,8 @@ func damaged(path string) error {
 
 func (i *Identity) path(name string) string { return i.owner.FS.PathJoin(i.owner.Dir, name) }
 
-// read reads a sealed file; the error of one that is absent is fs.ErrNotExist.
+// readFile reads a file in the data directory and verifies its checksum. It returns fs.ErrNotExist if the file
+// is missing.
 func (i *Identity) read(name string) (text []byte, sealed bool, err error) {
 	f, err := i.owner.FS.Open(i.path(name))
 	if err != nil {
@@ -58,7 +60,7 @@ func (i *Identity) read(name string) (text []byte, sealed bool, err error) {
 	return open(i.path(name), text)
 }
 
-// replace replaces a file as a whole, sealed.
+// replaceFile atomically and durably replaces a file in the data directory with text and its checksum.
 func (i *Identity) replace(name string, text []byte) error {
 	files := i.owner.FS
 	if err := files.MkdirAll(i.owner.Dir, 0o700); err != nil {
@@ -78,7 +80,7 @@ func (i *Identity) replace(name string, text []byte) error {
 	return i.syncDir(i.owner.Dir)
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir makes a directory's entries durable.
 func (i *Identity) syncDir(dir string) error {
 	d, err := i.owner.FS.OpenDir(dir)
 	if err != nil {

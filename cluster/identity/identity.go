@@ -14,33 +14,32 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Owner says whose identity is opened.
+// Owner describes the node whose identity is opened.
 type Owner struct {
 	FS   vfs.FS
 	Dir  string
 	Name string
-	// Cluster and Incarnation are needed to write a new identity; "" takes what is
-	// there.
+	// Cluster and Incarnation are required to create an identity. If empty, the stored values are accepted.
 	Cluster, Incarnation string
 	// NewIncarnation makes a new identity generate its own incarnation.
 	NewIncarnation bool
 	// Restored makes a new identity generate a restore ID.
 	Restored bool
-	// Alone: the node is a cluster of its own and draws both itself.
+	// Alone is set for a standalone node, which generates both its cluster ID and its incarnation.
 	Alone bool
-	// Witness: the node's replicas have no state, and never will.
+	// Witness is set if the node is a witness. This cannot change later.
 	Witness bool
 }
 
-// record is the file "id".
+// record is the content of the file "id".
 type record struct {
 	Cluster     string `json:"cluster"`
 	Node        string `json:"node"`
 	Incarnation string `json:"incarnation"`
-	// Replicas is what the node has of each shard.
+	// Replicas holds the stage of each replica.
 	Replicas map[uint16]Stage `json:"replicas,omitempty"`
 
-	// Admitted: the node has seen itself on a map.
+	// Admitted is set once the node has seen itself on a cluster map.
 	Admitted bool `json:"admitted,omitempty"`
 
 	Witness bool `json:"witness,omitempty"`
@@ -55,27 +54,26 @@ type record struct {
 	// Departed lists the Raft IDs that this node has seen leave the map, oldest first.
 	Departed []string `json:"departed,omitempty"`
 
-	// Shards and Founded are what files had instead of Replicas: all shards
-	// from 1 to Shards, on every node.
+	// Shards and Founded replace Replicas in older files, where every node has shards 1 to Shards.
 	Shards  int  `json:"shards,omitempty"`
 	Founded bool `json:"founded,omitempty"`
 }
 
-// Identity is what a node has on record about itself. Its methods are safe for concurrent use.
+// Identity is a node's durable record of itself. It is safe for concurrent use.
 type Identity struct {
 	owner Owner
 	fresh bool
 	old   bool
 
-	// files guards what is on disk, and is held while it is written; a reader of
-	// id does not wait for a disk that hangs.
+	// files is held while the files are accessed. It is separate from mu so that readers of id do not wait for
+	// a stalled disk.
 	files sync.Mutex
-	mu    sync.Mutex // guards id, which is changed under files too
+	mu    sync.Mutex // guards id; writers also hold files
 	id    record
 }
 
-// Open reads the identity, or writes a new one in an empty directory where the
-// owner has all that is needed.
+// Open reads the identity and checks it against o. In an empty directory it creates one, if o provides enough
+// information.
 func Open(o Owner) (*Identity, error) {
 	i := &Identity{owner: o}
 	text, sealed, err := i.read("id")
@@ -129,7 +127,7 @@ func NewIncarnation() string {
 	return hex.EncodeToString(b[:])
 }
 
-// convert reads what older files said of shards.
+// upgradeLegacyFields converts the Shards and Founded fields of older files to Replicas.
 func (r *record) convert() {
 	if r.Replicas == nil {
 		r.Replicas = map[uint16]Stage{}
@@ -144,7 +142,7 @@ func (r *record) convert() {
 	r.Shards, r.Founded = 0, false
 }
 
-// agree compares the identity with its owner.
+// checkOwner returns an error if the stored identity does not match the Owner passed to Open.
 func (i *Identity) agree() error {
 	o, id := i.owner, i.id
 	switch {
@@ -163,19 +161,18 @@ func (i *Identity) agree() error {
 	return nil
 }
 
-// Fresh reports whether the identity is new: this is the node's first start.
+// Fresh reports whether Open created the identity, which means that this is the node's first start.
 func (i *Identity) Fresh() bool { return i.fresh }
 
-// Admitted reports whether the node has ever seen itself on a map: a map that it
-// is not on says then that it is a member no more.
+// Admitted reports whether the node has ever seen itself on a cluster map. If so, a later map without it means
+// that it has been removed.
 func (i *Identity) Admitted() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id.Admitted
 }
 
-// Admit notes that the node has seen itself on a map; it is durable when Admit
-// returns nil.
+// Admit durably records that the node has seen itself on a cluster map.
 func (i *Identity) Admit() error {
 	return i.change(func(id *record) bool {
 		news := !id.Admitted
@@ -219,20 +216,20 @@ func (i *Identity) HasLeft(raftID string) bool {
 	return slices.Contains(i.id.Departed, raftID)
 }
 
-// Old reports whether the identity is of a version that had no map.
+// Old reports whether the identity was written by a version that had no cluster map.
 func (i *Identity) Old() bool { return i.old }
 
-// Cluster is the cluster's id.
+// Cluster returns the cluster's ID.
 func (i *Identity) Cluster() string { return i.id.Cluster }
 
-// Incarnation tells the node from one of its name that lost its data.
+// Incarnation returns the ID that distinguishes this node from earlier nodes with the same name.
 func (i *Identity) Incarnation() string { return i.id.Incarnation }
 
-// RaftID is the node's id in every shard's Raft configuration.
+// RaftID returns the node's ID in Raft configurations, name/incarnation.
 func (i *Identity) RaftID() string { return i.id.Node + "/" + i.id.Incarnation }
 
-// change has f change the record, and report whether it has; that is durable
-// before anybody reads them.
+// update applies f to a copy of the record. If f reports a change, the copy is written to disk before readers
+// can see it.
 func (i *Identity) change(f func(*record) bool) error {
 	i.files.Lock()
 	defer i.files.Unlock()
@@ -247,11 +244,12 @@ func (i *Identity) change(f func(*record) bool) error {
 		return err
 	}
 	i.mu.Lock()
-	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores // the rest never changes
+	i.id.Replicas, i.id.Admitted, i.id.Departed, i.id.Restores = id.Replicas, id.Admitted, id.Departed, id.Restores // the other fields never change
 	i.mu.Unlock()
 	return nil
 }
 
+// write durably replaces the file "id".
 func (i *Identity) write(id record) error {
 	text, err := json.MarshalIndent(id, "", "  ")
 	if err != nil {
@@ -263,11 +261,11 @@ func (i *Identity) write(id record) error {
 	return nil
 }
 
-// WriteBy has files written by another view of the same file system from now on. It is called before
-// any goroutine uses the identity.
+// WriteBy switches to another handle for the same file system. It must be called before the identity is used
+// concurrently.
 func (i *Identity) WriteBy(fs vfs.FS) { i.owner.FS = fs }
 
-// Map is what KeepMap kept last; nil if there is none.
+// Map returns the encoded cluster map that KeepMap stored last, or nil if there is none.
 func (i *Identity) Map() ([]byte, error) {
 	i.files.Lock()
 	defer i.files.Unlock()
@@ -281,7 +279,7 @@ func (i *Identity) Map() ([]byte, error) {
 	return text, err
 }
 
-// KeepMap keeps the map; it is durable when KeepMap returns nil.
+// KeepMap durably stores an encoded cluster map.
 func (i *Identity) KeepMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()

@@ -5,39 +5,37 @@ import (
 	"slices"
 )
 
-// Stage is what the node has of a shard.
+// Stage is the lifecycle stage of a node's replica of a shard.
 type Stage string
 
 const (
-	// None: never anything.
+	// None means that the node has never had a replica.
 	None Stage = ""
-	// Founding: the node writes the shard's first configuration.
+	// Founding means that the node is writing the shard's initial configuration.
 	Founding Stage = "founding"
-	// Blank: the shard was given to the node, which has nothing of it yet.
+	// Blank means that the shard is assigned to the node, which has no data for it yet.
 	Blank Stage = "blank"
-	// Held: the node has a replica; if nothing is found of it, it was lost.
+	// Held means that the node has a replica. If its data is missing, it has been lost.
 	Held Stage = "held"
-	// Wrong: the node has a replica that a majority of the others disagreed with.
-	// It is not opened any more.
+	// Wrong means that the replica differed from a majority of the replicas. It is never started again.
 	Wrong Stage = "wrong"
-	// Damaged: the node has a replica that cannot be read. It is deleted when the
-	// shard's configuration is without it, and made anew.
+	// Damaged means that the replica is unusable. It is deleted once it has been removed from the shard's
+	// configuration, and then rebuilt.
 	Damaged Stage = "damaged"
-	// Dropping: the shard went elsewhere, and what is left of it is deleted.
+	// Dropping means that the replica is being deleted.
 	Dropping Stage = "dropping"
-	// Gone: the node had a replica once. It founds it no more.
+	// Gone means that the replica has been deleted. The node must not bootstrap the shard again.
 	Gone Stage = "gone"
 )
 
-// Stage is what the node has of a shard.
+// Stage returns the stage of the node's replica of the shard.
 func (i *Identity) Stage(shard uint16) Stage {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id.Replicas[shard]
 }
 
-// Replicas are the shards of which the node has or may have something,
-// ascending.
+// Replicas returns the shards for which the node has or may have data, in ascending order.
 func (i *Identity) Replicas() []uint16 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -46,7 +44,7 @@ func (i *Identity) Replicas() []uint16 {
 	})
 }
 
-// Set notes a stage; it is durable when Set returns nil.
+// Set durably records the stage of the given shards.
 func (i *Identity) Set(stage Stage, shards ...uint16) error {
 	return i.change(func(id *record) bool {
 		was := maps.Clone(id.Replicas)

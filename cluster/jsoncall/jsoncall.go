@@ -1,4 +1,4 @@
-// Package jsoncall is calls between nodes whose requests and answers are JSON.
+// Package jsoncall adds JSON encoding to RPCs between nodes.
 package jsoncall
 
 import (
@@ -7,10 +7,10 @@ import (
 	"fmt"
 )
 
-// Call runs a method on another node, or on this one.
+// Call runs an RPC method on any node, including this one.
 type Call func(ctx context.Context, node, method string, request []byte) ([]byte, error)
 
-// Do calls a method and decodes what it answers.
+// Do calls a method with a JSON request, and decodes the response into answer.
 func (c Call) Do(ctx context.Context, node, method string, request, answer any) error {
 	body, err := json.Marshal(request)
 	if err != nil {
@@ -22,7 +22,7 @@ func (c Call) Do(ctx context.Context, node, method string, request, answer any) 
 	return json.Unmarshal(body, answer)
 }
 
-// Handler makes the handler of a method of a function.
+// Handler adapts a typed function to an RPC handler. An empty request decodes as the zero value.
 func Handler[Request, Answer any](f func(context.Context, Request) (Answer, error)) func(context.Context, string, []byte) ([]byte, error) {
 	return func(ctx context.Context, _ string, body []byte) ([]byte, error) {
 		var request Request

@@ -1,7 +1,8 @@
-// Package lead moves the leads of shards: to where the map has them, away from
-// a node that drains, and where an operator or a change of the configuration
-// wants them. A lead goes only to a voter that is fit for it, and is not moved
-// again for a while.
+// Package lead transfers shard leadership: to the node that the cluster map prefers, away from a draining or
+// unfit node, or on request.
+//
+// It chooses only healthy, up-to-date voters. After a planned transfer, leadership is not rebalanced for a
+// minute. A shard has at most one transfer in progress, and a Mover is safe for concurrent use.
 package lead
 
 import (
@@ -18,81 +19,79 @@ import (
 
 const (
 	interval = time.Second
-	// restFor is how long a shard's lead stays where it was put (PROTOCOL 29). A
-	// takeover and a drain do not put it: where they left it nobody wanted it.
+	// cooldown is how long leadership stays in place after a planned transfer (PROTOCOL 29). It does not apply
+	// after a failover or drain, whose result was not a choice.
 	restFor = time.Minute
-	// settled is how long a member must have been answering to be given a lead.
+	// minUptime is how long a member must have been responsive before it is given leadership.
 	settled = 2 * time.Second
-	// closeEnough is how many entries a voter may be behind to be given one.
+	// maxLag is how many entries a voter may be behind and still be given leadership.
 	closeEnough = 1024
 
 	transferTimeout = 10 * time.Second
-	// noticeTimeout bounds telling a node that a lead is on its way.
+	// noticeTimeout limits notifying the target of a transfer.
 	noticeTimeout = time.Second
-	// leavers count as having so many leads more than they have.
+	// leavingPenalty is added to the leadership count of a leaving member, which makes it the last choice.
 	leavers       = 1 << 16
 	drainInterval = 50 * time.Millisecond
 )
 
-// The calls between the nodes. A name and its JSON may change only with the
-// version of the cluster.
+// RPC methods. Their names and JSON may change only with the cluster's format version.
 const (
 	MethodTransfer = "cluster.transfer"
 	MethodNotice   = "cluster.notice"
 )
 
-// Groups are the groups that this node has a replica of. The methods may be called from any
-// goroutine.
+// Groups gives access to this node's replicas. It must be safe for concurrent use.
 type Groups interface {
-	// All are the groups, ascending by shard.
+	// All returns the groups in order of shard.
 	All() []Group
-	// Get is the group of a shard.
+	// Get returns the group of a shard.
 	Get(shard uint16) (Group, error)
-	// Transfer hands the lead of a shard to the voter of that Raft id.
+	// Transfer transfers a shard's leadership to the voter with the Raft ID.
 	Transfer(ctx context.Context, shard uint16, id string) error
 }
 
-// Options say what leads are moved, and by what; every field is needed.
+// Options configures a Mover. Every field is required.
 type Options struct {
 	Self   string // the node's name
 	Peers  *peers.Peers
 	Groups Groups
-	// Preferred is who should lead the shard, "" where nobody in particular;
-	// Leaving reports that the member is to leave the cluster.
+	// Preferred returns the name of the shard's preferred leader, or "". Leaving reports whether a member is
+	// leaving the cluster.
 	Preferred func(shard uint16) string
 	Leaving   func(name string) bool
 	// Unfit reports whether this node's disk is too full, or too slow, for it to lead.
 	Unfit func() bool
-	// Ask calls a method of another node.
+	// Ask calls an RPC method on another node.
 	Ask func(ctx context.Context, node, method string, request, answer any) error
 	Log *slog.Logger
 }
 
-// Group is what is to be known of a group to move its lead.
+// Group is the status of a Raft group, as far as leadership transfers need it.
 type Group struct {
 	Shard  uint16
-	Leads  bool // this node holds the office
+	Leads  bool // this node is the active leader
 	Commit uint64
-	Voters []string // Raft ids
+	Voters []string // Raft IDs
 }
 
-// Request asks a leader to hand its lead over.
+// Request asks a shard's leader to transfer leadership.
 type Request struct {
 	Shard uint16 `json:"shard"`
 	To    string `json:"to"`
 }
 
-// Mover moves leads. Its methods are safe for concurrent use.
+// Mover transfers shard leadership. It is safe for concurrent use.
 type Mover struct {
 	o        Options
 	moves    *moves
 	draining atomic.Bool
 }
 
-// New makes a mover.
+// New returns a Mover.
 func New(o Options) *Mover { return &Mover{o: o, moves: newMoves()} }
 
-// Run keeps leads where they should be, until ctx ends.
+// Run rebalances the leadership of the shards that this node leads, until ctx is done.
 func (m *Mover) Run(ctx context.Context) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -110,10 +109,12 @@ func (m *Mover) Run(ctx context.Context) {
 	}
 }
 
-// flees reports whether leads cannot stay here.
+// mustEvacuate reports whether this node must give up all leadership, because it is draining or its disk is
+// unfit.
 func (m *Mover) flees() bool { return m.Draining() || m.o.Unfit() }
 
-// place moves the lead of a shard that is led here, where it should.
+// rebalance transfers a shard that this node leads to its preferred leader or, if this node must evacuate, to
+// the best available one.
 func (m *Mover) place(ctx context.Context, g Group) {
 	to := m.o.Preferred(g.Shard)
 	if m.flees() {
@@ -131,7 +132,8 @@ func (m *Mover) place(ctx context.Context, g Group) {
 	}
 }
 
-// fit reports whether the member may be given the shard's lead.
+// isEligible reports whether the member is a healthy, up-to-date voter that may be given the shard's
+// leadership.
 func (m *Mover) fit(name string, g Group) bool {
 	o, alive := m.o.Peers.Get(name)
 	at := o.Report.Shards[g.Shard]
@@ -140,7 +142,7 @@ func (m *Mover) fit(name string, g Group) bool {
 		at.Applied+closeEnough >= g.Commit && m.voter(g, name) != ""
 }
 
-// voter is the Raft id of the shard's voter that the member is, or "".
+// voterID returns the member's Raft ID if it is a voter in the group, and "" otherwise.
 func (m *Mover) voter(g Group, name string) string {
 	o, _ := m.o.Peers.Get(name)
 	if id := name + "/" + o.Report.Incarnation; slices.Contains(g.Voters, id) {
@@ -149,9 +151,9 @@ func (m *Mover) voter(g Group, name string) string {
 	return ""
 }
 
-// refuge is the member that a lead goes to which cannot stay here, or "": of
-// those that are fit the one that should have it, or that with the fewest leads.
-// One that leaves the cluster is the last choice: the lead would soon move again.
+// evacuationTarget chooses the eligible member to take over a shard, or returns "". It picks the preferred
+// leader, or else the member that leads the fewest shards. A leaving member is the last choice, because
+// leadership would soon move again.
 func (m *Mover) refuge(g Group) string {
 	best, fewest := "", 0
 	for _, name := range m.o.Peers.Names() {
@@ -173,8 +175,7 @@ func (m *Mover) refuge(g Group) string {
 	return best
 }
 
-// Move hands the lead of a shard that this node leads to another, where it stays
-// for a while.
+// Move transfers the leadership of a shard that this node leads, and starts the cooldown on both nodes.
 func (m *Mover) Move(ctx context.Context, shard uint16, to string) error {
 	return m.move(ctx, shard, to, func(ctx context.Context) {
 		m.moves.note(shard)
@@ -182,12 +183,13 @@ func (m *Mover) Move(ctx context.Context, shard uint16, to string) error {
 	})
 }
 
-// flee hands a lead away that cannot stay here. As after a takeover, it may be
-// placed anew at once: it does not belong where it went.
+// evacuate transfers leadership without starting the cooldown. As after a failover, the new leader is not a
+// deliberate choice and may be changed at once.
 func (m *Mover) flee(ctx context.Context, shard uint16, to string) error {
 	return m.move(ctx, shard, to, func(context.Context) {})
 }
 
+// transfer validates the target, calls first, and then transfers the shard's leadership.
 func (m *Mover) move(ctx context.Context, shard uint16, to string, first func(context.Context)) error {
 	g, err := m.o.Groups.Get(shard)
 	if err != nil {
@@ -212,8 +214,8 @@ func (m *Mover) move(ctx context.Context, shard uint16, to string, first func(co
 	return nil
 }
 
-// announce tells the node that a lead is on its way, so that it keeps it for a
-// while. If it does not hear, the lead may move once more.
+// notifyTarget tells the target of a transfer to start its cooldown. If that fails, leadership may move once
+// more.
 func (m *Mover) announce(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
@@ -222,13 +224,13 @@ func (m *Mover) announce(ctx context.Context, shard uint16, to string) {
 	}
 }
 
-// Notice notes that a lead is on its way here.
+// Notice serves MethodNotice. It starts the cooldown for a shard that is being transferred to this node.
 func (m *Mover) Notice(_ context.Context, shard uint16) (struct{}, error) {
 	m.moves.note(shard)
 	return struct{}{}, nil
 }
 
-// Here hands a lead over that an operator wants elsewhere.
+// Here serves MethodTransfer. It performs a transfer requested by an operator, if the target is eligible.
 func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 	g, err := m.o.Groups.Get(r.Shard)
 	if err != nil || r.To == m.o.Self {
@@ -243,10 +245,9 @@ func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 // Draining reports whether Drain was called.
 func (m *Mover) Draining() bool { return m.draining.Load() }
 
-// Drain hands every lead away, that of the control group too, and takes none
-// until the process ends. It returns when this node leads nothing that others have, with ctx, or
-// at once when there is nobody to hand anything to: all others are down or
-// draining as well.
+// Drain transfers all of this node's leaderships, including that of the control group, and declines new ones
+// until the process exits. It returns when the node leads no group with other voters or ctx is done, or at
+// once if all other nodes are down or draining.
 func (m *Mover) Drain(ctx context.Context) error {
 	m.draining.Store(true)
 	tick := time.NewTicker(drainInterval)
@@ -264,10 +265,10 @@ func (m *Mover) Drain(ctx context.Context) error {
 	}
 }
 
-// drainOnce tries to hand away what this node leads.
+// drainOnce tries to transfer every group that this node leads, and returns how many it found.
 func (m *Mover) drainOnce(ctx context.Context) (left int, err error) {
 	for _, g := range m.o.Groups.All() {
-		if !g.Leads || len(g.Voters) == 1 { // nobody else could ever lead that
+		if !g.Leads || len(g.Voters) == 1 { // no other node could ever lead a single-voter group
 			continue
 		}
 		left++

@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// newsFor is how long a member that was given a lead may not have said so.
+// reportDelay is how long a new leader's status report may take to reflect a transfer.
 const newsFor = 2 * time.Second
 
-// moves remembers when leads were put somewhere, and where they went from here.
+// moves tracks recent and pending leadership transfers.
 type moves struct {
-	mu       sync.Mutex // guards the rest; not held during a move
+	mu       sync.Mutex // guards the rest; not held during a transfer
 	last     map[uint16]time.Time
 	given    map[uint16]gift
 	underWay map[uint16]bool
 }
 
-// gift is a lead that was handed over.
+// handover is a completed transfer from this node.
 type gift struct {
 	to string
 	at time.Time
@@ -27,7 +27,7 @@ func newMoves() *moves {
 	return &moves{last: map[uint16]time.Time{}, given: map[uint16]gift{}, underWay: map[uint16]bool{}}
 }
 
-// begin reports whether the shard's lead is not being moved already.
+// begin marks a transfer of the shard as in progress. It returns false if one already is.
 func (m *moves) begin(shard uint16) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -38,20 +38,21 @@ func (m *moves) begin(shard uint16) bool {
 	return true
 }
 
-// note notes that the shard's lead is put somewhere, from here or to here.
+// startCooldown records a planned transfer of the shard, from or to this node.
 func (m *moves) note(shard uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last[shard] = time.Now()
 }
 
+// end marks the shard's transfer as finished.
 func (m *moves) end(shard uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.underWay, shard)
 }
 
-// lately reports whether the shard's lead was moved within the duration.
+// movedWithin reports whether the shard had a planned transfer within the last d.
 func (m *moves) lately(shard uint16, d time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,15 +60,15 @@ func (m *moves) lately(shard uint16, d time.Duration) bool {
 	return moved && time.Since(last) < d
 }
 
-// gave notes that the member has the shard's lead now.
+// recordHandover records that the shard's leadership has been transferred to the member.
 func (m *moves) gave(shard uint16, to string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.given[shard] = gift{to, time.Now()}
 }
 
-// with is how many leads a member has that has reported these: what it was given
-// since may not be among them.
+// countLeaderships returns how many shards a member leads: those that it has reported, plus recent transfers
+// that the report does not include yet.
 func (m *moves) with(name string, reported []uint16) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

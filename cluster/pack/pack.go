@@ -1,9 +1,8 @@
-// Package pack makes what goes to another zone shorter, by Zstandard (RFC 8878).
+// Package pack compresses data sent to another zone with Zstandard (RFC 8878).
 //
-// Text shrinks to less than a half, and base64 by a quarter, whatever it holds. Packing a
-// message of 10 KB and unpacking it takes some 50 µs of processor time, which is what a link
-// of 1 Gbit/s needs for the bytes that are saved. So it is for links that are slower or far,
-// and who calls knows which those are. What does not shrink is passed over at 2 GB a second.
+// Text shrinks by more than half, and any base64 by a quarter. Compressing and decompressing a 10 KB message
+// takes about 50 µs of CPU time, as long as a 1 Gbit/s link needs for the saved bytes. It therefore pays off
+// only on slower or distant links, which the caller must identify. Incompressible data is skipped at 2 GB/s.
 package pack
 
 import (
@@ -15,32 +14,31 @@ import (
 )
 
 const (
-	// shortest is from what length on packing is tried: below it little is saved.
+	// minSize is the smallest input worth compressing.
 	shortest = 512
-	// worth is the part of the bytes, one in so many, that must be saved at least.
+	// Compression must save at least 1/minSavingDivisor of the input.
 	worth = 8
-	// window bounds how far back a reference goes, and so the memory that unpacking takes
-	// beside the result.
+	// window limits back references, and thus the memory that decompression needs in addition to its result.
 	window = 1 << 20
 )
 
-// ErrMalformed: what came is not what Pack makes, or is not as long as it says.
+// ErrMalformed means that the input is not the output of Pack, or has the wrong length.
 var ErrMalformed = errors.New("cannot decompress data")
 
-// Packer packs and unpacks. Its methods are safe for concurrent use, and it takes no memory
-// before it is used.
+// Packer compresses and decompresses data. It is safe for concurrent use, and allocates its buffers on first
+// use.
 type Packer struct {
 	encoder func() (*zstd.Encoder, error)
 	decoder func() (*zstd.Decoder, error)
 }
 
-// New makes a packer.
+// New returns a Packer.
 func New() *Packer {
 	return &Packer{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
 			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
-				zstd.WithAllLitEntropyCompression(true), // or base64 would stay as it is
-				zstd.WithEncoderCRC(false))              // TLS vouches for what arrives
+				zstd.WithAllLitEntropyCompression(true), // otherwise base64 would not shrink
+				zstd.WithEncoderCRC(false))              // TLS already protects integrity
 		}),
 		decoder: sync.OnceValues(func() (*zstd.Decoder, error) {
 			return zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxWindow(window))
@@ -48,8 +46,8 @@ func New() *Packer {
 	}
 }
 
-// Pack appends b to dst, packed; ok is false where that saves too little, and dst is as it
-// was.
+// Pack appends the compressed form of b to dst. If that saves too little, it returns dst's original content
+// and false.
 func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
 	if len(b) < shortest {
 		return dst, false
@@ -65,8 +63,8 @@ func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
 	return packed, true
 }
 
-// Unpack is what was packed, size bytes long. It takes no more memory than that,
-// whatever b says: who calls bounds size.
+// Unpack decompresses b, whose original length must be size. The output never grows beyond size, whatever b
+// claims, so the caller must limit size.
 func (p *Packer) Unpack(b []byte, size int) ([]byte, error) {
 	d, err := p.decoder()
 	if err != nil {

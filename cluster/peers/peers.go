@@ -1,5 +1,6 @@
-// Package peers knows how the other members of a cluster are: it asks each
-// twice a second for a Report.
+// Package peers monitors the other members of a cluster by requesting a Report from each twice a second.
+//
+// At most one request per member is in flight. Peers is safe for concurrent use.
 package peers
 
 import (
@@ -13,14 +14,14 @@ import (
 )
 
 const (
-	// interval is how often each member is asked, timeout how long it may
-	// take, aliveFor how long an answer counts.
+	// interval is how often each member is polled, timeout limits one poll, and aliveFor is how long a member
+	// counts as alive after responding.
 	interval = 500 * time.Millisecond
 	timeout  = 2 * time.Second
 	aliveFor = 2 * time.Second
 )
 
-// Peers are the other members. Its methods are safe for concurrent use.
+// Peers holds the last known status of the other members. It is safe for concurrent use.
 type Peers struct {
 	ask   func(ctx context.Context, name string) (Report, error)
 	heard func(ctx context.Context, name string, r Report)
@@ -29,11 +30,11 @@ type Peers struct {
 	others map[string]*state
 }
 
-// Peer is what is known of one member.
+// Peer is the last known status of one member.
 type Peer struct {
 	Report Report
-	// Answered is its newest answer; Since is from when on it has been
-	// answering without a gap.
+	// Answered is the time of its last response. Since is the start of its current period of uninterrupted
+	// responses.
 	Answered, Since time.Time
 }
 
@@ -42,13 +43,13 @@ type state struct {
 	asking bool
 }
 
-// New makes peers of nobody. ask asks a member how it is; heard is called with
-// what it said, from a goroutine of its own.
+// New returns an empty Peers. ask fetches a member's report. heard is called with each report, concurrently
+// for different members.
 func New(ask func(ctx context.Context, name string) (Report, error), heard func(ctx context.Context, name string, r Report)) *Peers {
 	return &Peers{ask: ask, heard: heard, others: map[string]*state{}}
 }
 
-// Set says who the others are.
+// Set replaces the set of monitored members.
 func (p *Peers) Set(names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,14 +61,14 @@ func (p *Peers) Set(names []string) {
 	}
 }
 
-// Names are the others' names, in order.
+// Names returns the names of the monitored members, sorted.
 func (p *Peers) Names() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Sorted(maps.Keys(p.others))
 }
 
-// Run asks the others how they are until ctx ends.
+// Run polls the members until ctx is done.
 func (p *Peers) Run(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -87,7 +88,8 @@ func (p *Peers) Run(ctx context.Context) {
 	}
 }
 
-// begin is the member's state, or nil if it is being asked already.
+// beginPoll marks a poll of the member as in flight and returns its state. It returns nil if one already is,
+// or the member is unknown.
 func (p *Peers) begin(name string) *state {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,6 +101,7 @@ func (p *Peers) begin(name string) *state {
 	return o
 }
 
+// poll fetches and records one report from a member.
 func (p *Peers) question(ctx context.Context, name string, o *state) {
 	within, cancel := context.WithTimeout(ctx, timeout)
 	r, err := p.ask(within, name)
@@ -112,6 +115,7 @@ func (p *Peers) question(ctx context.Context, name string, o *state) {
 	o.asking = false
 }
 
+// recordResult updates a member's state with the result of a poll.
 func (p *Peers) note(o *state, r Report, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -128,7 +132,7 @@ func (p *Peers) note(o *state, r Report, err error) {
 	o.Answered, o.Report = now, r
 }
 
-// Get is what is known of a member; alive means that it answered lately.
+// Get returns a member's last known status, and whether it has responded recently.
 func (p *Peers) Get(name string) (o Peer, alive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,8 +142,8 @@ func (p *Peers) Get(name string) (o Peer, alive bool) {
 	return o, !o.Answered.IsZero() && time.Since(o.Answered) < aliveFor
 }
 
-// Leader is who says that it holds the office of the shard, and what it knows
-// of it; "" if nobody does.
+// Leader returns the live member that reports being the shard's active leader in the highest term, and its
+// replica's status. leader is "" if there is none.
 func (p *Peers) Leader(shard uint16) (leader string, at Replica) {
 	for _, name := range p.Names() {
 		o, alive := p.Get(name)
@@ -150,7 +154,7 @@ func (p *Peers) Leader(shard uint16) (leader string, at Replica) {
 	return leader, at
 }
 
-// Slow is how many others have a slow disk.
+// Slow returns how many live members report a slow disk.
 func (p *Peers) Slow() (count int) {
 	for _, name := range p.Names() {
 		if o, alive := p.Get(name); alive && o.Report.Slow {
@@ -160,7 +164,7 @@ func (p *Peers) Slow() (count int) {
 	return count
 }
 
-// Syncs are how long syncs take at the others, of those that are alive and can tell.
+// Syncs returns the fsync latencies reported by the live members that have a measurement.
 func (p *Peers) Syncs() (all []time.Duration) {
 	for _, name := range p.Names() {
 		if o, alive := p.Get(name); alive && o.Report.SyncMicros > 0 {
@@ -170,7 +174,8 @@ func (p *Peers) Syncs() (all []time.Duration) {
 	return all
 }
 
-// SomeTake reports whether any other member is alive and takes leads.
+// SomeTake reports whether any other member could accept leadership: it is alive, not draining and not a
+// witness.
 func (p *Peers) SomeTake() bool {
 	for _, name := range p.Names() {
 		if o, alive := p.Get(name); alive && !o.Report.Draining && !o.Report.Witness {

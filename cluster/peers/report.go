@@ -2,8 +2,8 @@ package peers
 
 import "slices"
 
-// Report is what a node tells the others about itself. Its JSON may gain
-// fields; none changes its meaning.
+// Report is the status that a node sends to the other members. Its JSON may gain fields, but no field may
+// change its meaning.
 type Report struct {
 	Boot        uint64 `json:"boot"`
 	Incarnation string `json:"incarnation"`
@@ -11,70 +11,67 @@ type Report struct {
 	Level       int    `json:"level"`
 	Free        uint64 `json:"free"`
 	Slow        bool   `json:"slow"`
-	// Low: it has less free disk than it should, and wants to lead nothing.
+	// Low is set if the node has less than its minimum free space, and so avoids leadership.
 	Low bool `json:"low,omitempty"`
-	// SyncMicros is how long a sync of its log takes, in microseconds; 0: it cannot tell. Slower:
-	// that is much longer than elsewhere, so that it wants to lead nothing.
+	// SyncMicros is the fsync latency of its log in microseconds, or 0 if unknown. Slower is set if that is
+	// much higher than on other nodes, in which case it avoids leadership.
 	SyncMicros int64 `json:"sync_us,omitempty"`
 	Slower     bool  `json:"slower,omitempty"`
 	Draining   bool  `json:"draining"`
-	// Serves: it may take mail from clients, and has to end that before it
-	// leaves.
+	// Serves is set while the node may accept mail from clients. It must stop before it leaves the cluster.
 	Serves bool `json:"serves,omitempty"`
-	// Witness: it leads no shard.
+	// Witness is set if the node is a witness, which leads no shard.
 	Witness bool `json:"witness,omitempty"`
-	// Alike are the settings that all members have to have alike, by their keys in the
-	// configuration; nil where the program is older.
+	// Alike holds the settings that must be the same on all members, by configuration key. Older versions omit
+	// it.
 	Alike map[string]string `json:"alike,omitempty"`
-	// Map is the version of the newest map it has.
+	// Map is the version of the node's newest cluster map.
 	Map    uint64             `json:"map"`
 	Shards map[uint16]Replica `json:"shards"`
 }
 
-// Replica is what a node tells about its replica of a shard.
+// Replica is the status that a node reports for its replica of a shard.
 type Replica struct {
 	Term    uint64 `json:"term"`
 	Commit  uint64 `json:"commit,omitempty"`
 	Applied uint64 `json:"applied"`
 	Leads   bool   `json:"leads"`
-	// HeartbeatMS is for how long a silent leader is waited for, in milliseconds.
+	// HeartbeatMS is the heartbeat timeout in milliseconds.
 	HeartbeatMS int64 `json:"heartbeat_ms,omitempty"`
 	Stopped     bool  `json:"stopped"`
-	// Poison is the entry at which it stopped because that cannot be folded, or 0.
+	// Poison is the index of the entry that stopped the replica by panicking, or 0.
 	Poison uint64 `json:"poison,omitempty"`
-	// Sealed is the version of the map that has sealed the shard: nothing that
-	// the node has begun to propose is still on its way, and after a restart it
-	// will know the seal too.
+	// Sealed is the version of the cluster map that sealed the shard. It confirms that none of the node's
+	// proposals is still in flight, and that the seal survives a restart.
 	Sealed uint64 `json:"sealed,omitempty"`
-	// Blank: the node was given the shard and has nothing of it yet.
+	// Blank is set if the shard is assigned to the node, which has no data for it yet.
 	Blank bool `json:"blank,omitempty"`
-	// Lost: the replica is damaged and waits to be made anew.
+	// Lost is set if the replica is damaged and waiting to be rebuilt.
 	Lost bool `json:"lost,omitempty"`
-	// Lacking are the Raft ids of voters that lack entries which a witness has no more.
+	// Lacking lists the Raft IDs of voters that need entries that this witness has discarded.
 	Lacking []string `json:"lacking,omitempty"`
-	// Office is there while the node holds the shard's office.
+	// Office is set while the node is the shard's active leader.
 	Office *Office `json:"office,omitempty"`
 }
 
-// Office is what the holder of a shard's office knows of it.
+// Office is the additional status that a shard's active leader reports.
 type Office struct {
-	// Voters and Others are the Raft ids of the configuration; Settled: it is
-	// committed.
+	// Voters and Others are the Raft IDs of the voters and non-voters. Settled is set if no configuration
+	// change is pending.
 	Voters  []string `json:"voters"`
 	Others  []string `json:"others,omitempty"`
 	Settled bool     `json:"settled"`
-	// Empty: the shard is retiring and holds nothing.
+	// Empty is set if the shard is retiring and holds no data.
 	Empty bool `json:"empty,omitempty"`
-	// Ended is the version of the map that has sealed the shard, where it was
-	// found empty after every replica had said that it is sealed: nothing comes
-	// in any more.
+	// Ended is the version of the cluster map that sealed the shard. It is set once the shard was found empty
+	// after every replica had confirmed the seal, so that nothing can be added any more.
 	Ended uint64 `json:"ended,omitempty"`
-	// OneZone: it takes no new mail, since that would be in one zone alone.
+	// OneZone is set if the shard accepts no new mail because it would be stored in only one zone.
 	OneZone bool `json:"one_zone,omitempty"`
 }
 
-// Leads are the shards whose office the node says it holds, ascending. The
-// control group is not one of them.
+// Leads returns the shards of which the node is the active leader, in ascending order and without the control
+// group.
 func (r Report) Leads() []uint16 {
 	var leads []uint16
 	for shard, at := range r.Shards {

@@ -1,50 +1,49 @@
-// Package reconcile decides how a group's Raft configuration moves towards the
-// replicas that the cluster's map wants: one change at a time, and never to a
-// configuration whose majority is not alive. What it decides is a
-// function of its arguments; Run carries it out.
+// Package reconcile moves a group's Raft configuration toward the replicas that the cluster map assigns to it.
+//
+// It makes one change at a time, and never moves to a configuration without a live majority. Next is a pure
+// function that chooses the change, and Run executes it.
 package reconcile
 
 import "slices"
 
 // Server is a replica in a group's configuration.
 type Server struct {
-	ID    string // Raft id
+	ID    string // Raft ID
 	Voter bool
 }
 
-// Facts are what the group's leader has seen.
+// Facts is the state of the replicas as observed by the group's leader.
 type Facts struct {
-	// Self is the leader's Raft id.
+	// Self is the leader's Raft ID.
 	Self string
-	// Live: the replica answers and has not stopped. CaughtUp: it also has
-	// nearly all that is committed, and would notice the loss of it.
+	// Live reports whether the replica responds and has not stopped. CaughtUp reports whether it also has
+	// nearly all committed entries, and would detect losing them.
 	Live, CaughtUp func(id string) bool
-	// Lost: the replica's data is damaged; it cannot go on with what it has.
+	// Lost reports whether the replica's data is damaged and must be rebuilt.
 	Lost func(id string) bool
-	// Witness: the replica cannot lead. Nil: all can.
+	// Witness reports whether the replica is a witness and cannot lead. Nil means that none is.
 	Witness func(id string) bool
 }
 
 // Action is what a Step does.
 type Action int
 
-// The actions. None: the configuration is as it should be, or must wait.
+// The actions. None means that the configuration is correct, or that the next change must wait.
 const (
 	None Action = iota
 	AddNonvoter
 	AddVoter
 	Remove
-	Transfer // the lead to the replica, because the leader is to be removed
+	Transfer // transfer leadership to the replica, because the leader is to be removed
 )
 
-// Step is one change of a group.
+// Step is one change to a group.
 type Step struct {
 	Action Action
-	ID     string // Raft id
+	ID     string // Raft ID
 }
 
-// Next is the next step from a committed configuration towards the wanted
-// replicas.
+// Next returns the next step from a committed configuration toward the wanted replicas.
 func Next(servers []Server, wanted []string, f Facts) Step {
 	g := group{servers, wanted, f}
 	for _, next := range []func() Step{g.forget, g.renew, g.promote, g.invite, g.retire} {
@@ -55,12 +54,14 @@ func Next(servers []Server, wanted []string, f Facts) Step {
 	return Step{}
 }
 
+// group is the input to Next.
 type group struct {
 	servers []Server
 	wanted  []string
 	f       Facts
 }
 
+// voters returns the Raft IDs of the current voters.
 func (g group) voters() (ids []string) {
 	for _, s := range g.servers {
 		if s.Voter {
@@ -70,7 +71,7 @@ func (g group) voters() (ids []string) {
 	return ids
 }
 
-// safe reports whether a majority of the voters lives.
+// hasLiveMajority reports whether a majority of the given voters are alive.
 func (g group) safe(voters []string) bool {
 	live := 0
 	for _, id := range voters {
@@ -81,7 +82,7 @@ func (g group) safe(voters []string) bool {
 	return 2*live > len(voters)
 }
 
-// forget removes what has no vote and is not wanted.
+// removeUnwantedNonvoter returns a step that removes a non-voter that is not wanted, if there is one.
 func (g group) forget() Step {
 	for _, s := range g.servers {
 		if !s.Voter && !slices.Contains(g.wanted, s.ID) {
@@ -91,7 +92,7 @@ func (g group) forget() Step {
 	return Step{}
 }
 
-// renew removes who has lost its data, so that it can begin anew.
+// removeLost returns a step that removes a replica that has lost its data, so that it can rejoin empty.
 func (g group) renew() Step {
 	for _, s := range g.servers {
 		rest := slices.DeleteFunc(g.voters(), func(v string) bool { return v == s.ID })
@@ -102,7 +103,7 @@ func (g group) renew() Step {
 	return Step{}
 }
 
-// promote gives a vote to who is wanted and keeps up.
+// promoteCaughtUp returns a step that promotes a non-voter that has caught up, if that is safe.
 func (g group) promote() Step {
 	for _, s := range g.servers {
 		if !s.Voter && g.f.CaughtUp(s.ID) && g.safe(append(g.voters(), s.ID)) {
@@ -112,7 +113,7 @@ func (g group) promote() Step {
 	return Step{}
 }
 
-// invite adds who is wanted and not there.
+// addMissing returns a step that adds a live, wanted replica as a non-voter, if one is missing.
 func (g group) invite() Step {
 	for _, id := range g.wanted {
 		if !slices.ContainsFunc(g.servers, func(s Server) bool { return s.ID == id }) && g.f.Live(id) {
@@ -122,8 +123,8 @@ func (g group) invite() Step {
 	return Step{}
 }
 
-// retire removes a voter that is not wanted, the leader last. Before all who
-// are wanted vote, only one too many or a dead one goes.
+// removeUnwantedVoter returns a step that removes a voter that is not wanted. The leader goes last, by
+// transferring leadership. Until all wanted replicas vote, only a surplus or dead voter is removed.
 func (g group) retire() Step {
 	voters := g.voters()
 	missing := slices.ContainsFunc(g.wanted, func(id string) bool { return !slices.Contains(voters, id) })

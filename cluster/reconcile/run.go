@@ -9,23 +9,23 @@ import (
 
 const (
 	interval = time.Second
-	// changeTimeout bounds one change of a configuration.
+	// changeTimeout limits one configuration change.
 	changeTimeout = 10 * time.Second
 )
 
-// Options reach the groups of a node; every field is needed.
+// Options connects Run to a node's groups. Every field is required.
 type Options struct {
-	// Groups are the groups here.
+	// Groups returns the groups that have a replica on this node.
 	Groups func() []uint16
-	// Next is the group's next step, None where it is not led here.
+	// Next returns the group's next step. Its action is None if this node is not the leader.
 	Next func(group uint16) Step
-	// Change makes the step, and returns when it is committed.
+	// Change executes the step, and returns when it is committed.
 	Change func(ctx context.Context, group uint16, s Step) error
 	Log    *slog.Logger
 }
 
-// Run makes the steps of all groups, one at a time in each, until ctx ends.
-// Groups do not wait for each other.
+// Run executes the steps of all groups until ctx is done. Groups proceed independently, each with one step at
+// a time.
 func Run(ctx context.Context, o Options) {
 	var changing sync.WaitGroup
 	defer changing.Wait()

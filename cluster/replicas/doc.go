@@ -1,5 +1,6 @@
-// Package replicas runs the replicas of a node's shards (Set), and keeps them as the
-// cluster's map has them (Keeper). It opens those that the map gives to the node, and
-// deletes those that went elsewhere. One that has stopped goes on where it can, and is
-// made anew where it cannot. One whose shard is sealed is opened again.
+// Package replicas runs a node's replicas (Set) and reconciles them with the cluster map (Keeper).
+//
+// The Keeper opens newly assigned replicas, and deletes those that have moved elsewhere once the shard's
+// leader confirms that. It resumes a stopped replica if possible, rebuilds a damaged one, and reopens one
+// whose shard has been sealed. A Set is safe for concurrent use; a Keeper is not.
 package replicas

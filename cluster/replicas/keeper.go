@@ -12,57 +12,57 @@ import (
 	"quorumta/cluster/store"
 )
 
-// pause is how long a shard that cannot be opened is left alone.
+// openRetryDelay is how long to wait after a replica has failed to open.
 const pause = 30 * time.Second
 
-// Replica is a replica that is open.
+// Replica is an open replica.
 type Replica interface {
-	// Shard is the replica's shard.
+	// Shard returns the replica's shard.
 	Shard() uint16
-	// Sealed is the version of the map that had sealed the shard when the
-	// replica was opened; 0 where none had.
+	// Sealed returns the version of the cluster map that had sealed the shard when the replica was opened, or
+	// 0.
 	Sealed() uint64
-	// Stopped is why the replica has stopped, or nil, and the entry that cannot
-	// be folded where that is why, or 0.
+	// Stopped returns why the replica has stopped, or nil. poison is the index of the entry that panicked, if
+	// that is the reason.
 	Stopped() (poison uint64, why error)
-	// Resume lets it go on.
+	// Resume restarts a stopped replica.
 	Resume() error
 }
 
-// Node opens, closes and deletes the replicas of a node. The keeper alone calls it.
+// Node opens, closes and deletes a node's replicas. Only the Keeper calls it.
 type Node interface {
-	// Replicas are those that are open, ascending by shard.
+	// Replicas returns the open replicas in order of shard.
 	Replicas() []Replica
 	// Open opens the replica of a shard.
 	Open(s control.Shard) error
-	// Close closes one, and reports whether it was open: nothing of it runs then, and
-	// nothing that was given to it is still under way.
+	// Close closes a replica and reports whether it was open. When it returns, the replica has no running
+	// goroutines or pending proposals.
 	Close(shard uint16) bool
-	// Drop deletes what a closed one has on disk.
+	// Drop deletes the data of a closed replica.
 	Drop(shard uint16) error
 }
 
-// Options say whose replicas are kept; every field is needed.
+// Options configures a Keeper. Every field is required.
 type Options struct {
-	Self     string // the node's Raft id
+	Self     string // the node's Raft ID
 	Identity *identity.Identity
 	Node     Node
-	// Released asks the shard's leader; no answer is a no.
+	// Released sends the request to the shard's leader. It returns false if there is no response.
 	Released func(ctx context.Context, r Request) bool
 	Log      *slog.Logger
 }
 
-// Keeper keeps a node's replicas as the map has them. It belongs to one goroutine.
+// Keeper reconciles a node's replicas with the cluster map. It is not safe for concurrent use.
 type Keeper struct {
 	o       Options
-	waiting map[uint16]time.Time // shards that cannot be opened, until when not tried
+	waiting map[uint16]time.Time // when to retry shards that failed to open
 }
 
-// NewKeeper makes a keeper.
+// NewKeeper returns a Keeper.
 func NewKeeper(o Options) *Keeper { return &Keeper{o: o, waiting: map[uint16]time.Time{}} }
 
-// Act does what the map asks for. The map is one that the node has kept: the
-// next start knows it too.
+// Act opens, resumes, rebuilds and deletes replicas to match m. The map must already be on disk, so that the
+// next start sees it too.
 func (k *Keeper) Act(ctx context.Context, m control.Map) {
 	k.seal(m)
 	k.open(m)
@@ -71,9 +71,8 @@ func (k *Keeper) Act(ctx context.Context, m control.Map) {
 	k.release(ctx, m)
 }
 
-// seal opens the replicas of a sealed shard anew, so that nothing which was
-// proposed before is still on its way: the shard goes when its leader finds it
-// empty after that.
+// reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
+// shard is deleted if its leader finds it empty after that.
 func (k *Keeper) seal(m control.Map) {
 	for _, r := range k.o.Node.Replicas() {
 		s, ok := m.Shard(r.Shard())
@@ -84,7 +83,7 @@ func (k *Keeper) seal(m control.Map) {
 	}
 }
 
-// open opens the replicas that the map gives to this node.
+// openAssigned opens the replicas that the map assigns to this node and that are not open yet.
 func (k *Keeper) open(m control.Map) {
 	open := map[uint16]bool{}
 	for _, r := range k.o.Node.Replicas() {
@@ -100,6 +99,7 @@ func (k *Keeper) open(m control.Map) {
 	}
 }
 
+// openReplica opens one replica. After a failure, it delays the next attempt by openRetryDelay.
 func (k *Keeper) begin(s control.Shard) {
 	if err := k.o.Node.Open(s); err != nil {
 		k.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
@@ -107,8 +107,7 @@ func (k *Keeper) begin(s control.Shard) {
 	}
 }
 
-// resume lets replicas go on that have stopped at an entry which is skipped
-// now, maybe before they knew.
+// resumeSkipped resumes replicas that stopped at an entry that the map now marks as skipped.
 func (k *Keeper) resume(m control.Map) {
 	for _, r := range k.o.Node.Replicas() {
 		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
@@ -119,8 +118,8 @@ func (k *Keeper) resume(m control.Map) {
 	}
 }
 
-// renew has replicas made anew that have stopped because what they have is
-// damaged or lost in part.
+// closeDamaged marks replicas that stopped with store.ErrDamaged as damaged and closes them, so that they are
+// rebuilt.
 func (k *Keeper) renew() {
 	for _, r := range k.o.Node.Replicas() {
 		_, why := r.Stopped()

@@ -8,25 +8,25 @@ import (
 	"quorumta/cluster/identity"
 )
 
-// Request asks a shard's leader whether a replica is no part of the shard: of a
-// committed configuration, by a leader that holds the office.
+// Request asks a shard's active leader to confirm that a replica is absent from the committed configuration.
 type Request struct {
 	Shard control.ShardID `json:"shard"`
-	ID    string          `json:"id"` // Raft id
-	// Map is the version of the map that gives the replica up.
+	ID    string          `json:"id"` // Raft ID
+	// Map is the version of the requester's cluster map.
 	Map uint64 `json:"map"`
-	// Lost: the map does not, and the replica is to be made anew.
+	// Lost is set if the replica is damaged and will be rebuilt, so the map may still assign it.
 	Lost bool `json:"lost"`
 }
 
-// Sound reports whether the leader, whose map it is, may answer with yes.
+// Sound reports whether a leader with the map m may confirm the request: m is at least as new as the
+// requester's, and the replica is lost or unassigned.
 func (r Request) Sound(m control.Map) bool {
 	s, _ := m.Shard(r.Shard)
 	return m.Version >= r.Map && (r.Lost || !slices.Contains(s.Replicas, r.ID))
 }
 
-// release deletes replicas that went elsewhere or are damaged: where the shard
-// is gone, or its leader says that they are no part of it any more.
+// deleteReleased deletes unassigned and damaged replicas, once their shard no longer exists or its leader
+// confirms that they have left its configuration.
 func (k *Keeper) release(ctx context.Context, m control.Map) {
 	if m.Version == 0 {
 		return
@@ -37,7 +37,7 @@ func (k *Keeper) release(ctx context.Context, m control.Map) {
 		lost := stage == identity.Damaged
 		ask := Request{id, k.o.Self, m.Version, lost}
 		switch {
-		case stage == identity.Dropping: // it was decided, and something went wrong
+		case stage == identity.Dropping: // an earlier deletion was interrupted
 		case slices.Contains(s.Replicas, k.o.Self) && !lost:
 			continue
 		case exists && !k.letGo(ctx, s, ask):
@@ -51,11 +51,12 @@ func (k *Keeper) release(ctx context.Context, m control.Map) {
 	}
 }
 
-// letGo reports whether the leader does without the replica, which is closed
-// then. The leader is asked once more after the closing: the map may have given
-// the shard back meanwhile, and a replica that is open may have got a vote and
-// acknowledged what nobody else has. One that is closed does neither, so that an
-// answer which was asked for afterwards holds whatever the leader does next.
+// closeIfReleased closes the replica and returns true if the leader confirms that the shard no longer needs
+// it.
+//
+// The leader is queried again after closing. The map may have reassigned the shard meanwhile, and an open
+// replica could have become a voter and acknowledged entries that no other replica has. A closed replica can
+// do neither, so the second response stays valid whatever the leader does next.
 func (k *Keeper) letGo(ctx context.Context, s control.Shard, ask Request) bool {
 	if !k.o.Released(ctx, ask) {
 		return false
@@ -68,7 +69,7 @@ func (k *Keeper) letGo(ctx context.Context, s control.Shard, ask Request) bool {
 	return false
 }
 
-// drop deletes what the node has of a shard.
+// drop deletes the node's replica of a shard, recording each stage on disk.
 func (k *Keeper) drop(shard control.ShardID) error {
 	k.o.Node.Close(shard)
 	if err := k.o.Identity.Set(identity.Dropping, shard); err != nil {

@@ -7,33 +7,33 @@ import (
 	"sync"
 )
 
-// Runner is what a Set needs of a replica.
+// Runner is a replica that a Set can run.
 type Runner interface {
-	// Shard is the replica's shard.
+	// Shard returns the replica's shard.
 	Shard() uint16
-	// Run runs the replica until ctx ends. It is called once.
+	// Run runs the replica until ctx is done. It is called once.
 	Run(ctx context.Context)
 }
 
-// Set is the replicas that are open on a node. Its methods are safe for concurrent use.
+// Set holds and runs a node's open replicas. It is safe for concurrent use.
 type Set[R Runner] struct {
 	running sync.WaitGroup
 
 	mu   sync.RWMutex // guards the rest
 	open map[uint16]*entry[R]
-	ctx  context.Context // replicas run under it; nil before Start
+	ctx  context.Context // the parent context of all replicas; nil before Start
 }
 
 type entry[R Runner] struct {
 	replica R
-	stop    context.CancelFunc // nil before it runs
-	ended   chan struct{}      // closed when nothing of it runs any more
+	stop    context.CancelFunc // nil until the replica runs
+	ended   chan struct{}      // closed when Run has returned
 }
 
-// NewSet makes an empty set.
+// NewSet returns an empty set.
 func NewSet[R Runner]() *Set[R] { return &Set[R]{open: map[uint16]*entry[R]{}} }
 
-// Get is the open replica of the shard.
+// Get returns the open replica of the shard.
 func (s *Set[R]) Get(shard uint16) (r R, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -44,7 +44,7 @@ func (s *Set[R]) Get(shard uint16) (r R, ok bool) {
 	return e.replica, true
 }
 
-// All are the open replicas, ascending by shard.
+// All returns the open replicas in order of shard.
 func (s *Set[R]) All() []R {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -55,8 +55,7 @@ func (s *Set[R]) All() []R {
 	return all
 }
 
-// Add adds a replica of a shard that has none open. It runs from now on, or
-// from Start.
+// Add adds a replica for a shard that has none. It runs immediately if Start has been called.
 func (s *Set[R]) Add(r R) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,7 +66,7 @@ func (s *Set[R]) Add(r R) {
 	}
 }
 
-// Start has all replicas run until ctx ends, those to come too.
+// Start runs all current and future replicas until ctx is done.
 func (s *Set[R]) Start(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,6 +76,7 @@ func (s *Set[R]) Start(ctx context.Context) {
 	}
 }
 
+// runLocked runs a replica in a new goroutine.
 func (s *Set[R]) runLocked(e *entry[R]) {
 	ctx, stop := context.WithCancel(s.ctx)
 	e.stop = stop
@@ -87,12 +87,10 @@ func (s *Set[R]) runLocked(e *entry[R]) {
 	})
 }
 
-// Wait returns when no replica runs any more; the context of Start has ended,
-// and nobody adds.
+// Wait blocks until all replicas have stopped. It must not be called concurrently with Add.
 func (s *Set[R]) Wait() { s.running.Wait() }
 
-// Remove ends a replica and returns when nothing of it runs. It is called after
-// Start.
+// Remove stops a replica, waits for it and removes it from the set. It must be called after Start.
 func (s *Set[R]) Remove(shard uint16) (r R, ok bool) {
 	s.mu.Lock()
 	e := s.open[shard]

@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// Difference is a setting that all members have to have alike, and do not.
+// Difference is a setting that must be the same on all members but differs.
 type Difference struct {
-	// Setting is its key in the configuration.
+	// Setting is the configuration key.
 	Setting string
-	// Values are who has which, the one that most have first.
+	// Values lists the distinct values, most common first.
 	Values []Value
 }
 
-// Value is one of a setting, and who has it.
+// Value is one value of a setting, and the nodes that have it.
 type Value struct {
 	Value string
 	Nodes []string
 }
 
-// String says who has what: "zones (n1, n2), majority (n3)".
+// String formats the values and their nodes, as in "zones (n1, n2), majority (n3)".
 func (d Difference) String() string {
 	var all []string
 	for _, v := range d.Values {
@@ -29,8 +29,8 @@ func (d Difference) String() string {
 	return strings.Join(all, ", ")
 }
 
-// Differences are those between the members that are alive, by setting. A member with an older
-// program does not tell what it has, and differs from nobody.
+// Differences returns the settings that differ between live members, sorted by key. Older versions do not
+// report their settings and are ignored.
 func Differences(nodes []Node) (all []Difference) {
 	settings := map[string][]Value{}
 	for _, n := range nodes {

@@ -1,6 +1,5 @@
-// Package survey puts together what a node knows of the members and shards of
-// its cluster: from the map, from what the others report, and from its own
-// replicas.
+// Package survey assembles the status of a cluster's members and shards from the cluster map, the members'
+// reports and the local replicas. Its functions are pure.
 package survey
 
 import (
@@ -13,46 +12,47 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// Node is what is known of a member.
+// Node is the status of a member.
 type Node struct {
 	Name    string
 	Address string
-	// Alive: it answered a call within the last two seconds.
+	// Alive is set if it has responded within the last two seconds.
 	Alive bool
-	// Boot is drawn when the process starts; 0 while it never answered.
+	// Boot is a random ID of its process, or 0 if it has never responded.
 	Boot uint64
-	// Version is the program's, as the member reported it.
+	// Version is the version of its binary.
 	Version string
-	// Free is the free space of its data directory's disk, bytes.
+	// Free is the free space on its data directory's disk, in bytes.
 	Free uint64
-	// Low: that is less than it should be, so that it leads nothing.
+	// Low is set if Free is below the minimum, so that it avoids leadership.
 	Low bool
-	// SlowDisk: its disk hangs, or is much slower than those of the others, so that it leads nothing.
+	// SlowDisk is set if its disk has stalled or is much slower than the others, so that it avoids leadership.
 	SlowDisk bool
-	// Leads are the shards it leads, as far as known; none of one that is not alive.
+	// Leads lists the shards that it leads. It is empty if the member is not alive.
 	Leads []control.ShardID
-	// Draining: it hands its leads away and takes none.
+	// Draining is set if it is giving up leadership and accepts none.
 	Draining bool
-	// Leaving: its replicas move to others, and then it is no member any more.
+	// Leaving is set while its replicas move away before its removal.
 	Leaving bool
-	// Level is the newest event level that its program knows.
+	// Level is the newest format version that its binary supports.
 	Level int
-	// Witness: it votes and keeps the end of the logs, and has no mail. Lacking are the
-	// members that lack something which its logs have no more.
+	// Witness is set if it votes and stores recent log entries, but holds no queue. Lacking names the members
+	// that need entries that this witness has discarded.
 	Witness bool
 	Lacking []string
-	// Alike are its settings that all members have to have alike; nil where it does not tell.
+	// Alike holds its values of the settings that must be the same on all members, or nil if it does not
+	// report them.
 	Alike map[string]string
 }
 
 // Replica is one member's replica of a shard as its leader sees it.
 type Replica struct {
 	Node string
-	// Incarnation tells the node from one of its name that lost its data.
+	// Incarnation distinguishes the node from earlier nodes with the same name.
 	Incarnation string
 	Applied     uint64
 	Voter       bool
-	// Contact is when it last answered the leader; zero if never.
+	// Contact is when it last responded to the leader, or zero if unknown.
 	Contact time.Time
 }
 
@@ -64,20 +64,20 @@ type Shard struct {
 	Commit   uint64
 	Applied  uint64
 	Replicas []Replica
-	// Heartbeat is for how long its replicas wait for a silent leader; 0: not known.
+	// Heartbeat is the shard's heartbeat timeout, or 0 if unknown.
 	Heartbeat time.Duration
-	// Retiring: it takes no new mail, and goes when it holds nothing.
+	// Retiring is set if it accepts no new mail and will be deleted when empty.
 	Retiring bool
-	// Stopped says why this node's replica stopped; "" while it runs.
+	// Stopped is the reason why this node's replica has stopped, or "" while it runs.
 	Stopped string
-	// OneZone: it takes no new mail, since no replica in another zone keeps up.
+	// OneZone is set if it accepts no new mail because no replica in another zone is keeping up.
 	OneZone bool
 }
 
-// OfNode is the survey of a member: by the map, and by the last report of it.
+// OfNode builds a member's status from its entry in the cluster map and its last report.
 func OfNode(x control.Member, r peers.Report, alive bool) Node {
 	var leads []control.ShardID
-	if alive { // what a dead member led is led by others
+	if alive { // other nodes have taken over a dead member's shards
 		leads = r.Leads()
 	}
 	return Node{
@@ -99,7 +99,8 @@ func OfNode(x control.Member, r peers.Report, alive bool) Node {
 	}
 }
 
-// lacking are the members that lack something which the witness has no more.
+// strandedMembers returns the sorted names of the members that need entries that the reporting witness has
+// discarded.
 func lacking(r peers.Report) (names []string) {
 	for _, at := range r.Shards {
 		for _, id := range at.Lacking {
@@ -112,24 +113,23 @@ func lacking(r peers.Report) (names []string) {
 	return names
 }
 
-// Sight is what is to be seen of a shard from where one stands: at its own
-// replica, or else in what the leader reported.
+// Sight is the raw state of a shard, taken from the local replica or else from the leader's report.
 type Sight struct {
 	Leader                string
 	Term, Commit, Applied uint64
 	Heartbeat             time.Duration
-	Voters, Others        []string // Raft ids
-	// Contacts are when the replicas last answered, where this node leads.
+	Voters, Others        []string // Raft IDs
+	// Contacts returns when a replica last responded to this node as the leader. It may be nil.
 	Contacts func(id string) time.Time
-	// Stopped is why the own replica has stopped, or "".
+	// Stopped is the reason why the local replica has stopped, or "".
 	Stopped string
-	// AppliedOn is what the node of that name has applied.
+	// AppliedOn returns the applied index on the named node.
 	AppliedOn func(name string) uint64
-	// OneZone is as Shard has it.
+	// OneZone has the same meaning as Shard.OneZone.
 	OneZone bool
 }
 
-// Reported is the sight of a shard by its leader's report.
+// Reported builds a Sight from the report of the shard's leader.
 func Reported(leader string, at peers.Replica) Sight {
 	s := Sight{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
 	if at.Office != nil {
@@ -138,7 +138,7 @@ func Reported(leader string, at peers.Replica) Sight {
 	return s
 }
 
-// OfShard is the survey of a shard.
+// OfShard builds a shard's status from its entry in the cluster map and its observed state.
 func OfShard(id control.ShardID, s control.Shard, seen Sight) Shard {
 	all := Shard{
 		ID: id, Leader: seen.Leader, Term: seen.Term, Commit: seen.Commit, Applied: seen.Applied,

@@ -7,17 +7,18 @@ import (
 	"quorumta/cluster/control"
 )
 
-// Zone is what one loss can take away together, and what that would cost as things are.
+// Zone describes a failure zone, and the effect that losing it would have now.
 type Zone struct {
 	Name string
-	// Nodes are the members there, by name.
+	// Nodes names the members in the zone.
 	Nodes []string
-	// Stopped are the shards that would have no majority: their mail would wait. Refusing are
-	// those that would go on with what they have, and could not have new mail in two zones.
+	// Stopped lists the shards that would lose their quorum, so that their mail would wait. Refusing lists
+	// those that would keep delivering, but could not store new mail in two zones.
 	Stopped, Refusing []control.ShardID
 }
 
-// Zones are the zones that members name, in order. across: new mail has to be in two.
+// Zones returns the members' zones, sorted by name. across specifies that new mail must be stored in two
+// zones.
 func Zones(members []control.Member, alive func(name string) bool, shards []control.Shard, across bool) (all []Zone) {
 	for _, x := range members {
 		if x.Zone == "" {

@@ -12,46 +12,47 @@ import (
 )
 
 const (
-	// packFrom is from what distance on appends are packed: that costs some 50 µs for 10 KB
-	// at both ends together, a twentieth of the way. A thin link is as far when it is busy.
+	// minCompressRTT is the round-trip time from which appends are compressed. That costs about 50 µs per 10
+	// KB at both ends together, 5% of this latency. A slow link reaches it when it is busy.
 	packFrom = time.Millisecond
-	// leanFrom is from what length on data are left out where a neighbour has them.
+	// minOmitBytes is the smallest entry whose data is omitted when a neighbor has it.
 	leanFrom = 4 << 10
-	// inStep is how many entries a neighbour may be behind.
+	// maxCarrierLag is how many entries a zone's carrier may be behind before it is replaced.
 	inStep = mostEntries
-	// wholeFor is for how long a zone gets everything from here after it had to ask.
+	// fallbackPeriod is how long all followers in a zone get complete entries after one of them failed to get
+	// the data from its neighbor.
 	wholeFor = 10 * time.Second
-	// mostRoom is how much memory a connection keeps for its next frame.
+	// maxRetainedBuffer is the largest buffer that a connection keeps for its next frame.
 	mostRoom = 1 << 20
 )
 
-// ways is what a transport remembers of the ways between members.
+// paths holds what a transport knows about the network paths to other members.
 type ways struct {
 	distances distances
 	rooms     rooms
-	abroad    abroad // of those we append to
-	nearby    nearby // of those who append to us
+	abroad    abroad // used as the leader
+	nearby    nearby // used as a follower
 }
 
-// abroad is what a leader knows of followers in other zones. One in each zone is sent the
-// data of entries, and the others have them from that one.
+// remoteZones is a leader's state for followers in other zones. One follower per zone, the carrier, receives
+// the data of entries, and its neighbors in that zone fetch the data from it.
 type abroad struct {
 	mu       sync.Mutex // guards the rest
 	peers    map[raft.ServerID]*resident
 	carriers map[string]raft.ServerID // by zone
-	whole    map[string]time.Time     // until when a zone gets everything from here
+	whole    map[string]time.Time     // by zone: until when all followers get complete entries
 }
 
-// resident is a follower in another zone.
+// remoteFollower is a follower in another zone.
 type resident struct {
 	zone string
-	sent uint64 // the newest entry that was sent
-	lean uint64 // the newest whose data were left out
+	sent uint64 // the last entry sent
+	lean uint64 // the last entry of an append from which data was omitted
 }
 
-// plan notes that a follower is being sent entries, and says who of its zone has their data;
-// "" is this node. carries tells that the follower is the one that others ask. well reports
-// whether a follower answers.
+// chooseSource records that the entries first to last are being sent to a follower, and returns the neighbor
+// from which it should fetch their data, or "" if the leader sends it. carries is true if this follower is the
+// zone's carrier. well reports whether a follower is responsive.
 func (a *abroad) plan(peer raft.ServerID, zone string, first, last uint64, well func(raft.ServerID) bool) (neighbour raft.ServerID, carries bool) {
 	now := time.Now()
 	a.mu.Lock()
@@ -64,7 +65,7 @@ func (a *abroad) plan(peer raft.ServerID, zone string, first, last uint64, well 
 		p = &resident{}
 		a.peers[peer] = p
 	}
-	if first <= p.lean { // it has not got what was left out
+	if first <= p.lean { // a retry, so it did not get the omitted data
 		p.lean = 0
 		a.whole[zone] = now.Add(wholeFor)
 	}
@@ -80,7 +81,7 @@ func (a *abroad) plan(peer raft.ServerID, zone string, first, last uint64, well 
 	return carrier, false
 }
 
-// sharedLocked reports whether others of the zone answer, too.
+// hasNeighborLocked reports whether another follower in the zone is responsive.
 func (a *abroad) sharedLocked(peer raft.ServerID, zone string, well func(raft.ServerID) bool) bool {
 	for id, other := range a.peers {
 		if id != peer && other.zone == zone && well(id) {
@@ -90,14 +91,15 @@ func (a *abroad) sharedLocked(peer raft.ServerID, zone string, well func(raft.Se
 	return false
 }
 
-// omitted notes that data were left out up to that entry.
+// recordOmitted records that data was omitted from an append that ends at last.
 func (a *abroad) omitted(peer raft.ServerID, last uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.peers[peer].lean = last
 }
 
-// noteRequest notes that somebody of the zone had to ask here for what a neighbour should have.
+// startFallback sends complete entries to a zone for fallbackPeriod, because one of its followers had to
+// request data from this node.
 func (a *abroad) noteRequest(zone string, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -106,15 +108,15 @@ func (a *abroad) noteRequest(zone string, now time.Time) {
 	}
 }
 
-// former makes the frames of a connection to a follower.
+// frameEncoder builds the extended frames for a connection to one follower.
 type former struct {
 	t            *Transport
 	peer         raft.ServerID
 	room, packed []byte
 }
 
-// frame is an append with a form, or nil where it goes without: within a zone, and where
-// nothing is to be saved.
+// encode returns an append as an extended frame, valid until the next call. It returns nil if a plain frame
+// should be used: within a zone, or if nothing would be saved.
 func (f *former) frame(r *raft.AppendEntriesRequest) []byte {
 	zone := f.t.zoneOf(string(f.peer))
 	if zone == "" || len(r.Entries) == 0 {
@@ -147,7 +149,7 @@ func (f *former) frame(r *raft.AppendEntriesRequest) []byte {
 	return f.room
 }
 
-// put makes the frame without packing it.
+// encodeUncompressed builds the uncompressed frame in f.buf.
 func (f *former) put(r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int) {
 	if cap(f.room) > mostRoom {
 		f.room = nil
@@ -170,7 +172,7 @@ func (f *former) put(r *raft.AppendEntriesRequest, form byte, neighbour raft.Ser
 	f.room = finishFormed(b)
 }
 
-// pack packs the frame, and reports whether that is worth it.
+// compress builds the compressed form of f.buf in f.packed, and reports whether it saves enough.
 func (f *former) pack(form byte) (ok bool) {
 	if cap(f.packed) > mostRoom {
 		f.packed = nil
@@ -184,14 +186,14 @@ func (f *former) pack(form byte) (ok bool) {
 	return ok
 }
 
-// finishFormed puts the length before a frame with a form.
+// finishExtendedFrame fills in a frame's length and marks it as extended.
 func finishFormed(b []byte) []byte {
 	finish(b, 0)
 	b[0] |= formedBit >> 24
 	return b
 }
 
-// connect takes a connection for appends to a peer, or makes one.
+// connect returns an idle append connection to the peer from the pool, or dials a new one.
 func (t *Transport) connect(by *links, target raft.ServerAddress, within time.Duration) (*link, error) {
 	if l := by.take(target); l != nil {
 		return l, nil
@@ -203,19 +205,19 @@ func (t *Transport) connect(by *links, target raft.ServerAddress, within time.Du
 	return t.newLink(conn, target), nil
 }
 
-// newLink is a connection for appends to a peer, whose address is its Raft id.
+// newLink wraps a connection for appends to a peer, whose address is its Raft ID.
 func (t *Transport) newLink(conn net.Conn, target raft.ServerAddress) *link {
 	return &link{Conn: conn, out: bufio.NewWriterSize(conn, sendBuffer), form: former{t: t, peer: raft.ServerID(target)}}
 }
 
-// count has what is written next counted as a heartbeat's, or an append's.
+// classifyTraffic makes the traffic metric count the next writes as heartbeats or as appends.
 func (l *link) count(beats bool) {
 	if c, ok := l.Conn.(interface{ Beats(yes bool) }); ok {
 		c.Beats(beats)
 	}
 }
 
-// zoneOf is where a peer is; "" within this node's own zone, and where there are none.
+// zoneOf returns the peer's zone if it differs from this node's, and "" otherwise.
 func (t *Transport) zoneOf(peer string) string {
 	if t.o.Zones == nil {
 		return ""
@@ -223,7 +225,7 @@ func (t *Transport) zoneOf(peer string) string {
 	return t.o.Zones.Zone(peer)
 }
 
-// isResponsive reports whether a follower has answered lately.
+// isResponsive reports whether a follower has acknowledged a heartbeat within half the heartbeat timeout.
 func (t *Transport) isResponsive(peer raft.ServerID) bool {
 	_, ok := t.Distance(peer, t.o.Patience()/2)
 	return ok

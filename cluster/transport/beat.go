@@ -10,41 +10,41 @@ import (
 )
 
 const (
-	// mostBeats is how many heartbeats to one peer are on their way at most.
+	// maxHeartbeats limits the heartbeats in flight to one peer.
 	mostBeats = mostIdle
-	// beatsWithin is how many of them are begun within the shortest lease, while none is
-	// answered. Raft hears of contacts as often.
+	// heartbeatsPerLease is how many heartbeats are started within the minimum lease while none is
+	// acknowledged. Contact is reported to Raft at the same rate.
 	beatsWithin = 4
-	// quickestOf is among how many answers the quickest tells how far away a peer is:
-	// others may have waited for a lost segment or for a new connection.
+	// A peer's latency is the minimum of its last latencySamples responses, because some may have waited for a
+	// retransmission or a new connection.
 	quickestOf = 3
 )
 
 var errNoAnswer = errors.New("no heartbeat was answered")
 
-// pulses sends heartbeats. They have connections of their own, where no entries are
-// before them. A segment that is lost holds up what follows it on its connection, for
-// a round trip at least and often for several. So a heartbeat that stays without an
-// answer is followed by another one, on another connection.
+// heartbeats tracks the heartbeats to all peers. They use separate connections, so that they do not queue
+// behind entries. A lost TCP segment blocks its connection for one or more round trips, so an unacknowledged
+// heartbeat is followed by another on a different connection.
 type pulses struct {
 	links   links
-	running sync.WaitGroup // grows under mu, and not once closed
+	running sync.WaitGroup // incremented under mu, and never after closed is set
 
 	mu     sync.Mutex // guards the rest
 	closed bool
 	peers  map[raft.ServerID]*pulse
 }
 
-// pulse is how one peer answers heartbeats. It belongs to the mutex of all pulses.
+// peerHeartbeats is the heartbeat state of one peer. It is guarded by heartbeats.mu.
 type pulse struct {
 	term  uint64
-	heard time.Time // when it answered last, or the term's first heartbeat was sent
-	under int       // how many are on their way
-	// took is how long the newest answers took, the newest last; 0 for none.
+	heard time.Time // the last response, or the term's first heartbeat
+	under int       // heartbeats in flight
+	// took holds the latencies of the last responses, newest last; 0 means no sample.
 	took [quickestOf]time.Duration
 }
 
-// begin counts a heartbeat that is about to be sent, if it may be.
+// begin registers a heartbeat that is about to be sent. It returns false if too many are in flight or the
+// transport is closed.
 func (all *pulses) begin(peer raft.ServerID, term uint64) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -67,7 +67,7 @@ func (all *pulses) begin(peer raft.ServerID, term uint64) bool {
 	return true
 }
 
-// end counts its answer, or that there is none.
+// end unregisters a heartbeat and, if it succeeded, records its latency.
 func (all *pulses) end(peer raft.ServerID, sent time.Time, err error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -81,14 +81,15 @@ func (all *pulses) end(peer raft.ServerID, sent time.Time, err error) {
 	}
 }
 
-// silence is for how long the peer, to which begin has sent, has not answered.
+// silence returns how long the peer has not responded. begin must have been called for it.
 func (all *pulses) silence(peer raft.ServerID) time.Duration {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return time.Since(all.peers[peer].heard)
 }
 
-// close returns when no heartbeat is on its way any more. The stream layer is closed.
+// close closes the idle connections and waits for all heartbeats in flight. The stream layer must already be
+// closed.
 func (all *pulses) close() {
 	all.mu.Lock()
 	all.closed = true
@@ -97,8 +98,8 @@ func (all *pulses) close() {
 	all.running.Wait()
 }
 
-// Distance is how long the peer takes to answer a heartbeat. ok is false where that is
-// not known, or the peer has been silent for so long.
+// Distance returns how long the peer takes to acknowledge a heartbeat. ok is false if there are too few
+// samples, or the peer has not responded within silent.
 func (t *Transport) Distance(peer raft.ServerID, silent time.Duration) (d time.Duration, ok bool) {
 	all := &t.pulses
 	all.mu.Lock()
@@ -110,10 +111,10 @@ func (t *Transport) Distance(peer raft.ServerID, silent time.Duration) (d time.D
 	return slices.Min(p.took[:]), true
 }
 
-// beat sends a heartbeat, and others after it while none is answered. Raft has a leader
-// step down when it has heard of no majority for the shortest lease, which is not to be
-// changed while it runs. So where followers are more patient, it is told of a contact
-// for as much longer.
+// sendHeartbeat sends a heartbeat, and further ones while none is acknowledged. Raft makes a leader step down
+// after the minimum lease without contact with a quorum, and that setting cannot be changed at run time. If
+// the followers use a longer timeout, sendHeartbeat therefore reports success to Raft for the additional time
+// even without a response.
 func (t *Transport) beat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	least := t.o.Lease.least
 	answers := make(chan beaten, mostBeats+1)
@@ -150,13 +151,13 @@ func (t *Transport) beat(id raft.ServerID, target raft.ServerAddress, args *raft
 	}
 }
 
-// beaten is what became of a heartbeat.
+// heartbeatResult is the response to one heartbeat, or its error.
 type beaten struct {
 	resp raft.AppendEntriesResponse
 	err  error
 }
 
-// beatOnce sends one heartbeat, which begin has counted.
+// exchangeHeartbeat sends one heartbeat that heartbeats.begin has registered, and delivers its result.
 func (t *Transport) beatOnce(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, answers chan<- beaten) {
 	var a beaten
 	sent := time.Now()

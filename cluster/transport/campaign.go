@@ -8,35 +8,32 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrLate: the term in which the office was offered is over.
+// ErrLate means that the term in which leadership was offered has ended.
 var ErrLate = errors.New("the term of the leadership offer has ended")
 
-// errUnasked: a vote is asked for with a privilege that was not given for its
-// term.
+// errNotOffered blocks a vote request that claims a leadership transfer in a term for which none was offered.
 var errUnasked = errors.New("request not sent: the leader has not offered leadership in this term")
 
-// campaigns bounds what an offer of the office is good for. Who was offered it
-// asks for votes with the privilege of a transfer: the voters then forget their
-// patience with the leader they know. A leader lets go of its lease before it
-// offers the office, so that is right in the term that follows its own, and in
-// no other: a leader that was elected meanwhile counts on that patience.
+// campaigns limits a leadership offer to one term. The recipient requests votes with Raft's transfer flag,
+// which makes voters ignore their promise to the current leader. That is safe in the term that follows the
+// offering leader's, because it gave up its lease first. It is unsafe in any other term, because a leader
+// elected meanwhile relies on that promise.
 type campaigns struct {
-	offers chan offer // taken by pass
-	// granted is the one term in which votes may be asked for with privilege.
+	offers chan offer // received by dispatchLoop
+	// granted is the only term in which vote requests may carry the transfer flag.
 	granted atomic.Uint64
-	// led is the newest term of which a leader was heard. It belongs to pass.
+	// leaderTerm is the newest term in which a leader has contacted this replica. It is owned by dispatchLoop.
 	led uint64
 }
 
-// offer is the office of the term after.
+// offer is an offer of leadership for the term that follows after.
 type offer struct {
 	after uint64
-	taken chan error // holds one
+	taken chan error // receives the result; buffered
 }
 
-// Campaign has this node stand for election at once: the leader of the term has
-// let go of its lease and offers the office. It fails with ErrLate when there
-// may be another leader by now.
+// Campaign starts an election immediately, because the leader of term has given up its lease and offered
+// leadership to this node. It returns ErrLate if there may already be another leader.
 func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 	o := offer{term, make(chan error, 1)}
 	select {
@@ -56,9 +53,8 @@ func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 	}
 }
 
-// campaign tells Raft of an offer. It is called by pass: what was passed on
-// before is known, so this node has answered no later leader's append, and what
-// comes after waits.
+// acceptOffer passes an offer to Raft as a TimeoutNow request, unless it is outdated. It runs in dispatchLoop,
+// so no append from a later leader can be acknowledged between the check and the request.
 func (t *Transport) campaign(o offer) {
 	if t.campaigns.led > o.after || t.o.Term() != o.after {
 		o.taken <- ErrLate
@@ -73,7 +69,7 @@ func (t *Transport) campaign(o offer) {
 	o.taken <- nil
 }
 
-// note remembers what a request that is passed on says of leaders.
+// observeRequest updates the election state from a request that is about to be passed to Raft.
 func (t *Transport) note(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -84,14 +80,14 @@ func (t *Transport) note(rpc raft.RPC) {
 		if t.o.Ahead != nil && t.o.Ahead(req.LastLogTerm, req.LastLogIndex) {
 			t.Stand()
 		}
-	case *raft.TimeoutNowRequest: // it comes from the leader of the term
+	case *raft.TimeoutNowRequest: // sent by the leader of the current term
 		t.campaigns.granted.Store(t.o.Term() + 1)
 	}
 }
 
-// introduce has Raft hear a candidate that is no voter in this replica's configuration (PROTOCOL 56).
-// Raft looks for the ID of a request in its configuration, and uses the address for all else: so the
-// request gets this replica's own ID.
+// admitNewVoter makes Raft consider a candidate that is not yet a voter in this replica's configuration
+// (PROTOCOL 56). Raft looks up a request's ID in its configuration but uses the address for everything else,
+// so the ID is replaced with this replica's own.
 func (t *Transport) introduce(rpc raft.RPC) {
 	as := func(h *raft.RPCHeader, term, index uint64) {
 		if t.o.NewVoter != nil && t.o.NewVoter(raft.ServerID(h.ID), term, index) {

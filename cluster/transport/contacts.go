@@ -8,22 +8,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// holdTick is how often an append that is held looks whether its term is over.
+// holdTick is how often a delayed append checks whether it is still needed.
 const holdTick = 250 * time.Millisecond
 
-// contacts holds appends and snapshots to a peer that does not answer. Raft doubles the pause
-// between them with each that fails, up to ten seconds, and heartbeats do not
-// shorten it: a follower that came back would keep the leader in office, and
-// get no entries. So an append that fails again does so only when the peer has
-// answered a heartbeat.
+// contacts delays the failure of appends and snapshots to an unresponsive peer. Raft doubles its backoff after
+// each failure, up to ten seconds, and heartbeats do not reset it, so a follower that came back would sustain
+// the leader but receive no entries. A repeated failure is therefore returned only once the peer has
+// acknowledged a heartbeat.
 type contacts struct {
-	newest atomic.Uint64 // term in which this node has acted as leader or candidate
+	newest atomic.Uint64 // the newest term in which this node was leader or candidate
 
 	mu     sync.Mutex                      // guards silent
-	silent map[raft.ServerID]chan struct{} // whose last append failed; closed when they answer
+	silent map[raft.ServerID]chan struct{} // peers whose last append failed; closed when they respond
 }
 
-// acts notes a term of this node's.
+// recordTerm records that this node is acting as leader or candidate in term.
 func (c *contacts) acts(term uint64) {
 	for {
 		old := c.newest.Load()
@@ -33,7 +32,7 @@ func (c *contacts) acts(term uint64) {
 	}
 }
 
-// noteReply notes that the peer answers.
+// recordReply records that the peer has responded, which releases its delayed requests.
 func (c *contacts) noteReply(peer raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,8 +42,8 @@ func (c *contacts) noteReply(peer raft.ServerID) {
 	}
 }
 
-// fail notes that an append failed. again tells that the one before did, too;
-// answered is closed when the peer answers.
+// recordFailure records a failed append. again is true if the previous one failed too. answered is closed when
+// the peer responds.
 func (c *contacts) fail(peer raft.ServerID) (answered <-chan struct{}, again bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,8 +58,8 @@ func (c *contacts) fail(peer raft.ServerID) (answered <-chan struct{}, again boo
 	return c.silent[peer], false
 }
 
-// hold keeps an append that failed until the peer answers, nobody needs it any
-// more, this node acts in another term, or done is closed.
+// delayFailure records a failed append. After a repeated failure it blocks until the peer responds, needed
+// returns false, this node acts in a later term, or done is closed.
 func (c *contacts) hold(peer raft.ServerID, term uint64, needed func() bool, done <-chan struct{}) {
 	answered, again := c.fail(peer)
 	if !again {

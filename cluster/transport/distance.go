@@ -9,29 +9,27 @@ import (
 )
 
 const (
-	// far is from what round trip on appends follow each other without waiting for the
-	// answer. Below it one at a time is faster: what comes meanwhile shares the next one,
-	// and its sync.
+	// minPipelineRTT is the round-trip time from which appends are pipelined. Below it, one at a time is
+	// faster, because the entries that arrive meanwhile share the next append and its sync.
 	far = 2 * time.Millisecond
-	// distanceAge is for how long a round trip counts at least, and half as long as it
-	// counts at most.
+	// rttWindow is the length of a measurement window. A sample counts in its own window and the next.
 	distanceAge = 5 * time.Second
 )
 
-// distances are the shortest round trips of late: what goes beyond them is the peer's
-// disk, and not the way to it.
+// rttTracker holds the minimum recent round-trip time to each peer. The minimum reflects the network rather
+// than the peer's disk.
 type distances struct {
 	mu    sync.Mutex // guards peers
 	peers map[raft.ServerID]*distance
 }
 
-// distance is the shortest round trip since then, and in the time before.
+// peerRTT holds the minimum round-trip time in the current window and in the previous one.
 type distance struct {
 	since       time.Time
 	now, before time.Duration
 }
 
-// measured notes a round trip that ended at now.
+// record adds a round trip that ended at now.
 func (d *distances) measured(peer raft.ServerID, took time.Duration, now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -49,7 +47,7 @@ func (d *distances) measured(peer raft.ServerID, took time.Duration, now time.Ti
 	}
 }
 
-// to is the shortest round trip to the peer; 0 where none is known.
+// minRTT returns the minimum recent round-trip time to the peer, or 0 if there is no sample.
 func (d *distances) to(peer raft.ServerID) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -59,15 +57,14 @@ func (d *distances) to(peer raft.ServerID) time.Duration {
 	return 0
 }
 
-// near reports whether a follower to which appends follow each other has come near: it
-// answers in half the time from which on they do.
+// tooNearToPipeline reports whether a follower's round-trip time has fallen below half of minPipelineRTT.
 func (t *Transport) near(peer raft.ServerID) bool {
 	d := t.distances.to(peer)
 	return d > 0 && d < far/2
 }
 
-// RoundTrip is how long a majority of the voters takes to answer this node at least, their
-// disks left aside; 0 while that is not known.
+// RoundTrip returns the minimum time for a majority of the voters to respond to this node, excluding disk
+// latency. It returns 0 if that is unknown.
 func (t *Transport) RoundTrip(voters []raft.ServerID) time.Duration {
 	var all []time.Duration
 	for _, v := range voters {

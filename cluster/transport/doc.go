@@ -1,11 +1,16 @@
-// Package transport is how the replicas of a shard talk: hashicorp/raft's
-// network transport, with the lease that is kept in it (PROTOCOL 25) and the
-// guards around what the library gets wrong. Appends, which are nearly all that is
-// sent, go in frames of our own beside it.
+// Package transport connects the replicas of a shard. It wraps hashicorp/raft's network transport, maintains
+// the leader lease (PROTOCOL 25), and guards against defects of the library.
 //
-// Heartbeats go through Raft's main loop (#695). Appends follow each other over a
-// distance (PROTOCOL 51), are cut by bytes, and commit nothing beyond themselves; votes are
-// withheld after a restart; a node with a slow disk falls silent (#503), and
-// one that drains leaves the office to others. Who is offered the office stands
-// for election at once (Campaign), in the one term for which that is safe.
+// Appends, which are nearly all the traffic, use our own framing on separate connections. One goroutine passes
+// all incoming requests to Raft in order; the methods of Transport and Lease are safe for concurrent use. The
+// guards are:
+//
+//   - Heartbeats go through Raft's main loop (hashicorp/raft#695).
+//   - Appends are pipelined over slow links (PROTOCOL 51), are limited in bytes, and commit nothing beyond
+//     their last entry.
+//   - Votes are withheld after a restart.
+//   - A leader with a slow disk stops sending (hashicorp/raft#503).
+//   - A draining node lets others campaign first.
+//   - A node that is offered leadership campaigns at once (Campaign), and only in the term for which that is
+//     safe.
 package transport

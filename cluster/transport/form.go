@@ -10,53 +10,53 @@ import (
 	"quorumta/cluster/pack"
 )
 
-// Between zones frames can have a form, which the highest bit of their length tells:
+// extendedBit, the highest bit of a frame's length, marks an extended frame. These are used between zones:
 //
-//	+------------+------+-----------------+----------------------------------------+
-//	| 1 + length | form | length unpacked | neighbour, how many entries are absent | an append as
-//	| 4 BE       | 1    | 4 BE, if packed | and for each: its place, sum; if lean  | in frame.go
-//	+------------+------+-----------------+----------------------------------------+
+//	+------------+------+---------------------+-----------------------------------+--------------+
+//	| 1 + length | form | uncompressed length | neighbor, number of omitted       | an append,   |
+//	| 4 BE       | 1    | 4 BE, if compressed | entries, and for each: position,  | as in        |
+//	|            |      |                     | sum; if data is omitted           | frame.go     |
+//	+------------+------+---------------------+-----------------------------------+--------------+
 //
-// If it is packed, everything behind the unpacked length is. Data of absent entries are not
-// in the append, though their length is; sum is their XXH64. A member asks another
-// one for them by a frame that goes the same way:
+// Compression covers everything after the uncompressed length. The append has the length of each omitted entry
+// but not its data, and sum is the XXH64 of that data. A replica requests the data from another one on the
+// same kind of connection:
 //
-//	| 1 + length | form | who asks, patience in ms, number of entries, index and term of each |
+//	| 1 + length | form | requester, timeout in ms, number of entries, index and term of each |
 //
-// The answer is a plain frame: for each entry the length of its data, then the data of all. It
-// is empty where they have not come within the patience.
+// The response is a plain frame with the length of each entry's data, followed by all the data. It is empty if
+// the entries have not arrived within the timeout.
 //
-// Members whose zones are known understand this: both came with level 7 of the cluster's
-// format.
+// Every member with a known zone supports this, because both features require format version 7.
 const formedBit = 1 << 31
 
-// The forms of a frame, which can come together. The numbers must never change.
+// The flags in the form byte of an extended frame. They can be combined, and their values must never change.
 const (
-	packed  = 1 << iota // by package pack
-	lean                // some entries' data are to be had from a neighbour
-	carried             // others will ask for the data of the entries
-	asks                // no append: somebody asks for entries
+	packed  = 1 << iota // compressed with package pack
+	lean                // the data of some entries must be fetched from a neighbor
+	carried             // neighbors will request the data of these entries
+	asks                // a request for entry data, not an append
 	knownForms
 )
 
-// Zones is what a transport knows of zones.
+// Zones provides a transport with the peers' zones.
 type Zones interface {
-	// Zone is where a peer is; "" where that is this node's own zone, or not known, or
-	// not every member understands frames with a form.
+	// Zone returns the peer's zone. It returns "" if that is this node's zone or unknown, or if not all
+	// members support extended frames.
 	Zone(peer string) string
-	// Packer is the node's.
+	// Packer returns the node's compressor.
 	Packer() *pack.Packer
 }
 
-// missing is an entry whose data have to be had from elsewhere.
+// omittedEntry is an entry whose data must be fetched from another replica.
 type missing struct {
-	at     uint64 // its place in the append
+	at     uint64 // its position in the append
 	sum    uint64
 	length uint64
 	entry  *raft.Log
 }
 
-// open is what stands behind the form and, if there is one, the unpacked length.
+// openExtendedFrame returns the form byte of an extended frame and its body, decompressed if necessary.
 func (t *Transport) open(frame []byte) (form byte, f fields, err error) {
 	if len(frame) == 0 || frame[0] >= knownForms {
 		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
@@ -75,8 +75,8 @@ func (t *Transport) open(frame []byte) (form byte, f fields, err error) {
 	return form, fields{rest: whole}, nil
 }
 
-// next waits for an append, and returns it when the data of all its entries are here. What
-// is asked meanwhile is answered.
+// readAppend reads the next append from a connection, and fetches any omitted data. It serves the requests for
+// entry data that arrive meanwhile.
 func (t *Transport) next(l *link) (*raft.AppendEntriesRequest, error) {
 	for {
 		frame, formed, err := readAny(l)
@@ -104,7 +104,8 @@ func (t *Transport) next(l *link) (*raft.AppendEntriesRequest, error) {
 	}
 }
 
-// formed is the append of a frame with a form.
+// decodeExtendedAppend decodes the append in an extended frame, fetches its omitted data, and caches it for
+// neighbors if this replica is the carrier.
 func (t *Transport) formed(form byte, f fields) (*raft.AppendEntriesRequest, error) {
 	var neighbour raft.ServerAddress
 	var absent []missing
@@ -128,7 +129,7 @@ func (t *Transport) formed(form byte, f fields) (*raft.AppendEntriesRequest, err
 	return r, nil
 }
 
-// complete gets the data of entries from the neighbour, and from the leader if that fails.
+// fetchOmitted fetches the omitted data from the neighbor or, failing that, from the leader.
 func (t *Transport) complete(r *raft.AppendEntriesRequest, neighbour raft.ServerAddress, absent []missing) error {
 	if len(absent) == 0 {
 		return nil

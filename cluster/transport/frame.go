@@ -10,36 +10,33 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An append and its answer are a frame each, on a connection that carries nothing
-// else:
+// An append and its response are one frame each, on a connection reserved for appends:
 //
 //	+--------+-------------------------------------------------+--------------+
 //	| length | append: header, term, previous index and term,  | the entries' |
 //	| 4 BE   | commit index, number of entries, and for each:  | data         |
-//	|        | type, term, index, appended at, extensions,     |              |
+//	|        | type, term, index, append time, extensions,     |              |
 //	|        | length of data                                  |              |
 //	+--------+-------------------------------------------------+--------------+
-//	| length | answer: header, term, last index, 1 for success, 1 for no pause, |
-//	| 4 BE   | error                                                            |
-//	+--------+------------------------------------------------------------------+
+//	| length | response: header, term, last index, 1 for success,             |
+//	| 4 BE   | 1 for no retry backoff, error text                             |
+//	+--------+----------------------------------------------------------------+
 //
-// length is that of what follows it, and its highest bit says that a form comes first
-// (form.go). A header is protocol version, id and address.
-// Numbers are uvarints, texts have their length before them; appended at is in
-// nanoseconds since 1970, and 0 where there is no such time. A change of it is a
-// new level of the cluster's format (Options.Framed).
+// length counts the bytes that follow it, and its highest bit marks an extended frame (form.go). A header is
+// the protocol version, ID and address. Numbers are uvarints, and strings are prefixed with their length. The
+// append time is in Unix nanoseconds, or 0 if unset. Any change requires a new format version (see
+// Options.Framed).
 const (
-	// frameLimit bounds a frame: an append has at most appendLimit bytes, or one
-	// entry, which is at most 1 MiB by itself (group.MaxEntry).
+	// frameLimit limits a frame. An append has at most appendLimit bytes, or a single entry of at most 1 MiB
+	// (group.MaxEntry).
 	frameLimit = 2 * appendLimit
-	// mostEntries is as many as Raft can be told to send at once.
+	// maxEntries is the largest number of entries per append that Raft can be configured for.
 	mostEntries = 1024
 )
 
 var errMalformed = errors.New("malformed frame")
 
-// readFrame reads a frame. The entries of an append are pieces of it, so that their
-// data are not copied.
+// readFrame reads a plain frame and returns its body. It rejects an extended frame.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame, formed, err := readAny(r)
 	if formed {
@@ -48,7 +45,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-// readAny reads a frame that may have a form (form.go).
+// readAnyFrame reads a plain or extended frame. formed reports whether it is extended.
 func readAny(r io.Reader) (frame []byte, formed bool, err error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
@@ -64,13 +61,14 @@ func readAny(r io.Reader) (frame []byte, formed bool, err error) {
 	return frame, formed, err
 }
 
-// finish puts the length before a frame that has room for it; data are to follow.
+// finishFrame writes the length into the first 4 bytes of frame. data is the number of bytes that will be sent
+// after it as part of the same frame.
 func finish(frame []byte, data int) []byte {
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4+data))
 	return frame
 }
 
-// putRequest encodes an append into b, but for the data of its entries.
+// encodeRequest encodes an append into b, except for the data of its entries, which the caller sends next.
 func putRequest(b []byte, r *raft.AppendEntriesRequest) []byte {
 	data := 0
 	for _, e := range r.Entries {
@@ -79,7 +77,7 @@ func putRequest(b []byte, r *raft.AppendEntriesRequest) []byte {
 	return finish(putFields(append(b[:0], 0, 0, 0, 0), r), data)
 }
 
-// putFields appends the fields of an append.
+// appendRequestFields appends the fields of an append to b, without the entries' data.
 func putFields(b []byte, r *raft.AppendEntriesRequest) []byte {
 	b = putHeader(b, r.RPCHeader)
 	b = putNumbers(b, r.Term, r.PrevLogEntry, r.PrevLogTerm, r.LeaderCommitIndex, uint64(len(r.Entries)))
@@ -95,14 +93,14 @@ func putFields(b []byte, r *raft.AppendEntriesRequest) []byte {
 	return b
 }
 
-// requestOf decodes an append, whose entries are pieces of the frame.
+// decodeRequest decodes an append. Its entries alias frame, to avoid copying their data.
 func requestOf(frame []byte) (*raft.AppendEntriesRequest, error) {
 	f := fields{rest: frame}
 	return f.request(nil)
 }
 
-// request decodes an append. The data of the entries in absent are not there; it learns
-// how long they are.
+// readRequest decodes an append from which the data of the entries in absent has been omitted. It fills in
+// their entry and length fields.
 func (f *fields) request(absent []missing) (*raft.AppendEntriesRequest, error) {
 	r := &raft.AppendEntriesRequest{
 		RPCHeader: f.header(), Term: f.number(),
@@ -136,10 +134,10 @@ func (f *fields) request(absent []missing) (*raft.AppendEntriesRequest, error) {
 	return r, f.end()
 }
 
-// putAnswer encodes what Raft answers to an append into b.
+// encodeResponse encodes Raft's response to an append as a frame, reusing b.
 func putAnswer(b []byte, a raft.RPCResponse) []byte {
 	r, ok := a.Response.(*raft.AppendEntriesResponse)
-	if !ok { // there is an error alone
+	if !ok { // the response has only an error
 		r = &raft.AppendEntriesResponse{}
 	}
 	text := ""
@@ -151,7 +149,8 @@ func putAnswer(b []byte, a raft.RPCResponse) []byte {
 	return finish(putText(b, []byte(text)), 0)
 }
 
-// answerOf decodes an answer into r, and returns the error that is in it.
+// decodeResponse decodes a response into r. remoteErr is the error that the peer returned, and err reports a
+// malformed frame.
 func answerOf(frame []byte, r *raft.AppendEntriesResponse) (said, err error) {
 	f := fields{rest: frame}
 	*r = raft.AppendEntriesResponse{
@@ -164,10 +163,12 @@ func answerOf(frame []byte, r *raft.AppendEntriesResponse) (said, err error) {
 	return said, f.end()
 }
 
+// appendHeader appends an encoded RPC header to b.
 func putHeader(b []byte, h raft.RPCHeader) []byte {
 	return putText(putText(putNumbers(b, uint64(h.ProtocolVersion)), h.ID), h.Addr)
 }
 
+// appendUvarints appends each value to b as a uvarint.
 func putNumbers(b []byte, all ...uint64) []byte {
 	for _, v := range all {
 		b = binary.AppendUvarint(b, v)
@@ -175,6 +176,7 @@ func putNumbers(b []byte, all ...uint64) []byte {
 	return b
 }
 
+// appendString appends text to b, prefixed with its length.
 func putText(b, text []byte) []byte { return append(putNumbers(b, uint64(len(text))), text...) }
 
 func bit(v bool) uint64 {
@@ -184,13 +186,13 @@ func bit(v bool) uint64 {
 	return 0
 }
 
-// fields are those of a frame that are still to be read. What is not there reads as
-// zero, and end tells.
+// fieldReader reads the fields of a frame. Missing fields read as zero, and make finish fail.
 type fields struct {
 	rest  []byte
 	short bool
 }
 
+// readHeader reads an RPC header.
 func (f *fields) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersion(f.number()), ID: f.text(), Addr: f.text()}
 }
@@ -205,8 +207,10 @@ func (f *fields) number() uint64 {
 	return v
 }
 
+// readString reads a length-prefixed string.
 func (f *fields) text() []byte { return f.bytes(f.number()) }
 
+// readBytes returns the next n bytes without copying them.
 func (f *fields) bytes(n uint64) []byte {
 	switch {
 	case n == 0:
@@ -220,7 +224,7 @@ func (f *fields) bytes(n uint64) []byte {
 	return b
 }
 
-// end fails unless the frame had all fields, and nothing more.
+// finish returns an error if a field was missing or unread bytes remain.
 func (f *fields) end() error {
 	if f.short || len(f.rest) > 0 {
 		return fmt.Errorf("%w: the fields do not match the frame length", errMalformed)

@@ -10,21 +10,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// restoreRate is how many bytes of state a follower restores in a second at
-// least, as far as the patience of who sends a snapshot goes.
+// restoreRate is the minimum rate, in bytes per second, at which a follower is assumed to restore a snapshot.
 const restoreRate = 4 << 20
 
-// Standing is what is sent in place of a snapshot that the follower has fetched
-// beforehand.
+// Standing is a request body that stands in for a snapshot that the follower has already fetched.
 type Standing interface {
 	io.Reader
-	// StandsFor is how many bytes the follower installs for it.
+	// StandsFor returns the size of that snapshot in bytes.
 	StandsFor() int64
 }
 
-// InstallSnapshot implements raft.Transport. Raft tries again as it does with
-// appends, so a snapshot that fails is held like one; data is let go meanwhile,
-// since it pins what the state deletes.
+// InstallSnapshot implements raft.Transport. Raft backs off as it does for appends, so a repeated failure is
+// delayed in the same way. data is closed before that, because it pins data that the state has deleted.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.contacts.acts(args.Term)
 	sent, err := t.o.Send(id, args, data)
@@ -47,10 +44,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	return nil
 }
 
-// install sends a snapshot and waits for the answer, which comes when the
-// follower has restored it. Raft's transport scales its patience by what goes
-// over the wire: for a manifest that is next to nothing, and a leader that gives
-// up too early would have everything fetched once more.
+// sendSnapshot sends a snapshot and waits for the response, which comes after the follower has restored it.
+// For a manifest it sets the timeout from the snapshot's real size. Raft's transport would scale it by the
+// bytes sent, give up too early, and cause a second download.
 func (t *Transport) install(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, sent io.Reader) error {
 	standing, ok := sent.(Standing)
 	if !ok {
@@ -64,17 +60,17 @@ func (t *Transport) install(id raft.ServerID, target raft.ServerAddress, args *r
 		MaxPool: 1,
 		Timeout: patience(standing.StandsFor()),
 	})
-	patient.TimeoutScale = math.MaxInt // nothing is added for the manifest's length
+	patient.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
 	defer func() { _ = patient.Close() }()
 	return patient.InstallSnapshot(id, target, args, resp, sent)
 }
 
-// patience is how long a follower may take to restore so many bytes.
+// restoreTimeout returns how long a follower may take to restore a snapshot of the given size.
 func patience(size int64) time.Duration {
 	return Timeout + time.Duration(size/restoreRate)*time.Second
 }
 
-// dialer is a stream layer that only dials; closing it leaves the other open.
+// dialer is a stream layer that only dials. Closing it leaves the underlying layer open.
 type dialer struct {
 	raft.StreamLayer
 	done  chan struct{}
@@ -93,11 +89,10 @@ func (d *dialer) Close() error {
 	return nil
 }
 
-// settled answers a snapshot whose last entry this replica holds already, in
-// its log or in its own snapshot: it has everything up to there. Raft would
-// install it over what came after, and forget that. It comes when a leader has
-// missed an answer, or from a goroutine of the leader's that has outlived the
-// replica's removal and return within one term.
+// skipRedundantSnapshot acknowledges and discards a snapshot whose content this replica already has, and
+// reports whether it did. Raft would install it and lose the later entries. Such a snapshot arrives when the
+// leader has missed a response, or from a leader's goroutine that outlived the replica's removal and return
+// within one term.
 func (t *Transport) settled(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok || req.Term != t.o.Term() || req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm) {
@@ -110,9 +105,9 @@ func (t *Transport) settled(rpc raft.RPC) bool {
 	return true
 }
 
-// behindSnapshot takes those entries out of an append that this replica has cut from its log. Raft
-// would look for them and refuse, however far the leader goes back. They are committed, so the
-// leader has the same, and there is nothing to compare (PROTOCOL 5).
+// stripCompactedEntries removes the entries covered by this replica's snapshot from an append whose previous
+// entry has been compacted. Raft would fail to find that entry and reject the append, however far back the
+// leader went. The entries are committed, so they need no comparison (PROTOCOL 5).
 func (t *Transport) behindSnapshot(rpc raft.RPC) raft.RPC {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || req.PrevLogEntry == 0 && len(req.Entries) == 0 {
@@ -125,7 +120,7 @@ func (t *Transport) behindSnapshot(rpc raft.RPC) raft.RPC {
 	rest := *req
 	rest.PrevLogEntry, rest.PrevLogTerm = 0, 0
 	if rest.Entries = req.Entries[min(end-req.PrevLogEntry, uint64(len(req.Entries))):]; len(rest.Entries) == 0 {
-		rest.LeaderCommitIndex = min(rest.LeaderCommitIndex, end) // what the log has beyond was not compared
+		rest.LeaderCommitIndex = min(rest.LeaderCommitIndex, end) // the log beyond the snapshot has not been compared
 	}
 	rpc.Command = &rest
 	return rpc

@@ -8,51 +8,49 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Lease tells how long no other node can lead (PROTOCOL 25). A follower that
-// answered an append which was sent at t gives nobody its vote before t plus
-// its patience, of which a fifth is left for clocks that run at different
-// speeds. It counts from sending, on the monotonic clock: an answer that lay in
-// a buffer while the process was paused renews nothing.
+// Lease tracks how long no other node can become the leader (PROTOCOL 25). A follower that acknowledged an
+// append sent at time t grants no vote before t plus its heartbeat timeout, of which 20% is reserved for clock
+// drift. The lease counts from the send time on the monotonic clock, so a response that was buffered while the
+// process was paused renews nothing. It is safe for concurrent use.
 type Lease struct {
-	least time.Duration // what every follower's patience is good for
+	least time.Duration // the lease duration that every follower grants
 	self  raft.ServerID
 
 	mu    sync.Mutex // guards the rest
 	term  uint64
-	peers map[raft.ServerID]follower // in the term
-	ended uint64                     // the term that a transfer took the lease from
-	// configurations are the voters of every configuration that somebody could
-	// be elected under: two while one is being changed.
+	peers map[raft.ServerID]follower // for the current term
+	ended uint64                     // the newest term whose lease was given up
+	// configurations lists the voters of every configuration under which a leader could be elected. There are
+	// two during a change.
 	configurations [][]raft.ServerID
 
-	// Progress is how far the followers are.
+	// Progress tracks the followers' replication progress.
 	Progress Progress
 }
 
-// LeaseOf is for how long an answer counts of a follower with that patience: a fifth is
-// left for clocks.
+// LeaseOf returns the lease duration granted by a follower with the given heartbeat timeout: 80% of it, to
+// allow for clock drift.
 func LeaseOf(patience time.Duration) time.Duration { return patience * 4 / 5 }
 
-// follower is how one waits for the leader of a term.
+// follower is one follower's contribution to the lease in a term.
 type follower struct {
-	sent    time.Time     // its newest answered append
-	counts  time.Duration // for how long that counts from sending
-	agreed  time.Duration // the patience that it has agreed to, or less; 0: none
-	request uint64        // to which it has agreed; 0: none
-	since   time.Time     // when that was known: what was sent before counts for the least
+	sent    time.Time     // the send time of the acknowledged append that counts longest
+	counts  time.Duration // how long that append counts after sent
+	agreed  time.Duration // the timeout that it has agreed to, or less; 0 if none
+	request uint64        // the number of the request that it agreed to; 0 if none
+	since   time.Time     // when it agreed; earlier appends count only for the minimum
 }
 
-// NewLease makes the lease of a replica, which does not run before SetVoters.
-// least is for how long any follower's answer counts.
+// NewLease returns a lease, which cannot be valid until SetVoters is called. least is the duration that every
+// follower grants.
 func NewLease(least time.Duration, self raft.ServerID) *Lease {
 	return &Lease{least: least, self: self, peers: map[raft.ServerID]follower{}}
 }
 
-// SetVoters says who votes, this replica included, in each configuration that
-// somebody could be elected under: the one that holds, and from before it is
-// proposed until its outcome is known the one that is to follow. A majority of
-// each must have answered. Who votes anew may have been made anew, and has agreed to
-// nothing.
+// SetVoters sets the voters, including this replica, of each configuration under which a leader could be
+// elected. These are the current one and, from before a change is proposed until its outcome is known, the
+// next one. The lease needs a majority of each. A new voter may have been rebuilt, so its earlier timeout
+// agreement is discarded.
 func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -66,7 +64,7 @@ func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 	l.configurations = configurations
 }
 
-// confirm notes that the peer has accepted an append of the term.
+// confirm records that the peer has acknowledged an append that was sent at the given time.
 func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +82,7 @@ func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 	l.peers[peer] = p
 }
 
-// turnLocked begins a newer term, and reports whether the term is the newest.
+// advanceTermLocked resets the followers if term is new, and reports whether term is the current one.
 func (l *Lease) turnLocked(term uint64) bool {
 	if term > l.term {
 		l.term = term
@@ -93,13 +91,13 @@ func (l *Lease) turnLocked(term uint64) bool {
 	return term == l.term
 }
 
-// countsFor is for how long an answer counts of a follower with that patience.
+// durationFor returns the lease duration for a heartbeat timeout, but at least the minimum.
 func (l *Lease) countsFor(patience time.Duration) time.Duration {
 	return max(LeaseOf(patience), l.least)
 }
 
-// Lengthen notes that the peer has agreed to a request of the term's leader, to be so
-// patient: its answers to what is sent from now on count for that.
+// Lengthen records that the peer has agreed to a heartbeat timeout in the numbered request. Its responses to
+// anything sent from now on count for that timeout.
 func (l *Lease) Lengthen(term uint64, peer raft.ServerID, patience time.Duration, request uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,8 +109,8 @@ func (l *Lease) Lengthen(term uint64, peer raft.ServerID, patience time.Duration
 	l.peers[peer] = p
 }
 
-// Shorten has no answer count for more patience than that from now on, also none that is
-// here. It comes before anybody is told that less is needed.
+// Shorten caps the timeout for which any response counts, including those already received. It must be called
+// before a shorter timeout is requested from any follower.
 func (l *Lease) Shorten(patience time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,8 +120,8 @@ func (l *Lease) Shorten(patience time.Duration) {
 	}
 }
 
-// Agreed is the newest request of the term that the peer has agreed to; 0: none, or none
-// since it has a vote.
+// Agreed returns the number of the last request of the term to which the peer has agreed. It returns 0 if
+// there is none, or if the peer has become a voter since.
 func (l *Lease) Agreed(term uint64, peer raft.ServerID) (request uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,21 +131,21 @@ func (l *Lease) Agreed(term uint64, peer raft.ServerID) (request uint64) {
 	return l.peers[peer].request
 }
 
-// End ends the lease of the term for good: the office was offered to another.
+// End permanently gives up the lease for the term, because leadership is being offered to another node.
 func (l *Lease) End(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = max(l.ended, term)
 }
 
-// Over reports whether the lease of the term was ended by a transfer.
+// Over reports whether End has given up the lease for the term.
 func (l *Lease) Over(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return term <= l.ended
 }
 
-// Runs reports whether the lease of the term runs at now.
+// Runs reports whether the lease for the term is valid at now.
 func (l *Lease) Runs(term uint64, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,7 +160,7 @@ func (l *Lease) Runs(term uint64, now time.Time) bool {
 	return len(l.configurations) > 0
 }
 
-// runsLocked reports whether a majority of the voters keeps its patience.
+// hasQuorumLocked reports whether a majority of the voters are still bound to this leader at now.
 func (l *Lease) runsLocked(term uint64, now time.Time, voters []raft.ServerID) bool {
 	needed := len(voters)/2 + 1
 	for _, v := range voters {
@@ -174,7 +172,7 @@ func (l *Lease) runsLocked(term uint64, now time.Time, voters []raft.ServerID) b
 	return needed <= 0
 }
 
-// Contacts is when each peer last accepted an append of the term.
+// Contacts returns, for each peer, the send time of the last append that renewed the lease in the term.
 func (l *Lease) Contacts(term uint64) map[raft.ServerID]time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,25 +13,23 @@ import (
 )
 
 const (
-	// sendBuffer is how much of a frame is sent at once; longer data go out from
-	// where they are.
+	// sendBuffer is the size of a connection's write buffer. Larger data is written without copying.
 	sendBuffer = 64 << 10
-	// mostIdle is how many connections to a peer are kept for later: Raft uses one
-	// for entries and one for heartbeats.
+	// maxIdle limits the idle connections per peer in each pool.
 	mostIdle = 3
 )
 
-// link is a connection that carries appends one way and their answers the other, in the
-// same order.
+// link is a connection that carries appends in one direction and their responses, in the same order, in the
+// other.
 type link struct {
 	net.Conn
-	out  *bufio.Writer // of who appends: answers are short
-	head []byte        // of the frame that was sent last
-	form former        // of who appends
+	out  *bufio.Writer // only on the leader's side; responses are short
+	head []byte        // buffer reused for outgoing frames
+	form former        // only on the leader's side
 }
 
-// exchange sends an append and waits for the answer, whose error is said; after err
-// the connection is of no use.
+// exchange sends an append and waits for the response. said is the error that the peer returned. After err,
+// the connection is unusable.
 func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (said, err error) {
 	size := 0
 	for _, e := range args.Entries {
@@ -48,7 +46,7 @@ func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 	return answerOf(frame, resp)
 }
 
-// send sends an append.
+// send writes an append without waiting for the response.
 func (l *link) send(args *raft.AppendEntriesRequest) error {
 	l.count(beats(args))
 	if frame := l.form.frame(args); frame != nil {
@@ -56,27 +54,27 @@ func (l *link) send(args *raft.AppendEntriesRequest) error {
 		return err
 	}
 	l.head = putRequest(l.head, args)
-	_, _ = l.out.Write(l.head) // Flush tells what has failed
+	_, _ = l.out.Write(l.head) // Flush reports any error
 	for _, e := range args.Entries {
 		_, _ = l.out.Write(e.Data)
 	}
 	return l.out.Flush()
 }
 
-// reply answers it.
+// reply writes the response to an append.
 func (l *link) reply(a raft.RPCResponse) error {
 	l.head = putAnswer(l.head, a)
 	_, err := l.Write(l.head)
 	return err
 }
 
-// links are the connections for appends that wait for the next.
+// linkPool holds idle append connections.
 type links struct {
 	mu   sync.Mutex // guards idle
 	idle map[raft.ServerAddress][]*link
 }
 
-// take is one to the peer, or nil.
+// get removes and returns an idle connection to the peer, or returns nil.
 func (l *links) take(peer raft.ServerAddress) *link {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +87,7 @@ func (l *links) take(peer raft.ServerAddress) *link {
 	return last
 }
 
-// keep keeps one for later.
+// put returns a connection to the pool, or closes it if the pool is full.
 func (l *links) keep(peer raft.ServerAddress, one *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,7 +101,7 @@ func (l *links) keep(peer raft.ServerAddress, one *link) {
 	l.idle[peer] = append(l.idle[peer], one)
 }
 
-// close closes them all.
+// close closes all idle connections.
 func (l *links) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,8 +120,8 @@ func (t *Transport) CloseStreams() {
 	t.NetworkTransport.CloseStreams()
 }
 
-// exchange sends an append to a peer by one of the links and waits for the answer. Members of a cluster
-// in which older programs may run understand Raft's own transport alone.
+// exchange sends an append over a pooled connection and waits for the response. While older versions may be
+// members, it uses Raft's own transport instead.
 func (t *Transport) exchange(by *links, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !t.o.Framed() {
 		return t.NetworkTransport.AppendEntries(id, target, args, resp)
@@ -143,10 +141,9 @@ func (t *Transport) exchange(by *links, id raft.ServerID, target raft.ServerAddr
 	})
 }
 
-// afresh makes an exchange, and again while the connection that it was given leads to a
-// process that has gone: those that are kept for later outlive a restart of the peer, and
-// a handover or a vote that fails for that costs an election. All exchanges may be
-// repeated.
+// retryIfStale calls exchange, and retries it while it fails on a connection that the peer has closed. Idle
+// connections outlive a restart of the peer, and a transfer or vote that failed for that reason would cost an
+// election. exchange must be safe to repeat.
 func afresh(exchange func() error) error {
 	err := exchange()
 	for range mostIdle {
@@ -158,7 +155,8 @@ func afresh(exchange func() error) error {
 	return err
 }
 
-// gone reports whether the other end of a connection was closed. A refused one is none.
+// isConnClosed reports whether err shows that an established connection was closed. A refused connection does
+// not count.
 func gone(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
 		errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)

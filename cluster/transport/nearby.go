@@ -12,32 +12,31 @@ import (
 )
 
 const (
-	// nearPatience is how long a neighbour may take to answer, beside what the entries take
-	// at slowestNearby, bytes a second: they come to it as the reason to ask comes here.
+	// neighborTimeout is how long a neighbor may take to respond, plus the transfer time at minNeighborRate
+	// bytes per second. The neighbor is receiving the entries at about the same time.
 	nearPatience  = 200 * time.Millisecond
 	slowestNearby = 4 << 20
-	// leaderPatience is how long the leader may take, which has them.
+	// leaderFetchTimeout is how long the leader, which already has the entries, may take to respond.
 	leaderPatience = 2 * time.Second
-	// mostPatience bounds what somebody may ask for.
+	// maxEntryWait caps the wait that a request for entry data may specify.
 	mostPatience = 10 * time.Second
-	// mostNearby is how many bytes of entries are kept for neighbours: more than are on
-	// their way to the log.
+	// maxCacheBytes limits the entries cached for neighbors. It exceeds the amount that can be on its way to
+	// the log.
 	mostNearby = 8 * appendLimit
 )
 
 var errNotThere = errors.New("the entries have not arrived")
 
-// nearby has the entries that have come here and are not in the log yet, for neighbours
-// that ask for them.
+// entryCache holds received entries that are not in the log yet, so that neighbors can fetch them.
 type nearby struct {
 	mu      sync.Mutex    // guards the rest
-	entries []*raft.Log   // by index
-	bytes   int           // that they hold
-	news    chan struct{} // closed when some come; nil while nobody waits
+	entries []*raft.Log   // in index order
+	bytes   int           // total size of their data
+	news    chan struct{} // closed when entries are added; nil if nobody is waiting
 }
 
-// add keeps what has come. What the log has by now is let go, and what comes again, or has
-// another leader's in its place: a log that refuses it never has it.
+// add caches received entries. It evicts old ones that are now stored or exceed the limits, and those that the
+// new ones repeat or replace, which the log might otherwise never store.
 func (n *nearby) add(entries []*raft.Log, stored func(index, term uint64) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,7 +60,7 @@ func (n *nearby) add(entries []*raft.Log, stored func(index, term uint64) bool) 
 	}
 }
 
-// find is the data of an entry; news is closed when more entries come.
+// find returns the data of a cached entry. If it is missing, news is closed when more entries arrive.
 func (n *nearby) find(index, term uint64) (data []byte, ok bool, news <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -76,8 +75,8 @@ func (n *nearby) find(index, term uint64) (data []byte, ok bool, news <-chan str
 	return nil, false, n.news
 }
 
-// fetchEntries gets the data of entries from another member within the patience, and checks them.
-// The other one may wait for them for three quarters of that.
+// fetchEntries fetches and verifies the omitted data from another replica within patience. That replica may
+// wait three quarters of it for the entries to arrive.
 func (t *Transport) fetchEntries(target raft.ServerAddress, absent []missing, patience time.Duration) error {
 	frame := putText([]byte{0, 0, 0, 0, asks}, []byte(t.LocalAddr()))
 	frame = putNumbers(frame, uint64((patience * 3 / 4).Milliseconds()), uint64(len(absent)))
@@ -109,7 +108,7 @@ func (t *Transport) fetchEntries(target raft.ServerAddress, absent []missing, pa
 	return fill(absent, answer)
 }
 
-// fill gives entries the data that an answer has.
+// fillOmitted assigns the data in a response to the omitted entries, and verifies their lengths and checksums.
 func fill(absent []missing, answer []byte) error {
 	if len(answer) == 0 {
 		return errNotThere
@@ -129,7 +128,8 @@ func fill(absent []missing, answer []byte) error {
 	return f.end()
 }
 
-// serveEntries answers who asks for entries. It waits until they are here, for as long as is asked.
+// serveEntries responds to a request for entry data. It waits for the entries as long as the request allows,
+// and sends an empty response if they do not arrive.
 func (t *Transport) serveEntries(l *link, f fields) error {
 	from, patience, count := f.text(), f.number(), f.number()
 	wanted := make([]uint64, 0, 2*min(count, mostEntries))
@@ -159,7 +159,7 @@ func (t *Transport) serveEntries(l *link, f fields) error {
 	return err
 }
 
-// await is the data of an entry, when it is here.
+// awaitEntry returns an entry's data from the cache or the log, waiting until end for it to arrive.
 func (t *Transport) await(index, term uint64, end <-chan time.Time) (data []byte, ok bool) {
 	for {
 		data, ok, news := t.nearby.find(index, term)

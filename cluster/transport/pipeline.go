@@ -12,28 +12,26 @@ import (
 )
 
 const (
-	// mostFlying is how many appends to a follower wait for their answers at most.
+	// maxInFlight limits the unacknowledged appends to one follower.
 	mostFlying = 64
-	// flyingRate is for how many bytes a second there is room on the way: so many of
-	// them wait for answers as fit into a round trip, and at least two appends.
+	// pipelineRate is the assumed bandwidth in bytes per second. The bytes in flight are limited to one round
+	// trip's worth, or two full appends if that is more.
 	flyingRate = 128 << 20
-	// slowest is the rate, bytes a second, at which a follower must take what is sent.
+	// minTransferRate is the rate, in bytes per second, below which an exchange times out.
 	slowest = 1 << 20
 )
 
 var (
 	errPipelineEnded = errors.New("an earlier append failed")
-	errNear          = fmt.Errorf("%w: the follower's latency is now too low for pipelining", net.ErrClosed) // nothing to be told
+	errNear          = fmt.Errorf("%w: the follower's latency is now too low for pipelining", net.ErrClosed) // wraps net.ErrClosed so that it is logged as routine
 )
 
-// pipeline is how a leader appends to a follower that is far away: the next append goes
-// out while the answers to those before it are on their way back. The follower takes them
-// one after the other, and answers in that order.
+// pipeline sends appends to a distant follower without waiting for earlier responses. The follower processes
+// and acknowledges them in order.
 //
-// Raft ends a pipeline with the first append that fails, and goes on with single ones from
-// where the follower is. Its own transport stands still there for ever when others wait
-// behind that one (hashicorp/raft#612). Here the failure ends the connection first, and
-// whoever waits to send, and is told to Raft then.
+// Raft ends a pipeline at the first failed append, and continues with single appends from the follower's
+// position. Its own transport then deadlocks if other appends are waiting (hashicorp/raft#612). This one first
+// closes the connection and releases blocked senders, and only then reports the failure to Raft.
 type pipeline struct {
 	t        *Transport
 	peer     raft.ServerID
@@ -45,22 +43,22 @@ type pipeline struct {
 	breakOff, closeAnswering func()
 
 	mu    sync.Mutex
-	bytes int           // that wait for answers
-	room  chan struct{} // holds one when an answer has come
+	bytes int           // unacknowledged bytes
+	room  chan struct{} // signaled when a response arrives
 }
 
-// flight is an append on its way, and Raft's future of it.
+// pendingAppend is an append in flight. It also serves as Raft's future.
 type flight struct {
 	args *raft.AppendEntriesRequest
 	resp *raft.AppendEntriesResponse
 	sent time.Time
 	size int
-	all  int  // bytes that waited for answers then, with these
-	part bool // of a longer one, whose last part is told
+	all  int  // unacknowledged bytes when it was sent, including its own
+	part bool // a non-final part of a split append; reported only on failure
 	err  error
 }
 
-// Error implements raft.Future. Raft asks when the answer has come.
+// Error implements raft.Future. Raft calls it only after the response has arrived.
 func (f *flight) Error() error { return f.err }
 
 // Start implements raft.AppendFuture.
@@ -72,11 +70,11 @@ func (f *flight) Request() *raft.AppendEntriesRequest { return f.args }
 // Response implements raft.AppendFuture.
 func (f *flight) Response() *raft.AppendEntriesResponse { return f.resp }
 
-// AppendEntriesPipeline implements raft.Transport. Raft asks after each single append that
-// has succeeded.
+// AppendEntriesPipeline implements raft.Transport. Raft calls it after each successful single append. Only
+// distant followers get a pipeline.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	// The first answers of a leader have waited for the follower's disk, and a pipeline stays for
-	// as long as nothing fails. So some heartbeats, which have nothing to sync, are awaited.
+	// A new leader's first responses include the follower's disk latency, and a pipeline lasts until something
+	// fails. So wait for a few heartbeats, which involve no sync.
 	if d, known := t.Distance(id, t.o.Patience()); !known || min(d, t.distances.to(id)) < far || !t.o.Framed() {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
@@ -101,8 +99,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return p, nil
 }
 
-// keeps has the answers of a pipeline read until that or the transport is closed; false
-// where the transport is closed already.
+// startReader starts the goroutine that reads a pipeline's responses. It returns false if the transport is
+// closed.
 func (t *Transport) keeps(p *pipeline) bool {
 	t.ending.Lock()
 	defer t.ending.Unlock()
@@ -115,13 +113,13 @@ func (t *Transport) keeps(p *pipeline) bool {
 	return true
 }
 
-// AppendEntries implements raft.AppendPipeline. A long append goes in parts, for Raft
-// sends nothing more before there is something new.
+// AppendEntries implements raft.AppendPipeline. It splits a large append into parts instead of truncating it,
+// because Raft would not send the rest until there are new entries.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.t.contacts.acts(args.Term)
 	if p.t.near(p.peer) {
-		_, _ = p.wait(math.MaxInt32) // for all answers: there is never room for so much
-		p.breakOff()                 // Raft goes on with single appends
+		_, _ = p.wait(math.MaxInt32) // this never fits, so it waits for all responses
+		p.breakOff()                 // Raft continues with single appends
 		return nil, errNear
 	}
 	synced := p.t.o.Synced()
@@ -146,12 +144,12 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	}
 }
 
-// send sends an append when there is room for it on the way.
+// send writes an append once it fits into the send window.
 func (p *pipeline) send(f *flight) (err error) {
 	if f.all, err = p.wait(f.size); err != nil {
 		return err
 	}
-	if err := p.t.mute(f.args.Term); err != nil { // it may have resigned meanwhile
+	if err := p.t.mute(f.args.Term); err != nil { // this node may have resigned while waiting
 		return err
 	}
 	f.sent = time.Now()
@@ -166,7 +164,8 @@ func (p *pipeline) send(f *flight) (err error) {
 	return p.link.send(f.args)
 }
 
-// wait waits until so many bytes more may be on their way, and returns how many are then.
+// reserve waits until size more bytes fit into the send window, reserves them, and returns the total in
+// flight.
 func (p *pipeline) wait(size int) (all int, err error) {
 	for {
 		most := p.t.rooms.of(p.peer, max(2*appendLimit, int(p.t.distances.to(p.peer).Seconds()*flyingRate)))
@@ -190,26 +189,26 @@ func (p *pipeline) wait(size int) (all int, err error) {
 	}
 }
 
-// outstanding is how many bytes wait for answers.
+// outstanding returns the number of unacknowledged bytes.
 func (p *pipeline) outstanding() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.bytes
 }
 
-// patienceFor is how long the exchange of so many bytes may take.
+// exchangeTimeout returns the timeout for sending the given number of bytes and receiving the response.
 func patienceFor(bytes int) time.Duration {
 	return Timeout + time.Duration(bytes)*time.Second/slowest
 }
 
-// read reads the answers, and tells Raft of them, until the first that is no success.
+// readLoop reads responses and passes them to Raft, up to and including the first failure.
 func (p *pipeline) read() {
 	defer p.breakOff()
 	for {
 		var f *flight
 		select {
 		case f = <-p.flying:
-		case <-p.broken: // who sends has told Raft
+		case <-p.broken: // the sender has reported the error to Raft
 			return
 		case <-p.t.done:
 			return
@@ -226,7 +225,7 @@ func (p *pipeline) read() {
 	}
 }
 
-// deliver gives Raft an answer, and reports whether it wants more.
+// deliver passes a completed append to Raft. It returns false if the pipeline or transport has been closed.
 func (p *pipeline) deliver(f *flight) bool {
 	select {
 	case p.answered <- f:
@@ -237,7 +236,7 @@ func (p *pipeline) deliver(f *flight) bool {
 	return false
 }
 
-// awaitReply waits for the answer to an append, and reports whether the follower has taken it.
+// awaitReply reads the response to an append, and reports whether the follower accepted it.
 func (p *pipeline) awaitReply(f *flight) bool {
 	_ = p.link.SetReadDeadline(time.Now().Add(patienceFor(p.outstanding())))
 	frame, err := readFrame(p.link)

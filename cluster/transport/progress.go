@@ -7,25 +7,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Progress is how far the followers of a leader are, by their own answers. Its zero value is
-// that of a replica which has never led. Its methods are safe for concurrent use.
+// Progress tracks how much of the leader's log each follower has acknowledged. The zero value is ready to use,
+// and it is safe for concurrent use.
 type Progress struct {
 	mu      sync.Mutex // guards the rest
 	term    uint64
-	since   time.Time // when the first follower answered in the term
+	since   time.Time // when the first follower responded in the term
 	peers   map[raft.ServerID]reached
-	changed chan struct{} // closed when a follower has got further; nil while nobody waits
+	changed chan struct{} // closed when a follower advances; nil if nobody is waiting
 }
 
-// reached is what a follower has said: up to which entry it has the leader's log on disk, and when
-// it answered last.
+// followerProgress is the last entry that a follower has synced, and the time of its last response.
 type reached struct {
 	index uint64
 	at    time.Time
 }
 
-// accepted notes that a follower has taken an append, which it does when all up to its end is
-// synced. A heartbeat has no entries, and says only that the follower is there.
+// recordAccepted records that a follower has accepted an append, which means that it has synced all entries up
+// to its end. A heartbeat shows only that the follower is alive.
 func (p *Progress) accepted(peer raft.ServerID, a *raft.AppendEntriesRequest, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,7 +43,7 @@ func (p *Progress) accepted(peer raft.ServerID, a *raft.AppendEntriesRequest, no
 	p.peers[peer] = reached{max(f.index, further), now}
 }
 
-// Changed is closed when any follower has got further since the call.
+// Changed returns a channel that is closed when any follower next advances.
 func (p *Progress) Changed() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,8 +53,7 @@ func (p *Progress) Changed() <-chan struct{} {
 	return p.changed
 }
 
-// Have reports whether one of the followers has all up to the entry on disk, as the leader of
-// the term knows.
+// Have reports whether any of the followers has acknowledged all entries up to index in the term.
 func (p *Progress) Have(term, index uint64, followers []raft.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,9 +65,8 @@ func (p *Progress) Have(term, index uint64, followers []raft.ServerID) bool {
 	return false
 }
 
-// Keep reports whether one of the followers keeps up with the leader of the term: it has
-// answered within patience, and lacks few of the entries up to index. While the term is young
-// that is not known, and believed.
+// Keep reports whether any of the followers is keeping up: it has responded within patience and is at most
+// maxLag entries behind index. At the start of a term, when that is not known yet, it assumes so.
 func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.Time, patience time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,5 +81,5 @@ func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.
 	return false
 }
 
-// closeEnough is how many entries a follower may lack that keeps up.
+// maxLag is how many entries a follower may be behind and still count as keeping up.
 const closeEnough = 1024

@@ -10,26 +10,25 @@ import (
 )
 
 const (
-	// inTime is how long the answer to an append may take beyond the way to a follower in
-	// another zone and back. What is sent while answers take longer only waits in front of a
-	// thin line, where every entry waits behind it, and in the end counts as lost and is sent
-	// again.
+	// maxRemoteDelay is how much longer than the round trip a follower in another zone may take to respond.
+	// Beyond that, more data would only queue at a slow link, delay every later entry, and eventually time out
+	// and be resent.
 	inTime = 500 * time.Millisecond
-	// inTimeHere is that of other followers. What is late there waits for a busy disk, as a
-	// rule, and a disk may take a second, for the append before and for this one. Smaller
-	// appends would be more syncs, and the follower would stay behind for ever.
+	// maxLocalDelay is the same limit for other followers. Their delays usually come from a busy disk, which
+	// may take a second each for this append and the previous one. Smaller appends would mean more syncs, and
+	// the follower would never catch up.
 	inTimeHere = 2 * time.Second
-	// leastRoom is how many bytes may always wait for a follower's answer.
+	// minWindow is the smallest send window, in bytes.
 	leastRoom = 64 << 10
 )
 
-// rooms are how many bytes may wait for the answers of followers, where a line carries little.
+// sendWindows limits the unacknowledged bytes to followers behind slow links.
 type rooms struct {
 	mu    sync.Mutex // guards peers
 	peers map[raft.ServerID]int
 }
 
-// of is that of a follower, and most where nothing speaks against it.
+// size returns the follower's send window, but at most most. An unrestricted follower gets most.
 func (r *rooms) of(peer raft.ServerID, most int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -39,14 +38,14 @@ func (r *rooms) of(peer raft.ServerID, most int) int {
 	return most
 }
 
-// noteReply notes how long an answer took that came for the last of so many bytes, and was in
-// time up to limit.
+// recordReply adjusts the window after a response for which bytes were in flight. It shrinks the window if the
+// response took longer than limit, and otherwise grows it.
 func (r *rooms) noteReply(peer raft.ServerID, bytes int, took, limit time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	room, narrow := r.peers[peer]
 	switch {
-	case took > limit && bytes <= leastRoom: // it has waited for something else
+	case took > limit && bytes <= leastRoom: // too little data to be the cause of the delay
 	case took > limit:
 		r.narrowLocked(peer, int(float64(bytes)*limit.Seconds()/took.Seconds()))
 	case narrow && bytes > room/2:
@@ -58,7 +57,7 @@ func (r *rooms) noteReply(peer raft.ServerID, bytes int, took, limit time.Durati
 	}
 }
 
-// mayTake is how long an answer of the follower may take.
+// responseLimit returns how long the follower may take to respond before its send window shrinks.
 func (t *Transport) mayTake(peer raft.ServerID) time.Duration {
 	if t.zoneOf(string(peer)) == "" {
 		return t.distances.to(peer) + inTimeHere
@@ -66,16 +65,17 @@ func (t *Transport) mayTake(peer raft.ServerID) time.Duration {
 	return t.distances.to(peer) + inTime
 }
 
-// failed notes that so many bytes were not answered at all.
+// recordFailure shrinks the window if a large append has timed out.
 func (r *rooms) failed(peer raft.ServerID, bytes int, err error) {
 	if !errors.Is(err, os.ErrDeadlineExceeded) || bytes <= leastRoom {
-		return // the follower is gone or stands still, and the line may be good
+		return // the follower is down or stalled; the link may be fine
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.narrowLocked(peer, bytes/8)
 }
 
+// shrinkLocked sets the follower's window to room, but at least minWindow.
 func (r *rooms) narrowLocked(peer raft.ServerID, room int) {
 	if r.peers == nil {
 		r.peers = map[raft.ServerID]int{}

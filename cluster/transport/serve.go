@@ -6,11 +6,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// mostAhead is how many appends of a connection are read while one is carried out.
+// maxReadAhead is how many appends are buffered per connection while one is being processed.
 const mostAhead = 32
 
-// listen serves the connections on which others append, until the stream layer is
-// closed.
+// acceptLoop serves incoming append connections until the stream layer is closed.
 func (t *Transport) listen() {
 	for {
 		conn, err := t.o.Stream.AcceptAppends()
@@ -21,9 +20,8 @@ func (t *Transport) listen() {
 	}
 }
 
-// serve passes on the appends of a connection until that ends. A leader that is far away
-// does not wait for answers: what has come meanwhile is one append to Raft, with one
-// sync.
+// serveAppends passes a connection's appends to Raft until it closes. Pipelined appends that have arrived
+// meanwhile are merged, so that they share one sync.
 func (t *Transport) serve(l *link) {
 	ahead, ended := make(chan *raft.AppendEntriesRequest, mostAhead), make(chan struct{})
 	defer close(ended)
@@ -45,7 +43,7 @@ func (t *Transport) serve(l *link) {
 	}
 }
 
-// readAhead reads appends until the connection ends, and closes ahead then.
+// readAhead reads appends into ahead until the connection fails, and then closes ahead.
 func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
 	defer close(ahead)
 	for {
@@ -64,8 +62,8 @@ func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, 
 	}
 }
 
-// gather returns the append with those behind it that are here and go on where it ends,
-// and the one that does not.
+// gatherContiguous returns first and the buffered appends that directly continue it, up to a size limit. next
+// is the append that did not continue them, if any.
 func gather(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRequest) (together []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
 	together = []*raft.AppendEntriesRequest{first}
 	size, count := 0, 0
@@ -90,8 +88,8 @@ func gather(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRe
 	}
 }
 
-// carryOut gives appends that follow each other to Raft as one, and answers each. It
-// reports whether the connection is still of use.
+// processAppends merges contiguous appends into one request to Raft, and sends a response to each. It reports
+// whether the connection is still usable.
 func (t *Transport) carryOut(l *link, together []*raft.AppendEntriesRequest) bool {
 	whole := together[0]
 	var ends []func(raft.RPCResponse)

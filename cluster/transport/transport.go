@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// Timeout bounds one exchange between two replicas.
+	// Timeout limits one exchange between two replicas.
 	Timeout = 3 * time.Second
-	// appendLimit cuts an append, bytes (PROTOCOL 12).
+	// appendLimit limits the size of an append, in bytes (PROTOCOL 12).
 	appendLimit = 4 << 20
-	// entryOverhead is about what an entry costs on the wire besides its data.
+	// entryOverhead is the approximate encoded size of an entry without its data.
 	entryOverhead = 96
 )
 
@@ -30,82 +30,80 @@ var (
 // Stream connects the replicas of a shard. Closing it closes its connections.
 type Stream interface {
 	raft.StreamLayer
-	// DialAppends and AcceptAppends are Dial and Accept for connections that carry
-	// appends alone, and that the other two have nothing to do with.
+	// DialAppends and AcceptAppends are like Dial and Accept, for a separate set of connections that carry
+	// only appends.
 	DialAppends(address raft.ServerAddress, timeout time.Duration) (net.Conn, error)
 	AcceptAppends() (net.Conn, error)
 }
 
-// Options says what a transport is; every field is needed.
+// Options configures a Transport. Every field is required unless documented otherwise.
 type Options struct {
 	Stream Stream
-	// Framed reports whether every member understands appends in frames of ours.
+	// Framed reports whether every member supports our own framing of appends.
 	Framed func() bool
 	Lease  *Lease
-	// Term is the replica's current term.
+	// Term returns the replica's current term.
 	Term func() uint64
-	// Silent and Passive tell whether the node keeps quiet as a leader, and
-	// does not want to become one.
+	// Silent reports whether the node must stop sending as the leader. Passive reports whether it should avoid
+	// becoming the leader.
 	Silent, Passive func() bool
-	// Patience is for how long the replica waits for a silent leader, and has its
-	// followers wait where it leads.
+	// Patience returns the replica's heartbeat timeout or, on the leader, the one that it requests from its
+	// followers.
 	Patience func() time.Duration
-	// Ahead reports whether a log that ends there lacks what this replica alone may have:
-	// then a passive one stands for the office after all. Nil: never.
+	// Ahead reports whether a log that ends at term and index lacks entries that only this replica may have. A
+	// passive replica then campaigns anyway. Nil means never.
 	Ahead func(term, index uint64) bool
-	// Grace is until when no vote is given: before this restart the node may
-	// have promised a leader its patience (PROTOCOL 25).
+	// Grace is the time before which no vote is granted, because the node may have made a promise to a leader
+	// before it restarted (PROTOCOL 25).
 	Grace time.Time
-	// Blank tells whether the replica has nothing yet: it knows no
-	// configuration to judge a candidate by, and gives no vote.
+	// Blank reports whether the replica is still empty. It then has no configuration against which to check a
+	// candidate, and grants no vote.
 	Blank func() bool
-	// NewVoter reports whether a candidate, whose log ends there, may have got its vote by entries that
-	// this replica lacks. Nil: never.
+	// NewVoter reports whether a candidate whose log ends at term and index may have been made a voter by
+	// entries that this replica lacks. Nil means never.
 	NewVoter func(candidate raft.ServerID, term, index uint64) bool
 	// Member reports whether the peer is in the shard's newest configuration.
 	Member func(peer raft.ServerID) bool
-	// Holds reports whether the replica's log has the entry, or its snapshot
-	// ends there.
+	// Holds reports whether the replica's log contains the entry or its snapshot ends at it.
 	Holds func(index, term uint64) bool
-	// Snapshot is the index at which the replica's newest snapshot ends; 0 if it has none.
+	// Snapshot returns the last index in the replica's newest snapshot, or 0.
 	Snapshot func() uint64
-	// Synced is the index up to which the replica's log is synced, which may end
-	// behind that while it leads; Settle waits until all of it is, or never will be,
-	// or stop is closed.
+	// Synced returns the index up to which the log is synced; a leader's log may extend further. Settle waits
+	// until the whole log is synced, syncing has failed, or stop is closed.
 	Synced func() uint64
 	Settle func(stop <-chan struct{}) error
-	// Committed is the index up to which Raft has found a majority.
+	// Committed returns Raft's commit index.
 	Committed func() uint64
 	// Entry reads an entry of the log.
 	Entry func(index uint64, entry *raft.Log) error
-	// Zones knows who is in another zone; nil: nobody is.
+	// Zones identifies peers in other zones. Nil means that there are none.
 	Zones Zones
-	// Send is called before a snapshot is sent, and returns what is sent in place
-	// of data, with the length in args; it may be a Standing.
+	// Send is called before a snapshot is sent. It returns the body to send instead of data, which may be a
+	// Standing, and keeps args.Size consistent with it.
 	Send func(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
-	// Traced is told of the entries that a leader has sent, and returns what is called
-	// when it gets its answer; nil: nothing.
+	// Traced is called with the entries of each received append. The function that it returns, if not nil, is
+	// called with the response.
 	Traced func(entries []*raft.Log) (answered func(raft.RPCResponse))
 	Log    hclog.Logger
 }
 
-// Transport is Raft's network transport with our guards around it.
+// Transport is Raft's network transport with this package's guards.
 type Transport struct {
 	*raft.NetworkTransport
 	o         Options
 	modesty   modesty
 	contacts  contacts
 	campaigns campaigns
-	resigned  atomic.Uint64 // the newest term that Resign gave up
+	resigned  atomic.Uint64 // the newest term passed to Resign
 
 	ways
-	pulses  pulses        // of those we append to
-	links   links         // to those we append to
-	appends chan raft.RPC // from those who append to us
+	pulses  pulses        // outgoing heartbeats
+	links   links         // idle outgoing connections
+	appends chan raft.RPC // incoming appends
 	rpcs    chan raft.RPC
 	done    chan struct{}
 	relay   sync.WaitGroup
-	ending  sync.Mutex // held while done is closed, and while something joins relay
+	ending  sync.Mutex // orders closing done against adding to running
 	close   func()
 }
 
@@ -115,7 +113,7 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// New opens a transport, which is closed by Close.
+// New starts a transport. The caller must call Close.
 func New(o Options) *Transport {
 	t := &Transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -144,9 +142,9 @@ func New(o Options) *Transport {
 	return t
 }
 
-// SetHeartbeatHandler does nothing: a heartbeat that is handled beside the
-// main loop can raise the term under a leader that is about to append, which
-// then writes an entry of a term it does not lead (hashicorp/raft#695).
+// SetHeartbeatHandler does nothing, so that heartbeats go through Raft's main loop. Otherwise one could raise
+// the term just before a leader appends, which would then write an entry in a term that it does not lead
+// (hashicorp/raft#695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries implements raft.Transport.
@@ -156,7 +154,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	offered := len(args.Entries)
 	size := trim(args, t.rooms.of(id, appendLimit))
-	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.Synced()) // Raft counts us before we may be
+	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.Synced()) // Raft counts the leader before its own sync completes
 	t.contacts.acts(args.Term)
 	if beats(args) {
 		return t.beat(id, target, args, resp)
@@ -175,7 +173,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return nil
 }
 
-// noteReply notes that the peer has answered what was sent then.
+// recordReply updates the round-trip time and contact state after a response. If the append succeeded, it also
+// updates the lease and the follower's progress.
 func (t *Transport) noteReply(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, sent time.Time) {
 	now := time.Now()
 	t.distances.measured(id, now.Sub(sent), now)
@@ -186,14 +185,13 @@ func (t *Transport) noteReply(id raft.ServerID, args *raft.AppendEntriesRequest,
 	}
 }
 
-// hold keeps a request that failed until it may be tried again.
+// delayFailure blocks after a repeatedly failed request until a retry is worthwhile (see contacts).
 func (t *Transport) hold(id raft.ServerID, term uint64) {
 	t.contacts.hold(id, term, func() bool { return t.o.Term() <= term && t.o.Member(id) }, t.done)
 }
 
-// mute is why nothing is sent as the leader of the term, or nil. A leader that
-// has resigned has no lease any more, and is not to be followed; Raft steps down
-// when nobody answers it.
+// checkMaySend returns an error if this node must not send as the leader of term, because its disk is slow or
+// it has resigned. Raft then steps down for lack of responses.
 func (t *Transport) mute(term uint64) error {
 	switch {
 	case t.o.Silent():
@@ -204,8 +202,8 @@ func (t *Transport) mute(term uint64) error {
 	return nil
 }
 
-// Resign ends the lease of the term for good and sends nothing more as its
-// leader: the office is about to be offered to others.
+// Resign permanently ends the lease for the term and stops sending as its leader. It is called before
+// leadership is offered to other nodes.
 func (t *Transport) Resign(term uint64) {
 	t.o.Lease.End(term)
 	for old := t.resigned.Load(); old < term && !t.resigned.CompareAndSwap(old, term); {
@@ -213,16 +211,14 @@ func (t *Transport) Resign(term uint64) {
 	}
 }
 
-// beats reports whether the append is a heartbeat, which Raft sends beside the
-// others and paces better.
+// isHeartbeat reports whether the append is a heartbeat, which Raft sends and paces separately.
 func beats(args *raft.AppendEntriesRequest) bool {
 	return args.PrevLogEntry == 0 && len(args.Entries) == 0
 }
 
-// trim cuts an append to most bytes, in place, because Raft takes the end of
-// the same slice for what was stored; and it commits nothing that the append
-// does not vouch for: what a follower has beyond it may be another leader's.
-// It returns how many bytes are left, which are more where one entry has more.
+// truncateAppend limits an append to limit bytes, but keeps at least one entry, and returns its size. It works
+// in place, because Raft derives the follower's position from the same slice. It also caps the commit index at
+// the append's last entry, because the follower's log beyond that may come from another leader.
 func trim(args *raft.AppendEntriesRequest, most int) (size int) {
 	for i, e := range args.Entries {
 		more := len(e.Data) + len(e.Extensions) + entryOverhead
@@ -237,8 +233,8 @@ func trim(args *raft.AppendEntriesRequest, most int) (size int) {
 	return size
 }
 
-// TimeoutNow implements raft.Transport. From here on the target may be elected
-// at any moment.
+// TimeoutNow implements raft.Transport. It ends the lease first, because the target may be elected at any
+// moment afterward.
 func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	t.o.Lease.End(t.o.Term())
 	return afresh(func() error { return t.NetworkTransport.TimeoutNow(id, target, args, resp) })
@@ -253,16 +249,16 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	return afresh(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
-// modesty is how a node that drains leaves the office to others: for a while.
-// Its log may be the only one that can win, and then it must, to hand over.
+// campaignDelay makes a passive node let others campaign first, but only for a while: its log may be the only
+// one that can win, and it must then be elected in order to hand over.
 type modesty struct {
 	mu    sync.Mutex // guards the rest
-	since time.Time  // the first of these attempts
+	since time.Time  // the first of the current series of attempts
 	last  time.Time
 }
 
-// holds reports whether an attempt to become leader is to be dropped. length is for how
-// long others come first.
+// shouldDefer reports whether an attempt to campaign should be dropped. length is how long others get to go
+// first.
 func (m *modesty) holds(now time.Time, length time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -273,21 +269,20 @@ func (m *modesty) holds(now time.Time, length time.Duration) bool {
 	return now.Sub(m.since) < length
 }
 
-// end ends the modesty for the attempts to come, until there are none for a while.
+// waive lets the following attempts through, until there have been none for a while.
 func (m *modesty) end(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.since, m.last = time.Time{}, now
 }
 
-// Stand has a passive node stand for the office without leaving it to others: they cannot
-// win.
+// Stand lets a passive node campaign without delay, because no other replica can win.
 func (t *Transport) Stand() { t.modesty.end(time.Now()) }
 
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// pass hands on what comes in, one after the other.
+// dispatchLoop passes incoming requests and leadership offers to Raft, one at a time.
 func (t *Transport) pass() {
 	for {
 		select {
@@ -303,8 +298,8 @@ func (t *Transport) pass() {
 	}
 }
 
-// guard hands a request on, but for votes that must not be given, snapshots that are
-// here already, and appends that cannot be answered.
+// dispatch passes a request to Raft, except for votes that must be withheld, redundant snapshots, and appends
+// to a log that cannot be synced.
 func (t *Transport) guard(rpc raft.RPC) {
 	if t.withhold(rpc) || t.settled(rpc) || !t.sound(rpc) {
 		return
@@ -314,9 +309,9 @@ func (t *Transport) guard(rpc raft.RPC) {
 	t.give(t.behindSnapshot(rpc))
 }
 
-// sound reports whether the log is synced when an append comes, which may say of
-// entries that are there already that they are: those of a leader that is none any
-// more. If it never will be, there is no answer.
+// syncBeforeAppend waits for the log to be synced if rpc is an append, which could otherwise acknowledge
+// unsynced entries that this replica wrote as the leader. If syncing fails, it responds with the error and
+// returns false.
 func (t *Transport) sound(rpc raft.RPC) bool {
 	if _, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok {
 		return true
@@ -328,8 +323,7 @@ func (t *Transport) sound(rpc raft.RPC) bool {
 	return err == nil
 }
 
-// give waits until Raft's main loop has taken the request; false when the
-// transport is closed.
+// forward waits until Raft's main loop has taken the request. It returns false if the transport is closed.
 func (t *Transport) give(rpc raft.RPC) bool {
 	select {
 	case t.rpcs <- rpc:
@@ -339,18 +333,18 @@ func (t *Transport) give(rpc raft.RPC) bool {
 	}
 }
 
-// header is that of what this node says.
+// header returns the RPC header for messages from this node.
 func (t *Transport) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.LocalAddr()), Addr: []byte(t.LocalAddr())}
 }
 
-// withhold answers a request for a vote with no, within the grace and while
-// the replica is blank.
+// withholdVote denies a vote or pre-vote request during the grace period or while the replica is empty, and
+// reports whether it did.
 func (t *Transport) withhold(rpc raft.RPC) bool {
 	grace := time.Now().Before(t.o.Grace)
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
-		// In a transfer the leader itself gives up our promise.
+		// In a transfer, the leader itself releases this replica from its promise.
 		if grace = grace && !req.LeadershipTransfer; !grace && !t.o.Blank() {
 			return false
 		}
@@ -366,7 +360,7 @@ func (t *Transport) withhold(rpc raft.RPC) bool {
 	return true
 }
 
-// Close implements raft.WithClose: it ends every connection.
+// Close implements raft.WithClose. It closes every connection.
 func (t *Transport) Close() error {
 	t.close()
 	return nil

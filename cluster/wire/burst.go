@@ -8,30 +8,28 @@ import (
 )
 
 const (
-	// recordSize is the most that TLS puts into one record (RFC 8446, section
-	// 5.1), and writes or reads at once.
+	// recordSize is the maximum payload of a TLS record (RFC 8446, section 5.1), and the unit in which TLS
+	// reads and writes.
 	recordSize = 16 << 10
-	// burstSize is how much goes to the network, or comes from it, at once: most
-	// entries whole.
+	// burstSize is the size of one batched read or write. Most entries fit into it.
 	burstSize = 64 << 10
 )
 
-// burst is a connection below TLS that sends the records of one write together:
-// each by itself would cost a system call, and wake the other side.
+// batchingConn is a connection below TLS that sends the records of one write together. Sent separately, each
+// would cost a system call and wake the receiver.
 type burst struct {
 	net.Conn
-	in *bufio.Reader // of who reads; nil: reads go to the network as they are
+	in *bufio.Reader // owned by the reader; nil if reads are unbuffered
 
-	// Guards the rest, and is held while the network is written to, for records
-	// must keep their order.
+	// mu guards the rest. It is held during network writes to keep the records in order.
 	mu      sync.Mutex
 	out     []byte
 	gathers bool
-	over    bool  // the connection is being closed: nothing is gathered any more
-	err     error // something gathered was not sent: what follows it is of no use
+	over    bool  // the connection is closing, so nothing more is batched
+	err     error // a batch was not sent, which invalidates all later data
 }
 
-// readAhead reads more than a record at once from now on. Nobody may be reading.
+// enableReadBuffer buffers all later reads. It must not be called during a read.
 func (b *burst) readAhead() { b.in = bufio.NewReaderSize(b.Conn, burstSize) }
 
 // Read implements net.Conn.
@@ -62,14 +60,14 @@ func (b *burst) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// gather keeps what is written until send.
+// beginBatch buffers writes until flush is called.
 func (b *burst) gather() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.gathers = !b.over
 }
 
-// send sends what was gathered.
+// flush ends the batch and sends the buffered data.
 func (b *burst) send() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -77,6 +75,7 @@ func (b *burst) send() error {
 	return b.sendLocked()
 }
 
+// flushLocked sends the buffered data. An error is permanent.
 func (b *burst) sendLocked() error {
 	if b.err == nil && len(b.out) > 0 {
 		_, b.err = b.Conn.Write(b.out)
@@ -85,8 +84,8 @@ func (b *burst) sendLocked() error {
 	return b.err
 }
 
-// stop comes before TLS says goodbye, which must not wait for a write that is
-// stuck: such a one ends the connection at once, as TLS does with its own.
+// prepareClose must be called before TLS sends its close alert, which must not wait for a stuck write. If a
+// write is in progress, it closes the connection immediately, as crypto/tls does.
 func (b *burst) stop() {
 	if !b.mu.TryLock() {
 		_ = b.Conn.Close()
@@ -99,8 +98,7 @@ func (b *burst) stop() {
 	}
 }
 
-// secured is a TLS connection whose records go out in bursts. One goroutine
-// writes.
+// batchingTLSConn is a TLS connection that batches the records of large writes. Only one goroutine may write.
 type secured struct {
 	*tls.Conn
 	below *burst

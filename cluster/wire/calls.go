@@ -19,47 +19,46 @@ import (
 )
 
 const (
-	// prefix is the path of all procedures; the method's name follows.
+	// prefix is the URL path of all RPCs, up to the method name.
 	prefix = "/quorumta.cluster.v1/"
-	// callLimit bounds a request and an answer, bytes.
+	// callLimit limits the size of a request or response, in bytes.
 	callLimit = 16 << 20
 
 	clusterHeader = "Quorumta-Cluster"
 	kindHeader    = "Quorumta-Error"
-	tellHeader    = "Quorumta-Tell" // Options.Refusal, for a node that is no member
-	fromHeader    = "Quorumta-From" // the caller's Raft id; its name is believed only without TLS
+	tellHeader    = "Quorumta-Tell" // carries Options.Refusal to a non-member
+	fromHeader    = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
 )
 
-// What Call fails with besides a CallError.
+// Errors returned by Call, in addition to *CallError.
 var (
-	// ErrUnreachable: the node could not be called; the call may have run.
+	// ErrUnreachable means that the RPC got no response from a handler. The handler may have run.
 	ErrUnreachable = errors.New("node not reachable")
-	// ErrNoMethod: the node answered, and has no such method; it may run an
-	// older program. It comes with ErrUnreachable.
+	// ErrNoMethod means that the node lacks the method, perhaps because it runs an older version. The error
+	// also matches ErrUnreachable.
 	ErrNoMethod = errors.New("the node does not support this RPC")
-	// ErrForeign: the node answered, and does not take this one for a member of
-	// its cluster. It comes with ErrUnreachable.
+	// ErrForeign means that the node does not recognize the caller as a member of its cluster. The error also
+	// matches ErrUnreachable.
 	ErrForeign = errors.New("not recognized as a cluster member")
 )
 
-// Handler answers a call. from is the caller's name as its certificate says.
+// Handler serves an RPC. from is the name in the caller's certificate.
 type Handler func(ctx context.Context, from string, request []byte) ([]byte, error)
 
-// CallError is an error that a handler on another node returned. It wraps the
-// one of Options.Errors that the handler's did.
+// CallError is an error returned by an RPC handler. If that error matched one of Options.Errors, so does the
+// CallError.
 type CallError struct {
 	Text string
-	kind error // nil: none of them
+	kind error // the matching entry of Options.Errors, or nil
 }
 
 // Error implements error.
 func (e *CallError) Error() string { return e.Text }
 
-// Unwrap is for errors.Is.
+// Unwrap returns the matching entry of Options.Errors, if any.
 func (e *CallError) Unwrap() error { return e.kind }
 
-// kindOf is the name of the error by which it is known on other nodes; "" for
-// none.
+// errorName returns the name of the entry in Options.Errors that err matches, or "".
 func (c *calls) kindOf(err error) string {
 	for _, name := range slices.Sorted(maps.Keys(c.port.o.Errors)) {
 		if errors.Is(err, c.port.o.Errors[name]) {
@@ -71,16 +70,16 @@ func (c *calls) kindOf(err error) string {
 
 type callClient = connect.Client[wrapperspb.BytesValue, wrapperspb.BytesValue]
 
-// calls is the side of a port that speaks HTTP/2.
+// rpcEndpoint is the port's HTTP/2 server and client for RPCs.
 type calls struct {
 	port   *Port
 	mux    *http.ServeMux
 	server *http.Server
 	client *http.Client
-	// refusals answers who is not let in.
+	// refusals writes the responses to rejected callers.
 	refusals *connect.ErrorWriter
-	// handling waits for handlers, which http.Server.Close does not. It grows
-	// under mu, and not once dialed is nil.
+	// handling counts the running handlers, for which http.Server.Close does not wait. It is incremented under
+	// mu, and never after dialed is nil.
 	handling sync.WaitGroup
 
 	mu       sync.Mutex // guards the rest
@@ -89,6 +88,7 @@ type calls struct {
 	dialed   map[*dialed]struct{}   // nil once closed
 }
 
+// newRPCEndpoint sets up the RPC server and client of a port.
 func newCalls(p *Port) *calls {
 	c := &calls{
 		port:     p,
@@ -98,7 +98,7 @@ func newCalls(p *Port) *calls {
 		clients:  map[string]*callClient{},
 		dialed:   map[*dialed]struct{}{},
 	}
-	// A peer that has gone silent is found out by pings.
+	// HTTP/2 pings detect an unresponsive peer.
 	pings := &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 2 * time.Second}
 	only := new(http.Protocols)
 	only.SetHTTP2(p.o.TLS != nil)
@@ -127,13 +127,13 @@ func newCalls(p *Port) *calls {
 	return c
 }
 
-// dialed is a connection of the client's.
+// dialedConn is an outgoing RPC connection, tracked so that it can be closed at shutdown.
 type dialed struct {
 	net.Conn
 	calls *calls
 }
 
-// track remembers a connection so that close can end it.
+// track registers an outgoing connection so that close can close it.
 func (c *calls) track(conn net.Conn) net.Conn {
 	d := &dialed{conn, c}
 	c.mu.Lock()
@@ -154,13 +154,14 @@ func (d *dialed) Close() error {
 	return d.Conn.Close()
 }
 
+// serve runs the HTTP/2 server on l until close is called.
 func (c *calls) serve(l net.Listener) {
 	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		c.port.o.Log.Error("the cluster RPC server stopped", "err", err)
 	}
 }
 
-// close ends all calls, in both directions, and waits for the handlers.
+// close aborts all RPCs in both directions, and waits for the handlers.
 func (c *calls) close() {
 	_ = c.server.Close()
 	c.mu.Lock()
@@ -174,7 +175,7 @@ func (c *calls) close() {
 	c.handling.Wait()
 }
 
-// Handle gives the port the handler of a method, before Run.
+// Handle registers the handler of an RPC method. It must be called before Run.
 func (p *Port) Handle(method string, h Handler) {
 	c := p.calls
 	c.mu.Lock()
@@ -184,7 +185,7 @@ func (p *Port) Handle(method string, h Handler) {
 		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
 			answer, err := h(ctx, callerOf(ctx), r.Msg.GetValue())
 			if err != nil {
-				// Aborted says that a handler spoke, not the machinery.
+				// CodeAborted distinguishes a handler's error from a transport error.
 				said := connect.NewError(connect.CodeAborted, err)
 				if kind := c.kindOf(err); kind != "" {
 					said.Meta().Set(kindHeader, kind)
@@ -197,7 +198,7 @@ func (p *Port) Handle(method string, h Handler) {
 	c.mux.Handle(prefix+method, c.guarded(unary))
 }
 
-// begin counts a handler, unless the port is closing.
+// beginHandler registers a running handler. It returns false if the port is closing.
 func (c *calls) begin() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -210,26 +211,28 @@ func (c *calls) begin() bool {
 
 type callerKey struct{}
 
-// caller is who calls.
+// caller identifies the sender of an RPC.
 type caller struct {
 	name, id    string
 	certificate control.Certificate
 	outsider    bool // not a member on this node's map
 }
 
+// callerName returns the name of the node whose RPC is being served in ctx.
 func callerOf(ctx context.Context) string {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c.name
 }
 
-// CallerID is the Raft id, name/incarnation, that the caller says it has. Its
-// name is certain, its incarnation is its word.
+// CallerID returns the Raft ID, name/incarnation, of the node whose RPC is being served in ctx. The name is
+// authenticated, but the incarnation is not.
 func CallerID(ctx context.Context) string {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c.id
 }
 
-// guarded lets calls of members of this cluster through.
+// requireMember wraps h so that it serves only members of this cluster and permitted introductions. Other
+// callers are logged and rejected.
 func (c *calls) guarded(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !c.begin() {
@@ -276,8 +279,8 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 	})
 }
 
-// Call runs a method on a member, or here. An error that the handler returned
-// is a *CallError; any other wraps ErrUnreachable, and the call may have run.
+// Call runs an RPC method on any member, including this node. An error from the handler is returned as a
+// *CallError. Any other error wraps ErrUnreachable, and the handler may have run.
 func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	c := p.calls
 	if node == nameOf(p.o.Self) {
@@ -309,7 +312,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	return nil, fmt.Errorf("%w: call %s on %s: %w", ErrUnreachable, method, node, err)
 }
 
-// local runs a method on this node.
+// callLocal runs a method on this node without using the network.
 func (c *calls) local(ctx context.Context, method string, request []byte) ([]byte, error) {
 	c.mu.Lock()
 	h := c.handlers[method]
@@ -325,7 +328,7 @@ func (c *calls) local(ctx context.Context, method string, request []byte) ([]byt
 	return answer, nil
 }
 
-// to is the client of a method on a node.
+// clientFor returns the cached client for a method on a node.
 func (c *calls) to(node, method string) *callClient {
 	scheme := "https://"
 	if c.port.o.TLS == nil {

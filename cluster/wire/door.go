@@ -8,35 +8,34 @@ import (
 )
 
 const (
-	// admitting is how many connections may be between their first packet and the end
-	// of the hello, of members' addresses and of all others each; ofOneStranger is how
-	// many of them may be of one other address.
+	// maxHandshakes limits the connections that have not completed their handshake, separately for members'
+	// addresses and for all others. maxHandshakesPerHost limits those from one unknown address.
 	admitting     = 256
 	ofOneStranger = 32
-	// mostHomes bounds how many addresses are remembered from which members came.
+	// maxKnownAddresses limits how many members' source addresses are remembered.
 	mostHomes = 4096
 )
 
-// door has the connections that are being let in. Whoever is silent is never in the
-// way: where there is no place left, the oldest connection of the address that has the
-// most goes, and not the new one.
+// handshakeLimiter limits the connections that are being authenticated. Idle connections cannot block others:
+// when no slot is free, it evicts the oldest connection of the busiest address instead of rejecting the new
+// one.
 type door struct {
 	mu    sync.Mutex // guards the rest
 	homes map[string]bool
-	// waiting are those of strangers and of members' addresses, the oldest first.
+	// The pending handshakes from unknown addresses and from members' addresses, oldest first.
 	strangers, neighbours []*visit
-	// joins counts who is being let join, by address.
+	// joins counts the join requests in progress, by address.
 	joins map[string]int
 }
 
-// visit is a connection that is being let in.
+// handshake is a connection that is being authenticated.
 type visit struct {
 	conn net.Conn
 	from string
-	gone bool // it had to make way
+	gone bool // it was evicted to make room for another
 }
 
-// enter takes a connection in, and returns the one that has to make way for it, or nil.
+// add registers a new connection. out is the connection that the caller must close to make room, or nil.
 func (d *door) enter(conn net.Conn) (v, out *visit) {
 	v = &visit{conn: conn, from: addressOf(conn.RemoteAddr())}
 	d.mu.Lock()
@@ -60,7 +59,7 @@ func (d *door) enter(conn net.Conn) (v, out *visit) {
 	return v, out
 }
 
-// leave says that a connection is let in, or refused. It reports whether it had to make way.
+// remove unregisters a connection that has been accepted or rejected, and reports whether it had been evicted.
 func (d *door) leave(v *visit) (gone bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +69,7 @@ func (d *door) leave(v *visit) (gone bool) {
 	return v.gone
 }
 
-// beginJoin takes a place for who joins from the address, if there is one.
+// beginJoin takes a slot for a join request from the address. It returns false if none is free.
 func (d *door) beginJoin(from string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -88,7 +87,7 @@ func (d *door) beginJoin(from string) bool {
 	return true
 }
 
-// endJoin gives the place back.
+// endJoin releases a slot taken by beginJoin.
 func (d *door) endJoin(from string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -97,7 +96,8 @@ func (d *door) endJoin(from string) {
 	}
 }
 
-// crowd counts the connections of each address, and says who has the most.
+// countByAddress counts the connections per address, and returns the address with the most. first is the
+// default.
 func crowd(list []*visit, first string) (busiest string, count map[string]int) {
 	count, busiest = map[string]int{}, first
 	for _, v := range list {
@@ -108,7 +108,7 @@ func crowd(list []*visit, first string) (busiest string, count map[string]int) {
 	return busiest, count
 }
 
-// home notes that a member has come from the address.
+// addKnownAddress records that a member has connected from the address.
 func (d *door) home(a net.Addr) {
 	from := addressOf(a)
 	d.mu.Lock()
@@ -122,8 +122,8 @@ func (d *door) home(a net.Addr) {
 	d.homes[from] = true
 }
 
-// settle notes the members' addresses as they are now. A host name is learnt when its
-// member comes.
+// addMembers records the members' IP addresses as known. A member configured by host name becomes known when
+// it connects.
 func (d *door) settle(members map[string]string) {
 	for _, address := range members {
 		if host, err := netip.ParseAddrPort(address); err == nil {
@@ -132,8 +132,8 @@ func (d *door) settle(members map[string]string) {
 	}
 }
 
-// addressOf is whose a connection is: an IPv4 address, or an IPv6 network of 64 bits, for
-// one customer has all of that.
+// sourceKey returns the key under which a source address is limited: the IPv4 address, or the IPv6 /64, which
+// typically belongs to one customer.
 func addressOf(a net.Addr) string {
 	host, _, err := net.SplitHostPort(a.String())
 	if err != nil {

@@ -13,20 +13,20 @@ import (
 	"quorumta/cluster/control"
 )
 
-// hello is the first thing on a Raft connection:
+// hello is the first message on a Raft connection:
 //
-//	version  1 byte, 1; never 'P', which begins HTTP/2
+//	version  1 byte, 1; never 'P', which starts HTTP/2
 //	length   2 bytes, big endian, at most 1,024
 //	hello    JSON
 //
-// The answer is one byte: a verdict.
+// The response is a one-byte verdict.
 type hello struct {
 	Cluster string `json:"cluster"`
 	Shard   uint16 `json:"shard"`
-	// From and To are Raft ids, name/incarnation.
+	// From and To are Raft IDs, name/incarnation.
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Appends says that the connection is for appends alone (Layer.DialAppends).
+	// Appends is set if the connection carries only appends (see Layer.DialAppends).
 	Appends bool `json:"appends,omitempty"`
 }
 
@@ -35,17 +35,17 @@ const (
 	helloLimit   = 1024
 )
 
-// verdict is the answer to a hello. The numbers must never change.
+// verdict is the response to a hello. The values must never change.
 type verdict byte
 
 const (
 	welcome        verdict = 0
 	foreignCluster verdict = 1
-	foreignNode    verdict = 2 // not who was meant, or not who it says
+	foreignNode    verdict = 2 // the sender or recipient is not the expected node
 	shardClosed    verdict = 3
 )
 
-// String says what the verdict means, for logs and errors.
+// String describes the verdict for logs, errors and metric labels.
 func (v verdict) String() string {
 	switch v {
 	case welcome:
@@ -60,6 +60,7 @@ func (v verdict) String() string {
 	return fmt.Sprintf("verdict %d", byte(v))
 }
 
+// writeHello encodes and writes a hello.
 func writeHello(w io.Writer, h hello) error {
 	body, err := json.Marshal(h)
 	if err != nil {
@@ -70,6 +71,7 @@ func writeHello(w io.Writer, h hello) error {
 	return err
 }
 
+// readHello reads and decodes a hello.
 func readHello(r io.Reader) (h hello, err error) {
 	var head [3]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -86,9 +88,8 @@ func readHello(r io.Reader) (h hello, err error) {
 	return h, json.Unmarshal(body, &h)
 }
 
-// welcome reads the hello of a connection and gives it to the shard's layer.
-// name is the peer's by its certificate, "" without TLS; below is what lies
-// below TLS.
+// acceptRaftConn reads and checks a connection's hello, and passes the connection to the shard's layer. name
+// is from the peer's certificate, or "" without TLS. below is the connection underneath TLS.
 func (p *Port) welcome(conn net.Conn, below *held, name string) {
 	h, err := readHello(conn)
 	if err != nil {
@@ -108,11 +109,14 @@ func (p *Port) welcome(conn net.Conn, below *held, name string) {
 	layer.take(conn, below, h)
 }
 
-// owns says whose connection it is where a certificate did not.
+// ensureOwner assigns a connection without a certificate to the named member. It returns false if there is no
+// such member.
 func (p *Port) owns(below *held, name string) bool {
 	return below.shown != nil || p.roster.own(below, control.Certificate{Name: name}, nil)
 }
 
+// checkHello returns the verdict on a hello and, if it is accepted, the shard's layer. name is from the peer's
+// certificate, or "" without TLS.
 func (p *Port) judge(h hello, name string) (verdict, *Layer) {
 	from := nameOf(h.From)
 	_, member := p.roster.address(from)
@@ -130,7 +134,7 @@ func (p *Port) judge(h hello, name string) (verdict, *Layer) {
 	return shardClosed, nil
 }
 
-// greet says hello on a new connection and waits for the verdict.
+// sendHello sends a hello on a new connection, and returns an error unless the peer accepts it.
 func greet(conn net.Conn, h hello) error {
 	if err := writeHello(conn, h); err != nil {
 		return err
@@ -145,7 +149,7 @@ func greet(conn net.Conn, h hello) error {
 	return nil
 }
 
-// nameOf is the name in a Raft id.
+// nameOf returns the node name in a Raft ID.
 func nameOf(id string) string {
 	name, _, _ := strings.Cut(id, "/")
 	return name

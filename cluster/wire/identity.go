@@ -12,13 +12,12 @@ import (
 	"quorumta/cluster/control"
 )
 
-// outsideTime is how long a connection of who is no member is kept open, so that it
-// can be told so.
+// nonMemberGrace is how long a non-member's RPC connection stays open, so that it can receive its rejection.
 const outsideTime = time.Second
 
-// member is the member that a certificate is of, or "".
+// memberName returns the name of the member that owns the certificate, or "".
 func (p *Port) member(cert *x509.Certificate) string {
-	// Its other names are hosts, which whoever asked for it chose.
+	// Only the common name counts; the other names are hosts chosen by the requester.
 	c := control.ReadCertificate(cert)
 	if !p.roster.knows(c) {
 		return ""
@@ -26,8 +25,8 @@ func (p *Port) member(cert *x509.Certificate) string {
 	return c.Name
 }
 
-// tls is the configuration of TLS with the authorities that count now. A session
-// is never resumed: who comes back shows its certificate again.
+// tlsConfig returns a copy of the TLS configuration with the currently trusted CAs. Session resumption is
+// disabled, so that every connection presents its certificate.
 func (p *Port) tls() *tls.Config {
 	c := p.o.TLS.Clone()
 	c.MinVersion = tls.VersionTLS13
@@ -40,7 +39,7 @@ func (p *Port) tls() *tls.Config {
 	return c
 }
 
-// Pool has the certificates, DER, as authorities; nil for none.
+// Pool returns a pool of the DER certificates, or nil if there are none.
 func Pool(authorities [][]byte) *x509.CertPool {
 	if len(authorities) == 0 {
 		return nil
@@ -54,7 +53,7 @@ func Pool(authorities [][]byte) *x509.CertPool {
 	return pool
 }
 
-// issuer is the certificate, DER, of the CA that has signed this one.
+// findIssuer returns the DER certificate of the trusted CA that signed der, or Options.CA if none did.
 func (p *Port) issuer(der []byte) []byte {
 	if p.o.Authorities == nil {
 		return p.o.CA
@@ -68,6 +67,8 @@ func (p *Port) issuer(der []byte) []byte {
 	return p.o.CA
 }
 
+// serverTLS returns the configuration for incoming connections. It requires a client certificate, except for
+// join requests.
 func (p *Port) serverTLS() *tls.Config {
 	c := p.tls()
 	c.NextProtos = []string{raftProtocol, callProtocol}
@@ -83,8 +84,8 @@ func (p *Port) serverTLS() *tls.Config {
 	return c
 }
 
-// dial connects to a member for a protocol. Below TLS, the connection is what
-// wrap makes of it.
+// dial connects to a member and performs the TLS handshake for the protocol. wrap is applied to the connection
+// underneath TLS.
 func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Conn) net.Conn) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, admitTimeout)
 	defer cancel()
@@ -100,8 +101,7 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	c := p.tls()
 	c.NextProtos = []string{protocol}
 	c.ServerName = name
-	// A certificate can have more names than its member: only the member's own says
-	// who answers.
+	// A certificate can have several names, but only its common name identifies the member.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		reached := control.ReadCertificate(s.PeerCertificates[0])
 		if reached.Name != name || !p.roster.own(below, reached, s.PeerCertificates[0]) {
@@ -118,8 +118,7 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	return secure, nil
 }
 
-// Own is what the certificate says that a configuration shows; the zero value where it
-// has none.
+// Own returns the identity in the certificate that config presents, or the zero value if config is nil.
 func Own(config *tls.Config) (c control.Certificate, err error) {
 	if config == nil {
 		return c, nil

@@ -23,7 +23,7 @@ func (p *Port) HandleIntroductions(h Introduction) {
 	})
 }
 
-// outsider returns the caller of a request that does not come from a known member, and whether the
+// identifyOutsider returns the caller of a request that does not come from a known member, and whether the
 // request is a permitted introduction.
 func (c *calls) outsider(r *http.Request) (caller, bool) {
 	id := r.Header.Get(fromHeader)

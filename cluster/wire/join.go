@@ -14,21 +14,21 @@ import (
 	"time"
 )
 
-// Who joins has no certificate yet. It speaks joinProtocol: TLS in which only
-// the port shows a certificate, with that of the CA, which the joiner knows by
-// its digest. Then one request and one answer:
+// A joining node has no certificate yet. It uses joinProtocol, in which only the server presents a
+// certificate, together with the CA's, whose digest the joining node knows. One request and one response
+// follow:
 //
-//	request  length 4 bytes, big endian, at most joinRequest; the request
-//	answer   verdict 1 byte: 0 is the answer, 1 a reason for the refusal;
-//	         length 4 bytes, at most joinAnswer; the answer or the reason
+//	request   length (4 bytes, big endian, at most maxJoinRequest), body
+//	response  verdict (1 byte: 0 accepted, 1 rejected),
+//	          length (4 bytes, at most maxJoinResponse), body or reason
 const (
 	joinProtocol = "quorumta-join/1"
 
 	joinTimeout = 5 * time.Second
 	joinRequest = 16 << 10
 	joinAnswer  = 64 << 10
-	// joining is how many are served at once, ofOneHost of them from one address; a
-	// refused one keeps its place for joinDelay, so that nobody can try many secrets.
+	// maxJoins limits concurrent join requests, and maxJoinsPerHost those from one address. A rejected request
+	// keeps its slot for joinDelay, which slows down guessing tokens.
 	joining   = 16
 	ofOneHost = 4
 	joinDelay = time.Second
@@ -37,7 +37,7 @@ const (
 	refused byte = 1
 )
 
-// JoinError is why a node was not let join, in the other side's words.
+// JoinError is the other node's reason for rejecting a join request.
 type JoinError struct {
 	Text string
 }
@@ -45,12 +45,13 @@ type JoinError struct {
 // Error implements error.
 func (e *JoinError) Error() string { return "join rejected: " + e.Text }
 
-// asksToJoin reports whether a client speaks joinProtocol and nothing else.
+// wantsToJoin reports whether a client offers only joinProtocol.
 func asksToJoin(hello *tls.ClientHelloInfo) bool {
 	return slices.Equal(hello.SupportedProtos, []string{joinProtocol})
 }
 
-// joinTLS is the server's side for who has no certificate.
+// joinTLS returns the server configuration for join requests. It requires no client certificate, and presents
+// the CA's certificate after the node's.
 func (p *Port) joinTLS() *tls.Config {
 	c := p.tls()
 	c.NextProtos = []string{joinProtocol}
@@ -70,7 +71,7 @@ func (p *Port) joinTLS() *tls.Config {
 	return c
 }
 
-// certificate is the one that a configuration serves.
+// serverCertificate returns the certificate that a TLS configuration presents.
 func certificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if c.GetCertificate != nil {
 		if cert, err := c.GetCertificate(hello); cert != nil || err != nil {
@@ -83,7 +84,7 @@ func certificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, e
 	return &c.Certificates[0], nil
 }
 
-// letJoin serves one who joins, and closes the connection.
+// serveJoin serves one join request and closes the connection.
 func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(joinTimeout))
@@ -94,7 +95,7 @@ func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
 		p.refuse(conn, "bad join", err)
 		return
 	}
-	// Who says nothing has no place yet.
+	// Take a slot only after the request has arrived, so that idle connections cannot use them up.
 	from := addressOf(conn.RemoteAddr())
 	if !p.door.beginJoin(from) {
 		_, _ = conn.Write(appendFrame([]byte{refused}, []byte("too many nodes are trying to join: try again")))
@@ -119,9 +120,9 @@ func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
 	p.refuse(conn, "join", err)
 }
 
-// Join asks the port at the address to let this node join. pin is SHA-256 of
-// the CA's certificate: nothing is sent to a port whose certificate is not of
-// that CA. A refusal is a *JoinError.
+// Join sends a join request to the cluster port at address. pin is the SHA-256 of the CA's certificate, and
+// nothing is sent to a server whose certificate was not issued by that CA. A rejection is returned as a
+// *JoinError.
 func Join(ctx context.Context, network Network, address string, pin [32]byte, request []byte) (answer []byte, err error) {
 	if len(request) > joinRequest {
 		return nil, fmt.Errorf("join: a request of %d bytes is longer than %d", len(request), joinRequest)
@@ -160,8 +161,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 	return answer, nil
 }
 
-// pinned verifies that the first certificate of the chain is signed by the one
-// whose digest is known.
+// verifyPinnedChain checks that chain consists of a leaf certificate and its issuer, whose SHA-256 is pin.
 func pinned(chain [][]byte, pin [32]byte) error {
 	if len(chain) != 2 || sha256.Sum256(chain[1]) != pin {
 		return errors.New("the server's CA does not match the token: the token belongs to another cluster, or the connection was intercepted")
@@ -180,10 +180,12 @@ func pinned(chain [][]byte, pin [32]byte) error {
 	return err
 }
 
+// appendFrame appends body to b, prefixed with its length.
 func appendFrame(b, body []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(b, uint32(len(body))), body...)
 }
 
+// readFrame reads a length-prefixed frame of at most limit bytes.
 func readFrame(r io.Reader, limit uint32) ([]byte, error) {
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

@@ -13,36 +13,35 @@ import (
 )
 
 const (
-	// frameLimit bounds what a peer may send before it is answered; an append
-	// is cut to a quarter of it.
+	// frameLimit limits how much a peer may send before it gets a response. An append is at most a quarter of
+	// this.
 	frameLimit = 16 << 20
-	// installSnapshot is Raft's number of the one request that is longer.
+	// installSnapshot is Raft's type number for the only request that may exceed frameLimit.
 	installSnapshot = 2
 )
 
 var errFrame = errors.New("request longer than 16 MiB")
 
-// Layer is one shard's stream layer: the connections of one opening of its
-// group. Addresses are Raft ids.
+// Layer is a shard's raft.StreamLayer. It holds the connections of one open replica, and its addresses are
+// Raft IDs.
 type Layer struct {
 	port    *Port
 	shard   uint16
 	conns   *inbox
-	appends *inbox // of connections for appends alone
+	appends *inbox // connections that carry only appends
 	lost    func(peer string)
-	ctx     context.Context // ends with the layer; dials are under it
+	ctx     context.Context // canceled by Close, which aborts pending dials
 	end     context.CancelFunc
 
 	mu    sync.Mutex           // guards the rest
 	open  map[*stream]struct{} // nil once closed
-	serve Handler              // nil: nobody answers
+	serve Handler              // nil until Serve is called
 }
 
 var _ raft.StreamLayer = (*Layer)(nil)
 
-// Open opens the stream layer of a shard, which must be closed before it is
-// opened again. lost is called when a peer's connection to us breaks; it must
-// not block.
+// Open opens a shard's stream layer, which must be closed before it is opened again. lost is called when an
+// incoming connection from a peer breaks, and must not block.
 func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 	ctx, end := context.WithCancel(context.Background())
 	l := &Layer{
@@ -61,7 +60,7 @@ func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 	return l
 }
 
-// take adds a connection that began with the hello.
+// addInbound hands an accepted connection to Accept or AcceptAppends, according to its hello.
 func (l *Layer) take(conn net.Conn, below *held, h hello) {
 	s := l.track(&stream{Conn: conn, below: below, layer: l, peer: h.From, inbound: true})
 	switch {
@@ -75,7 +74,7 @@ func (l *Layer) take(conn net.Conn, below *held, h hello) {
 	}
 }
 
-// track remembers a stream, or closes it when the layer is closed.
+// track registers a stream. If the layer is closed, it closes the stream and returns nil.
 func (l *Layer) track(s *stream) *stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,24 +89,25 @@ func (l *Layer) track(s *stream) *stream {
 // Accept implements net.Listener.
 func (l *Layer) Accept() (net.Conn, error) { return l.conns.Accept() }
 
-// AcceptAppends takes a connection that DialAppends has made, which Accept does not
-// see. It fails once the layer is closed.
+// AcceptAppends returns the next connection made with DialAppends. Accept never returns those. It fails once
+// the layer is closed.
 func (l *Layer) AcceptAppends() (net.Conn, error) { return l.appends.Accept() }
 
-// Addr implements net.Listener: this node's Raft id.
+// Addr implements net.Listener. It returns this node's Raft ID.
 func (l *Layer) Addr() net.Addr { return l.conns.Addr() }
 
-// Dial implements raft.StreamLayer; the address is the peer's Raft id.
+// Dial implements raft.StreamLayer. The address is the peer's Raft ID.
 func (l *Layer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	return l.dial(address, timeout, false)
 }
 
-// DialAppends is Dial for a connection that carries appends alone. An older program
-// takes it for one of Dial's.
+// DialAppends is like Dial, for a connection that carries only appends. An older version treats it as an
+// ordinary connection.
 func (l *Layer) DialAppends(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	return l.dial(address, timeout, true)
 }
 
+// dial connects to the peer's replica of the shard and exchanges the hello.
 func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends bool) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
@@ -170,15 +170,15 @@ type stream struct {
 	layer   *Layer
 	peer    string
 	inbound bool
-	framed  bool // appends alone, each of which bounds itself, and which do not wait for answers
+	framed  bool // carries only appends, which are size-limited and pipelined
 
-	// How much came since the last answer, and whether it may be any length. Nobody
-	// counts where appends come, which are read while others are answered.
+	// unanswered counts the bytes received since the last response, and unlimited exempts the current request
+	// from frameLimit. Append connections use neither, because they read and write concurrently.
 	unanswered int
 	endless    bool
 }
 
-// Read implements net.Conn. Inbound, it bounds a request's length.
+// Read implements net.Conn. On an incoming connection it limits the size of a request.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.Conn.Read(p)
 	if !s.inbound {
@@ -219,7 +219,7 @@ func (s *stream) Close() error {
 	return s.Conn.Close()
 }
 
-// broken reports a connection that the other side ended.
+// reportBroken calls the lost callback for a failed stream, unless this side has closed it.
 func (l *Layer) broken(s *stream) {
 	l.mu.Lock()
 	_, open := l.open[s]
@@ -229,7 +229,7 @@ func (l *Layer) broken(s *stream) {
 	}
 }
 
-// raftAddr is a Raft id as an address.
+// raftAddr is a Raft ID as a net.Addr.
 type raftAddr string
 
 // Network implements net.Addr.

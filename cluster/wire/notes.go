@@ -5,23 +5,24 @@ import (
 	"time"
 )
 
-// mostNotes is how many refusals of one reason are written to the log in a minute. Who
-// knocks is a stranger, and may do so a thousand times a second.
+// maxLogsPerMinute limits how many rejections are logged per reason and minute. An untrusted client can cause
+// a thousand per second.
 const mostNotes = 20
 
-// notes says which refusals are written to the log. The zero value is ready.
+// logLimiter limits the rate at which rejections are logged. The zero value is ready to use.
 type notes struct {
 	mu      sync.Mutex // guards the rest
 	reasons map[string]*noted
 }
 
-// noted is what was written for a reason since a moment, and what was left out.
+// logWindow counts the logged and suppressed rejections for one reason in one minute.
 type noted struct {
 	since         time.Time
 	written, left int
 }
 
-// take reports whether a refusal is written, and how many before it were not.
+// allow reports whether a rejection should be logged. At the start of a new window, it also returns how many
+// were suppressed in the previous one.
 func (n *notes) take(reason string, now time.Time) (left int, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

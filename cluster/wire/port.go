@@ -28,58 +28,55 @@ const (
 	raftProtocol = "quorumta-raft/1"
 	callProtocol = "h2"
 
-	// admitTimeout bounds TLS and the hello.
+	// admitTimeout limits the TLS handshake and the hello.
 	admitTimeout = 5 * time.Second
 )
 
-// Network makes and takes connections.
+// Network creates and accepts connections.
 type Network interface {
 	Listen(address string) (net.Listener, error)
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Options says what a port is. Zero means a default only where it is said.
+// Options configures a Port. A zero value selects a default only where documented.
 type Options struct {
-	// Self is this node's Raft id, name/incarnation.
+	// Self is this node's Raft ID, name/incarnation.
 	Self string
-	// Cluster is the cluster's id.
+	// Cluster is the cluster's ID.
 	Cluster string
-	// Listen is the address of the port; "" means that the node is alone and
-	// nothing listens.
+	// Listen is the address of the port. It is empty for a standalone node, which does not listen.
 	Listen string
-	// Members are name and address of all nodes, until SetMembers.
+	// Members maps the names of all nodes to their addresses, until SetMembers is called.
 	Members map[string]string
-	// TLS has this node's certificate and the cluster's CA; nil means plain.
+	// TLS has this node's certificate and the cluster's CA; nil means plain TCP.
 	TLS *tls.Config
-	// Join answers a node that has no certificate yet, or says why not. It runs
-	// at most four times at once, for at most five seconds. Nil refuses; without
-	// TLS it is not asked.
+	// Join handles the request of a node that has no certificate yet. At most 16 calls run at once, each for
+	// at most five seconds. If it is nil or there is no TLS, join requests are not served.
 	Join func(ctx context.Context, request []byte) ([]byte, error)
-	// CA is the CA's certificate, DER, for who joins: needed with Join.
+	// CA is the DER certificate of the CA, presented to joining nodes. It is required with Join.
 	CA []byte
-	// Authorities are the certificates, DER, of the CAs that count in the place of
-	// those of TLS and CA; none, or nil: theirs.
+	// Authorities returns the DER certificates of the CAs that replace those in TLS and CA. If it is nil or
+	// returns none, those remain in effect.
 	Authorities func() [][]byte
-	// Admits reports whether a certificate with a member's name is that member's; nil:
-	// the name is enough.
+	// Admits reports whether a certificate belongs to the member that it names. Nil means that the name is
+	// enough.
 	Admits func(control.Certificate) bool
-	// Refusal is the answer to a node that calls and is no member; Refused is called with it
-	// on the other side. Nil: there is no such answer, and it is ignored.
+	// Refusal returns the detail that is sent to a rejected non-member, and Refused is called with it on that
+	// node. Both may be nil.
 	Refusal func(name string) string
 	Refused func(what string)
-	// Errors are those that stay what they are when a handler on another node
-	// returns them, by the name that travels. A name never changes.
+	// Errors lists the errors that still match with errors.Is after a handler on another node has returned
+	// them. The keys are sent over the network and must never change.
 	Errors map[string]error
-	// Zone is where a member is, if that is another zone than this node's, else "". Nil:
-	// there are no zones.
+	// Zone returns a member's zone if it differs from this node's, and "" otherwise. Nil means that there are
+	// no zones.
 	Zone    func(member string) string
 	Network Network
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
 
-// Port is a node's end of all connections between nodes. Its methods are safe
-// for concurrent use.
+// Port is a node's endpoint for all connections between nodes. It is safe for concurrent use.
 type Port struct {
 	o       Options
 	calls   *calls
@@ -94,7 +91,7 @@ type Port struct {
 	layers map[uint16]*Layer
 }
 
-// New makes a port; nothing listens before Run.
+// New creates a port. It does not listen until Run is called.
 func New(o Options) (*Port, error) {
 	if o.Zone == nil {
 		o.Zone = func(string) string { return "" }
@@ -110,14 +107,14 @@ func New(o Options) (*Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make metric: %w", err)
 	}
-	for _, why := range refusals { // so that an alarm on an increase sees the first
+	for _, why := range refusals { // start at zero, so that an alert sees the first increase
 		p.refused.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", why)))
 	}
 	return p, p.traffic.publish(o.Meter, o.Zone)
 }
 
-// Run takes connections until ctx ends; when it returns nothing of the port is
-// running and every connection is closed.
+// Run accepts connections until ctx is done. It returns after closing the listener and the RPC connections,
+// and waiting for its goroutines.
 func (p *Port) Run(ctx context.Context) error {
 	if p.o.Listen == "" {
 		<-ctx.Done()
@@ -141,7 +138,7 @@ func (p *Port) Run(ctx context.Context) error {
 	return nil
 }
 
-// accept hands each connection to who it is for.
+// acceptLoop accepts connections and authenticates each in its own goroutine.
 func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
 	var admissions sync.WaitGroup
 	defer admissions.Wait()
@@ -172,7 +169,7 @@ func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
 	}
 }
 
-// admit finds out what a connection is for and passes it on, or closes it.
+// admit authenticates a connection and passes it to the handler of its protocol, or closes it.
 func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
 	raw := v.conn
 	_ = raw.SetDeadline(time.Now().Add(admitTimeout))
@@ -183,7 +180,7 @@ func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
 	if p.o.TLS == nil {
 		plain, err := peek(conn)
 		if err != nil {
-			_ = conn.Close() // a probe: connected, and gone
+			_ = conn.Close() // a probe, which closes without sending anything
 			return
 		}
 		conn, protocol = plain, plain.protocol()
@@ -210,7 +207,7 @@ func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
 		p.door.home(raw.RemoteAddr())
 	}
 	if protocol == callProtocol {
-		below.count(p.traffic.to(name), ofCalls) // without TLS nobody knows yet whose it is
+		below.count(p.traffic.to(name), ofCalls) // without TLS the peer is still unknown
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
 		return
@@ -219,8 +216,8 @@ func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
 	p.welcome(conn, below, name)
 }
 
-// turnAway refuses who has a certificate of the CA and is no member. A node that has
-// left, or was replaced, has to learn that: its calls are answered so, for a moment.
+// rejectNonMember rejects a peer that has a certificate from the CA but is not a member. Its RPCs are served
+// briefly, so that a removed or replaced node learns of that from the rejection.
 func (p *Port) turnAway(ctx context.Context, conn net.Conn, protocol string, shown *x509.Certificate, served *inbox) {
 	if protocol == callProtocol && p.o.Refusal != nil {
 		_ = conn.SetDeadline(time.Time{})
@@ -240,24 +237,25 @@ func (p *Port) turnAway(ctx context.Context, conn net.Conn, protocol string, sho
 	p.refuse(conn, why, fmt.Errorf("certificate %q, issued %v", shown.Subject, shown.NotBefore.UTC()))
 }
 
-// The reasons for refusing a node that was a member until a moment ago, and one that has got its
-// certificate a moment ago: it may have joined before this node hears of that.
+// Reasons for rejecting a node that was removed recently, and one whose certificate was issued recently, which
+// may have joined before this node learned of it.
 const (
 	hasLeft = "left"
 	isNew   = "new"
 )
 
-// refusals are the reasons for which connections are refused, as the metric has them.
+// rejectReasons lists the values of the metric's reason label.
 var refusals = []string{
 	"busy", "timeout", "tls", "no member", hasLeft, isNew, "bad hello", "bad join", "join",
 	foreignCluster.String(), foreignNode.String(), shardClosed.String(),
 }
 
-// cuts are the errors of connections that ended, at either side, before it was known whose
-// they were: probes leave them behind, and members that restart.
+// disconnectErrors are the errors of connections that either side closed during the handshake. Probes and
+// restarting members cause them.
 var cuts = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE, context.Canceled}
 
-// refuse closes a connection that is not let in. One that was cut off is nobody's worry.
+// reject closes a connection that is not admitted, and counts and logs the reason. A connection that was
+// merely closed is logged only at debug level.
 func (p *Port) refuse(conn net.Conn, why string, err error) {
 	if slices.ContainsFunc(cuts, func(cut error) bool { return errors.Is(err, cut) }) {
 		p.o.Log.Debug("cluster connection closed during the handshake", "peer", conn.RemoteAddr().String(), "err", err)
@@ -265,12 +263,12 @@ func (p *Port) refuse(conn net.Conn, why string, err error) {
 		return
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		why = "timeout" // a machine that has lost its power, too: nothing is known of who it is
+		why = "timeout" // could be a machine that lost power; the peer is unknown
 	}
 	p.refused.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", why)))
 	level := slog.LevelWarn
 	if why == shardClosed.String() {
-		level = slog.LevelDebug // it is being reopened
+		level = slog.LevelDebug // the replica is being reopened
 	} else if why == hasLeft || why == isNew {
 		level = slog.LevelInfo
 	}
@@ -280,8 +278,8 @@ func (p *Port) refuse(conn net.Conn, why string, err error) {
 	_ = conn.Close()
 }
 
-// Probe connects to a member and hangs up. The error of a machine that is up
-// while the process is not is syscall.ECONNREFUSED.
+// Probe connects to a member and disconnects immediately. It returns syscall.ECONNREFUSED if the machine is up
+// but the process is not.
 func (p *Port) Probe(ctx context.Context, name string) error {
 	conn, err := p.connect(ctx, name)
 	if err != nil {
@@ -290,12 +288,13 @@ func (p *Port) Probe(ctx context.Context, name string) error {
 	return conn.Close()
 }
 
-// peeked is a plain connection whose first byte has been read.
+// peekedConn is a plain connection whose first byte has been read ahead.
 type peeked struct {
 	net.Conn
 	first []byte
 }
 
+// peekFirstByte reads the first byte of a connection without consuming it.
 func peek(conn net.Conn) (*peeked, error) {
 	first := make([]byte, 1)
 	if _, err := conn.Read(first); err != nil {
@@ -304,6 +303,7 @@ func peek(conn net.Conn) (*peeked, error) {
 	return &peeked{conn, first}, nil
 }
 
+// protocol identifies the protocol from the first byte.
 func (c *peeked) protocol() string {
 	if strings.HasPrefix(http2Preface, string(c.first)) {
 		return callProtocol
@@ -324,7 +324,7 @@ func (c *peeked) Read(p []byte) (int, error) {
 	return c.Conn.Read(p)
 }
 
-// inbox is a listener of connections that have been admitted.
+// connQueue is a net.Listener for connections that have already been admitted.
 type inbox struct {
 	address net.Addr
 	conns   chan net.Conn
@@ -334,12 +334,13 @@ type inbox struct {
 
 var _ net.Listener = (*inbox)(nil)
 
+// newConnQueue returns an open queue that reports the given address.
 func newInbox(address net.Addr) *inbox {
 	done := make(chan struct{})
 	return &inbox{address, make(chan net.Conn), done, sync.OnceFunc(func() { close(done) })}
 }
 
-// put waits until the connection is taken, and closes it if it never is.
+// put waits until the connection is accepted, or closes it if the queue is closed first.
 func (i *inbox) put(conn net.Conn) {
 	select {
 	case i.conns <- conn:

@@ -7,32 +7,31 @@ import (
 	"fmt"
 )
 
-// replicaMethod carries what one replica of a shard asks of another beside
-// Raft. A request begins with
+// replicaMethod is the RPC that carries requests between the replicas of a shard, outside Raft. A request
+// starts with:
 //
 //	shard   2 bytes, big endian
 //	length  2 bytes
-//	to      the Raft id that is meant
+//	to      the recipient's Raft ID
 const replicaMethod = "cluster.replica"
 
-// Serve gives the layer who answers what other replicas of the shard ask; from
-// is then a Raft id, whose incarnation is the caller's word. ctx ends with the
-// layer.
+// Serve sets the handler for requests from the shard's other replicas. Its from argument is a Raft ID, whose
+// incarnation is not authenticated. Its context is canceled when the layer closes.
 func (l *Layer) Serve(h Handler) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.serve = h
 }
 
-// Call asks the replica of the shard on another node. It fails as Port.Call
-// does; a node that has no such replica open answers with a *CallError.
+// Call sends a request to the shard's replica on another node. It returns the same errors as Port.Call, and a
+// *CallError if that replica is not open.
 func (l *Layer) Call(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	b := binary.BigEndian.AppendUint16(nil, l.shard)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(peer)))
 	return l.port.Call(ctx, nameOf(peer), replicaMethod, append(append(b, peer...), request...))
 }
 
-// serveReplica hands a request to the replica that it is for.
+// serveReplica passes a request to the handler of the replica that it addresses.
 func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, error) {
 	if len(b) < 4 || len(b)-4 < int(binary.BigEndian.Uint16(b[2:])) {
 		return nil, errors.New("the request is truncated")
@@ -59,7 +58,7 @@ func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, er
 	defer context.AfterFunc(l.ctx, cancel)()
 	answer, err := serve(ctx, CallerID(ctx), request)
 	if s := p.traffic.to(nameOf(CallerID(ctx))); s != nil {
-		s.chunks.Add(int64(len(answer))) // next to nothing but snapshots is asked for so
+		s.chunks.Add(int64(len(answer))) // snapshot chunks are nearly all of this traffic
 	}
 	return answer, err
 }

@@ -13,31 +13,31 @@ import (
 	"quorumta/cluster/control"
 )
 
-// roster is who the members are, and the open connections of each.
+// roster tracks the members and their open connections.
 type roster struct {
 	mu      sync.Mutex        // guards the rest, and the owner of every connection
-	members map[string]string // name and address; never changed in place
+	members map[string]string // addresses by name; never modified in place
 	open    map[*held]struct{}
 	left    map[string]time.Time // when former members left
 
-	admits func(control.Certificate) bool // nil: every member's name is enough
+	admits func(control.Certificate) bool // nil means that a member's name is enough
 }
 
 func newRoster(members map[string]string, admits func(control.Certificate) bool) *roster {
 	return &roster{members: maps.Clone(members), admits: admits, open: map[*held]struct{}{}, left: map[string]time.Time{}}
 }
 
-// held is a connection, below TLS, that ends when its member is no longer one.
+// memberConn is a connection underneath TLS that is closed when its peer ceases to be a member.
 type held struct {
 	net.Conn
 	roster *roster
-	name   string // the member's; "" while it is not known
-	dialed string // the address that was dialed; "" inbound
-	// shown is the other side's certificate, and says what that says; nil without TLS.
+	name   string // the member's name; "" until it is known
+	dialed string // the dialed address; "" if inbound
+	// cert is the peer's certificate, or nil without TLS, and identity is its content.
 	shown *x509.Certificate
 	says  control.Certificate
 
-	sent atomic.Pointer[sent] // what it counts for; nil while that is not known
+	sent atomic.Pointer[sent] // the member's traffic counters; nil until it is known
 	kind atomic.Uint32
 }
 
@@ -49,7 +49,7 @@ func (h *held) Close() error {
 	return h.Conn.Close()
 }
 
-// hold begins to look after a connection.
+// track registers a connection, so that it can be closed when the membership changes.
 func (r *roster) hold(conn net.Conn, name, dialed string) *held {
 	h := &held{Conn: conn, roster: r, name: name, dialed: dialed}
 	r.mu.Lock()
@@ -58,8 +58,8 @@ func (r *roster) hold(conn net.Conn, name, dialed string) *held {
 	return h
 }
 
-// own says whose connection it is, by a certificate where there is TLS; false means that
-// it is no member's.
+// assignOwner associates a connection with a member, after checking the certificate if there is one. It
+// returns false if the peer is not a member.
 func (r *roster) own(h *held, says control.Certificate, shown *x509.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +70,7 @@ func (r *roster) own(h *held, says control.Certificate, shown *x509.Certificate)
 	return true
 }
 
-// knows reports whether a certificate is of a member as it is now.
+// isMember reports whether the certificate belongs to a current member.
 func (r *roster) knows(c control.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -78,15 +78,16 @@ func (r *roster) knows(c control.Certificate) bool {
 	return ok && r.admitsLocked(c)
 }
 
+// admitsLocked reports whether the certificate is a node's and passes Options.Admits.
 func (r *roster) admitsLocked(c control.Certificate) bool {
 	return !c.Person && (r.admits == nil || r.admits(c))
 }
 
-// farewell is for how long a former member may call without being taken for a stranger: it has to
-// hear that it has left, and ends by that.
+// churnGrace is how long after a node's removal, or the issue of its certificate, its rejected connections are
+// logged as expected events.
 const farewell = 5 * time.Minute
 
-// leaves reports whether a member of that name has left a moment ago.
+// leftRecently reports whether a member with the name was removed within churnGrace.
 func (r *roster) leaves(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +95,7 @@ func (r *roster) leaves(name string) bool {
 	return left && time.Since(at) <= farewell
 }
 
-// address is a member's.
+// address returns a member's address, and whether it is a member.
 func (r *roster) address(name string) (string, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,9 +103,8 @@ func (r *roster) address(name string) (string, bool) {
 	return a, ok
 }
 
-// set replaces the members and returns the connections that must end: of who is no
-// member, or shows a certificate that does not count, and to an address that no member
-// has.
+// setMembers replaces the members, and returns the connections to close: those of non-members, those whose
+// certificate is no longer accepted, and those to a member's old address.
 func (r *roster) set(members map[string]string, roots *x509.CertPool) []*held {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,8 +130,8 @@ func (r *roster) set(members map[string]string, roots *x509.CertPool) []*held {
 	return over
 }
 
-// signedBy reports whether one of the authorities has signed the certificate; nil are
-// those that it was verified with.
+// signedBy reports whether one of the roots has signed the certificate. Nil roots means that the CAs are
+// unchanged, so the result is true.
 func signedBy(cert *x509.Certificate, roots *x509.CertPool) bool {
 	if roots == nil {
 		return true
@@ -140,10 +140,9 @@ func signedBy(cert *x509.Certificate, roots *x509.CertPool) bool {
 	return err == nil
 }
 
-// SetMembers replaces name and address of all nodes, and is called again when
-// Options.Admits or Options.Authorities would answer otherwise. Connections of who is no
-// member any more are closed, and so are those to an address that a member has left; who
-// is not a member is not let in.
+// SetMembers replaces the names and addresses of all members. It must also be called when the results of
+// Options.Admits or Options.Authorities change. It closes the connections of former members, and those to a
+// member's old address.
 func (p *Port) SetMembers(members map[string]string) {
 	var roots *x509.CertPool
 	if p.o.Authorities != nil {
@@ -158,7 +157,7 @@ func (p *Port) SetMembers(members map[string]string) {
 	}
 }
 
-// connect opens a plain connection to a member.
+// connect opens a connection to a member, without TLS.
 func (p *Port) connect(ctx context.Context, name string) (*held, error) {
 	address, ok := p.roster.address(name)
 	if !ok {

@@ -12,40 +12,40 @@ import (
 	"quorumta/cluster/pack"
 )
 
-// kind is what bytes between members are for. The names are those of the metric.
+// trafficKind classifies the bytes sent between members.
 type kind uint32
 
 const (
-	ofAppends    kind = iota // entries, and the answers to them
-	ofHeartbeats             // and the answers to them
+	ofAppends    kind = iota // entries and their responses
+	ofHeartbeats             // heartbeats and their responses
 	ofElections              // Raft's other requests
 	ofCalls
-	ofSnapshots // states that members fetch from each other
+	ofSnapshots // snapshot chunks
 	kinds
 )
 
-// kindNames are the values of the label.
+// kindNames holds the values of the metric's kind label.
 var kindNames = [kinds]string{"appends", "heartbeats", "elections", "calls", "snapshots"}
 
-// protocolKinds is what connections carry unless it is said.
+// protocolKinds is the default kind for each protocol.
 var protocolKinds = map[string]kind{raftProtocol: ofElections, callProtocol: ofCalls}
 
-// traffic counts what this node sends to the other members. What it receives is counted
-// by them, so that the sum over all nodes has every byte once.
+// traffic counts the bytes that this node sends to other members. Received bytes are counted by the sender, so
+// the sum over all nodes includes every byte once.
 type traffic struct {
-	mu    sync.Mutex // guards peers, not what they have counted
+	mu    sync.Mutex // guards the map, not the counters
 	peers map[string]*sent
 }
 
-// sent is what one member was sent since the start.
+// peerTraffic counts the bytes sent to one member since startup.
 type sent struct {
 	bytes [kinds]atomic.Int64
-	// chunks is how many bytes of snapshots were handed over among the calls and are still
-	// to be counted: calls share their connections.
+	// chunks is the number of snapshot bytes that have been passed to the RPC layer but not counted yet. They
+	// share connections with other RPCs.
 	chunks atomic.Int64
 }
 
-// settle begins to count for new members, and forgets those that have left.
+// setMembers adds counters for new members, and drops those of removed ones.
 func (t *traffic) settle(self string, members map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,14 +61,14 @@ func (t *traffic) settle(self string, members map[string]string) {
 	t.peers = peers
 }
 
-// to is the count of a member; nil for who is none.
+// forPeer returns a member's counters, or nil for a non-member.
 func (t *traffic) to(peer string) *sent {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.peers[peer]
 }
 
-// add counts what a connection has sent.
+// add counts n sent bytes. RPC bytes count as snapshots while chunks are pending.
 func (s *sent) add(k kind, n int64) {
 	if k == ofCalls {
 		part := s.takeChunks(n)
@@ -78,7 +78,7 @@ func (s *sent) add(k kind, n int64) {
 	s.bytes[k].Add(n)
 }
 
-// takeChunks is how many of n bytes of calls belong to snapshots.
+// takeChunks returns how many of n RPC bytes belong to snapshots, and subtracts them from the pending chunks.
 func (s *sent) takeChunks(n int64) int64 {
 	for {
 		have := s.chunks.Load()
@@ -89,8 +89,7 @@ func (s *sent) takeChunks(n int64) int64 {
 	}
 }
 
-// publish has the meter read the counts; zone is where a member is, if that is another
-// zone than this node's.
+// publish exports the counters as a metric. zone returns a member's zone if it differs from this node's.
 func (t *traffic) publish(m metric.Meter, zone func(member string) string) error {
 	_, err := m.Int64ObservableCounter("quorumta_raft_sent_bytes", metric.WithUnit("By"),
 		metric.WithDescription("Bytes sent to other nodes. The kind is appends, heartbeats, elections, calls (RPCs) or snapshots. The zone is empty for peers in this node's zone; by peer, zone, kind"),
@@ -111,13 +110,13 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 	return nil
 }
 
-// Zone is where another replica is; "" where that is this node's own zone, or nobody knows.
+// Zone returns the peer's zone, or "" if that is this node's zone or unknown.
 func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
 
-// Packer is for what goes to other zones.
+// Packer returns the compressor for data sent to other zones.
 func (l *Layer) Packer() *pack.Packer { return l.port.packer }
 
-// count has what goes out on the connection from now on counted for its member.
+// countAs attributes the connection's later writes to a member and a kind of traffic.
 func (h *held) count(s *sent, k kind) {
 	h.kind.Store(uint32(k))
 	h.sent.Store(s)
@@ -132,8 +131,7 @@ func (h *held) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Beats says whether what is written next on a connection for appends belongs to a
-// heartbeat.
+// Beats sets whether the next writes on an append connection count as heartbeats or as appends.
 func (s *stream) Beats(yes bool) {
 	k := ofAppends
 	if yes {

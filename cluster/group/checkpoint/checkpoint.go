@@ -1,5 +1,5 @@
-// Package checkpoint has all replicas of a shard tell their digest behind the same
-// entry of the log, so that they can be compared. Such an entry is a checkpoint.
+// Package checkpoint defines the log entries at which all replicas of a shard record a digest, so that they
+// can be compared at the same position.
 package checkpoint
 
 import (
@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// A checkpoint stands in an entry's Extensions, which the machine never sees:
+	// A checkpoint is stored in an entry's Extensions, which the machine never sees:
 	//
-	//	'm' or 'M'  1 byte; 'M' asks for the digest of the whole state
-	//	id          16 bytes, drawn at random
+	//	'm' or 'M'  1 byte; 'M' requests a digest of the complete state
+	//	id          16 random bytes
 	shallowKind = 'm'
 	deepKind    = 'M'
 	length      = 17
 
-	// keptMarks are remembered; one view at most is pinned, for viewLife.
+	// The last maxRecords checkpoints are remembered. At most one view is pinned, for at most viewLife.
 	mostNoted = 8
 	viewLife  = time.Minute
 )
 
-// Digest is a replica's running digest exactly behind the entry Applied, and
-// the digest of the whole state there if the question wants that, too.
+// Digest is a replica's running digest immediately after the entry Applied. For a deep checkpoint it also has
+// the digest of the complete state.
 type Digest struct {
 	Applied uint64
 	Chain   string // hex
@@ -36,13 +36,13 @@ type Digest struct {
 
 // View is a consistent view of a state.
 type View interface {
-	// SHA256 is the digest of what the state replicates.
+	// SHA256 returns the digest of the replicated part of the state.
 	SHA256() [32]byte
-	// Close ends the view.
+	// Close releases the view.
 	Close()
 }
 
-// In is the checkpoint in an entry, if it is one.
+// In returns the checkpoint that a log entry carries, if any.
 func In(l *raft.Log) (checkpoint []byte, ok bool) {
 	if l.Type != raft.LogCommand || len(l.Extensions) != length {
 		return nil, false
@@ -50,8 +50,7 @@ func In(l *raft.Log) (checkpoint []byte, ok bool) {
 	return l.Extensions, true
 }
 
-// Entry is the entry that has every replica look at its state in the same
-// place; its Extensions are the checkpoint.
+// Entry returns a checkpoint entry to propose. Its Extensions identify the checkpoint.
 func Entry(id [16]byte, deep bool) raft.Log {
 	kind := byte(shallowKind)
 	if deep {
@@ -60,26 +59,26 @@ func Entry(id [16]byte, deep bool) raft.Log {
 	return raft.Log{Extensions: append([]byte{kind}, id[:]...)}
 }
 
-// Digests remembers what a replica was when it came to the last checkpoints. Its
-// methods may be called from any goroutine.
+// Digests remembers a replica's digests at its most recent checkpoints. It is safe for concurrent use.
 type Digests struct {
 	mu      sync.Mutex // guards the rest
 	noted   []*noted
-	changed chan struct{} // closed, and made anew, when one is noted
+	changed chan struct{} // closed and replaced when a checkpoint is recorded
 }
 
+// record is the replica's state at one checkpoint.
 type noted struct {
 	checkpoint []byte
 	digest     Digest
-	view       View // nil where the checkpoint is shallow, or the view was closed
+	view       View // nil if the checkpoint is shallow, or the view was closed or handed out
 	expire     *time.Timer
 }
 
-// New remembers nothing.
+// New returns an empty Digests.
 func New() *Digests { return &Digests{changed: make(chan struct{})} }
 
-// Note is called between two updates of the state, with what it has applied,
-// its running digest and what opens a view of it.
+// Note records the applied index and running digest at a checkpoint. For a deep checkpoint it also calls open
+// to pin a view. It must be called between two updates of the state.
 func (s *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
 	n := &noted{checkpoint: bytes.Clone(checkpoint), digest: Digest{Applied: index, Chain: hex.EncodeToString(chain[:])}}
 	s.mu.Lock()
@@ -104,7 +103,7 @@ func (s *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open fun
 	s.changed = make(chan struct{})
 }
 
-// dropView is called with the mutex of Digests held.
+// dropView closes the pinned view, if any. The caller must hold Digests.mu.
 func (n *noted) dropView() {
 	if n.view != nil {
 		n.expire.Stop()
@@ -113,7 +112,7 @@ func (n *noted) dropView() {
 	}
 }
 
-// Clear unpins every view.
+// Clear forgets all checkpoints and closes their views.
 func (s *Digests) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +122,7 @@ func (s *Digests) Clear() {
 	s.noted = nil
 }
 
-// Wait waits until the replica has come to the checkpoint.
+// Wait blocks until the replica has applied the checkpoint, and returns its digest there.
 func (s *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
 	for {
 		s.mu.Lock()
@@ -146,7 +145,7 @@ func (s *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
 	}
 }
 
-// takeLocked finds a checkpoint; the view goes to the caller.
+// takeLocked looks up a checkpoint, and passes ownership of its view, if any, to the caller.
 func (s *Digests) takeLocked(checkpoint []byte) (Digest, View, bool) {
 	for _, n := range s.noted {
 		if bytes.Equal(n.checkpoint, checkpoint) {

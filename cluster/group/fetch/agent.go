@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// firstPoll is after what time a follower is asked how much it has fetched,
-	// sendPoll how often in the end, sendTimeout how long it may take to say so.
+	// The leader polls a follower's download progress at intervals that grow from firstPoll to sendPoll.
+	// sendTimeout limits each poll.
 	firstPoll   = 20 * time.Millisecond
 	sendPoll    = 500 * time.Millisecond
 	sendTimeout = 5 * time.Second
-	// sentLife is for how long after it was last asked the log that a fetched
-	// snapshot needs is kept; sentSlack is what may be appended while it is cut.
+	// retainAfterPoll is how long after the last poll the log that follows a snapshot is retained. retainSlack
+	// allows for entries appended during compaction.
 	sentLife  = 5 * time.Minute
 	sentSlack = 1 << 16
 )
 
-// Caller is a stream layer over which replicas ask each other beside Raft.
+// Caller is a stream layer that carries RPCs between replicas, outside Raft.
 type Caller interface {
 	Call(ctx context.Context, peer string, request []byte) ([]byte, error)
 	Serve(wire.Handler)
@@ -40,48 +40,48 @@ var _ Caller = (*wire.Layer)(nil)
 // Snapshots is a shard's snapshot store.
 type Snapshots interface {
 	raft.SnapshotStore
-	// HasData reports whether the named one was received, and its data are here.
+	// HasData reports whether the snapshot was received from another replica and still has its data.
 	HasData(id string) bool
 }
 
-// Options says what an agent works for; every field is needed.
+// Options configures an Agent. Every field is required.
 type Options struct {
 	Shard     uint16
 	Snapshots Snapshots
 	Chunks    Chunks
-	Fetcher   *Fetcher // what is fetched from others
-	// Begin is called before a snapshot is kept.
+	Fetcher   *Fetcher // downloads snapshots from other replicas
+	// Begin is called before a snapshot is stored.
 	Begin func() error
 	// Leads reports whether this replica leads in the term.
 	Leads func(term uint64) bool
 	// Member reports whether the peer is in the shard's newest configuration.
 	Member func(peer raft.ServerID) bool
-	// Outdated reports whether the replica has more than a snapshot with that
-	// label, which must not be installed then, or no disk for it.
+	// Outdated reports whether a snapshot at index and term must be rejected, because the replica is further
+	// ahead or lacks disk space.
 	Outdated func(index, term uint64) bool
-	// Unread is called when what was received cannot be opened. Raft goes on without it
-	// then, though the replica is taken for one that has it.
+	// Unread is called when a received snapshot cannot be opened. Raft then continues without it, although the
+	// replica is assumed to have it.
 	Unread func()
 	Log    *slog.Logger
 }
 
-// Agent moves the snapshots of one opening of a replica.
+// Agent sends and receives snapshots for one open replica. It is safe for concurrent use.
 type Agent struct {
 	o        Options
-	layer    Caller          // nil: replicas cannot ask each other
-	ctx      context.Context // ends with Close
+	layer    Caller          // nil if the stream layer has no RPCs
+	ctx      context.Context // canceled by Close
 	end      context.CancelFunc
 	fetching futures.Futures
 
-	// The log behind a snapshot that is being fetched must stay until the
-	// follower has it, or it would need another one at once.
+	// The log after a snapshot must be retained until the follower has fetched it, or the follower would
+	// immediately need another one.
 	mu    sync.Mutex // guards the rest
-	index uint64     // its label
+	index uint64     // the oldest snapshot being fetched
 	until time.Time
 }
 
-// NewAgent makes the agent of a replica whose stream layer is stream; Answer is
-// given what comes over it. It ends with Close.
+// NewAgent returns an agent that sends its RPCs over stream. The caller must pass incoming requests to Handle,
+// and call Close.
 func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 	a := &Agent{o: o}
 	a.ctx, a.end = context.WithCancel(context.Background())
@@ -91,7 +91,7 @@ func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 	return a
 }
 
-// Handle answers what another replica asks; from is its Raft id.
+// Handle serves a snapshot request from the replica with the Raft ID from.
 func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
 	if len(request) > 0 && request[0] == askPacked {
 		return a.packedChunk(from, request)
@@ -100,8 +100,8 @@ func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
 	return a.o.Fetcher.serve(request, back, a.start)
 }
 
-// Call asks another replica of the shard. It fails with wire.ErrNoMethod where
-// replicas cannot ask each other.
+// Call sends a request to another replica of the shard. It returns wire.ErrNoMethod if the stream layer has no
+// RPCs.
 func (a *Agent) Call(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	if a.layer == nil {
 		return nil, wire.ErrNoMethod
@@ -109,17 +109,17 @@ func (a *Agent) Call(ctx context.Context, peer string, request []byte) ([]byte, 
 	return a.layer.Call(ctx, peer, request)
 }
 
-// Close ends what the agent is doing.
+// Close cancels the agent's transfers and waits for its downloads to stop.
 func (a *Agent) Close() {
 	a.end()
 	a.fetching.Close()
 	a.fetching.Wait()
 }
 
-// Store is the snapshot store as Raft sees it.
+// Store returns the snapshot store to give to Raft.
 func (a *Agent) Store() raft.SnapshotStore { return snapshots{a.o.Snapshots, a} }
 
-// start runs f until the agent closes.
+// startDownload runs f in a goroutine whose context Close cancels. It returns false if the agent is closed.
 func (a *Agent) start(f func(context.Context)) bool {
 	if !a.fetching.Begin() {
 		return false
@@ -131,9 +131,9 @@ func (a *Agent) start(f func(context.Context)) bool {
 	return true
 }
 
-// Send has the follower fetch a snapshot before Raft's own request goes out,
-// and returns what that carries; args gets its length. A follower that cannot
-// fetch gets the whole.
+// Send makes the follower fetch a snapshot before Raft's InstallSnapshot request is sent, and returns the body
+// for that request. If the follower does not support fetching, the body is the complete snapshot, and
+// args.Size is updated to match.
 func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 	p, ok := data.(*parcel)
 	if !ok {
@@ -154,7 +154,7 @@ func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data
 	return whole, nil
 }
 
-// standIn is a manifest, which is sent in place of what the follower has fetched.
+// manifestBody is the request body that is sent in place of a snapshot that the follower has fetched.
 type standIn struct {
 	*bytes.Reader
 	size int64
@@ -165,7 +165,8 @@ var _ transport.Standing = standIn{}
 // StandsFor implements transport.Standing.
 func (s standIn) StandsFor() int64 { return s.size }
 
-// deliver returns when the follower has fetched everything.
+// awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this
+// node loses leadership or the follower is removed.
 func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, manifest []byte) error {
 	call := func(ctx context.Context, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
@@ -200,7 +201,7 @@ func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, m
 	}
 }
 
-// keep keeps the log behind the index for a while.
+// retainLog retains the log after index for retainAfterPoll.
 func (a *Agent) keep(index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -211,8 +212,8 @@ func (a *Agent) keep(index uint64) {
 	a.until = now.Add(sentLife)
 }
 
-// Trailing is how many entries must stay in a log that ends at last, for those
-// that are being sent a snapshot.
+// Trailing returns how many entries a log that ends at last must retain for followers that are fetching a
+// snapshot.
 func (a *Agent) Trailing(last uint64) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()

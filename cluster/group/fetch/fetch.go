@@ -1,11 +1,12 @@
-// Package fetch brings a snapshot to a member before Raft is told to install it
-// (PROTOCOL 5). What goes on Raft's wire is a manifest, whose chunks the member
-// has fetched in its own time, so that neither side's main loop waits for them.
+// Package fetch implements snapshot fetching: a follower downloads a snapshot in chunks before Raft tells it
+// to install it (PROTOCOL 5).
 //
-// An Agent has Raft's snapshot store: on the leader Open pins a view and gives
-// out its manifest, on the follower the sinks take a manifest for what was
-// fetched. In between the leader asks the follower to fetch until it has all
-// (Send), and the follower asks for chunks (Fetcher).
+// Raft's own request carries only a manifest, so neither side's main loop waits for the data. An Agent wraps
+// Raft's snapshot store. On the leader, Open pins a view of the state and returns its manifest. Send then
+// polls the follower, whose Fetcher requests the chunks. Finally the follower's Sink accepts the manifest in
+// place of the downloaded data.
+//
+// Agent and Fetcher are safe for concurrent use. A replica downloads one snapshot at a time.
 package fetch
 
 import (
@@ -22,73 +23,71 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What replicas ask each other: a kind, then
+// A request is one byte for its kind, followed by:
 //
-//	'F'  the manifest; the answer is a progress in JSON
-//	'C'  id 16 bytes, chunk 4 bytes, big endian; the answer is the chunk
-//	'Z'  the same, between zones (askPacked)
+//	'F'  the manifest; the response is a progress in JSON
+//	'C'  ID (16 bytes), chunk number (4 bytes, big endian); the response is the chunk
+//	'Z'  the same, between zones (see kindPackedChunk)
 const (
 	askFetch = 'F'
 	askChunk = 'C'
 
 	chunkTimeout = 30 * time.Second
 	chunkTries   = 3
-	// askedLife is for how long a snapshot counts as wanted after it was last
-	// asked about: while it is fetched that is every sendPoll, and once it is
-	// there until Raft's main loop has come to it.
+	// pollExpiry is how long a snapshot counts as wanted after the leader's last poll. It covers the polling
+	// interval, and the time until Raft's main loop installs a completed download.
 	askedLife = 5 * time.Second
-	// fetchRate leaves the disks to the mail, bytes a second.
+	// fetchRate limits downloads, in bytes per second, to leave disk bandwidth for mail.
 	fetchRate = 64 << 20
 
-	// magic begins every manifest, and no stream (package transfer).
+	// magic starts every manifest, but no snapshot stream (see package transfer).
 	magic = "QTSM"
-	// manifestMost is the length of the longest, bytes.
+	// maxManifestBytes is the maximum size of a manifest.
 	manifestMost = 16 << 20
 )
 
-// ErrDamaged: a chunk is not what its manifest says.
+// ErrDamaged means that a chunk does not match its manifest.
 var ErrDamaged = errors.New("damaged in transit")
 
-// IsManifest reports whether what begins with b, 4 bytes at least, is one.
+// IsManifest reports whether b, which must have at least 4 bytes, is the start of a manifest.
 func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }
 
-// Chunks is what has snapshots that can be fetched, and where they are fetched
-// to. Its methods may be called from any goroutine.
+// Chunks is the storage for both sides of a chunked transfer. It must be safe for concurrent use.
 type Chunks interface {
-	// Pin returns the manifest of a view that has applied the index at least, and
-	// the length of what it stands for.
+	// Pin pins a view of the state that has applied at least index, and returns its manifest and the size of
+	// its data.
 	Pin(ctx context.Context, index uint64) (manifest []byte, size int64, err error)
-	// Chunk is a chunk of the view that is pinned under the id.
+	// Chunk returns chunk i of the view pinned under id.
 	Chunk(id [16]byte, i int) ([]byte, error)
-	// Resume goes on with what the manifest says, where it was left.
+	// Resume starts the download that the manifest describes, or continues it where it stopped.
 	Resume(manifest []byte) (id [16]byte, d Download, err error)
-	// Take makes what was fetched the data of a new snapshot.
+	// Take makes the completed download the data of a new snapshot.
 	Take(sink raft.SnapshotSink, manifest []byte) error
 }
 
-// Download is a snapshot that arrives in chunks; one goroutine uses it.
+// Download is a snapshot that is arriving in chunks. It is used by one goroutine.
 type Download interface {
-	// Next is the chunk to fetch now; ok is false when all are there.
+	// Next returns the next chunk to fetch; ok is false when the download is complete.
 	Next() (i int, ok bool)
-	// Add stores it, or fails with ErrDamaged.
+	// Add stores the next chunk. It returns ErrDamaged if the chunk is corrupt.
 	Add(chunk []byte) error
-	// Finish makes the whole durable.
+	// Finish makes the completed download durable.
 	Finish() error
-	// Close keeps what is there.
+	// Close ends an incomplete download and keeps its chunks for Resume.
 	Close() error
 }
 
-// progress is how far a member has come with what it fetches.
+// progress is a follower's report on its download.
 type progress struct {
 	Have  int    `json:"have"` // chunks
 	Done  bool   `json:"done"`
-	Error string `json:"error,omitempty"` // why it stopped; it goes on when it is asked again
+	Error string `json:"error,omitempty"` // why the download stopped; the next poll resumes it
 }
 
-// calls asks another replica of the shard.
+// callFunc sends a request to a particular replica of the shard.
 type calls func(ctx context.Context, request []byte) ([]byte, error)
 
-// request has the member fetch what the manifest says, and returns how far it is.
+// pollFetch tells a follower to fetch the snapshot that the manifest describes, and returns its progress.
 func request(ctx context.Context, call calls, manifest []byte) (p progress, err error) {
 	answer, err := call(ctx, append([]byte{askFetch}, manifest...))
 	if err == nil {
@@ -97,26 +96,25 @@ func request(ctx context.Context, call calls, manifest []byte) (p progress, err 
 	return p, err
 }
 
-// Fetcher fetches one snapshot at a time, since all arrive in the same place.
-// Its methods may be called from any goroutine.
+// Fetcher downloads snapshots, one at a time because they share one file. It is safe for concurrent use.
 type Fetcher struct {
 	chunks Chunks
 
 	mu      sync.Mutex // guards the rest
 	what    [32]byte   // SHA-256 of the manifest
 	at      progress
-	asked   time.Time // when it was last asked about what
+	asked   time.Time // when the leader last polled this download
 	running bool
-	taking  bool // what was fetched is being made a snapshot
+	taking  bool // the download is being turned into a snapshot
 	cancel  context.CancelFunc
 	taken   int
 }
 
-// New makes what fetches into c.
+// New returns a Fetcher that stores its downloads in c.
 func New(c Chunks) *Fetcher { return &Fetcher{chunks: c, asked: time.Now()} }
 
-// serve answers what other replicas ask; call asks back who asks; start runs
-// what is to go on after the answer.
+// serve handles a fetch or chunk request from another replica. call sends requests back to that replica, and
+// start runs the download in the background.
 func (f *Fetcher) serve(request []byte, call calls, start func(func(context.Context)) bool) ([]byte, error) {
 	if len(request) == 0 {
 		return nil, errors.New("the request is empty")
@@ -133,9 +131,9 @@ func (f *Fetcher) serve(request []byte, call calls, start func(func(context.Cont
 	return nil, fmt.Errorf("unknown request type %q", request[0])
 }
 
-// fetch begins to fetch, or goes on, and says how far it is. Two leaders, or two
-// goroutines of one, may ask for two snapshots: the second waits for as long as
-// the first goes on asking, or each would end what the other has begun.
+// fetch starts or resumes a download and returns its progress. Two leaders, or two goroutines of one, may
+// request different snapshots. The second then waits as long as the first keeps polling; otherwise each would
+// cancel the other's download.
 func (f *Fetcher) fetch(manifest []byte, call calls, start func(func(context.Context)) bool) progress {
 	what, now := sha256.Sum256(manifest), time.Now()
 	f.mu.Lock()
@@ -145,7 +143,7 @@ func (f *Fetcher) fetch(manifest []byte, call calls, start func(func(context.Con
 	case f.taking || f.what != what && wanted:
 		return progress{}
 	case f.what != what && f.running:
-		f.cancel() // nobody waits for it any more; the next time this one begins
+		f.cancel() // abandoned; the next poll starts the new download
 		return progress{}
 	}
 	f.asked = now
@@ -153,7 +151,7 @@ func (f *Fetcher) fetch(manifest []byte, call calls, start func(func(context.Con
 	case f.what == what && (f.running || f.at.Done):
 		return f.at
 	case f.what == what && f.at.Error != "":
-		told := f.at // once; when it is asked again it goes on
+		told := f.at // report the error once; the next poll resumes
 		f.at.Error = ""
 		return told
 	}
@@ -175,7 +173,7 @@ func (f *Fetcher) fetch(manifest []byte, call calls, start func(func(context.Con
 	return progress{}
 }
 
-// run fetches what is missing.
+// download fetches the missing chunks, no faster than fetchRate.
 func (f *Fetcher) run(ctx context.Context, manifest []byte, call calls) error {
 	id, d, err := f.chunks.Resume(manifest)
 	if err != nil {
@@ -201,8 +199,7 @@ func (f *Fetcher) run(ctx context.Context, manifest []byte, call calls) error {
 	}
 }
 
-// one fetches a chunk and returns its length; one that arrives damaged is
-// fetched again.
+// fetchChunk downloads and stores one chunk, and returns its size. It retries if the chunk arrives corrupted.
 func one(ctx context.Context, d Download, id [16]byte, i int, call calls) (n int, err error) {
 	request := binary.BigEndian.AppendUint32(append([]byte{askChunk}, id[:]...), uint32(i))
 	for range chunkTries {
@@ -219,14 +216,15 @@ func one(ctx context.Context, d Download, id [16]byte, i int, call calls) (n int
 	return 0, fmt.Errorf("fetch chunk %d: %w", i, ErrDamaged)
 }
 
+// setProgress records how many chunks have been downloaded.
 func (f *Fetcher) note(have int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.at.Have = have
 }
 
-// take has use make a snapshot of what the manifest says, if that has been
-// fetched; nothing else is fetched meanwhile. It can be taken once.
+// take calls use to turn the completed download of the manifest into a snapshot. Nothing else is fetched
+// during the call, and a download can be taken only once.
 func (f *Fetcher) take(manifest []byte, use func() error) error {
 	f.mu.Lock()
 	if f.what != sha256.Sum256(manifest) || !f.at.Done || f.taking {
@@ -257,7 +255,7 @@ func (f *Fetcher) Discard(after time.Duration, remove func() error) error {
 	return remove()
 }
 
-// Taken is how many of the snapshots that were fetched have been installed.
+// Taken returns how many downloaded snapshots have been installed.
 func (f *Fetcher) Taken() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -8,15 +8,15 @@ import (
 	"quorumta/cluster/transport"
 )
 
-// askPacked is askChunk between zones, where both sides know of those. The answer is the
-// length of the chunk, 4 bytes, big endian, and then the chunk, packed; or 0 and the chunk as
-// it is.
+// kindPackedChunk replaces kindChunk between zones. The response is the chunk's length (4 bytes, big endian)
+// followed by the compressed chunk, or 0 followed by the uncompressed chunk.
 const askPacked = 'Z'
 
-// mostUnpacked bounds a chunk, which has about 1 MB.
+// maxChunkBytes limits a decompressed chunk, which is normally about 1 MB.
 const mostUnpacked = 16 << 20
 
-// otherZone is what packs for the peer; nil where it is in the same zone, or nobody knows.
+// zonesIfRemote returns the provider of compression if the peer is known to be in another zone, and nil
+// otherwise.
 func (a *Agent) otherZone(peer string) transport.Zones {
 	if z, ok := a.layer.(transport.Zones); ok && z.Zone(peer) != "" {
 		return z
@@ -24,7 +24,8 @@ func (a *Agent) otherZone(peer string) transport.Zones {
 	return nil
 }
 
-// askBack asks the one whose snapshot is fetched.
+// callSource sends a request to the replica whose snapshot is being fetched. Chunks from another zone are
+// requested compressed.
 func (a *Agent) askBack(ctx context.Context, peer string, request []byte) ([]byte, error) {
 	zones := a.otherZone(peer)
 	if zones == nil || request[0] != askChunk {
@@ -44,7 +45,7 @@ func (a *Agent) askBack(ctx context.Context, peer string, request []byte) ([]byt
 	return zones.Packer().Unpack(chunk, size)
 }
 
-// packedChunk answers askPacked.
+// servePackedChunk handles a kindPackedChunk request.
 func (a *Agent) packedChunk(from string, request []byte) ([]byte, error) {
 	chunk, err := a.o.Fetcher.serve(append([]byte{askChunk}, request[1:]...), nil, nil)
 	if err != nil {

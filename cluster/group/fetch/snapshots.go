@@ -17,26 +17,25 @@ const MaxUnchunked = 1 << 20
 // failedPause is the pause after a snapshot could not be opened.
 const failedPause = 50 * time.Millisecond
 
-// snapshots is a shard's snapshot store as Raft sees it.
+// snapshots is the snapshot store given to Raft. It substitutes manifests for large snapshots.
 type snapshots struct {
 	Snapshots
 	agent *Agent
 }
 
-// parcel is what Raft is given to send in place of a snapshot that the other
-// side fetches: the manifest.
+// manifestReader is what Raft reads in place of a snapshot that the follower will fetch.
 type parcel struct {
 	*bytes.Reader
-	id       string // the snapshot's
+	id       string // the snapshot's ID
 	manifest []byte
-	size     int64 // of what it stands for
+	size     int64 // the size of the snapshot's data
 }
 
 // Close implements io.Closer.
 func (*parcel) Close() error { return nil }
 
-// Open implements raft.SnapshotStore. An error comes after a pause: while a lead is handed to a
-// follower that needs the snapshot, Raft asks again at once, and logs each failure.
+// Open implements raft.SnapshotStore. It pauses before returning an error, because during a leadership
+// transfer to a follower that needs the snapshot, Raft retries immediately and logs each failure.
 func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.open(id)
 	if err != nil {
@@ -45,8 +44,8 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, r, err
 }
 
-// open opens a snapshot. What was received and still has its data comes as it is, for Raft
-// restores it, and so does what is small.
+// open returns a snapshot's manifest. It returns the full data instead if the snapshot is small, or if it was
+// received and still has its data, which Raft must restore.
 func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if s.HasData(id) {
 		meta, r, err := s.whole(id)
@@ -71,7 +70,7 @@ func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, &parcel{bytes.NewReader(manifest), id, manifest, size}, nil
 }
 
-// whole opens a snapshot as a stream.
+// openStream opens a snapshot's full data as a stream.
 func (s snapshots) whole(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.Snapshots.Open(id)
 	if err != nil {
@@ -80,8 +79,8 @@ func (s snapshots) whole(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, once{r, sync.OnceValue(r.Close)}, nil
 }
 
-// once is a snapshot that may be closed twice: by the transport, as soon as it
-// is of no use, and by Raft.
+// onceCloser is a snapshot stream that may be closed twice: by the transport as soon as it is no longer
+// needed, and by Raft.
 type once struct {
 	io.Reader
 	close func() error
@@ -90,7 +89,7 @@ type once struct {
 // Close implements io.Closer.
 func (o once) Close() error { return o.close() }
 
-// Create implements raft.SnapshotStore; what it returns is a *Sink.
+// Create implements raft.SnapshotStore. The result is a *Sink.
 func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.Snapshots.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
@@ -99,18 +98,18 @@ func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf
 	return &Sink{SnapshotSink: sink, index: index, term: term, agent: s.agent}, nil
 }
 
-// Sink is a sink that tells its label, and takes a manifest for the snapshot
-// that was fetched.
+// Sink is a snapshot sink that exposes its index and term, and accepts a manifest in place of a downloaded
+// snapshot.
 type Sink struct {
 	raft.SnapshotSink
 	index, term uint64
 
 	agent *Agent
-	head  []byte // what came, while it may be or is a manifest
-	whole bool   // it is a stream
+	head  []byte // buffers the input while it may be a manifest
+	whole bool   // the input is a full snapshot stream
 }
 
-// Label is what the snapshot stands for.
+// Label returns the index and term of the snapshot's last entry.
 func (s *Sink) Label() (index, term uint64) { return s.index, s.term }
 
 // Write implements raft.SnapshotSink.
@@ -118,14 +117,13 @@ func (s *Sink) Write(b []byte) (int, error) {
 	if s.whole {
 		return s.SnapshotSink.Write(b)
 	}
-	// Only what was received has data. This is Raft's main loop: no append comes
-	// in between.
+	// Only received snapshots have data. This runs in Raft's main loop, so no append can intervene.
 	if s.agent.o.Outdated(s.index, s.term) {
 		return 0, fmt.Errorf("the snapshot at entry %d of term %d was rejected: this replica is further ahead, or its disk is too full", s.index, s.term)
 	}
 	s.head = append(s.head, b...)
 	switch {
-	case len(s.head) < 4: // it cannot be told yet
+	case len(s.head) < 4: // too short to identify
 	case len(s.head) > manifestMost:
 		return 0, errors.New("the manifest is too long")
 	case !IsManifest(s.head):
@@ -145,14 +143,14 @@ func (s *Sink) Close() error {
 			return errors.Join(err, s.Cancel())
 		}
 	}
-	// Last, for a replica that has begun and holds nothing is refused.
+	// This comes last, because a replica that is recorded as started but holds nothing is treated as damaged.
 	if err := s.agent.o.Begin(); err != nil {
 		return errors.Join(fmt.Errorf("note that the replica begins: %w", err), s.Cancel())
 	}
 	return s.SnapshotSink.Close()
 }
 
-// take takes what was fetched.
+// takeDownload makes the completed download the data of this snapshot.
 func (s *Sink) take() error {
 	return s.agent.o.Fetcher.take(s.head, func() error { return s.agent.o.Chunks.Take(s.SnapshotSink, s.head) })
 }

@@ -17,55 +17,50 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// Options says what is folded into what; every field is needed unless it is
-// said.
+// Options configures an FSM. Every field is required unless documented otherwise.
 type Options struct {
 	Shard uint16
-	// Machine is nil for a witness: its state says what was applied, and has nothing of it.
+	// Machine is nil for a witness, whose state records only the applied index.
 	Machine   Machine
 	State     *store.State
 	Snapshots *store.Snapshots
 	// Flush makes the state durable.
 	Flush func() error
-	// Skip reports that the cluster has decided to skip the entry. Nil: none.
+	// Skip reports whether the cluster has decided to skip the entry. Nil means never.
 	Skip func(index uint64) bool
-	// Poison keeps an entry whose fold has panicked, and says where. Nil: it is
-	// not kept.
+	// Poison saves an entry that panicked and returns its location. If it is nil, the entry is not saved.
 	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
-	// Durable waits until the log is synced up to an index: Raft may say before that
-	// it is committed. An error means that it never will be.
+	// Durable waits until the log is synced up to index, which Raft may report as committed earlier. An error
+	// means that it never will be.
 	Durable func(index uint64) error
-	// Kept is where the data of an entry are kept beside the log; false if they are
-	// not.
+	// Kept returns a reference to an entry's data if it is stored outside the log.
 	Kept func(l *raft.Log) (store.Ref, bool)
-	// Applied is told how long a batch of entries took, Skipped of every entry
-	// that is skipped.
+	// Applied is called with the duration and size of each batch, and Skipped for each skipped entry.
 	Applied func(took time.Duration, entries int)
 	Skipped func()
 	Log     *slog.Logger
 }
 
-// FSM folds the committed entries of one shard. Raft calls its methods from one
-// goroutine; Age, Newest, Failed, Broken and Mend may be called from any.
+// FSM applies the committed entries of one shard. Raft calls its methods from one goroutine. Age, Newest,
+// Failed, Broken and Mend are safe for concurrent use.
 type FSM struct {
 	o   Options
 	log *slog.Logger
-	// Digests are what the replica was at the places in the log where replicas compare
-	// themselves.
+	// Digests holds the replica's digests at recent checkpoints.
 	Digests *checkpoint.Digests
 
-	// broken says that the fold has panicked or a restore has failed: nothing
-	// is applied any more, and the group stops.
+	// broken receives the error that stopped the FSM, such as a panic or a failed restore. Nothing is applied
+	// afterward, and the group stops.
 	broken chan error
 	failed atomic.Bool
 
-	epoch time.Time    // what since counts from
-	since atomic.Int64 // when the fold of the entry at hand began; 0 while there is none
+	epoch time.Time    // the origin of since
+	since atomic.Int64 // when the current entry began to be applied; 0 while idle
 
-	// newest is the newest committed configuration that came in an entry.
+	// newest is the newest committed configuration seen in a log entry.
 	newest atomic.Pointer[Configuration]
 
-	mu sync.Mutex // held by whoever moves the applied index
+	mu sync.Mutex // held while the applied index changes
 }
 
 var (
@@ -73,18 +68,18 @@ var (
 	_ raft.BatchingFSM = (*FSM)(nil)
 )
 
-// Configuration is who replicates the shard, by the entry at Index.
+// Configuration is the Raft configuration in the log entry at Index.
 type Configuration struct {
 	Index   uint64
 	Servers []raft.Server
 }
 
-// Labelled is a snapshot sink that tells what the snapshot is to stand for.
+// Labelled is a snapshot sink that exposes the index and term of its snapshot.
 type Labelled interface {
 	Label() (index, term uint64)
 }
 
-// New makes the FSM of a shard.
+// New returns the FSM for a shard.
 func New(o Options) *FSM {
 	return &FSM{
 		o:       o,
@@ -95,7 +90,7 @@ func New(o Options) *FSM {
 	}
 }
 
-// Folded is what the proposer of an entry gets.
+// Folded is the response to the proposer of an applied entry.
 type Folded struct {
 	Results []Result
 	Index   uint64
@@ -104,8 +99,8 @@ type Folded struct {
 // Apply implements raft.FSM.
 func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. The answer for an entry is a Folded,
-// or nil where it was not folded.
+// ApplyBatch implements raft.BatchingFSM. Each response is a Folded, or nil if the entry was not passed to the
+// machine or the batch failed.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	answers := make([]any, len(logs))
 	if err := f.o.Durable(logs[len(logs)-1].Index); err != nil {
@@ -129,9 +124,10 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	return answers
 }
 
+// beginEntry restarts the timer that Age reads.
 func (f *FSM) beginEntry() { f.since.Store(max(int64(time.Since(f.epoch)), 1)) }
 
-// Age is how long the fold of the entry at hand has taken; 0 while none is folded.
+// Age returns how long the current entry has taken to apply so far, or 0 if the FSM is idle.
 func (f *FSM) Age() time.Duration {
 	since := f.since.Load()
 	if since == 0 {
@@ -147,8 +143,8 @@ func (f *FSM) fail(err error) {
 	}
 }
 
-// fold applies a batch as one update. The entries that end it are checkpoints, for
-// which the state is looked at exactly where they stand.
+// applyLogs applies a batch as one update of the state. It commits early at each checkpoint, so that the
+// digest is taken exactly there. A panic is returned as a *poison.Error.
 func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 	u := f.o.State.Update()
 	at := logs[0]
@@ -163,7 +159,7 @@ func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 	pending := false
 	for i, l := range logs {
 		if l.Index <= applied {
-			continue // replayed: its effects are in the state
+			continue // replayed; its effects are already in the state
 		}
 		if pending {
 			f.beginEntry()
@@ -195,18 +191,17 @@ func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 	return nil
 }
 
-// link is the running digest after an entry (PROTOCOL 23): SHA-256 of
+// extendDigest returns the running digest after an entry (PROTOCOL 23), the SHA-256 of:
 //
-//	+----------------+-------+------+------+-------------------+---------+
-//	| the one before | index | term | type | XXH64 of the data | results |
-//	| 32             | 8 BE  | 8 BE | 1    | 8 BE              | ...     |
-//	+----------------+-------+------+------+-------------------+---------+
+//	+-----------------+-------+------+------+-------------------+---------+
+//	| previous digest | index | term | type | XXH64 of the data | results |
+//	| 32              | 8 BE  | 8 BE | 1    | 8 BE              | ...     |
+//	+-----------------+-------+------+------+-------------------+---------+
 //
-// It finds what goes wrong by itself, not what a member makes up: who could
-// make two entries with one sum is trusted with all the mail anyway. A
-// cryptographic sum of the data was most of what the digest cost.
+// It detects accidental divergence, not forgery: a member that could craft a collision is trusted with all the
+// mail anyway. A cryptographic hash of the data would dominate the cost.
 func link(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
-	var room [128]byte // longer only with many groups
+	var room [128]byte // exceeded only by entries with many groups
 	next := append(room[:0], chain[:]...)
 	next = binary.BigEndian.AppendUint64(next, l.Index)
 	next = binary.BigEndian.AppendUint64(next, l.Term)
@@ -218,11 +213,10 @@ func link(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
 	return sha256.Sum256(next)
 }
 
-// Newest is the newest committed configuration that came in an entry since the
-// start; nil if none did.
+// Newest returns the newest committed configuration seen in a log entry since startup, or nil.
 func (f *FSM) Newest() *Configuration { return f.newest.Load() }
 
-// noteConfigurations remembers the newest committed configuration.
+// recordConfigurations remembers the newest configuration among the committed entries.
 func (f *FSM) noteConfigurations(logs []*raft.Log) {
 	for _, l := range logs {
 		if known := f.newest.Load(); l.Type == raft.LogConfiguration && (known == nil || l.Index > known.Index) {

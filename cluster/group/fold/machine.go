@@ -1,32 +1,31 @@
 package fold
 
-// View reads a shard's state. It panics when the store cannot be read: a node
-// that cannot read its own state must not go on.
+// View reads a shard's state. It panics if the store cannot be read, because a node that cannot read its own
+// state must not continue.
 type View interface {
-	// Get returns the value of key, which the caller may keep and must not change.
+	// Get returns the value of key. The caller may retain it but must not modify it.
 	Get(key []byte) (value []byte, ok bool)
-	// Scan calls f in ascending order for the keys from lo, included, to hi,
-	// excluded (a nil hi: to the end of the shard), until f returns false.
-	// Key and value are valid during the call only.
+	// Scan calls f for the keys in [lo, hi) in ascending order until f returns false. A nil hi means the end
+	// of the shard. key and value are valid only during the call.
 	Scan(lo, hi []byte, f func(key, value []byte) bool)
 }
 
-// Batch collects the effects of entries. Reads of the View that belongs to it
-// see them at once; they reach the store together with the applied index.
+// Batch collects the effects of entries. Its associated View sees them immediately, and they are stored
+// atomically with the applied index.
 type Batch interface {
 	Set(key, value []byte)
-	// Insert is Set for a key that the state does not have.
+	// Insert is like Set, for a key that is known not to exist.
 	Insert(key, value []byte)
 	Delete(key []byte)
-	// DeleteRange deletes the keys from lo, included, to hi, excluded.
+	// DeleteRange deletes the keys in [lo, hi).
 	DeleteRange(lo, hi []byte)
 }
 
 // Entry is one committed log entry.
 type Entry struct {
 	Index uint64
-	// Term is Raft's term of the entry, which is not always the term that its
-	// proposer decided in (PROTOCOL 14).
+	// Term is the entry's Raft term, which may differ from the term in which its proposer made the decision
+	// (PROTOCOL 14).
 	Term uint64
 	// Data is valid until Apply returns.
 	Data []byte
@@ -36,26 +35,24 @@ type Entry struct {
 // running digest, so it must be the same on every replica.
 type Result uint8
 
-// Machine is what folds entries.
+// Machine is a deterministic state machine.
 type Machine interface {
-	// Apply folds one entry. It is called from one goroutine, in log order,
-	// and must be a function of view and entry alone. What it panics with
-	// stops the shard, not the node.
+	// Apply applies one entry. It is called from one goroutine, in log order, and must depend only on view and
+	// entry. A panic stops the shard, not the node.
 	Apply(view View, batch Batch, entry Entry) []Result
 }
 
-// Skipper is a Machine that is told of entries which are skipped because their
-// fold panics (PROTOCOL 22). Without it a skipped entry has no effect.
+// Skipper is a Machine that is notified of entries that are skipped because they panic (PROTOCOL 22). Without
+// it, a skipped entry has no effect.
 type Skipper interface {
-	// Skipped is called like Apply, for an entry that Apply cannot fold: it
-	// holds what the entry concerns, as far as it can be told. The results are
-	// those that the entry's proposer gets.
+	// Skipped is called in place of Apply for a skipped entry. It puts on hold whatever the entry affects, as
+	// far as that can be determined. The results go to the entry's proposer.
 	Skipped(view View, batch Batch, entry Entry) []Result
 }
 
-// Restorer is a Machine that is told when the state under it was replaced by a
-// snapshot, so that it forgets what it remembers of the one before.
+// Restorer is a Machine that is notified when a snapshot has replaced its state, so that it can invalidate its
+// caches.
 type Restorer interface {
-	// Restored is called while nothing is applied.
+	// Restored is called while no entry is being applied.
 	Restored()
 }

@@ -9,7 +9,7 @@ import (
 	"quorumta/cluster/store"
 )
 
-// poisoned puts an entry whose fold has panicked aside.
+// savePoison logs and saves an entry that panicked, and returns the resulting *poison.Error.
 func (f *FSM) poisoned(l *raft.Log, panicked any) error {
 	f.log.Error("the fold panicked", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
 	e := &poison.Error{Index: l.Index, Panic: panicked}
@@ -23,7 +23,7 @@ func (f *FSM) poisoned(l *raft.Log, panicked any) error {
 	return e
 }
 
-// apply folds an entry, or skips it.
+// apply passes an entry to the machine, or to its Skipper if the cluster has decided to skip it.
 func (f *FSM) apply(u *store.Update, e Entry) []Result {
 	if f.o.Skip == nil || !f.o.Skip(e.Index) {
 		return f.o.Machine.Apply(u, u, e)
@@ -36,7 +36,7 @@ func (f *FSM) apply(u *store.Update, e Entry) []Result {
 	return nil
 }
 
-// Mend lets the fold begin anew with what the state has.
+// Mend clears a failure, so that applying resumes from the stored state.
 func (f *FSM) Mend() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -47,8 +47,8 @@ func (f *FSM) Mend() {
 	f.failed.Store(false)
 }
 
-// Failed reports whether nothing is applied any more, until Mend.
+// Failed reports whether the FSM has stopped applying entries. Mend resets it.
 func (f *FSM) Failed() bool { return f.failed.Load() }
 
-// Broken gets why nothing is applied any more, once for each time.
+// Broken returns a channel that receives the cause each time the FSM fails.
 func (f *FSM) Broken() <-chan error { return f.broken }

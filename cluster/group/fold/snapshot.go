@@ -18,7 +18,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return marker{f}, nil
 }
 
-// Restore implements raft.FSM: a snapshot was received from another member.
+// Restore implements raft.FSM. It replaces the state with a snapshot received from another member.
 func (f *FSM) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,7 +28,7 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 		f.fail(err)
 		return err
 	}
-	// Its data is of no use any more, and as large as the state.
+	// The snapshot's data is no longer needed, and is as large as the state.
 	if labels, err := f.o.Snapshots.List(); err == nil && len(labels) > 0 {
 		if err := f.o.Snapshots.Restored(labels[0].ID); err != nil {
 			f.log.Warn("failed to remove a restored snapshot; it will be removed at the next start", "err", err)
@@ -37,17 +37,15 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// Replaced tells the machine that the state is not the one that it knew. Nothing
-// may be applied meanwhile.
+// Replaced notifies the machine that its state has been replaced. No entry may be applied during the call.
 func (f *FSM) Replaced() {
 	if m, ok := f.o.Machine.(Restorer); ok {
 		m.Restored()
 	}
 }
 
-// Unrestorable is what a restore failed with, as store.ErrDamaged where trying
-// again would not help: what was received is bad or gone, and the state that it
-// was to replace may be gone too.
+// Unrestorable wraps a restore error in store.ErrDamaged, unless it is already one of the store's sentinel
+// errors. A retry would not help: the snapshot is corrupt or missing, and the old state may be gone too.
 func Unrestorable(err error) error {
 	for _, other := range []error{store.ErrDamaged, store.ErrDead, store.ErrDropped, store.ErrForeign} {
 		if errors.Is(err, other) {
@@ -57,12 +55,11 @@ func Unrestorable(err error) error {
 	return fmt.Errorf("%w: %w", store.ErrDamaged, err)
 }
 
-// marker is a local snapshot: no data, since the state itself is durable.
+// metadataSnapshot is a local snapshot. It has no data, because the state itself is durable.
 type marker struct{ fsm *FSM }
 
-// Persist implements raft.FSMSnapshot. A barrier or a no-op can label a
-// snapshot beyond the applied index, which is raised to the label first
-// (PROTOCOL 1); the state must be durable before the log is cut.
+// Persist implements raft.FSMSnapshot. After a barrier or no-op, the snapshot's index can exceed the applied
+// index, which is therefore raised first (PROTOCOL 1). The state must be durable before the log is compacted.
 func (m marker) Persist(sink raft.SnapshotSink) error {
 	s, ok := sink.(Labelled)
 	if !ok {

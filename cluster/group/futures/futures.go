@@ -1,5 +1,5 @@
-// Package futures counts the requests to Raft that have no answer yet, and
-// tells whether a transfer of ours is under way.
+// Package futures tracks pending Raft futures and this node's leadership transfers. Its types are safe for
+// concurrent use.
 package futures
 
 import (
@@ -8,16 +8,15 @@ import (
 	"time"
 )
 
-// Futures counts what Raft owes an answer to. Each is answered as long as the
-// main loop runs, so all are waited for before Raft is stopped, which would
-// leave some unanswered for ever.
+// Futures counts pending Raft futures. Raft completes them only while its main loop runs, so all must be
+// awaited before Raft is shut down.
 type Futures struct {
 	mu      sync.Mutex // guards closing, and every Begin
 	closing bool
 	open    sync.WaitGroup
 }
 
-// Begin announces a future, which ends with Done, unless the replica closes.
+// Begin registers a future, which the caller must end with Done. It returns false after Close.
 func (f *Futures) Begin() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -28,31 +27,30 @@ func (f *Futures) Begin() bool {
 	return true
 }
 
-// Done ends a future.
+// Done marks a future as complete.
 func (f *Futures) Done() { f.open.Done() }
 
-// Close lets none begin any more.
+// Close makes all later calls of Begin fail.
 func (f *Futures) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closing = true
 }
 
-// Wait waits for the last, after Close.
+// Wait blocks until all futures are complete. Call it after Close.
 func (f *Futures) Wait() { f.open.Wait() }
 
-// Transfers remembers when a transfer of ours was under way, and keeps proposals apart from them:
-// of one whose leader gives the lead away, nobody would know whether it is on record.
+// Transfers tracks this node's leadership transfers and keeps proposals from overlapping them, because such a
+// proposal would have an unknown outcome.
 type Transfers struct {
 	open      atomic.Int32
-	proposals atomic.Int64 // that have no answer yet
+	proposals atomic.Int64 // pending proposals
 
 	mu    sync.Mutex // guards ended
 	ended time.Time
 }
 
-// Begin announces a transfer. It returns when the proposals under way have their answers, or
-// after patience.
+// Begin registers a transfer, and waits at most patience for pending proposals to complete.
 func (t *Transfers) Begin(patience time.Duration) {
 	t.open.Add(1)
 	for began := time.Now(); t.proposals.Load() > 0 && time.Since(began) < patience; {
@@ -60,7 +58,7 @@ func (t *Transfers) Begin(patience time.Duration) {
 	}
 }
 
-// End ends it.
+// End records that a transfer has finished.
 func (t *Transfers) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -68,19 +66,20 @@ func (t *Transfers) End() {
 	t.open.Add(-1)
 }
 
-// Refused ends one that did not begin.
+// Refused unregisters a transfer that Raft did not start.
 func (t *Transfers) Refused() { t.open.Add(-1) }
 
-// None reports whether no transfer was under way for so long.
+// None reports whether no transfer has been in progress during the last d.
 func (t *Transfers) None(d time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open.Load() == 0 && time.Since(t.ended) > d
 }
 
-// Propose announces a proposal, which ends with Proposed, unless a transfer is under way.
+// Propose registers a proposal, which the caller must end with Proposed. It returns false if a transfer is in
+// progress.
 func (t *Transfers) Propose() bool {
-	t.proposals.Add(1) // before the look, as Begin does it
+	t.proposals.Add(1) // increment before checking, as Begin does
 	if t.open.Load() == 0 {
 		return true
 	}
@@ -88,5 +87,5 @@ func (t *Transfers) Propose() bool {
 	return false
 }
 
-// Proposed ends a proposal.
+// Proposed marks a proposal as complete.
 func (t *Transfers) Proposed() { t.proposals.Add(-1) }

@@ -1,5 +1,7 @@
-// Package journal gives Raft a shard's log, with guards that Raft does not
-// have.
+// Package journal is a shard's Raft log store, with guards that hashicorp/raft lacks.
+//
+// It maintains the high-water mark, retains the entry at the newest snapshot, and lets a leader sync its log
+// while it replicates. Entries are appended only by Raft's main loop.
 package journal
 
 import (
@@ -11,15 +13,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Position is a place in a log, ordered by term, then index.
+// Position identifies a log entry. Positions are ordered by term, then index.
 type Position struct{ Term, Index uint64 }
 
-// Compare is below 0 if p comes before q, 0 if it is q.
+// Compare returns -1, 0 or +1 if p is before, equal to or after q.
 func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
 }
 
-// Later is the later one.
+// Later returns the later of p and q.
 func (p Position) Later(q Position) Position {
 	if p.Compare(q) < 0 {
 		return q
@@ -27,7 +29,7 @@ func (p Position) Later(q Position) Position {
 	return p
 }
 
-// MarkOf is where the high-water mark is.
+// MarkOf returns the position of a high-water mark.
 func MarkOf(m Mark) Position {
 	term, index := m.Value()
 	return Position{Term: term, Index: index}
@@ -37,76 +39,73 @@ func MarkOf(m Mark) Position {
 type Log interface {
 	raft.MonotonicLogStore
 	raft.LogStore
-	// StoreSoon stores entries that can be read when it returns, and are synced when
-	// done is called.
+	// StoreSoon appends entries that are readable when it returns, and calls done once they are synced.
 	StoreSoon(logs []*raft.Log, done func()) error
-	// Tail is the last entry's place; zeros when there is none.
+	// Tail returns the position of the last entry, or zeros if the log is empty.
 	Tail() (index, term uint64)
 }
 
 // Mark is the shard's high-water mark (PROTOCOL 7).
 type Mark interface {
-	// Raise notes, soon, that the log was synced up to the place.
+	// Raise records asynchronously that the log has been synced up to the position.
 	Raise(term, index uint64)
-	// Lower notes, durably, a place before.
+	// Lower durably moves the mark back to an earlier position.
 	Lower(term, index uint64) error
-	// Value is where it is.
+	// Value returns the mark's position.
 	Value() (term, index uint64)
 }
 
-// Labels tells the newest snapshot's.
+// Labels provides the position of the newest snapshot.
 type Labels interface {
 	Label() (index, term uint64)
 }
 
-// Journal is the log as Raft sees it: it keeps the high-water mark, and the
-// entry at the label, by which prepare knows its own log.
+// Journal wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
+// snapshot's index, which shows at the next start that the log continues from the snapshot.
 type Journal struct {
 	Log
 	Mark  Mark
 	Snaps Labels
 	// Begin is called before entries are stored.
 	Begin func() error
-	// Installed is called when a snapshot was installed over a log that went
-	// beyond its label, or had another entry there: Raft goes on believing in what
-	// is gone (#697), and a leader would send the snapshot again and again, without
-	// a pause, to a follower that has it and refuses what comes after it.
+	// Installed is called when a snapshot was installed over a log that extended beyond it or had a different
+	// entry there. Raft then still assumes that the deleted entries exist (hashicorp/raft#697), so the
+	// follower rejects what follows the snapshot, and the leader resends the snapshot in a tight loop.
 	Installed func()
-	// Rests reports whether the replica takes nothing of a leader, for want of disk. Nil:
+	// Rests reports whether the replica should reject entries because its disk is nearly full. Nil means
 	// never.
 	Rests func() bool
-	// Needed is the first entry that must stay for other replicas; nil: what Raft leaves is
-	// enough.
+	// Needed returns the first entry to retain for other replicas. If it is nil, Raft's own retention is
+	// sufficient.
 	Needed func() uint64
-	// Leads reports whether the replica is the leader, which is asked by who appends.
+	// Leads reports whether the replica is the leader. It is called on every append.
 	Leads func() bool
-	// Folded is the last entry that the state has. A follower reads none up to it again, and
-	// has Uncache give up their memory.
+	// Folded returns the last entry applied to the state. A follower never rereads entries up to it, and calls
+	// Uncache to evict them from memory.
 	Folded  func() (index, term uint64)
 	Uncache func(index uint64)
 
-	// replaces is set while entries are cut from the end and those that replace them are
-	// not stored yet. It belongs to Raft's main loop.
+	// replaces is set after entries have been truncated from the end, until their replacements are stored. It
+	// is owned by Raft's main loop.
 	replaces bool
 }
 
 var _ raft.MonotonicLogStore = (*Journal)(nil)
 
-// ErrRests: the replica takes nothing of a leader until its disk has room. It is behind
-// then, as if it were down, and catches up.
+// ErrRests means that the replica accepts no entries until its disk has free space. It falls behind as if it
+// were down, and catches up later.
 var ErrRests = errors.New("the disk is nearly full: this replica accepts no entries while the others have a quorum")
 
 // StoreLog implements raft.LogStore.
 func (j *Journal) StoreLog(log *raft.Log) error { return j.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs implements raft.LogStore. What a leader appends is synced while it is
-// sent to followers, so that a quorum costs one sync and not two. Raft counts the
-// leader at once; nothing follows from that before the sync has ended, for until
-// then nothing is folded, and no follower is told that it is committed. (Section
-// 10.2.1 of the Raft dissertation counts the leader then.)
+// StoreLogs implements raft.LogStore. A leader syncs its entries while they are being sent to the followers,
+// so that a commit waits for one sync instead of two. Raft counts the leader toward the quorum at once, but
+// that has no effect before the sync completes: until then nothing is applied, and no follower learns of the
+// commit. (Section 10.2.1 of the Raft dissertation counts the leader only after the sync.)
 //
-// What replaces other entries is stored however full the disk is: Raft takes those that
-// were cut for still there until then, and refuses all that comes after an error.
+// Entries that replace truncated ones are stored even if the disk is nearly full. Until then Raft assumes that
+// the truncated entries still exist, and after an error it would reject everything that follows.
 func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	if err := j.Begin(); err != nil {
 		return fmt.Errorf("note that the replica begins: %w", err)
@@ -132,9 +131,10 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+// pausedForSpace reports whether entries must be rejected because the disk is nearly full.
 func (j *Journal) rests() bool { return j.Rests != nil && j.Rests() }
 
-// apart: an entry that Raft itself acts upon is synced before it does.
+// needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
 func apart(log *raft.Log) bool { return log.Type != raft.LogCommand }
 
 // DeleteRange implements raft.LogStore.
@@ -150,7 +150,7 @@ func (j *Journal) DeleteRange(lo, hi uint64) error {
 		}
 		return j.Log.DeleteRange(lo, hi)
 	}
-	if lo > label { // a leader's entries are to replace these
+	if lo > label { // a leader's entries will replace these
 		if j.rests() {
 			return ErrRests
 		}

@@ -8,40 +8,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Lease is the leader's, as transport.Lease. Its methods may be called from any goroutine.
+// Lease is the leader's lease, implemented by transport.Lease. It must be safe for concurrent use.
 type Lease interface {
-	// Lengthen has the follower's answers to what is sent from now on in the term count
-	// for the patience to which it has agreed by that request.
+	// Lengthen records that the follower has agreed to a timeout in the numbered request. Its responses to
+	// anything sent from now on in the term count for that timeout.
 	Lengthen(term uint64, peer raft.ServerID, patience time.Duration, request uint64)
-	// Shorten has no answer count for more patience any longer.
+	// Shorten caps the timeout for which any response counts.
 	Shorten(patience time.Duration)
-	// Agreed is the request that was given to Lengthen last in the term; 0 where none was,
-	// or where the follower has got its vote since.
+	// Agreed returns the request number last passed to Lengthen for the follower in the term. It returns 0 if
+	// there is none, or if the follower has become a voter since.
 	Agreed(term uint64, peer raft.ServerID) (request uint64)
 }
 
-// Call asks another replica of the shard.
+// Call sends a request to another replica of the shard.
 type Call func(ctx context.Context, peer string, request []byte) ([]byte, error)
 
-// Leader asks the followers of a shard for patience. Its methods are safe for concurrent
-// use.
+// Leader requests heartbeat timeouts from a shard's followers. It is safe for concurrent use.
 type Leader struct {
 	lease   Lease
 	call    Call
-	timeout time.Duration // of one question
+	timeout time.Duration // limits one request
 
-	mu     sync.Mutex // guards the rest, and the order of what the lease is told
+	mu     sync.Mutex // guards the rest, and orders the updates of the lease
 	now    request
 	asking map[raft.ServerID]bool
 }
 
-// NewLeader makes a leader that has asked for nothing.
+// NewLeader returns a Leader that has not requested anything yet.
 func NewLeader(lease Lease, call Call, timeout time.Duration) *Leader {
 	return &Leader{lease: lease, call: call, timeout: timeout, asking: map[raft.ServerID]bool{}}
 }
 
-// Want says how much patience the leader of the term needs from now on. It reports
-// whether that is new.
+// Want sets the timeout that the leader of the term needs from now on, and reports whether it has changed.
 func (l *Leader) Want(term uint64, length time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,21 +49,22 @@ func (l *Leader) Want(term uint64, length time.Duration) bool {
 	if term != l.now.term {
 		l.now = request{term: term}
 	}
-	// Nobody hears that less is needed before the lease counts on no more.
+	// Shorten the lease before any follower learns of the shorter timeout.
 	l.lease.Shorten(length)
 	l.now.number++
 	l.now.length = length
 	return true
 }
 
-// Wanted is what Want has said in the term; ok is false where it has not.
+// Wanted returns the timeout set by Want; ok is false if none was set in the term.
 func (l *Leader) Wanted(term uint64) (length time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.now.length, term == l.now.term && l.now.number > 0
 }
 
-// Request asks a follower that has not agreed yet, unless it is being asked.
+// Request sends the wanted timeout to a follower, unless it has already agreed or a request is in flight. If
+// the follower agrees, the lease is lengthened.
 func (l *Leader) Request(ctx context.Context, peer raft.ServerID) {
 	r, ok := l.begin(peer)
 	if !ok {
@@ -77,12 +76,14 @@ func (l *Leader) Request(ctx context.Context, peer raft.ServerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.asking, peer)
-	// What was agreed to is of no worth where less was wanted since.
+	// The agreement is void if the wanted timeout has changed since.
 	if err == nil && r == l.now {
 		l.lease.Lengthen(r.term, peer, r.length, r.number)
 	}
 }
 
+// beginRequest marks a request to the peer as in flight and returns it. It returns false if none should be
+// sent.
 func (l *Leader) begin(peer raft.ServerID) (request, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

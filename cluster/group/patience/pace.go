@@ -3,39 +3,39 @@ package patience
 import "time"
 
 const (
-	// roundTrips is how many answers of a majority fit into its patience: the lease is
-	// four fifths of it, and some heartbeats may get lost in a row.
+	// roundTrips is how many quorum round trips must fit into the timeout. The lease is 80% of the timeout,
+	// and several heartbeats in a row may be lost.
 	roundTrips = 8
-	// steady is for how long less must have been enough before less is asked for.
+	// shrinkDelay is how long a shorter timeout must have been sufficient before it is requested.
 	steady = time.Minute
 )
 
-// steps are the lengths that leaders ask for, so that they seldom ask.
+// steps lists the timeouts that a leader chooses from. They are coarse so that changes are rare.
 var steps = []time.Duration{time.Second, 1500 * time.Millisecond, 2 * time.Second, 3 * time.Second, 5 * time.Second}
 
-// Most is the longest patience that a leader asks for by itself.
+// Most is the longest timeout that a leader requests by default.
 const Most = 5 * time.Second
 
-// Pace is how much patience a leader needs. It grows at once, and shrinks when less has
-// been enough for a minute.
+// Pace computes the heartbeat timeout that a leader needs. The timeout grows immediately, and shrinks once a
+// shorter one has been sufficient for a minute.
 type Pace struct {
-	// Least and Most are its bounds.
+	// Least and Most are the minimum and maximum timeout.
 	Least, Most time.Duration
 
 	length time.Duration
-	needed time.Duration // the most since then
+	needed time.Duration // the longest timeout needed after since
 	since  time.Time
 }
 
-// Begin has it go on from what was agreed with the leader before.
+// Begin resets the timeout to length, the value agreed with the previous leader.
 func (p *Pace) Begin(now time.Time, length time.Duration) {
 	p.length, p.needed, p.since = min(max(length, p.Least), p.Most), 0, now
 }
 
-// Now is the patience that was needed last.
+// Now returns the current timeout.
 func (p *Pace) Now() time.Duration { return p.length }
 
-// Next is the patience that is needed while a majority takes so long to answer.
+// Next updates and returns the timeout, given the time that a quorum currently takes to respond.
 func (p *Pace) Next(now time.Time, distance time.Duration) time.Duration {
 	need := p.Most
 	for _, step := range steps {

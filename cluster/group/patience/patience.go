@@ -1,12 +1,11 @@
-// Package patience agrees between a shard's leader and its followers for how long these
-// wait for it when it is silent (PROTOCOL 50). Where the others are far away, or the way
-// to them is crowded, an answer takes long, and a leader needs followers that do not elect
-// another meanwhile.
+// Package patience negotiates the heartbeat timeout between a shard's leader and its followers (PROTOCOL 50).
 //
-// The leader decides by how long a majority takes to answer (Pace), and asks every
-// follower (Leader). A follower notes durably what it has promised (Promise). The leader
-// counts on it from then on, and on what every follower keeps unasked before. It lets go
-// of its own claim before it asks for less.
+// Over slow or congested links responses take long, and the followers must not elect another leader meanwhile.
+// The leader derives the timeout from its quorum's latency (Pace) and requests it from every follower
+// (Leader). A follower stores its promise durably (Promise). Until a follower has agreed, the leader relies
+// only on the minimum timeout. The leader shortens its own lease before it requests a shorter timeout.
+//
+// Leader and Promise are safe for concurrent use; Pace is not.
 package patience
 
 import (
@@ -18,28 +17,27 @@ import (
 	"time"
 )
 
-// What a leader asks, in 25 bytes; the answer is empty:
+// A request is 25 bytes long, and the response is empty:
 //
-//	'P'  term, number of the request within it, patience in nanoseconds, 8 bytes each,
-//	     big endian
+//	'P'  term, request number within the term, timeout in nanoseconds; 8 bytes each, big endian
 const (
 	ask    = 'P'
 	length = 25
 )
 
-// key is where a replica's stable store has its promise, in nanoseconds.
+// key is the stable store key of the promised timeout, in nanoseconds.
 const key = "Patience"
 
-// ErrLate: a newer request was heard of, or another term.
+// ErrLate means that a request is from another term, or that a newer one has been received.
 var ErrLate = errors.New("the request to change the heartbeat timeout is outdated")
 
-// request is what a leader asks.
+// request is a leader's request for a heartbeat timeout.
 type request struct {
 	term, number uint64
 	length       time.Duration
 }
 
-// Concerns reports whether a request is one of this package's.
+// Concerns reports whether b is a timeout request, which Promise.Handle can serve.
 func Concerns(b []byte) bool { return len(b) == length && b[0] == ask }
 
 func (r request) encode() []byte {
@@ -52,50 +50,50 @@ func decode(b []byte) request {
 	return request{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:]), time.Duration(binary.BigEndian.Uint64(b[17:]))}
 }
 
-// Store keeps small values durably, as raft.StableStore does.
+// Store stores small values durably, like raft.StableStore.
 type Store interface {
 	SetUint64(key []byte, value uint64) error
 	GetUint64(key []byte) (uint64, error)
 }
 
-// Promise is a replica's patience with the leader that it follows. It outlives the
-// openings of the replica. Its methods are safe for concurrent use.
+// Promise is the time that a replica has promised to wait for an unresponsive leader. It survives reopening
+// and restarts, and is safe for concurrent use.
 type Promise struct {
 	store Store
 	least time.Duration
 	kept  atomic.Int64 // time.Duration
 
-	// turn is held by who answers a request, and guards the rest. It is no mutex: its
-	// holder writes to the disk, which may hang.
+	// turn is held while a request is handled, and guards the fields below. It is not a mutex because its
+	// holder writes to the disk, which may stall.
 	turn         chan struct{}
 	term, number uint64 // of the newest request
 }
 
-// Open reads what the replica has promised. least is what it keeps unasked.
+// Open loads a replica's promise from the store. least is the minimum timeout, which applies without any
+// request.
 func Open(store Store, least time.Duration) (*Promise, error) {
 	p := &Promise{store: store, least: least, turn: make(chan struct{}, 1)}
 	kept, err := store.GetUint64([]byte(key))
-	if err != nil && err.Error() != "not found" { // as Raft tells it
+	if err != nil && err.Error() != "not found" { // the error that Raft requires for a missing key
 		return nil, fmt.Errorf("read the stored heartbeat timeout: %w", err)
 	}
 	p.kept.Store(max(int64(kept), int64(least)))
 	return p, nil
 }
 
-// Kept is how patient the replica is.
+// Kept returns the promised timeout.
 func (p *Promise) Kept() time.Duration { return time.Duration(p.kept.Load()) }
 
-// Voter is a replica that promises.
+// Voter is the replica that makes the promise.
 type Voter interface {
-	// Term is its newest term, or the error why it cannot promise anything.
+	// Term returns the replica's current term, or an error if it cannot make promises.
 	Term() (uint64, error)
-	// Wait has it wait for a silent leader for as long as Kept says.
+	// Wait sets the replica's timeouts to the value of Promise.Kept.
 	Wait()
 }
 
-// Handle answers the request of a leader, for which Concerns holds. When it returns
-// without an error the replica is as patient as was asked, at least, and will be after a
-// restart.
+// Handle serves a request for which Concerns is true. If it returns nil, the replica waits at least the
+// requested time for its leader, even after a restart.
 func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	select {
 	case p.turn <- struct{}{}:
@@ -106,6 +104,7 @@ func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	}
 }
 
+// accept validates a request, stores the new timeout and applies it to the replica.
 func (p *Promise) keep(v Voter, r request) error {
 	term, err := v.Term()
 	if err != nil {
@@ -123,8 +122,8 @@ func (p *Promise) keep(v Voter, r request) error {
 	}
 	p.term, p.number = r.term, r.number
 	v.Wait()
-	// Noting it takes long on a slow disk. A replica that was closed meanwhile is opened
-	// with the time-outs of before.
+	// The write can be slow. If the replica was closed meanwhile, it may have been reopened with the old
+	// timeouts.
 	_, err = v.Term()
 	return err
 }

@@ -1,5 +1,4 @@
-// Package poison keeps entries that cannot be folded as files, for whoever
-// looks into why.
+// Package poison saves log entries that panic when applied, so that they can be investigated.
 package poison
 
 import (
@@ -10,11 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Error is why a shard stops: the fold of an entry panicked (PROTOCOL
-// 22). Every replica stops there; the way past it is to skip the entry.
+// Error reports that applying an entry panicked (PROTOCOL 22). Every replica stops at that entry until it is
+// skipped.
 type Error struct {
 	Index uint64
-	Place string // where the entry was put, or ""
+	Place string // where the entry was saved, or ""
 	Panic any
 }
 
@@ -27,7 +26,7 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Keep keeps entries as files named shard-index.bin in the directory.
+// Keep returns a function that saves an entry in dir as SHARD-INDEX.bin and returns the file's path.
 func Keep(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (string, error) {
 	return func(shard uint16, index uint64, data []byte) (string, error) {
 		if err := fs.MkdirAll(dir, 0o700); err != nil {
@@ -38,7 +37,7 @@ func Keep(fs vfs.FS, dir string) func(shard uint16, index uint64, data []byte) (
 		if err != nil {
 			return "", fmt.Errorf("keep entry: %w", err)
 		}
-		_, err = f.Write(bytes.Clone(data)) // a File may change what it is given
+		_, err = f.Write(bytes.Clone(data)) // a vfs.File may modify its argument
 		if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 			return "", fmt.Errorf("keep entry: %w", err)
 		}
