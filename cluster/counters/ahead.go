@@ -5,23 +5,25 @@ import (
 	"time"
 )
 
-// aheadFor is for how long a node counts by itself before it tells the home.
+// creditLife is how long a node may count locally before it reports to the owner.
 const aheadFor = 500 * time.Millisecond
 
-// ahead is what this node may count by itself, by key.
+// credits holds the amounts that this node may count without contacting the owner, by key.
 type ahead struct {
 	mu   sync.Mutex
 	keys map[Key]*credit
 }
 
-// credit is what may still be counted under a key, and what was and is still to be told.
+// credit is the local allowance for one key. left is what may still be counted, owed is what has been counted
+// but not reported, and used is the owner's total at the time of the grant.
 type credit struct {
 	per, most        int64
 	left, owed, used int64
 	until            time.Time
 }
 
-// take counts by itself, if it may. Else what is still to be told goes with the question.
+// take counts o locally if the key has enough credit. Otherwise it ends the credit and moves the unreported
+// amount to o.Owed.
 func (a *ahead) take(o *op) (used int64, ok bool) {
 	if o.N <= 0 || o.Most < 0 {
 		return 0, false
@@ -42,8 +44,8 @@ func (a *ahead) take(o *op) (used int64, ok bool) {
 	return x.used + x.owed, true
 }
 
-// grant notes what a home allows. Another question may have been answered meanwhile, and what
-// was counted since is still to be told.
+// grant stores the allowance in an owner's response. A concurrent request may have been granted one too, whose
+// unreported amount is carried over.
 func (a *ahead) grant(o *op, by *answer) {
 	if by.Spare <= 0 {
 		return
@@ -58,7 +60,8 @@ func (a *ahead) grant(o *op, by *answer) {
 	a.keys[o.Key] = x
 }
 
-// due is what is to be told: what was counted ahead for long enough, or all.
+// takeExpired removes the expired credits, or all of them if all is set, and returns the operations that
+// report their amounts.
 func (a *ahead) due(all bool) []op {
 	a.mu.Lock()
 	defer a.mu.Unlock()

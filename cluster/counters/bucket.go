@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// buckets is into how many the keys are divided. All members must have the same number.
+// buckets is the number of partitions of the key space. It must be the same on all members.
 const buckets = 256
 
-// bucketOf is the bucket of a key.
+// bucketOf returns the bucket to which a key hashes.
 func bucketOf(k Key) int {
 	h := fnv.New32a()
 	var room [128]byte
@@ -17,15 +17,15 @@ func bucketOf(k Key) int {
 	return int((sum ^ sum>>16) % buckets)
 }
 
-// bucket has the records of some keys.
+// bucket holds the records of one partition of the key space.
 type bucket struct {
-	mu      sync.Mutex // of all that follows
+	mu      sync.Mutex // guards the rest
 	records map[Key]*record
-	// size is about how much memory the records take, and sets how much those of each set.
+	// size is the approximate memory used by the records, and sets breaks it down by set.
 	size int
 	sets map[string]int
-	// told are members that have all that is here, and heard are those that have handed over
-	// all that they had: by name, the run of each.
+	// sentTo lists the members that have this bucket's complete content, and receivedFrom those that have sent
+	// all of theirs. Both map a name to a boot ID.
 	told, heard map[string]uint64
 	dropped     int64
 }
@@ -34,7 +34,8 @@ func newBucket() *bucket {
 	return &bucket{records: map[Key]*record{}, sets: map[string]int{}, told: map[string]uint64{}, heard: map[string]uint64{}}
 }
 
-// changeLocked changes the record of a key, which is made where there is none.
+// changeLocked applies change to the key's record, creating it if necessary, and updates the memory
+// accounting.
 func (b *bucket) changeLocked(k Key, change func(*record)) {
 	r, before := b.records[k], 0
 	if r == nil {
@@ -47,6 +48,7 @@ func (b *bucket) changeLocked(k Key, change func(*record)) {
 	b.growLocked(k.Set, r.size()-before)
 }
 
+// growLocked adjusts the memory accounting of the bucket and the set by a number of bytes.
 func (b *bucket) growLocked(set string, by int) {
 	b.size += by
 	if b.sets[set] += by; b.sets[set] <= 0 {
@@ -54,12 +56,13 @@ func (b *bucket) growLocked(set string, by int) {
 	}
 }
 
+// dropLocked deletes a record.
 func (b *bucket) dropLocked(r *record) {
 	delete(b.records, r.Key)
 	b.growLocked(r.Set, -r.size())
 }
 
-// expireLocked drops what can be forgotten.
+// expireLocked deletes the expired records.
 func (b *bucket) expireLocked(now int64) {
 	for _, r := range b.records {
 		if r.Until <= now {
@@ -68,15 +71,15 @@ func (b *bucket) expireLocked(now int64) {
 	}
 }
 
-// sample is among how many records the one to give up is looked for.
+// evictionSample is how many records are examined to choose one for eviction.
 const sample = 16
 
-// trimLocked gives up records until the bucket takes no more than most.
+// trimLocked evicts records until the bucket uses no more than most bytes, or only one is left.
 func (b *bucket) trimLocked(most int, now int64) {
 	for b.size > most && len(b.records) > 1 {
 		var least *record
 		seen := 0
-		for _, r := range b.records { // the order is random
+		for _, r := range b.records { // map order is random
 			if least == nil || b.lessLocked(r, least, now) {
 				least = r
 			}
@@ -89,8 +92,8 @@ func (b *bucket) trimLocked(most int, now int64) {
 	}
 }
 
-// lessLocked reports whether x is given up before y: what is over, then the records of the
-// larger set, then what has used less, then what ends sooner.
+// evictsBeforeLocked reports whether x should be evicted before y. Expired records go first, then those of the
+// larger set, then those that have used less of their limit, then those that expire sooner.
 func (b *bucket) lessLocked(x, y *record, now int64) bool {
 	if gone := x.Until <= now; gone != (y.Until <= now) {
 		return gone

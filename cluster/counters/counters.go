@@ -15,47 +15,46 @@ import (
 	"quorumta/cluster/jsoncall"
 )
 
-// Methods that other nodes call.
+// RPC methods.
 const (
 	methodCount = "counters.count"
 	methodHand  = "counters.hand"
 	methodList  = "counters.list"
 )
 
-// Count is how much was counted under a key within its window.
+// Count is the result of counting under a key.
 type Count struct {
-	// Used is the sum, with what was just added.
+	// Used is the total within the window, including what was just added.
 	Used int64
-	// Over: it was too much. Nothing was added then.
+	// Over is set if the limit would have been exceeded. Nothing was added in that case.
 	Over bool
-	// Fits is when there is room for it again; zero if there never is, or if it was not too much.
+	// Fits is when the amount will fit within the limit. It is zero if Over is false or the amount can never
+	// fit.
 	Fits time.Time
 }
 
-// Options say where a node counts. Zero means a default only where it is said.
+// Options configures a node's counters. A zero value selects a default only where documented.
 type Options struct {
-	// Node is this node's name, and Boot tells this run of it from others; 0 means one that is
-	// drawn.
+	// Node is this node's name. Boot distinguishes this run from others; 0 means a random ID.
 	Node string
 	Boot uint64
-	// Members are all nodes of the cluster; nil: there is only this one. It is called a few
-	// times a second.
+	// Members returns all nodes of the cluster, and is called a few times a second. Nil means only this node.
 	Members func() []Member
-	// Call runs a method on another node; needed with Members. Handlers has the methods.
+	// Call runs one of the methods in Handlers on another node. It is required with Members.
 	Call func(ctx context.Context, node, method string, request []byte) ([]byte, error)
-	// Now is the time, on which all nodes agree; nil means time.Now.
+	// Now returns the time on which all nodes agree; nil means time.Now.
 	Now func() time.Time
-	// Memory is about how much memory the records may take, bytes; 0 means 64 MiB.
+	// Memory is the approximate limit for the records, in bytes; 0 means 64 MiB.
 	Memory int
-	// Log is told of members that do not answer; nil means slog.Default.
+	// Log receives messages about unresponsive members; nil means slog.Default.
 	Log *slog.Logger
-	// Meter; nil means none.
+	// Meter is optional.
 	Meter metric.Meter
 }
 
-// Counters are those of the cluster, as one node reaches them. The methods are safe for
-// concurrent use. They always answer soon: while other nodes are silent this one counts by
-// itself. An error means that ctx has ended.
+// Counters is one node's access to the cluster-wide counters. It is safe for concurrent use. Counting never
+// blocks for long, because the node counts locally while others are unresponsive, and it fails only if ctx is
+// done.
 type Counters struct {
 	o       Options
 	call    jsoncall.Call
@@ -63,13 +62,13 @@ type Counters struct {
 	ahead   ahead
 	view    atomic.Pointer[view]
 
-	mu     sync.Mutex // of the rest
+	mu     sync.Mutex // guards the rest
 	silent map[string]silence
 	asks   map[string]*line[op, answer]
 	tells  map[string]*line[copied, struct{}]
 }
 
-// New makes counters that have counted nothing.
+// New returns empty counters.
 func New(o Options) (*Counters, error) {
 	if o.Boot == 0 {
 		o.Boot = rand.Uint64()
@@ -100,7 +99,7 @@ func New(o Options) (*Counters, error) {
 	return c, c.publish()
 }
 
-// Handlers are the methods that other nodes call, by name.
+// Handlers returns the RPC handlers that must be registered for other nodes, by method name.
 func (c *Counters) Handlers() map[string]func(ctx context.Context, from string, request []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
 		methodCount: jsoncall.Handler(func(ctx context.Context, ops []op) ([]answer, error) { return c.here(ctx, ops), nil }),
@@ -109,10 +108,10 @@ func (c *Counters) Handlers() map[string]func(ctx context.Context, from string, 
 	}
 }
 
-// pace is how often counters look after themselves.
+// maintenanceInterval is the interval of the background tasks.
 const pace = 250 * time.Millisecond
 
-// Run keeps the counters where they belong until ctx ends, and returns nil.
+// Run replicates buckets, reports local counts and expires records until ctx is done. It always returns nil.
 func (c *Counters) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { every(ctx, c.handOver) })
@@ -134,7 +133,7 @@ func (c *Counters) Run(ctx context.Context) error {
 	return nil
 }
 
-// every calls f again and again until ctx ends.
+// runPeriodically calls f every maintenanceInterval until ctx is done.
 func every(ctx context.Context, f func(context.Context)) {
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
@@ -147,7 +146,7 @@ func every(ctx context.Context, f func(context.Context)) {
 	}
 }
 
-// settle tells the homes what was counted ahead.
+// flushCredits reports the amounts counted locally to their owners: those of expired credits, or all of them.
 func (c *Counters) settle(ctx context.Context, all bool) {
 	var asking sync.WaitGroup
 	for _, o := range c.ahead.due(all) {
@@ -156,9 +155,9 @@ func (c *Counters) settle(ctx context.Context, all bool) {
 	asking.Wait()
 }
 
-// Add counts n under a key, unless there are more than most within the time per then. A
-// negative limit is none, and a negative n gives back what was counted. With n 0 it tells
-// whether one more would fit.
+// Add counts n under a key, unless the total within the window per would then exceed most. A negative most
+// means no limit, and a negative n refunds an earlier count. If n is 0, it only reports whether one more would
+// fit.
 func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, most int64) (Count, error) {
 	o := op{Key: k, What: toCount, N: n, Per: per.Milliseconds(), Most: most}
 	if used, ok := c.ahead.take(&o); ok {
@@ -176,27 +175,27 @@ func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, m
 	return count, nil
 }
 
-// Get tells how much counts under a key within the time per, and changes nothing.
+// Get returns the total under a key within the window per, without changing it.
 func (c *Counters) Get(ctx context.Context, k Key, per time.Duration) (int64, error) {
 	a, err := c.callHome(ctx, op{Key: k, What: toCount, Per: per.Milliseconds(), Most: -1})
 	return a.Used, err
 }
 
-// Seen notes that a key was seen, to be remembered for the time keep from now on at least. It
-// returns when it was first seen, and whether it was known before.
+// Seen records that a key was seen, and retains it for at least keep from now. It returns when the key was
+// first seen, and whether it was already known.
 func (c *Counters) Seen(ctx context.Context, k Key, keep time.Duration) (first time.Time, known bool, err error) {
 	a, err := c.callHome(ctx, op{Key: k, What: toSee, Keep: keep.Milliseconds()})
 	return time.UnixMilli(a.First), a.Known, err
 }
 
-// Reset forgets a key.
+// Reset clears a key.
 func (c *Counters) Reset(ctx context.Context, k Key) error {
 	_, err := c.callHome(ctx, op{Key: k, What: toReset})
 	return err
 }
 
-// callHome asks the home of a key. One that does not answer is passed over; when the next does not
-// either, this node counts by itself.
+// callOwner executes an operation at the key's owner. An unresponsive owner is skipped, and after two failures
+// the operation is executed locally.
 func (c *Counters) callHome(ctx context.Context, o op) (answer, error) {
 	for range 2 {
 		home := c.view.Load().order[bucketOf(o.Key)][0].Name
@@ -214,7 +213,7 @@ func (c *Counters) callHome(ctx context.Context, o op) (answer, error) {
 
 var errShort = errors.New("the response is too short")
 
-// questions is the line to a home.
+// opBatcher returns the batcher for operations sent to an owner.
 func (c *Counters) questions(node string) *line[op, answer] {
 	return lineTo(c, c.asks, node, func(ctx context.Context, ops []op) (answers []answer, err error) {
 		ctx, cancel := context.WithTimeout(ctx, askTime)
@@ -227,7 +226,7 @@ func (c *Counters) questions(node string) *line[op, answer] {
 	})
 }
 
-// copies is the line to a partner.
+// updateBatcher returns the batcher for record updates sent to a replication partner.
 func (c *Counters) copies(node string) *line[copied, struct{}] {
 	return lineTo(c, c.tells, node, func(ctx context.Context, news []copied) ([]struct{}, error) {
 		ctx, cancel := context.WithTimeout(ctx, tellTime)
@@ -236,6 +235,7 @@ func (c *Counters) copies(node string) *line[copied, struct{}] {
 	})
 }
 
+// batcherFor returns the node's batcher from lines, creating it with call if necessary.
 func lineTo[Q, A any](c *Counters, lines map[string]*line[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *line[Q, A] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

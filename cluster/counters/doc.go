@@ -1,49 +1,47 @@
-// Package counters remembers numbers and times by key for a while, for the whole cluster: how
-// much somebody has sent within the hour, when somebody was first seen. It keeps them in memory
-// and beside the log, which is for mail.
+// Package counters keeps cluster-wide counts and timestamps by key for a limited time, such as messages per
+// hour or when a sender was first seen.
 //
-// # Where a key is counted
+// They are held in memory, outside the Raft log, and are approximate. Counters is safe for concurrent use.
 //
-// Keys are divided into buckets. For each bucket all members have an order that follows from
-// their names (rendezvous hashing). The first member that is alive is its home, and the second
-// has a copy. Whoever wants to count asks the home, which decides, tells the copy, and answers.
-// What comes while a call is on its way goes with the next, so that many keys share a call.
+// # Ownership
 //
-// # What holds when nodes die, come back, or lose sight of each other
+// Keys are divided into buckets. For each bucket, the members are ordered by a hash of their names (rendezvous
+// hashing). The first live member is the owner, and the second holds a copy. A node sends each operation to
+// the owner, which decides, updates the copy and responds. Operations that arrive during an RPC are batched
+// into the next one.
 //
-// A record has a row for each run of a node that has counted, and the numbers in a row only
-// grow. So records can be merged in any order and as often as one likes. That makes every
-// change of a home harmless:
+// # Failures and partitions
 //
-//   - The home dies: the copy is the next in the order, and goes on with all that was counted.
-//     Only what the dead node had counted ahead (see below) is gone with it.
-//   - A node comes, or comes back: whoever has a bucket whose home or copy it is hands the bucket
-//     over, within a second or so. Until then it asks for each key that it does not know.
-//   - Nodes lose sight of each other: each side counts by itself, with all that was known
-//     before. Afterwards the rows of both are there, and add up.
-//   - Two nodes take themselves for the home for a moment: the same.
+// A record has one row for each run of a node that has counted, and the numbers in a row only grow. Records
+// can therefore be merged in any order and any number of times, which makes every change of owner harmless:
 //
-// A home that does not answer in time is passed over for some seconds, and the next in the
-// order is asked; in the end a node counts by itself. What it has counted reaches the home
-// later. A call without an answer may have been carried out, and counts twice then: a limit
-// may be reached a little early, and not late. A member with an older program is passed over
-// likewise.
+//   - If the owner dies, the copy is next in order and continues with all counts. Only what the dead node had
+//     counted locally (see below) is lost.
+//   - If a node joins or returns, the others send it the buckets of which it is the owner or copy, within
+//     about a second. Until then it queries each key that it does not know.
+//   - During a partition each side counts separately, starting from what was known before. Afterward the rows
+//     of both sides add up.
+//   - The same applies if two nodes briefly both consider themselves the owner.
 //
-// # What is counted ahead
+// An owner that does not respond in time is skipped for some seconds in favor of the next member, and as a
+// last resort a node counts by itself and syncs with the owner later. An RPC without a response may have been
+// executed and then counts twice, so a limit may be reached slightly early, but not late. A member that runs
+// an older version is skipped in the same way.
 //
-// Where much room is left a node may count a little by itself before it asks again: a
-// hundredth of the room, divided by the number of members. So all nodes together pass a limit
-// by 1 % at most, and limits with much room do not cost a call for each message.
+// # Local credit
+//
+// While a key is far from its limit, a node may count a small amount locally before contacting the owner
+// again: 1% of the remaining capacity, divided by the number of members. All nodes together therefore exceed a
+// limit by at most 1%, and generous limits do not cost an RPC per message.
 //
 // # Clocks
 //
-// The home stamps what it counts with the time on which the nodes agree. Clocks may still
-// differ by a minute. When a home changes, windows move by the difference, and nothing is
-// lost.
+// The owner timestamps counts with the time on which the nodes agree. Clocks may still differ by a minute.
+// When the owner changes, windows shift by the difference, but nothing is lost.
 //
 // # Memory
 //
-// What a bucket may hold is bounded. Where there is too much, the set that fills it loses what
-// has used least of its limit, or is to be forgotten soonest: whoever sends from a million
-// addresses cannot have the counts of accounts forgotten.
+// The size of a bucket is limited. When it is full, the largest set loses the records that have used the least
+// of their limit or expire soonest. A client that sends from a million addresses therefore cannot evict the
+// counts of accounts.
 package counters

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// handed is what one node tells another: records, of which it may want to know more, and which
-// buckets it has told completely by now.
+// syncRequest carries record updates and queries to another node, and lists the buckets that it transfers
+// completely.
 type handed struct {
 	From    string   `json:"from"`
 	Boot    uint64   `json:"boot"`
@@ -14,15 +14,15 @@ type handed struct {
 	Whole   []int    `json:"whole,omitempty"`
 }
 
-// known is the answer: what was wanted.
+// syncResponse holds the records that a syncRequest queried.
 type known struct {
 	Records []record `json:"records,omitempty"`
 }
 
-// mostHanded is about how many records are handed over in one call.
+// syncBatchSize is the approximate number of records per bucket transfer RPC.
 const mostHanded = 5000
 
-// handOver tells each member what it should have and has not been told.
+// syncBuckets sends each member the buckets that it should hold and that it has not received completely.
 func (c *Counters) handOver(ctx context.Context) {
 	v := c.view.Load()
 	for _, m := range v.all {
@@ -45,8 +45,8 @@ func (c *Counters) handOver(ctx context.Context) {
 	}
 }
 
-// begin adds a bucket to a batch, unless the member has it. What changes from then on is told
-// as it happens.
+// addBucket adds a bucket's records to a batch, unless the member already has them, and reports whether it
+// did. Later changes are sent as they happen.
 func (c *Counters) begin(bucket int, m Member, batch *handed) bool {
 	b := c.buckets[bucket]
 	b.mu.Lock()
@@ -62,7 +62,7 @@ func (c *Counters) begin(bucket int, m Member, batch *handed) bool {
 	return true
 }
 
-// hand hands over a batch. Where that fails it is begun again.
+// sendBuckets sends a batch of complete buckets. If that fails, they are sent again later.
 func (c *Counters) hand(ctx context.Context, m Member, batch handed) {
 	ctx, cancel := context.WithTimeout(ctx, handTime)
 	defer cancel()
@@ -77,7 +77,7 @@ func (c *Counters) hand(ctx context.Context, m Member, batch handed) {
 	}
 }
 
-// give tells a member, and takes what it knows of what was wanted.
+// sendSync sends a syncRequest to a member, and merges the records in its response.
 func (c *Counters) give(ctx context.Context, node string, x handed) error {
 	x.From, x.Boot = c.o.Node, c.o.Boot
 	var k known
@@ -90,7 +90,7 @@ func (c *Counters) give(ctx context.Context, node string, x handed) error {
 	return nil
 }
 
-// take merges what a member has told.
+// mergeRecord merges a record received from a member into the local bucket.
 func (c *Counters) take(from string, x *record) {
 	b, now := c.buckets[bucketOf(x.Key)], c.o.Now().UnixMilli()
 	if x.dropFuture(now); x.Until <= now {
@@ -100,7 +100,7 @@ func (c *Counters) take(from string, x *record) {
 	defer b.mu.Unlock()
 	news := false
 	b.changeLocked(x.Key, func(r *record) { news = r.merge(x) })
-	if news { // it has to reach those who should have it, and may not have heard it there
+	if news { // the other holders of the bucket may not have this change yet
 		for name := range b.told {
 			if name != from {
 				delete(b.told, name)
@@ -110,7 +110,7 @@ func (c *Counters) take(from string, x *record) {
 	b.trimLocked(c.o.Memory/buckets, now)
 }
 
-// taken answers a member that hands over.
+// serveSync serves a syncRequest: it merges the updates and returns the queried records.
 func (c *Counters) taken(_ context.Context, x handed) (known, error) {
 	var k known
 	for i := range x.Records {
@@ -137,8 +137,7 @@ func (c *Counters) taken(_ context.Context, x handed) (known, error) {
 	return k, nil
 }
 
-// Times of calls. A home tells its partner twice before it answers at the most, and a client
-// waits for all of it.
+// RPC timeouts. An owner contacts its partner at most twice before it responds, and the client waits for both.
 const (
 	askTime  = time.Second
 	tellTime = 400 * time.Millisecond

@@ -5,45 +5,47 @@ import (
 	"sync"
 )
 
-// What a home is asked for.
+// Values of op.What.
 const (
 	toCount = "count"
 	toSee   = "see"
 	toReset = "reset"
 )
 
-// op is a question to the home of a key, and answer what it says. Their JSON may gain fields;
-// none changes its meaning. Times are milliseconds.
+// op is an operation on a key, executed by its owner. The JSON of op and opResult may gain fields, but no
+// field may change its meaning. Times are in milliseconds.
 type op struct {
 	Key
 	What string `json:"what"`
-	// N is to be counted if it is within Most, and Owed in any case.
+	// N is counted if it fits within Most. Owed is counted unconditionally.
 	N    int64 `json:"n,omitempty"`
 	Owed int64 `json:"owed,omitempty"`
 	Per  int64 `json:"per,omitempty"`
 	Most int64 `json:"most,omitempty"`
-	// Keep is for how long what is seen is remembered.
+	// Keep is how long a seen key is retained.
 	Keep int64 `json:"keep,omitempty"`
 }
 
+// opResult is the owner's response to an op.
 type answer struct {
 	Used int64 `json:"used,omitempty"`
 	Over bool  `json:"over,omitempty"`
 	Fits int64 `json:"fits,omitempty"`
-	// Spare is how much may be counted ahead.
+	// Spare is how much the caller may count locally.
 	Spare int64 `json:"spare,omitempty"`
 	First int64 `json:"first,omitempty"`
 	Known bool  `json:"known,omitempty"`
 }
 
-// copied is what a partner is told of a key: what has changed, or all. Want asks for all that
-// it knows.
+// recordUpdate is a changed part of a record, or all of it, sent to another node. If Want is set, it is a
+// query for that node's record instead.
 type copied struct {
 	record
 	Want bool `json:"want,omitempty"`
 }
 
-// here answers questions as the home does.
+// executeLocally executes operations on this node as their owner. It first fetches missing records from its
+// partners, and afterward replicates the changes to them.
 func (c *Counters) here(ctx context.Context, ops []op) []answer {
 	v := c.view.Load()
 	c.replicate(ctx, v, c.unknown(v, ops))
@@ -58,7 +60,7 @@ func (c *Counters) here(ctx context.Context, ops []op) []answer {
 	return answers
 }
 
-// unknown are the keys that a partner may know and this node does not.
+// missingRecords returns a query for each key that this node lacks and that its partner may have.
 func (c *Counters) unknown(v *view, ops []op) []copied {
 	var list []copied
 	for i := range ops {
@@ -77,7 +79,7 @@ func (c *Counters) unknown(v *view, ops []op) []copied {
 	return list
 }
 
-// carryOut answers one question. Where that has changed the record, it returns the change.
+// executeOp executes one operation and fills in a. If the record has changed, it returns the change.
 func (c *Counters) carryOut(v *view, o *op, a *answer) (change record, changed bool) {
 	b, now := c.buckets[bucketOf(o.Key)], c.o.Now().UnixMilli()
 	b.mu.Lock()
@@ -105,7 +107,7 @@ func (c *Counters) carryOut(v *view, o *op, a *answer) (change record, changed b
 	return change, changed
 }
 
-// count counts in the row of a run, as far as the limit allows.
+// count executes a count operation in the row of the run by, as far as the limit allows.
 func (r *record) count(o *op, a *answer, by uint64, now int64) (change record, changed bool) {
 	if o.N != 0 || o.Owed != 0 {
 		r.Per = o.Per
@@ -132,7 +134,7 @@ func (r *record) count(o *op, a *answer, by uint64, now int64) (change record, c
 	return change, n != 0
 }
 
-// see notes that the key was seen.
+// markSeen records that the key was seen, and returns the change.
 func (r *record) see(o *op, a *answer, now int64) (change record) {
 	if r.First != 0 && r.Until <= now {
 		r.clear(r.Until)
@@ -145,7 +147,7 @@ func (r *record) see(o *op, a *answer, now int64) (change record) {
 	return record{Key: r.Key, First: r.First, Until: r.Until, Cleared: r.Cleared}
 }
 
-// replicate tells the partners of what has changed, and returns when they know it, or do not answer.
+// replicate sends updates to the partners of their buckets, and waits until each has responded or failed.
 func (c *Counters) replicate(ctx context.Context, v *view, news []copied) {
 	byNode := map[Member][]copied{}
 	for _, x := range news {
@@ -175,8 +177,8 @@ func (c *Counters) replicate(ctx context.Context, v *view, news []copied) {
 	telling.Wait()
 }
 
-// toldOnly notes that one member alone was told of something in a bucket, or nobody for "". The
-// others that should have it all are handed the bucket again.
+// markOthersStale records that only the named member, or none if name is "", has received a change to the
+// bucket. The other holders are sent the whole bucket again.
 func (c *Counters) toldOnly(bucket int, name string) {
 	b := c.buckets[bucket]
 	b.mu.Lock()

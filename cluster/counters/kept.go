@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// Write writes all that is remembered here, for Read: a record a line, as JSON, compressed.
+// Write saves this node's unexpired records for Read, as gzip-compressed JSON with one record per line.
 func (c *Counters) Write(w io.Writer) error {
 	packed, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
 	if err != nil {
@@ -34,7 +34,7 @@ func (c *Counters) Write(w io.Writer) error {
 	return packed.Close()
 }
 
-// Read adds what was written, as far as it still counts. It can be read as often as one likes.
+// Read merges the unexpired records saved by Write. It is idempotent.
 func (c *Counters) Read(r io.Reader) error {
 	packed, err := gzip.NewReader(bufio.NewReader(r))
 	if err != nil {

@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// mostAtOnce is how many questions go in one call.
+// maxBatch limits the number of requests combined into one RPC.
 const mostAtOnce = 1000
 
-// line has calls to one node wait for each other: what comes while one is on its way goes with
-// the next. call is told several questions and gives as many answers.
+// batcher keeps one RPC to a node in flight, and combines the requests that arrive meanwhile into the next.
+// call must return one response per request.
 type line[Q, A any] struct {
 	call func(context.Context, []Q) ([]A, error)
 
-	mu      sync.Mutex // of the rest
+	mu      sync.Mutex // guards the rest
 	busy    bool
 	waiting []*asked[Q, A]
 }
 
-// asked is some questions of one caller. turn is sent to when they were answered, or when it is
-// the caller's turn to carry out the next call for all who wait.
+// waiter holds the requests of one caller. turn is signaled when they have been answered, or when this caller
+// must send the next batch.
 type asked[Q, A any] struct {
 	questions []Q
 	turn      chan struct{}
@@ -29,8 +29,8 @@ type asked[Q, A any] struct {
 	err       error
 }
 
-// request waits for the answers. A caller that carries out a call does so for others too, so that
-// the end of its ctx does not end that.
+// request adds requests to a batch and waits for their responses. Canceling ctx does not abort the RPC,
+// because other callers may share it.
 func (l *line[Q, A]) request(ctx context.Context, questions []Q) ([]A, error) {
 	own := &asked[Q, A]{questions: questions, turn: make(chan struct{}, 1)}
 	l.mu.Lock()
@@ -48,8 +48,8 @@ func (l *line[Q, A]) request(ctx context.Context, questions []Q) ([]A, error) {
 	return own.answers, own.err
 }
 
-// carryOut makes a call for those who have waited longest, the caller among them, and gives the
-// turn to the next. Where the call fails all have waited enough.
+// sendBatch makes one RPC for the oldest waiters, including the caller, and then wakes the next. If it fails,
+// all waiters get the error.
 func (l *line[Q, A]) carryOut(ctx context.Context) {
 	l.mu.Lock()
 	n, all := 0, []Q(nil)

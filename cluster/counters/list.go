@@ -13,35 +13,35 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// Item is a key in a list, with the limit by which it was last counted.
+// Item describes a key returned by List, with the limit that was last applied to it.
 type Item struct {
 	Key
-	// Used is how much counts, of Most in the time Per; Most is negative where there was no limit.
+	// Used is the total within the window Per. Most is the limit, or negative if there was none.
 	Used int64         `json:"used"`
 	Most int64         `json:"most"`
 	Per  time.Duration `json:"per"`
-	// First is when it was first seen; zero for what is counted.
+	// First is when the key was first seen. It is zero for keys that are only counted.
 	First time.Time `json:"first,omitzero"`
-	// Until is when it is forgotten.
+	// Until is when the key expires.
 	Until time.Time `json:"until"`
 }
 
-// query asks a node for the keys whose home it is.
+// query requests the matching keys that a node owns.
 type query struct {
 	Set  string `json:"set,omitempty"`
 	Name string `json:"name,omitempty"`
 	Most int    `json:"most"`
 }
 
-// matches reports whether a key is asked for. A set stands for those below it, too: accounts
-// for accounts.messages.
+// matches reports whether the query selects a key. A set includes its subsets: "accounts" matches
+// "accounts.messages".
 func (q query) matches(k Key) bool {
 	return (q.Name == "" || strings.EqualFold(q.Name, k.Name)) && (q.Set == "" || q.Set == k.Set || strings.HasPrefix(k.Set, q.Set+"."))
 }
 
-// List tells of the keys of a set with a name, "" for any, of so many at most: those that have
-// used most of their limit first. An error names the members that did not answer; the others'
-// keys are there all the same.
+// List returns up to most keys that match set and name, where "" matches any, starting with those that have
+// used the most of their limit. If some members do not respond, it returns the others' keys together with an
+// error that names them.
 func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item, error) {
 	all, q := c.view.Load().all, query{Set: set, Name: name, Most: most}
 	lists, errs := make([][]Item, len(all)), make([]error, len(all))
@@ -73,7 +73,7 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 	return first(list, most), errors.Join(errs...)
 }
 
-// first sorts a list, and cuts it.
+// topItems sorts items by the fraction of their limit that is used, and returns the first most.
 func first(list []Item, most int) []Item {
 	slices.SortFunc(list, func(a, b Item) int {
 		return cmp.Or(cmp.Compare(b.share(), a.share()), cmp.Compare(b.Used, a.Used), cmp.Compare(a.Set, b.Set), cmp.Compare(a.Name, b.Name))
@@ -81,10 +81,10 @@ func first(list []Item, most int) []Item {
 	return list[:min(most, len(list))]
 }
 
-// share is how much of its limit is used.
+// usedFraction returns the fraction of the item's limit that is used.
 func (x *Item) share() float64 { return float64(x.Used) / float64(max(x.Most, 1)) }
 
-// listHere answers a query.
+// listLocal returns the keys that match the query and that this node owns.
 func (c *Counters) listHere(_ context.Context, q query) ([]Item, error) {
 	v, now := c.view.Load(), c.o.Now().UnixMilli()
 	var list []Item
@@ -103,6 +103,7 @@ func (c *Counters) listHere(_ context.Context, q query) ([]Item, error) {
 	return first(list, q.Most), nil
 }
 
+// item converts the record to an Item with the given total.
 func (r *record) item(used int64) Item {
 	x := Item{Key: r.Key, Used: used, Most: r.Most, Per: time.Duration(r.Per) * time.Millisecond, Until: time.UnixMilli(r.Until)}
 	if r.First != 0 {
@@ -111,7 +112,7 @@ func (r *record) item(used int64) Item {
 	return x
 }
 
-// publish tells how much is remembered here.
+// registerMetrics exports the numbers of stored and evicted keys.
 func (c *Counters) publish() error {
 	keys, err1 := c.o.Meter.Int64ObservableGauge("quorumta_counters_keys",
 		metric.WithDescription("Rate limit and greylisting keys held in memory, including copies held for other nodes"))

@@ -5,52 +5,52 @@ import (
 	"slices"
 )
 
-// Key is what is counted: a set, as one rate of the configuration, and a name in it.
+// Key identifies a counter: a set, such as one configured rate limit, and a name within it.
 type Key struct {
 	Set  string `json:"set"`
 	Name string `json:"name"`
 }
 
-// slots is into how many parts a window is divided: what was counted is forgotten part by part.
+// slots is the number of parts into which a window is divided. Counts expire one slot at a time.
 const slots = 60
 
-// record is what is remembered under a key. Times are milliseconds since 1970.
+// record is the state stored under a key. Times are in Unix milliseconds.
 //
-// Nodes send each other records as JSON: fields may be added, and none may change its meaning.
+// Nodes exchange records as JSON. Fields may be added, but no field may change its meaning.
 type record struct {
 	Key
 	Rows []row `json:"rows,omitempty"`
-	// Per and Most are the limit by which it was last counted.
+	// Per and Most are the window and limit that were last applied.
 	Per  int64 `json:"per,omitempty"`
 	Most int64 `json:"most,omitempty"`
 	// First is when the key was first seen.
 	First int64 `json:"first,omitempty"`
-	// Until is when it can be forgotten.
+	// Until is when the record expires.
 	Until int64 `json:"until,omitempty"`
-	// Cleared is when it was forgotten by order: nothing from before counts.
+	// Cleared is when the key was last reset. Nothing from before counts.
 	Cleared int64 `json:"cleared,omitempty"`
 }
 
-// row is what one run of a node has counted, its oldest slot first.
+// row holds the counts made by one run of a node, oldest slot first.
 type row struct {
 	By    uint64 `json:"by"`
 	Slots []slot `json:"slots"`
 }
 
-// slot is what was counted from a time on, and what of it was given back. Both only grow.
+// slot holds the amounts added and refunded in the period that starts at At. Both only grow.
 type slot struct {
 	At    int64 `json:"at"`
 	Added int64 `json:"n"`
 	Back  int64 `json:"back,omitempty"`
 }
 
-// width is how long a slot of a window is.
+// slotWidth returns the length of one slot of the window per.
 func width(per int64) int64 { return max(per/slots, 1) }
 
-// ends is when a slot is in no window any more.
+// expiry returns when the slot stops counting toward the window per.
 func (s slot) ends(per int64) int64 { return s.At + width(per) + per }
 
-// row is that of a run; it is made where there is none.
+// row returns the row of a run, creating it if necessary.
 func (r *record) row(by uint64) *row {
 	i := slices.IndexFunc(r.Rows, func(x row) bool { return x.By == by })
 	if i < 0 {
@@ -60,7 +60,7 @@ func (r *record) row(by uint64) *row {
 	return &r.Rows[i]
 }
 
-// add counts n in the row of a run, and returns the slot.
+// add counts n in the row of a run, and returns the updated slot.
 func (r *record) add(by uint64, n, now int64) slot {
 	x := r.row(by)
 	at := max(now-now%width(r.Per), r.Cleared+1)
@@ -74,7 +74,7 @@ func (r *record) add(by uint64, n, now int64) slot {
 	return *s
 }
 
-// used is how much counts in the window that ends now.
+// used returns the total within the window per that ends now.
 func (r *record) used(per, now int64) int64 {
 	var sum int64
 	for _, x := range r.Rows {
@@ -87,7 +87,7 @@ func (r *record) used(per, now int64) int64 {
 	return max(sum, 0)
 }
 
-// fits is when n more are within the limit; 0 if they never are.
+// fitsAt returns when n more will fit within the limit, or 0 if they never will.
 func (r *record) fits(n, now int64) int64 {
 	if n > r.Most {
 		return 0
@@ -108,7 +108,7 @@ func (r *record) fits(n, now int64) int64 {
 	return now
 }
 
-// prune forgets what is in no window any more.
+// prune deletes expired and cleared slots.
 func (r *record) prune(now int64) {
 	for i := range r.Rows {
 		x := &r.Rows[i]
@@ -142,7 +142,7 @@ func (r *record) dropFuture(now int64) {
 	}
 }
 
-// clear forgets all that was before a time, also what other nodes still tell of it.
+// clear discards all counts, and makes later merges ignore anything up to the given time.
 func (r *record) clear(before int64) {
 	r.Cleared = max(r.Cleared, before)
 	r.Rows = nil
@@ -151,7 +151,7 @@ func (r *record) clear(before int64) {
 	}
 }
 
-// merge adds what another node knows of the key, and reports whether that was news.
+// merge merges another node's record for the key, and reports whether that added any information.
 func (r *record) merge(o *record) (news bool) {
 	if o.Per != 0 {
 		r.Per, r.Most = o.Per, o.Most
@@ -180,7 +180,7 @@ func (r *record) merge(o *record) (news bool) {
 	return news
 }
 
-// merge notes the larger numbers of a slot.
+// merge merges a slot into the row by taking the larger amounts, and reports whether the row has changed.
 func (x *row) merge(s slot) (news bool) {
 	i, found := slices.BinarySearchFunc(x.Slots, s.At, func(s slot, at int64) int { return cmp.Compare(s.At, at) })
 	if !found {
@@ -193,7 +193,7 @@ func (x *row) merge(s slot) (news bool) {
 	return news
 }
 
-// clone is a copy that shares nothing.
+// clone returns a deep copy.
 func (r *record) clone() record {
 	x := *r
 	x.Rows = slices.Clone(r.Rows)
@@ -203,7 +203,7 @@ func (r *record) clone() record {
 	return x
 }
 
-// size is about how many bytes of memory it takes.
+// size returns the record's approximate memory use in bytes.
 func (r *record) size() int {
 	n := 200 + len(r.Set) + len(r.Name)
 	for _, x := range r.Rows {
@@ -212,8 +212,8 @@ func (r *record) size() int {
 	return n
 }
 
-// worth is how much would be lost with the record: the part of its limit that is used up. What
-// was seen and not counted has none, and is judged by its time.
+// usedFraction returns the fraction of the limit that is used, which measures what eviction would lose. It is
+// 0 for a key that was only seen.
 func (r *record) worth(now int64) float64 {
 	return float64(r.used(r.Per, now)) / float64(max(r.Most, 1))
 }

@@ -14,36 +14,37 @@ import (
 // Member is a node of the cluster.
 type Member struct {
 	Name string
-	// Boot tells one run of it from the next; 0 where that is not known.
+	// Boot distinguishes the node's runs; 0 if unknown.
 	Boot uint64
-	// Alive: it has answered lately.
+	// Alive is set if the node has responded recently.
 	Alive bool
 }
 
 const (
-	// rest is for how long a member that has not answered is passed over: twice as long each
-	// time that it fails again, up to longestRest. One with an older program has longest rests.
+	// An unresponsive member is skipped for minBackoff, which doubles with each further failure up to
+	// maxBackoff. A member that runs an older version always gets maxBackoff.
 	rest, longestRest = 2 * time.Second, 30 * time.Second
-	// quiet is for how long the log is not told of a member again.
+	// logInterval is the minimum time between two log messages about the same member.
 	quiet = time.Minute
 )
 
-// view is how a node sees the cluster. It does not change.
+// view is an immutable snapshot of the cluster's membership.
 type view struct {
-	// all are the members that can be asked, this one among them.
+	// all lists the usable members, including this node.
 	all []Member
-	// size counts those as well that cannot.
+	// size is the number of all members, usable or not.
 	size int
-	// order has them for each bucket, its home first.
+	// order lists the usable members for each bucket, owner first.
 	order [buckets][]Member
 }
 
-// order is a hash by which members are put into an order that differs from bucket to bucket.
+// rendezvousHash returns the sort key that gives each bucket its own order of members.
 func order(name string, bucket int) string {
 	sum := sha256.Sum256(fmt.Append(nil, bucket, " ", name))
 	return string(sum[:])
 }
 
+// newView computes the order of the members for every bucket.
 func newView(all []Member, size int) *view {
 	v := &view{all: all, size: size}
 	for i := range v.order {
@@ -55,8 +56,8 @@ func newView(all []Member, size int) *view {
 	return v
 }
 
-// partner is who is told first of what a node has counted: the home, or, if it is that itself,
-// the member with the copy.
+// partner returns the member to which self sends its changes to a bucket: the owner or, if self is the owner,
+// the holder of the copy.
 func (v *view) partner(bucket int, self string) (Member, bool) {
 	for _, m := range v.order[bucket] {
 		if m.Name != self {
@@ -66,20 +67,20 @@ func (v *view) partner(bucket int, self string) (Member, bool) {
 	return Member{}, false
 }
 
-// wants reports whether a member is the home of a bucket, or has its copy.
+// isHolder reports whether the member is the bucket's owner or holds its copy.
 func (v *view) wants(bucket int, name string) bool {
 	first := v.order[bucket]
 	return slices.ContainsFunc(first[:min(2, len(first))], func(m Member) bool { return m.Name == name })
 }
 
-// silence is for how long a run of a member is passed over.
+// backoff records how long one run of a member is skipped.
 type silence struct {
 	boot        uint64
 	rest        time.Duration
 	until, told time.Time
 }
 
-// look takes notice of who is alive.
+// refreshView rebuilds the view if the set of usable members has changed.
 func (c *Counters) look() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,7 +98,7 @@ func (c *Counters) look() {
 	}
 }
 
-// passOver has a member that could not be asked rest for a while.
+// backOffMember excludes a member from the view for a while after a failed RPC.
 func (c *Counters) passOver(node string, err error) {
 	old := errors.Is(err, wire.ErrNoMethod)
 	c.mu.Lock()
@@ -108,7 +109,7 @@ func (c *Counters) passOver(node string, err error) {
 	switch {
 	case old:
 		x.rest = longestRest
-	case now.Before(x.until): // others have found out at the same time
+	case now.Before(x.until): // a concurrent RPC has already failed
 	case now.Sub(x.until) < x.rest:
 		x.rest = min(2*x.rest, longestRest)
 	default:

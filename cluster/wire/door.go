@@ -28,7 +28,7 @@ type door struct {
 	joins map[string]int
 }
 
-// handshake is a connection that is being authenticated.
+// pendingConn is a connection that is being authenticated.
 type visit struct {
 	conn net.Conn
 	from string
