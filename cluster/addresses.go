@@ -10,7 +10,7 @@ import (
 const (
 	// departureGrace is how long a removed member may still connect, so that it can learn of its removal. It
 	// applies only while the cluster may contain older versions.
-	farewell = 30 * time.Second
+	departureGrace = 30 * time.Second
 	// seedInterval is how long an unresponsive member is dialed at one address before switching between its
 	// address in the cluster map and its configured address.
 	seedInterval = 5 * time.Second
@@ -25,13 +25,13 @@ type addressBook struct {
 	// Alive reports whether a member is responsive.
 	Alive func(name string) bool
 
-	parting map[string]parting
-	told    map[string]string
-	began   time.Time
+	departed map[string]departedMember
+	previous map[string]string
+	began    time.Time
 }
 
 // departedMember is a removed member that may still connect until a deadline.
-type parting struct {
+type departedMember struct {
 	address string
 	until   time.Time
 }
@@ -45,10 +45,10 @@ func (b *addressBook) Turn(old, next control.Map, now time.Time) {
 	}
 	for _, x := range old.Members {
 		if _, stays := next.Member(x.Name); !stays {
-			if b.parting == nil {
-				b.parting = map[string]parting{}
+			if b.departed == nil {
+				b.departed = map[string]departedMember{}
 			}
-			b.parting[x.Name] = parting{x.Address, now.Add(farewell)}
+			b.departed[x.Name] = departedMember{x.Address, now.Add(departureGrace)}
 		}
 	}
 }
@@ -63,31 +63,31 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 	if m.Version == 0 || !m.Current(b.Self) {
 		maps.Copy(all, b.Seeds)
 	}
-	for name, p := range b.parting {
+	for name, p := range b.departed {
 		if now.After(p.until) {
-			delete(b.parting, name)
+			delete(b.departed, name)
 		} else {
 			all[name] = p.address
 		}
 	}
 	for name, address := range m.Addresses() {
-		all[name] = b.where(name, address, now)
+		all[name] = b.chooseAddress(name, address, now)
 	}
-	changed = !maps.Equal(all, b.told)
-	b.told = all
+	changed = !maps.Equal(all, b.previous)
+	b.previous = all
 	return all, changed
 }
 
 // chooseAddress returns the address at which to dial a member. While the member is unresponsive, it alternates
 // between the address in the cluster map and the configured one: if all nodes moved while they were down, only
 // the configuration has the new addresses.
-func (b *addressBook) where(name, address string, now time.Time) string {
+func (b *addressBook) chooseAddress(name, address string, now time.Time) string {
 	seed := b.Seeds[name]
 	switch {
 	case name == control.NameOf(b.Self) || seed == "" || seed == address:
 		return address
-	case b.Alive(name) && b.told[name] != "":
-		return b.told[name]
+	case b.Alive(name) && b.previous[name] != "":
+		return b.previous[name]
 	case now.Sub(b.began)/seedInterval%2 == 0:
 		return address
 	}

@@ -16,15 +16,15 @@ import (
 // Admits reports whether a certificate belongs to the member that it names. For a node that is not on the
 // cluster map yet, the name alone is enough, because it comes from the options.
 func (n *Node) Admits(c control.Certificate) bool {
-	m := n.atlas.Now().Map
+	m := n.clusterMap.Now().Map
 	_, known := m.Member(c.Name)
 	return !known || m.Admits(c)
 }
 
 // rejectionDetail returns the text sent to a node that is rejected as a non-member: the version of this node's
 // cluster map, and the incarnation that is a member under that name.
-func (n *Node) refusal(name string) string {
-	m := n.atlas.Now().Map
+func (n *Node) rejectionDetail(name string) string {
+	m := n.clusterMap.Now().Map
 	x, _ := m.Member(name)
 	return fmt.Sprintf("%d %s", m.Version, x.Incarnation)
 }
@@ -32,30 +32,30 @@ func (n *Node) refusal(name string) string {
 // handleRejection is called with the rejectionDetail of a node that has rejected this one. It shuts this node
 // down if a newer cluster map shows that it has been removed or replaced. The text can be trusted because the
 // peer has authenticated as a member.
-func (n *Node) refused(what string) {
+func (n *Node) handleRejection(what string) {
 	number, incarnation, _ := strings.Cut(what, " ")
 	version, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || version <= n.atlas.Now().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {
+	if err != nil || version <= n.clusterMap.Now().Version || !n.identity.Admitted() || incarnation == n.identity.Incarnation() {
 		return
 	}
-	n.resign(incarnation)
+	n.shutDownAsRemoved(incarnation)
 }
 
 // shutDownAsRemoved shuts this node down with ErrRemoved. incarnation is the incarnation that has replaced it,
 // or "" if the node has been removed.
-func (n *Node) resign(incarnation string) {
+func (n *Node) shutDownAsRemoved(incarnation string) {
 	if incarnation != "" {
-		n.end(fmt.Errorf("%w: incarnation %s of %s has replaced incarnation %s, so the data in %s is obsolete: "+
+		n.shutDown(fmt.Errorf("%w: incarnation %s of %s has replaced incarnation %s, so the data in %s is obsolete: "+
 			"start the newer node instead, or empty the directory and run quorumta cluster join --config FILE",
 			ErrRemoved, incarnation, n.o.Name, n.identity.Incarnation(), n.o.Dir))
 		return
 	}
-	n.end(fmt.Errorf("%w: %s has left the cluster, and %s can be deleted", ErrRemoved, n.o.Name, n.o.Dir))
+	n.shutDown(fmt.Errorf("%w: %s has left the cluster, and %s can be deleted", ErrRemoved, n.o.Name, n.o.Dir))
 }
 
 // Authorities returns the DER certificates of the CAs that the members trust, newest last. An empty result
 // means that the CA in the options is trusted.
-func (n *Node) Authorities() [][]byte { return n.atlas.Now().Authorities }
+func (n *Node) Authorities() [][]byte { return n.clusterMap.Now().Authorities }
 
 // Role is an administrator's permission level.
 type Role = control.Role
@@ -70,7 +70,7 @@ const (
 // RoleOf returns the role that a certificate has on the admin port, or "" if it has none. Members have the
 // admin role.
 func (n *Node) RoleOf(cert *x509.Certificate) Role {
-	m, c := n.atlas.Now().Map, control.ReadCertificate(cert)
+	m, c := n.clusterMap.Now().Map, control.ReadCertificate(cert)
 	if m.Version == 0 || len(m.Members) == 0 {
 		if _, member := n.o.Members[c.Name]; member && !c.Person {
 			return Administer
@@ -83,12 +83,12 @@ func (n *Node) RoleOf(cert *x509.Certificate) Role {
 // RoleOfToken returns the role that a token has on the admin port, and the name of its owner.
 func (n *Node) RoleOfToken(secret []byte) (Role, string) {
 	hash := sha256.Sum256(secret)
-	a := n.atlas.Now().RoleByHash(hash[:], true, time.Now())
+	a := n.clusterMap.Now().RoleByHash(hash[:], true, time.Now())
 	return a.Role, a.Name
 }
 
 // MapChanged returns a channel that is closed at the next change of the cluster map.
-func (n *Node) MapChanged() <-chan struct{} { return n.atlas.Changed() }
+func (n *Node) MapChanged() <-chan struct{} { return n.clusterMap.Changed() }
 
 // certificate returns the identity in this node's own certificate, or the zero value if it has none.
 func (n *Node) certificate() control.Certificate {
@@ -107,7 +107,7 @@ func (n *Node) AuthorityPool() *x509.CertPool { return wire.Pool(n.Authorities()
 
 // HasTokens reports whether any administrator has an access token.
 func (n *Node) HasTokens() bool {
-	return slices.ContainsFunc(n.atlas.Now().Access, func(a Access) bool { return a.Token })
+	return slices.ContainsFunc(n.clusterMap.Now().Access, func(a Access) bool { return a.Token })
 }
 
 // Backdating is how long before its issue time a cluster certificate becomes valid.

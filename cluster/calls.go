@@ -23,7 +23,7 @@ func (n *Node) callJSON(ctx context.Context, node, method string, request, answe
 }
 
 // registerHandlers registers the RPC handlers of this package.
-func (n *Node) handleOwn() {
+func (n *Node) registerHandlers() {
 	n.Handle(methodPing, jsoncall.Handler(n.servePing))
 	n.Handle(bootstrap.Method, jsoncall.Handler(n.first.agreement.Status))
 	n.port.HandleIntroductions(n.receiveMap)
@@ -31,9 +31,9 @@ func (n *Node) handleOwn() {
 	n.Handle(methodOrder, jsoncall.Handler(func(ctx context.Context, o controller.Order) (struct{}, error) {
 		return struct{}{}, n.controller.Here(ctx, o)
 	}))
-	n.Handle(methodContent, func(_ context.Context, _ string, body []byte) ([]byte, error) { return n.contentHere(string(body)) })
-	n.Handle(methodReleased, jsoncall.Handler(n.releasedHere))
-	n.Handle(methodStanding, jsoncall.Handler(n.standingHere))
+	n.Handle(methodContent, func(_ context.Context, _ string, body []byte) ([]byte, error) { return n.localContent(string(body)) })
+	n.Handle(methodReleased, jsoncall.Handler(n.serveReleased))
+	n.Handle(methodStanding, jsoncall.Handler(n.serveStanding))
 	n.Handle(lead.MethodTransfer, jsoncall.Handler(n.mover.Here))
 	n.Handle(lead.MethodNotice, jsoncall.Handler(n.mover.Notice))
 	n.Handle(digest.MethodCompare, jsoncall.Handler(n.digests.Compare))
@@ -43,7 +43,7 @@ func (n *Node) handleOwn() {
 
 // report returns this node's status, which it sends in response to a ping.
 func (n *Node) report() peers.Report {
-	c := n.atlas.Now()
+	c := n.clusterMap.Now()
 	r := peers.Report{
 		Boot:        n.boot,
 		Incarnation: n.identity.Incarnation(),
@@ -57,12 +57,12 @@ func (n *Node) report() peers.Report {
 		Draining:    n.mover.Draining(),
 		Serves:      n.serves.Load(),
 		Witness:     n.o.Witness,
-		Alike:       n.alike(),
+		Alike:       n.sharedSettings(),
 		Map:         c.Version,
 		Shards:      map[ShardID]peers.Replica{},
 	}
 	for _, h := range localOf(n).replicas.All() {
-		r.Shards[h.shard] = localOf(n).reportOf(h, c)
+		r.Shards[h.shard] = localOf(n).replicaReport(h, c)
 	}
 	for _, shard := range n.identity.Replicas() {
 		if n.identity.Stage(shard) == identity.Damaged {

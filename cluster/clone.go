@@ -44,7 +44,7 @@ func (n *Node) ping(ctx context.Context, name string) (peers.Report, error) {
 		err = fmt.Errorf("%w: %s reports that another process is already running as %s. "+
 			"Never start a copy of a node's files. To add a node, use a join token (quorumta cluster token); to move one, stop the original first",
 			ErrClone, name, n.o.Name)
-		n.end(err)
+		n.shutDown(err)
 	}
 	return r.Report, err
 }

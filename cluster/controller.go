@@ -12,8 +12,8 @@ const methodOrder = "cluster.order"
 
 // Results of applying an entry in the control group.
 const (
-	folded  Result = 1
-	refused Result = 2
+	resultApplied  Result = 1
+	resultRejected Result = 2
 )
 
 // controlMachine is the state machine of the control group. It applies changes to the cluster map.
@@ -23,10 +23,10 @@ type controlMachine struct{ node *Node }
 func (c *controlMachine) Apply(view View, batch Batch, entry Entry) []Result {
 	m, ok := controller.Fold(view, batch, entry.Index, entry.Data)
 	if !ok {
-		return []Result{refused}
+		return []Result{resultRejected}
 	}
-	c.node.atlas.Offer(m)
-	return []Result{folded}
+	c.node.clusterMap.Offer(m)
+	return []Result{resultApplied}
 }
 
 // Lead implements Machine.
@@ -58,7 +58,7 @@ func (g controlGroup) Term() (uint64, bool) { return g.node.Term(0) }
 // Propose implements controller.ControlGroup.
 func (g controlGroup) Propose(ctx context.Context, term uint64, change []byte) (bool, error) {
 	results, err := g.node.Propose(ctx, 0, term, change)
-	return len(results) == 1 && results[0] == folded, err
+	return len(results) == 1 && results[0] == resultApplied, err
 }
 
 // Map implements controller.ControlGroup.

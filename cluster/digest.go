@@ -67,7 +67,7 @@ func (c comparedReplicas) Checkpoint(ctx context.Context, shard uint16, id [16]b
 
 // At implements digest.Replicas.
 func (c comparedReplicas) At(ctx context.Context, shard uint16, checkpoint []byte) (at digest.Replica, err error) {
-	r, err := localOf(c.node).holder(shard)
+	r, err := localOf(c.node).statefulReplica(shard)
 	if err != nil {
 		return at, err
 	}
@@ -103,8 +103,8 @@ func (c comparedReplicas) Stop(shard uint16, why error) {
 func (n *Node) newComparer() (*digest.Comparer, error) {
 	return digest.New(digest.Options{
 		Self:     n.o.Name,
-		Led:      n.led,
-		Voters:   n.votersOf,
+		Led:      n.activeLeaderships,
+		Voters:   n.comparableVoters,
 		Replicas: comparedReplicas{n},
 		Ask:      n.callJSON,
 		Scrub:    n.o.Scrub,
@@ -114,7 +114,7 @@ func (n *Node) newComparer() (*digest.Comparer, error) {
 }
 
 // activeLeaderships returns the groups of which this node is the active leader, including the control group.
-func (n *Node) led() (all []digest.Led) {
+func (n *Node) activeLeaderships() (all []digest.Led) {
 	for _, r := range localOf(n).replicas.All() {
 		if term, ok := r.Term(); ok {
 			all = append(all, digest.Led{Shard: r.shard, Term: term, Commit: r.Status().Commit})
@@ -124,14 +124,14 @@ func (n *Node) led() (all []digest.Led) {
 }
 
 // comparableVoters returns the shard's voters other than witnesses, sorted by name.
-func (n *Node) votersOf(shard uint16) (all []digest.Voter) {
+func (n *Node) comparableVoters(shard uint16) (all []digest.Voter) {
 	r, open := localOf(n).replicas.Get(shard)
 	if !open {
 		return nil
 	}
 	for _, id := range r.Status().Voters {
 		name := nameOf(id)
-		if n.marks(shard, name) {
+		if n.isWitness(shard, name) {
 			continue // a witness has no state to compare
 		}
 		o, alive := n.peers.Get(name)

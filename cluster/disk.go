@@ -25,9 +25,9 @@ func (n *Node) newDiskWatch() (*disk.Watch, error) {
 			return ages
 		},
 		Slow:    group.SlowDisk,
-		Excused: func() bool { return n.mostAreSlow() || localOf(n).store.Waits() },
+		Excused: func() bool { return n.majorityHasSlowDisks() || localOf(n).store.Waits() },
 		Fail:    n.fatal,
-		Free:    n.free,
+		Free:    n.freeDiskBytes,
 		Floor:   n.o.FreeDisk,
 		Others:  n.peers.Syncs,
 		Dir:     n.o.Dir,
@@ -45,7 +45,7 @@ func (n *Node) reclaim(ctx context.Context) {
 			}
 		},
 		StepBytes: n.o.reclaimStep(),
-		Low:       n.low,
+		Low:       n.lowOnDisk,
 		Slow:      n.disk.Slow,
 	})
 }
@@ -60,7 +60,7 @@ func (o *Options) reclaimStep() int64 {
 }
 
 // majorityHasSlowDisks reports whether a majority of the members have slow disks.
-func (n *Node) mostAreSlow() bool {
+func (n *Node) majorityHasSlowDisks() bool {
 	slow := n.peers.Slow()
 	if n.disk.Slow() {
 		slow++
@@ -70,11 +70,11 @@ func (n *Node) mostAreSlow() bool {
 
 // ballastSize returns how many bytes to reserve for use when the disk is full, given the configured minimum
 // free space.
-func ballastOf(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }
+func ballastSize(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }
 
 // freeDiskBytes returns the free space on the data directory's disk. It returns 0 after a write has failed for
 // lack of space, because the file system's figures do not reflect quotas.
-func (n *Node) free() uint64 {
+func (n *Node) freeDiskBytes() uint64 {
 	if s := localOf(n).store; s != nil && s.Full() {
 		return 0
 	}
@@ -89,21 +89,21 @@ func (n *Node) free() uint64 {
 // retiring, and a majority of its replicas are alive and have the minimum free space. Otherwise the error is
 // ErrNotLeader, ErrRetires, ErrOneZone, ErrDiskFull or ErrNoSuchShard.
 func (n *Node) Accepting(shard ShardID) error {
-	s, ok := n.atlas.Now().Shard(shard)
+	s, ok := n.clusterMap.Now().Shard(shard)
 	switch {
 	case !ok || shard == 0:
 		return fmt.Errorf("%w: %d", ErrNoSuchShard, shard)
 	case s.Retiring:
 		return fmt.Errorf("%w: %d", ErrRetires, shard)
-	case n.err() != nil || n.Waiting() != nil:
-		return fmt.Errorf("%w: %w", ErrNotLeader, cmp.Or(n.err(), n.Waiting(), ErrStarting))
+	case n.failure() != nil || n.Waiting() != nil:
+		return fmt.Errorf("%w: %w", ErrNotLeader, cmp.Or(n.failure(), n.Waiting(), ErrStarting))
 	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
 		return fmt.Errorf("%w: this node's disk is slow", ErrNotLeader)
 	}
-	if err := cmp.Or(n.reaches(shard), n.spreads(shard)); err != nil || n.o.FreeDisk == 0 {
+	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
 		return err
 	}
-	if roomy, full := n.roomy(s); roomy <= len(s.Replicas)/2 && len(full) > 0 {
+	if roomy, full := n.countReplicasWithSpace(s); roomy <= len(s.Replicas)/2 && len(full) > 0 {
 		return fmt.Errorf("%w: on %s", ErrDiskFull, strings.Join(full, " and "))
 	}
 	return nil
@@ -111,14 +111,14 @@ func (n *Node) Accepting(shard ShardID) error {
 
 // unfitToLead reports whether this node's disk is too full, or too slow compared with the other members'
 // disks, for it to lead.
-func (n *Node) unfit() bool { return n.disk.Low() || n.disk.Slower() }
+func (n *Node) unfitToLead() bool { return n.disk.Low() || n.disk.Slower() }
 
 // lowOnDisk reports whether free space is below the configured minimum.
-func (n *Node) low() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
+func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
 
 // countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
 // and the names of the live nodes that lack it.
-func (n *Node) roomy(s control.Shard) (roomy int, full []string) {
+func (n *Node) countReplicasWithSpace(s control.Shard) (roomy int, full []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
 		free, alive := n.disk.Free(), true
@@ -143,21 +143,21 @@ func (n *Node) roomy(s control.Shard) (roomy int, full []string) {
 
 // pausedForSpace reports whether this node's replica of the shard should reject new entries: the disk is
 // almost full, and the other replicas form a quorum without it.
-func (n *Node) rests(shard ShardID) bool {
+func (n *Node) pausedForSpace(shard ShardID) bool {
 	if n.o.FreeDisk == 0 || !n.disk.Scarce() {
 		return false
 	}
-	s, ok := n.atlas.Now().Shard(shard)
+	s, ok := n.clusterMap.Now().Shard(shard)
 	if !ok {
 		return false
 	}
-	roomy, _ := n.roomy(s)
+	roomy, _ := n.countReplicasWithSpace(s)
 	return roomy > len(s.Replicas)/2
 }
 
 // checkLeaderReachable returns an error unless, as far as this node knows, the shard has a leader that can
 // propose entries now.
-func (n *Node) reaches(shard ShardID) error {
+func (n *Node) checkLeaderReachable(shard ShardID) error {
 	leader := n.Leader(shard)
 	if leader != n.o.Name {
 		if !n.isResponsive(leader) {

@@ -68,7 +68,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 	if id, _ := n.identity.Restore(); !agreed.Includes(id) {
 		err = fmt.Errorf("the cluster has already started without the backup in %s, which is out of date. "+
 			"Move that directory away, then run quorumta cluster join: the node gets its data from the other members", n.o.Dir)
-		n.end(err)
+		n.shutDown(err)
 		return err
 	}
 	m, err := n.storedMap()
@@ -121,15 +121,15 @@ func (n *Node) becomeMember(ctx context.Context) {
 	}
 	began, log := time.Now(), waitLog{log: n.o.Log}
 	for {
-		changed := n.atlas.Changed()
+		changed := n.clusterMap.Changed()
 		m := n.Map()
 		if m.Current(n.identity.RaftID()) {
 			n.first.waiting.Store(nil)
 			return
 		}
-		if err := n.advance(ctx, m, time.Since(began)); err != nil && ctx.Err() == nil {
+		if err := n.tryBecomeMember(ctx, m, time.Since(began)); err != nil && ctx.Err() == nil {
 			n.first.waiting.Store(&err)
-			log.note(err, time.Since(began))
+			log.record(err, time.Since(began))
 		}
 		select {
 		case <-changed:
@@ -141,7 +141,7 @@ func (n *Node) becomeMember(ctx context.Context) {
 }
 
 // tryBecomeMember makes one attempt to get this node onto the cluster map, and returns what prevents that.
-func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration) error {
+func (n *Node) tryBecomeMember(ctx context.Context, m control.Map, waited time.Duration) error {
 	initial := n.initialMembers()
 	switch {
 	case n.isUnconfirmedRestore():
@@ -149,7 +149,7 @@ func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration)
 	case len(m.Members) > 0:
 		return n.replaceIncarnation(ctx, m)
 	case len(initial) == 0:
-		return n.askForMap(ctx)
+		return n.requestMap(ctx)
 	case len(initial) == 1 && waited < soleMemberDelay:
 		return nil
 	}
@@ -161,7 +161,7 @@ func (n *Node) advance(ctx context.Context, m control.Map, waited time.Duration)
 }
 
 // requestMap fetches the cluster map from any reachable member. If none provides it, the error says why.
-func (n *Node) askForMap(ctx context.Context) error {
+func (n *Node) requestMap(ctx context.Context) error {
 	var reasons []error
 	for _, name := range n.peers.Names() {
 		err := n.fetchMap(ctx, name)
@@ -203,7 +203,7 @@ type waitLog struct {
 }
 
 // record logs the reason, unless it is unchanged and was logged within waitLogInterval.
-func (w *waitLog) note(reason error, waited time.Duration) {
+func (w *waitLog) record(reason error, waited time.Duration) {
 	if reason.Error() == w.reason && waited-w.at < waitLogInterval {
 		return
 	}

@@ -21,7 +21,7 @@ func (h *health) close() {
 }
 
 // shutdownCause returns the error with which the node shut itself down, or nil.
-func (h *health) whyEnded() error {
+func (h *health) shutdownCause() error {
 	if err := h.ended.Load(); err != nil {
 		return *err
 	}
@@ -39,7 +39,7 @@ func (n *Node) fatal(err error) {
 }
 
 // shutDown makes Run return err. The cluster continues without this node.
-func (n *Node) end(err error) {
+func (n *Node) shutDown(err error) {
 	if !n.health.failed.CompareAndSwap(nil, &err) {
 		return
 	}
@@ -49,7 +49,7 @@ func (n *Node) end(err error) {
 }
 
 // failure returns an error wrapping ErrStopped once fatal or shutDown has been called, and nil before.
-func (n *Node) err() error {
+func (n *Node) failure() error {
 	if err := n.health.failed.Load(); err != nil {
 		return fmt.Errorf("%w: %w", ErrStopped, *err)
 	}
@@ -58,4 +58,4 @@ func (n *Node) err() error {
 
 // Healthy reports whether the node can lead and deliver: its storage works, and disk writes complete within a
 // second.
-func (n *Node) Healthy() bool { return n.err() == nil && !n.disk.Slow() }
+func (n *Node) Healthy() bool { return n.failure() == nil && !n.disk.Slow() }

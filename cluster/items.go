@@ -37,7 +37,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 		hash := sha256.Sum256(content)
 		return bytes.Equal(hash[:], x.Hash)
 	}
-	content, err := n.contentHere(number)
+	content, err := n.localContent(number)
 	for _, other := range n.Nodes() {
 		if err == nil && whole(content) {
 			return content, nil
@@ -54,7 +54,7 @@ func (n *Node) Content(ctx context.Context, x Item) ([]byte, error) {
 
 // localContent returns the content of the item with the given number from this node's replica of the control
 // group.
-func (n *Node) contentHere(number string) ([]byte, error) {
+func (n *Node) localContent(number string) ([]byte, error) {
 	id, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
 		return nil, fmt.Errorf("parse the object number: %w", err)

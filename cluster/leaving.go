@@ -23,7 +23,7 @@ type leaving struct {
 
 // startIfLeaving starts the OnLeaving function in the background if the cluster map marks this node as
 // leaving.
-func (l *leaving) check(ctx context.Context, k *keeper) {
+func (l *leaving) startIfLeaving(ctx context.Context, k *mapFollower) {
 	x, ok := k.current.Member(k.o.Name)
 	if l.begun || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {
 		return

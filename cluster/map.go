@@ -9,10 +9,10 @@ import (
 )
 
 // Map returns the newest cluster map that this node has seen. The caller must not modify it.
-func (n *Node) Map() control.Map { return n.atlas.Now().Map }
+func (n *Node) Map() control.Map { return n.clusterMap.Now().Map }
 
 // Shards returns the cluster's shards in ascending order, including retiring ones.
-func (n *Node) Shards() []ShardID { return slices.Clone(n.atlas.Now().IDs) }
+func (n *Node) Shards() []ShardID { return slices.Clone(n.clusterMap.Now().IDs) }
 
 // firstMap returns the cluster map to start with: the result of storedMap, or an empty map while a restore is
 // unconfirmed.
@@ -60,7 +60,7 @@ func (n *Node) storedMap() (control.Map, error) {
 
 // checkFormatVersion returns an error if the cluster map requires a newer format version than this binary
 // supports.
-func (n *Node) tooOld(m control.Map) error {
+func (n *Node) checkFormatVersion(m control.Map) error {
 	if m.Level <= n.o.Level {
 		return nil
 	}

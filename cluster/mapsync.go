@@ -25,8 +25,8 @@ const (
 )
 
 // syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
-func (n *Node) heard(ctx context.Context, name string, r peers.Report) {
-	switch c := n.atlas.Now(); {
+func (n *Node) syncMap(ctx context.Context, name string, r peers.Report) {
+	switch c := n.clusterMap.Now(); {
 	case r.Map > c.Version:
 		if err := n.fetchMap(ctx, name); err != nil {
 			n.o.Log.Info("cannot fetch a newer cluster map", "from", name, "err", err)
@@ -76,7 +76,7 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 	}
 	switch {
 	case len(own.Members) == 1 && own.Current(n.identity.RaftID()) && !sameCluster(own, m):
-		n.end(fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reports that the original cluster is still running. "+
+		n.shutDown(fmt.Errorf("%w: %s bootstrapped a new cluster in the empty directory %s, but %s reports that the original cluster is still running. "+
 			"If this node has accepted mail, deliver it first (quorumta recover --deliver, then start the node). "+
 			"Then add %[2]s to the original cluster with a join token (quorumta cluster token)", ErrClone, n.o.Name, n.o.Dir, from.Name))
 	case member || n.Leader(0) == "": // a node that knows the leader gets its maps from members
@@ -94,9 +94,9 @@ func (n *Node) adopt(m control.Map) {
 		n.o.Log.Error("ignoring the map of a second cluster that was bootstrapped from the same files; stop one of the two clusters",
 			"initial_members", m.Control.Founders)
 	case m.Version == 0:
-		n.atlas.Begin(m)
+		n.clusterMap.Begin(m)
 	default:
-		n.atlas.Offer(m)
+		n.clusterMap.Offer(m)
 	}
 }
 

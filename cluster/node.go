@@ -34,7 +34,7 @@ type Node struct {
 	boot       uint64
 	local      any // always a *local; see that type
 	port       *wire.Port
-	atlas      *atlas
+	clusterMap *mapCache
 	peers      *peers.Peers
 	controller *controller.Controller
 	digests    *digest.Comparer
@@ -78,19 +78,19 @@ type hosted struct {
 // be downgraded to a version without that feature.
 const (
 	// valueSeparationLevel is the first format version that stores large values in separate files.
-	largeLevel = 4
+	valueSeparationLevel = 4
 	// framedLevel is the first format version that sends AppendEntries in our own framing.
 	framedLevel = 5
 	// adaptiveTimeoutLevel is the first format version in which a leader may request a longer heartbeat
 	// timeout from its followers. An older version would forget its promise after a restart.
-	patientLevel = 7
+	adaptiveTimeoutLevel = 7
 )
 
 // newNode creates the parts of a node that need no disk access.
 func newNode(o Options) *Node {
 	n := &Node{o: o, hosted: hosted{machines: map[ShardID]Machine{}}}
 	n.local = &local{Node: n, replicas: replicas.NewSet[*replica]()}
-	n.peers = peers.New(n.ping, n.heard)
+	n.peers = peers.New(n.ping, n.syncMap)
 	n.mover = n.newMover()
 	var boot [8]byte
 	_, _ = rand.Read(boot[:])
@@ -100,7 +100,7 @@ func newNode(o Options) *Node {
 
 // Open opens the node's stores and identity. Nothing runs until Run is called.
 func Open(o Options) (*Node, error) {
-	if err := o.complete(); err != nil {
+	if err := o.applyDefaults(); err != nil {
 		return nil, err
 	}
 	n := newNode(o)
@@ -114,10 +114,10 @@ func Open(o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.tooOld(m); err != nil {
+	if err := n.checkFormatVersion(m); err != nil {
 		return nil, err
 	}
-	n.atlas = newAtlas(m)
+	n.clusterMap = newMapCache(m)
 	n.prepareFirstStart()
 	if n.clones, err = newCloneCounter(o.Meter); err != nil {
 		return nil, err
@@ -140,8 +140,8 @@ func Open(o Options) (*Node, error) {
 
 		Authorities: n.Authorities,
 		Admits:      n.Admits,
-		Refusal:     n.refusal,
-		Refused:     n.refused,
+		Refusal:     n.rejectionDetail,
+		Refused:     n.handleRejection,
 
 		Zone:    n.otherZone,
 		Network: o.Network,
@@ -152,9 +152,9 @@ func Open(o Options) (*Node, error) {
 		return nil, err
 	}
 	localOf(n).store, err = store.Open(store.Options{
-		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastOf(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
-		Apart: func() bool { return n.atlas.Now().Level >= largeLevel },
-		Level: func() int { return n.atlas.Now().Level },
+		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastSize(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
+		Apart: func() bool { return n.clusterMap.Now().Level >= valueSeparationLevel },
+		Level: func() int { return n.clusterMap.Now().Level },
 	})
 	if err != nil {
 		return nil, err
@@ -173,7 +173,7 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Witness: o.Witness,
 		NewIncarnation: o.FirstStart != nil,
 		// A certificate that names an incarnation came from init or a join, so the node has run before.
-		Alone: o.alone() && n.certificate().Incarnation == "",
+		Alone: o.standalone() && n.certificate().Incarnation == "",
 	})
 }
 
@@ -183,13 +183,13 @@ func (n *Node) openIdentity() (*identity.Identity, error) {
 func (n *Node) Host(machine func(ShardID) Machine) {
 	n.machine = machine
 	for _, spec := range localOf(n).ready {
-		s, _ := n.atlas.Now().Shard(spec.Shard)
-		if err := localOf(n).host(spec, s.Sealed); err != nil {
+		s, _ := n.clusterMap.Now().Shard(spec.Shard)
+		if err := localOf(n).addReplica(spec, s.Sealed); err != nil {
 			n.o.Log.Error("cannot open a replica", "shard", spec.Shard, "err", err)
 		}
 	}
 	localOf(n).ready = nil
-	n.handleOwn()
+	n.registerHandlers()
 }
 
 // Handle registers the handler of an RPC method. It must be called before Run.
@@ -200,7 +200,7 @@ func (n *Node) Handle(method string, h Handler) { n.port.Handle(method, h) }
 func (n *Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer n.publish()()
+	defer n.publishMetrics()()
 	// The port outlives the groups, which transfer leadership and respond to RPCs until they stop.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
@@ -214,7 +214,7 @@ func (n *Node) Run(ctx context.Context) error {
 	defer context.AfterFunc(ctx, localOf(n).store.Hurry)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.keep, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
+	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.mover.Run, n.digests.Run, n.watchZones} {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })
@@ -227,7 +227,7 @@ func (n *Node) Run(ctx context.Context) error {
 	endWatch()
 	watching.Wait()
 	closePort()
-	return errors.Join(<-ended, n.health.whyEnded())
+	return errors.Join(<-ended, n.health.shutdownCause())
 }
 
 // Close closes the stores. Call it after Run has returned.
@@ -256,8 +256,8 @@ func (n *local) group(shard ShardID) (*replica, error) {
 
 // statefulReplica returns this node's replica of the shard. It returns ErrNoSuchShard if there is none, or if
 // it is a witness and therefore has no state.
-func (n *local) holder(shard ShardID) (*replica, error) {
-	if n.bears(shard) {
+func (n *local) statefulReplica(shard ShardID) (*replica, error) {
+	if n.selfIsWitness(shard) {
 		return nil, fmt.Errorf("%w: %d (a witness holds no queue)", ErrNoSuchShard, shard)
 	}
 	return n.group(shard)
@@ -284,7 +284,7 @@ func (n *Node) Leader(shard ShardID) string {
 // majority agrees (PROTOCOL 23); proposals are still accepted then, but nothing may be delivered.
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)
-	if err != nil || n.err() != nil || n.digests.Doubted(shard) {
+	if err != nil || n.failure() != nil || n.digests.Doubted(shard) {
 		return 0, false
 	}
 	return g.Term()
@@ -299,10 +299,10 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 	if err != nil {
 		return nil, err
 	}
-	if err := n.err(); err != nil {
+	if err := n.failure(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNotLeader, err)
 	}
-	if s, ok := n.atlas.Now().Shard(shard); ok && s.Sealed != 0 {
+	if s, ok := n.clusterMap.Now().Shard(shard); ok && s.Sealed != 0 {
 		return nil, fmt.Errorf("%w: shard %d has retired", ErrNotLeader, shard)
 	}
 	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
@@ -342,7 +342,7 @@ func (n *Node) Barrier(ctx context.Context, shard ShardID) error {
 // View returns a consistent snapshot of this node's replica, and a function that closes it. Close it soon,
 // because it pins memory and files.
 func (n *Node) View(shard ShardID) (View, func(), error) {
-	g, err := localOf(n).holder(shard)
+	g, err := localOf(n).statefulReplica(shard)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -353,7 +353,7 @@ func (n *Node) View(shard ShardID) (View, func(), error) {
 // Row returns the current value of one key in this node's replica, or nil if there is none. It is cheaper than
 // View, but two calls are not consistent with each other. The caller must not modify the result.
 func (n *Node) Row(shard ShardID, key []byte) ([]byte, error) {
-	g, err := localOf(n).holder(shard)
+	g, err := localOf(n).statefulReplica(shard)
 	if err != nil {
 		return nil, err
 	}

@@ -75,8 +75,8 @@ type Options struct {
 	Network Network
 	// Heartbeat is Raft's heartbeat and election timeout. 0 means 1 s, growing to at most 5 s if a shard's
 	// quorum is slow to respond (PROTOCOL 50).
-	Heartbeat     time.Duration
-	mostHeartbeat time.Duration
+	Heartbeat    time.Duration
+	maxHeartbeat time.Duration
 	// FreeDisk is the minimum free space in bytes (PROTOCOL 31); 0 means no minimum.
 	FreeDisk uint64
 	// TrailingBytes is how much log a shard retains before its snapshot, so that a replica that was down can
@@ -117,8 +117,8 @@ type Network interface {
 }
 
 // applyDefaults fills in the default values and validates the options.
-func (o *Options) complete() error {
-	if o.alone() {
+func (o *Options) applyDefaults() error {
+	if o.standalone() {
 		o.Name = cmp.Or(o.Name, "n1")
 		o.Members = map[string]string{o.Name: ""}
 		o.Listen = ""
@@ -137,12 +137,12 @@ func (o *Options) complete() error {
 	}
 	o.Dir = cmp.Or(o.Dir, "data")
 	o.Scrub = cmp.Or(o.Scrub, 24*time.Hour)
-	o.mostHeartbeat = cmp.Or(o.Heartbeat, group.MostHeartbeat)
+	o.maxHeartbeat = cmp.Or(o.Heartbeat, group.MostHeartbeat)
 	o.Heartbeat = cmp.Or(o.Heartbeat, time.Second)
 	o.TrailingBytes = cmp.Or(o.TrailingBytes, 1<<30)
 	o.SnapshotBytes = cmp.Or(o.SnapshotBytes, min(max(o.TrailingBytes, 16<<20), 256<<20))
 	if o.Witness {
-		o.SnapshotBytes, o.FreeDisk = min(o.SnapshotBytes, witnessSnapshot), min(o.FreeDisk, witnessFloor)
+		o.SnapshotBytes, o.FreeDisk = min(o.SnapshotBytes, witnessSnapshotBytes), min(o.FreeDisk, witnessMaxFreeDisk)
 	}
 	o.MemoryBytes = cmp.Or(o.MemoryBytes, 256<<20)
 	if o.Tracer == nil {
@@ -165,7 +165,7 @@ func (o *Options) complete() error {
 		return fmt.Errorf("invalid number of replicas %d: use 1, 3 or 5 (an even number tolerates no more failures than the odd number below it)", o.Replication)
 	}
 	if o.Witness && (!o.Joining && len(o.Incarnations) > 0 || o.FirstStart != nil && len(o.FirstStart.Initial) > 0) {
-		return errFounder
+		return errInitialWitness
 	}
 	if o.TrailingBytes < 0 {
 		return fmt.Errorf("invalid log retention of %d bytes: use a positive size, or 0 for 1 GiB", o.TrailingBytes)
@@ -175,6 +175,6 @@ func (o *Options) complete() error {
 
 // standalone reports whether the node forms a cluster by itself, with no other members and no prepared
 // identity.
-func (o *Options) alone() bool {
+func (o *Options) standalone() bool {
 	return len(o.Members) == 0 || (len(o.Members) == 1 && o.FS != nil && o.ClusterID == "")
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // maxPromotionLag is how many entries a replica may be behind and still be promoted to voter.
-const closeEnough = 1024
+const maxPromotionLag = 1024
 
 // reconcile changes the Raft configurations of the groups that this node leads to match the cluster map, until
 // ctx is done.
@@ -27,7 +27,7 @@ func (n *Node) reconcile(ctx context.Context) {
 			return ids
 		},
 		Next:   n.nextStep,
-		Change: n.change,
+		Change: n.executeStep,
 		Log:    n.o.Log,
 	})
 }
@@ -35,7 +35,7 @@ func (n *Node) reconcile(ctx context.Context) {
 // nextStep returns the next configuration change for a shard. It returns the zero Step if there is nothing to
 // do, or if this node is not the active leader.
 func (n *Node) nextStep(shard ShardID) reconcile.Step {
-	c := n.atlas.Now()
+	c := n.clusterMap.Now()
 	r, open := localOf(n).replicas.Get(shard)
 	if !open {
 		return reconcile.Step{}
@@ -70,18 +70,18 @@ func (n *Node) nextStep(shard ShardID) reconcile.Step {
 			at, ok := told(id)
 			return ok && at.Lost
 		},
-		Witness: func(id string) bool { return n.marks(shard, control.NameOf(id)) },
+		Witness: func(id string) bool { return n.isWitness(shard, control.NameOf(id)) },
 		CaughtUp: func(id string) bool {
 			at, ok := told(id)
 			// A report from before the replica received this configuration may describe a replica that has
 			// since been deleted.
-			return ok && !at.Stopped && !at.Blank && at.Applied >= index && at.Applied+closeEnough >= commit
+			return ok && !at.Stopped && !at.Blank && at.Applied >= index && at.Applied+maxPromotionLag >= commit
 		},
 	})
 }
 
 // executeStep performs one configuration change or leadership transfer.
-func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) error {
+func (n *Node) executeStep(ctx context.Context, shard ShardID, step reconcile.Step) error {
 	r, err := localOf(n).group(shard)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (n *Node) change(ctx context.Context, shard ShardID, step reconcile.Step) e
 }
 
 // replicaReport returns the status of a replica that this node reports to the other members.
-func (n *local) reportOf(r *replica, c *chart) peers.Replica {
+func (n *local) replicaReport(r *replica, c *mapSnapshot) peers.Replica {
 	s := r.Status()
 	at := peers.Replica{
 		Term:    s.Term,
@@ -114,7 +114,7 @@ func (n *local) reportOf(r *replica, c *chart) peers.Replica {
 		Stopped: s.Stopped != "",
 		Poison:  s.Poison,
 		Blank:   n.identity.Stage(r.shard) == identity.Blank,
-		Lacking: strs(s.Lacking),
+		Lacking: idStrings(s.Lacking),
 	}
 	shard, _ := c.Shard(r.shard)
 	if shard.Sealed == r.sealed {

@@ -17,7 +17,7 @@ const (
 
 // isReleased queries the shard's leader and reports whether this node's replica has been removed from the
 // shard's Raft configuration.
-func (n *Node) released(ctx context.Context, r replicas.Request) bool {
+func (n *Node) isReleased(ctx context.Context, r replicas.Request) bool {
 	leader, _ := n.peers.Leader(r.Shard)
 	if leader == "" {
 		return false
@@ -30,8 +30,8 @@ func (n *Node) released(ctx context.Context, r replicas.Request) bool {
 }
 
 // serveReleased is the leader's side of isReleased.
-func (n *Node) releasedHere(_ context.Context, r replicas.Request) (bool, error) {
-	if !r.Sound(n.atlas.Now().Map) {
+func (n *Node) serveReleased(_ context.Context, r replicas.Request) (bool, error) {
+	if !r.Sound(n.clusterMap.Now().Map) {
 		return false, nil
 	}
 	h, err := localOf(n).group(r.Shard)

@@ -41,13 +41,13 @@ func (n *local) openGroup(s control.Shard) error {
 	if err != nil {
 		return err
 	}
-	return n.host(spec, s.Sealed)
+	return n.addReplica(spec, s.Sealed)
 }
 
 // prepareGroup opens a replica's stores. If this node is one of the shard's initial members and has not done
 // so yet, it also writes the initial Raft configuration.
 func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
-	stage, err := n.stageOf(s)
+	stage, err := n.recordStage(s)
 	if err != nil {
 		return spec, err
 	}
@@ -74,13 +74,13 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 
 // addReplica creates a Raft group on open stores and adds it to the node. sealed is the version of the cluster
 // map that sealed the shard, or 0. A shard that is reopened keeps its machine.
-func (n *local) host(spec group.Options, sealed uint64) error {
+func (n *local) addReplica(spec group.Options, sealed uint64) error {
 	machine := n.machines[spec.Shard]
 	switch {
 	case machine != nil:
 	case spec.Shard == 0:
 		machine = &controlMachine{node: n.Node}
-	case n.bears(spec.Shard): // a witness applies nothing
+	case n.selfIsWitness(spec.Shard): // a witness applies nothing
 	default:
 		machine = n.machine(spec.Shard)
 	}
@@ -130,7 +130,7 @@ func (l localReplicas) Drop(shard uint16) error {
 // newReplicaKeeper creates the manager that opens, closes and deletes replicas while the node runs.
 func (n *Node) newReplicaKeeper() *replicas.Keeper {
 	return replicas.NewKeeper(replicas.Options{
-		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.released, Log: n.o.Log,
+		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
 	})
 }
 
@@ -140,24 +140,24 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 		Shard:         shard,
 		Self:          raft.ServerID(n.identity.RaftID()),
 		Flush:         n.store.FlushState,
-		Failed:        n.err,
+		Failed:        n.failure,
 		Joining:       func() bool { return n.identity.Stage(shard) == identity.Blank },
 		Joined:        func() error { return n.identity.Set(identity.Held, shard) },
 		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
 		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:        func() bool { return n.atlas.Now().Level >= framedLevel },
+		Framed:        func() bool { return n.clusterMap.Now().Level >= framedLevel },
 		Peers:         groupPeers{n.Node},
 		Heartbeat:     n.o.Heartbeat,
-		MostHeartbeat: n.o.mostHeartbeat,
-		Patient:       func() bool { return n.atlas.Now().Level >= patientLevel },
+		MostHeartbeat: n.o.maxHeartbeat,
+		Patient:       func() bool { return n.clusterMap.Now().Level >= adaptiveTimeoutLevel },
 		TrailingBytes: n.o.TrailingBytes,
 		SnapshotBytes: n.o.SnapshotBytes,
-		Excused:       n.mostAreSlow,
+		Excused:       n.majorityHasSlowDisks,
 		Applied:       func(peer raft.ServerID) (uint64, bool) { return n.appliedBy(peer, shard) },
-		Passive:       func() bool { return n.mover.Draining() || n.unfit() },
-		Low:           n.low,
-		Rests:         func() bool { return n.rests(shard) },
-		Skip:          func(index uint64) bool { return n.atlas.Now().Skipped(shard, index) },
+		Passive:       func() bool { return n.mover.Draining() || n.unfitToLead() },
+		Low:           n.lowOnDisk,
+		Rests:         func() bool { return n.pausedForSpace(shard) },
+		Skip:          func(index uint64) bool { return n.clusterMap.Now().Skipped(shard, index) },
 		Poison:        group.KeepPoison(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
 		Log:           n.o.Log,
 		Meter:         n.o.Meter,
@@ -178,7 +178,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 
 // recordStage determines the lifecycle stage of a replica that the cluster map assigns to this node, and
 // records it on disk.
-func (n *Node) stageOf(s control.Shard) (identity.Stage, error) {
+func (n *Node) recordStage(s control.Shard) (identity.Stage, error) {
 	stage := n.identity.Stage(s.ID)
 	switch {
 	case stage == identity.None && slices.Contains(s.Founders, n.identity.RaftID()):
@@ -197,7 +197,7 @@ func (n *local) openAll() error {
 	if n.isUnconfirmedRestore() {
 		return nil // the mapFollower opens the replicas later
 	}
-	c := n.atlas.Now()
+	c := n.clusterMap.Now()
 	ids := n.identity.Replicas()
 	if n.identity.Fresh() {
 		for _, s := range c.Groups() {
@@ -231,6 +231,6 @@ func (n *local) openAll() error {
 
 // assigned reports whether the cluster map assigns a replica of the shard to the node.
 func (n *Node) assigned(shard ShardID, id raft.ServerID) bool {
-	s, _ := n.atlas.Now().Shard(shard)
+	s, _ := n.clusterMap.Now().Shard(shard)
 	return slices.Contains(s.Replicas, string(id))
 }

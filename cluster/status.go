@@ -30,7 +30,7 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
 		if x.Name == n.o.Name {
-			if errors.Is(n.health.whyEnded(), ErrRemoved) {
+			if errors.Is(n.health.shutdownCause(), ErrRemoved) {
 				continue // it may have learned this from a rejection, without the new map
 			}
 			o.Report, alive = n.report(), true
@@ -44,7 +44,7 @@ func (n *Node) Nodes() (nodes []NodeStatus) {
 
 // members returns the members in the cluster map, or those in the options if there is no map yet.
 func (n *Node) members() []control.Member {
-	if c := n.atlas.Now(); len(c.Members) > 0 {
+	if c := n.clusterMap.Now(); len(c.Members) > 0 {
 		return c.Members
 	}
 	var all []control.Member
@@ -59,17 +59,17 @@ func (n *Node) members() []control.Member {
 func (n *Node) Status() []ShardStatus {
 	var shards []ShardStatus
 	for _, id := range n.Shards() {
-		shards = append(shards, n.statusOf(id))
+		shards = append(shards, n.shardStatus(id))
 	}
 	return shards
 }
 
 // ControlStatus returns the state of the control group, as shard 0.
-func (n *Node) ControlStatus() ShardStatus { return n.statusOf(0) }
+func (n *Node) ControlStatus() ShardStatus { return n.shardStatus(0) }
 
 // shardStatus returns the state of one shard, from the local replica if there is one and otherwise from the
 // leader's last report.
-func (n *Node) statusOf(shard ShardID) ShardStatus {
+func (n *Node) shardStatus(shard ShardID) ShardStatus {
 	_, at := n.peers.Leader(shard)
 	seen := survey.Reported(n.Leader(shard), at)
 	if n.identity.Stage(shard) == identity.Damaged {
@@ -79,7 +79,7 @@ func (n *Node) statusOf(shard ShardID) ShardStatus {
 		s := r.Status()
 		seen.Term, seen.Commit, seen.Applied, seen.Stopped = s.Term, s.Commit, s.Applied, s.Stopped
 		seen.Heartbeat = s.Heartbeat
-		seen.Voters, seen.Others = strs(s.Voters), strs(s.Nonvoters)
+		seen.Voters, seen.Others = idStrings(s.Voters), idStrings(s.Nonvoters)
 		seen.Contacts = func(id string) time.Time { return s.Contacts[raft.ServerID(id)] }
 	}
 	seen.AppliedOn = func(name string) uint64 {
@@ -89,13 +89,13 @@ func (n *Node) statusOf(shard ShardID) ShardStatus {
 		o, _ := n.peers.Get(name)
 		return o.Report.Shards[shard].Applied
 	}
-	seen.OneZone = errors.Is(n.spreads(shard), ErrOneZone)
-	s, _ := n.atlas.Now().Shard(shard)
+	seen.OneZone = errors.Is(n.checkSecondZone(shard), ErrOneZone)
+	s, _ := n.clusterMap.Now().Shard(shard)
 	return survey.OfShard(shard, s, seen)
 }
 
 // idStrings converts Raft IDs to strings.
-func strs(ids []raft.ServerID) []string {
+func idStrings(ids []raft.ServerID) []string {
 	var all []string
 	for _, id := range ids {
 		all = append(all, string(id))

@@ -18,22 +18,22 @@ import (
 type tcp struct{}
 
 const (
-	nearby = "cubic"
-	lossy  = "bbr"
+	defaultCongestion = "cubic"
+	lossyCongestion   = "bbr"
 
 	// lossCheckBytes is how many bytes a connection sends between two checks for packet loss.
-	lookEvery = 256 << 10
+	lossCheckBytes = 256 << 10
 	// A connection is lossy if it has retransmitted at least one in lossRatio segments, and at least
 	// minRetransmits in total.
-	lostOf  = 200
-	fewLost = 4
+	lossRatio      = 200
+	minRetransmits = 4
 	// minLossyRTT is the round-trip time below which a connection never switches to BBR.
-	shortWay = 2 * time.Millisecond
+	minLossyRTT = 2 * time.Millisecond
 )
 
 // Listen implements Network.
 func (tcp) Listen(address string) (net.Listener, error) {
-	c := net.ListenConfig{Control: paced}
+	c := net.ListenConfig{Control: useCubic}
 	l, err := c.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, err
@@ -43,15 +43,15 @@ func (tcp) Listen(address string) (net.Listener, error) {
 
 // Dial implements Network.
 func (tcp) Dial(ctx context.Context, address string) (net.Conn, error) {
-	d := net.Dialer{Control: paced}
-	return watched(d.DialContext(ctx, "tcp", address))
+	d := net.Dialer{Control: useCubic}
+	return monitorLoss(d.DialContext(ctx, "tcp", address))
 }
 
 // useCubic selects CUBIC congestion control for a socket.
-func paced(_, _ string, c syscall.RawConn) error {
+func useCubic(_, _ string, c syscall.RawConn) error {
 	return c.Control(func(fd uintptr) {
 		// If CUBIC is not allowed, the system's default is good enough.
-		_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, nearby)
+		_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, defaultCongestion)
 	})
 }
 
@@ -59,51 +59,51 @@ func paced(_, _ string, c syscall.RawConn) error {
 type listener struct{ net.Listener }
 
 // Accept implements net.Listener.
-func (l listener) Accept() (net.Conn, error) { return watched(l.Listener.Accept()) }
+func (l listener) Accept() (net.Conn, error) { return monitorLoss(l.Listener.Accept()) }
 
 // lossAwareConn is a TCP connection that switches to BBR when it detects packet loss.
-type line struct {
+type lossAwareConn struct {
 	*net.TCPConn
-	unseen atomic.Int64 // bytes written since the last check
-	chosen atomic.Bool  // BBR has been requested, though the system may lack it
+	unchecked atomic.Int64 // bytes written since the last check
+	switched  atomic.Bool  // BBR has been requested, though the system may lack it
 }
 
 // monitorLoss wraps a successfully established TCP connection in a lossAwareConn.
-func watched(c net.Conn, err error) (net.Conn, error) {
+func monitorLoss(c net.Conn, err error) (net.Conn, error) {
 	if t, ok := c.(*net.TCPConn); ok && err == nil {
-		return &line{TCPConn: t}, nil
+		return &lossAwareConn{TCPConn: t}, nil
 	}
 	return c, err
 }
 
 // Write implements net.Conn.
-func (l *line) Write(b []byte) (int, error) {
+func (l *lossAwareConn) Write(b []byte) (int, error) {
 	n, err := l.TCPConn.Write(b)
-	if l.unseen.Add(int64(n)) >= lookEvery && !l.chosen.Load() {
-		l.unseen.Store(0)
-		l.look()
+	if l.unchecked.Add(int64(n)) >= lossCheckBytes && !l.switched.Load() {
+		l.unchecked.Store(0)
+		l.switchIfLossy()
 	}
 	return n, err
 }
 
 // switchIfLossy switches to BBR if the connection loses too many packets for CUBIC. BBR is requested only
 // once, because for root, Linux tries to load a module on every request.
-func (l *line) look() {
+func (l *lossAwareConn) switchIfLossy() {
 	raw, err := l.SyscallConn()
 	if err != nil {
 		return
 	}
 	_ = raw.Control(func(fd uintptr) {
 		i, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil && loses(i) {
-			_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, lossy)
-			l.chosen.Store(true)
+		if err == nil && isLossy(i) {
+			_ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, lossyCongestion)
+			l.switched.Store(true)
 		}
 	})
 }
 
 // isLossy reports whether a connection's statistics show constant packet loss.
-func loses(i *unix.TCPInfo) bool {
-	return time.Duration(i.Min_rtt)*time.Microsecond >= shortWay &&
-		i.Total_retrans >= fewLost && uint64(i.Total_retrans)*lostOf >= uint64(i.Data_segs_out)
+func isLossy(i *unix.TCPInfo) bool {
+	return time.Duration(i.Min_rtt)*time.Microsecond >= minLossyRTT &&
+		i.Total_retrans >= minRetransmits && uint64(i.Total_retrans)*lossRatio >= uint64(i.Data_segs_out)
 }

@@ -28,7 +28,7 @@ func TestNodesUseCUBIC(t *testing.T) {
 	}
 	defer func() { _ = accepted.Close() }()
 	for _, c := range []net.Conn{dialed, accepted} {
-		raw, err := c.(*line).SyscallConn()
+		raw, err := c.(*lossAwareConn).SyscallConn()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestLossyLines(t *testing.T) {
 		{name: "nearby", sent: 1000, again: 10, way: 100 * time.Microsecond},
 	} {
 		i := &unix.TCPInfo{Data_segs_out: c.sent, Total_retrans: c.again, Min_rtt: uint32(c.way.Microseconds())}
-		if got := loses(i); got != c.lossy {
+		if got := isLossy(i); got != c.lossy {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

@@ -8,22 +8,22 @@ import (
 
 const (
 	// witnessSnapshotBytes limits how much a shard's log grows on a witness before it is compacted.
-	witnessSnapshot = 8 << 20
+	witnessSnapshotBytes = 8 << 20
 	// witnessMaxFreeDisk caps the minimum free space on a witness, which needs less than other members.
-	witnessFloor = 256 << 20
+	witnessMaxFreeDisk = 256 << 20
 )
 
 // errInitialWitness rejects a witness as an initial member, because the other members would not know that it
 // is a witness.
-var errFounder = errors.New("a witness cannot be an initial member: bootstrap the cluster without it, then run quorumta init --join HOST:PORT --token TOKEN --witness")
+var errInitialWitness = errors.New("a witness cannot be an initial member: bootstrap the cluster without it, then run quorumta init --join HOST:PORT --token TOKEN --witness")
 
 // selfIsWitness reports whether this node is a witness for the shard. The control group is small, so every
 // node applies it.
-func (n *Node) bears(shard ShardID) bool { return n.o.Witness && shard != 0 }
+func (n *Node) selfIsWitness(shard ShardID) bool { return n.o.Witness && shard != 0 }
 
 // isWitness reports whether the named member is a witness for the shard.
-func (n *Node) marks(shard ShardID, name string) bool {
-	return shard != 0 && n.atlas.Now().Witness(name)
+func (n *Node) isWitness(shard ShardID, name string) bool {
+	return shard != 0 && n.clusterMap.Now().Witness(name)
 }
 
 // appliedBy returns the applied index that another replica of the shard last reported.

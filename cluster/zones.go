@@ -21,7 +21,7 @@ func (n *Node) AcrossZones() bool { return n.o.AcrossZones }
 
 // Near reports whether the member is in this node's zone. It also returns true if either zone is unknown.
 func (n *Node) Near(name string) bool {
-	x, ok := n.atlas.Now().Member(name)
+	x, ok := n.clusterMap.Now().Member(name)
 	return !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone
 }
 
@@ -33,7 +33,7 @@ func (n *Node) AwaitZones(ctx context.Context, shard ShardID, term uint64) (bool
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
-	return g.Afar(ctx, term, n.elsewhere(shard))
+	return g.Afar(ctx, term, n.inOtherZone(shard))
 }
 
 // OneZone reports whether this node leads the shard and cannot accept new mail because it would be stored in
@@ -43,14 +43,14 @@ func (n *Node) OneZone(shard ShardID) bool {
 		return false
 	}
 	g, err := localOf(n).group(shard)
-	return err == nil && g.Alone(n.elsewhere(shard))
+	return err == nil && g.Alone(n.inOtherZone(shard))
 }
 
 // inOtherZone returns a predicate for the shard's replicas whose copies count as being in another zone. A
 // replica with an unknown zone does not count. A witness counts only while its log has all entries that other
 // replicas lack (PROTOCOL 48).
-func (n *Node) elsewhere(shard ShardID) func(raft.ServerID) bool {
-	m := n.atlas.Now().Map
+func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
+	m := n.clusterMap.Now().Map
 	return func(id raft.ServerID) bool {
 		x, ok := m.Member(control.NameOf(string(id)))
 		if !ok || x.Zone == "" || n.o.Zone == "" || x.Zone == n.o.Zone {
@@ -66,13 +66,13 @@ func (n *Node) elsewhere(shard ShardID) func(raft.ServerID) bool {
 
 // Zones returns the members' zones, and the effect that losing each one would have now.
 func (n *Node) Zones() []survey.Zone {
-	c := n.atlas.Now()
+	c := n.clusterMap.Now()
 	alive := func(name string) bool { return name == n.o.Name || n.isResponsive(name) }
 	return survey.Zones(c.Members, alive, c.Shards, n.o.AcrossZones)
 }
 
 // checkSecondZone returns ErrOneZone if the shard cannot accept new mail for lack of a second zone.
-func (n *Node) spreads(shard ShardID) error {
+func (n *Node) checkSecondZone(shard ShardID) error {
 	if !n.o.AcrossZones {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (n *Node) watchZones(ctx context.Context) {
 		n.o.Log.Warn("failed to register a metric", "err", err)
 	}
 	alone := map[ShardID]bool{}
-	tick := time.NewTicker(keepInterval)
+	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
 	for {
 		count := 0

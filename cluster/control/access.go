@@ -27,7 +27,7 @@ func (r Role) Includes(other Role) bool {
 }
 
 // maxAccess limits the number of Access entries in the map.
-const mostAccess = 1000
+const maxAccess = 1000
 
 // FirstAdministrator is the name in the admin certificate that init creates. It has the admin role without an
 // Access entry, until it is revoked.
@@ -55,7 +55,7 @@ var errOldLevel = fmt.Errorf("the cluster's upgrade is not finished: this featur
 var ErrFounding = errors.New("the cluster is still bootstrapping: try again in a moment")
 
 // requireCertifiedLevel returns an error if the map's format version is below CertifiedLevel.
-func (m Map) old() error {
+func (m Map) requireCertifiedLevel() error {
 	switch {
 	case m.Level == 0:
 		return ErrFounding
@@ -69,8 +69,8 @@ func (m Map) old() error {
 func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	a.Given = now.Unix()
 	_, member := m.Member(a.Name)
-	events := m.lapsed(now)
-	if err := m.old(); err != nil {
+	events := m.expiredAccessEvents(now)
+	if err := m.requireCertifiedLevel(); err != nil {
 		return nil, err
 	}
 	switch {
@@ -84,14 +84,14 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 		return nil, errors.New("the expiry time is in the past")
 	case slices.ContainsFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) }):
 		return nil, nil // a retry after a lost response
-	case len(m.Access)-len(events) >= mostAccess:
-		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", mostAccess)
+	case len(m.Access)-len(events) >= maxAccess:
+		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", maxAccess)
 	}
 	return append(events, Event{Kind: Granted, Access: &a}), nil
 }
 
 // expiredAccessEvents returns a Revoked event for each expired Access.
-func (m Map) lapsed(now time.Time) (events []Event) {
+func (m Map) expiredAccessEvents(now time.Time) (events []Event) {
 	for i := range m.Access {
 		if m.Access[i].Expires <= now.Unix() {
 			events = append(events, Event{Kind: Revoked, Access: &m.Access[i]})
@@ -102,7 +102,7 @@ func (m Map) lapsed(now time.Time) (events []Event) {
 
 // Revoke returns the events that revoke all certificates and tokens issued for the name so far.
 func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
-	if err := m.old(); err != nil {
+	if err := m.requireCertifiedLevel(); err != nil {
 		return nil, err
 	}
 	var events []Event
@@ -123,9 +123,9 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 }
 
 // applyAccess applies a Granted or Revoked event.
-func (m *Map) foldAccess(e Event) error {
+func (m *Map) applyAccess(e Event) error {
 	if e.Access == nil {
-		return errUnfit
+		return errInconsistent
 	}
 	if e.Kind == Revoked && len(e.Access.Hash) == 0 {
 		m.Initial = max(m.Initial, e.Access.Given)
@@ -138,7 +138,7 @@ func (m *Map) foldAccess(e Event) error {
 	case e.Kind == Revoked && i >= 0:
 		m.Access = slices.Delete(m.Access, i, i+1)
 	default:
-		return errUnfit
+		return errInconsistent
 	}
 	return nil
 }
@@ -168,16 +168,16 @@ func (m Map) RoleByHash(hash []byte, token bool, now time.Time) Access {
 }
 
 // maxAuthorities limits how many CAs are trusted at once.
-const mostAuthorities = 4
+const maxAuthorities = 4
 
 // Trust returns the event that replaces the trusted CAs (DER certificates). It fails if the current ones
 // differ from before, and is idempotent.
 func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 	switch {
-	case m.old() != nil:
-		return nil, m.old()
-	case len(authorities) == 0 || len(authorities) > mostAuthorities:
-		return nil, fmt.Errorf("cannot trust %d CAs: the number must be from 1 to %d", len(authorities), mostAuthorities)
+	case m.requireCertifiedLevel() != nil:
+		return nil, m.requireCertifiedLevel()
+	case len(authorities) == 0 || len(authorities) > maxAuthorities:
+		return nil, fmt.Errorf("cannot trust %d CAs: the number must be from 1 to %d", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
 	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):

@@ -114,7 +114,7 @@ func (m Map) Inherit(before Map) Map {
 
 // stripUnsupported clears the fields of x that the map's format version lacks, because older binaries may
 // still be members.
-func (m Map) certified(x Member) Member {
+func (m Map) stripUnsupported(x Member) Member {
 	if m.Level < CertifiedLevel {
 		x.Certified, x.Issued, x.Zone, x.Quiet, x.Witness = "", 0, "", false, false
 	}

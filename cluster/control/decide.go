@@ -12,7 +12,7 @@ import (
 )
 
 // maxTokens limits the number of unused join tokens.
-const mostTokens = 64
+const maxTokens = 64
 
 // ErrToken means that a join token is unknown, used or expired.
 var ErrToken = errors.New("the join token is unknown, used or expired: create a new one by running quorumta cluster token on a member")
@@ -33,7 +33,7 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 		return nil, fmt.Errorf("join %s: a witness requires format version %d: check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
 	}
 	x.Leaving = false
-	x = m.certified(x)
+	x = m.stripUnsupported(x)
 	for _, other := range m.Members {
 		if other.Name != x.Name && other.Address == x.Address {
 			return nil, fmt.Errorf("join %s: %s already has the address %s", x.Name, other.Name, x.Address)
@@ -58,7 +58,7 @@ func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
 // Announce returns the event that updates a member's own details, such as its address, version or zone. It
 // returns none if they are unchanged.
 func (m Map) Announce(x Member) ([]Event, error) {
-	x = m.certified(x)
+	x = m.stripUnsupported(x)
 	old, has := m.Member(x.Name)
 	switch {
 	case !has || old.Incarnation != x.Incarnation:
@@ -72,12 +72,12 @@ func (m Map) Announce(x Member) ([]Event, error) {
 // differs reports whether m, a member's description of itself, has anything to update in its map entry old.
 func (m Member) differs(old Member) bool {
 	return m.Address != old.Address || m.Version != old.Version || m.Level != old.Level || m.Zone != old.Zone || m.Quiet != old.Quiet ||
-		old.Issued == 0 && m.Issued != 0 || m.renewed(old)
+		old.Issued == 0 && m.Issued != 0 || m.hasRenewedCertificate(old)
 }
 
 // hasRenewedCertificate reports whether a member that joined with another incarnation's certificate now has
 // one for its own.
-func (m Member) renewed(old Member) bool {
+func (m Member) hasRenewedCertificate(old Member) bool {
 	return m.Certified == old.Incarnation && old.Certified != old.Incarnation
 }
 
@@ -85,7 +85,7 @@ func (m Member) renewed(old Member) bool {
 // them.
 func (m Map) Says(x Member) bool {
 	old, has := m.Member(x.Name)
-	return m.Version != 0 && has && old.RaftID() == x.RaftID() && m.certified(x).differs(old)
+	return m.Version != 0 && has && old.RaftID() == x.RaftID() && m.stripUnsupported(x).differs(old)
 }
 
 // Remove returns the event that marks a member as leaving. Unless force is set, a majority of the remaining
@@ -104,7 +104,7 @@ func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Ev
 			continue
 		}
 		remain++
-		mail += len(holders([]Member{other}))
+		mail += len(fullMembers([]Member{other}))
 		if alive(other.Name) {
 			live++
 		}
@@ -173,9 +173,9 @@ func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	if slices.ContainsFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, hash) }) {
 		return nil, nil // a retry after a lost response
 	}
-	events := m.expired(now)
-	if len(m.Tokens)-len(events) >= mostTokens {
-		return nil, fmt.Errorf("too many unused join tokens (%d): wait for some to expire", mostTokens)
+	events := m.expiredTokenEvents(now)
+	if len(m.Tokens)-len(events) >= maxTokens {
+		return nil, fmt.Errorf("too many unused join tokens (%d): wait for some to expire", maxTokens)
 	}
 	return append(events, Event{Kind: TokenMade, Token: &Token{hash, expires}}), nil
 }
@@ -195,7 +195,7 @@ func (m Map) Redeem(secret []byte, now time.Time, x Member, alive func(name stri
 }
 
 // expiredTokenEvents returns a TokenGone event for each expired join token.
-func (m Map) expired(now time.Time) (events []Event) {
+func (m Map) expiredTokenEvents(now time.Time) (events []Event) {
 	for i := range m.Tokens {
 		if !now.Before(m.Tokens[i].Expires) {
 			events = append(events, Event{Kind: TokenGone, Token: &m.Tokens[i]})

@@ -72,7 +72,7 @@ var (
 	// ErrUnknown means that a newer version wrote the change. The replica must stop.
 	ErrUnknown = errors.New("this version does not support a change to the cluster map: upgrade quorumta on this node")
 	// errInconsistent means that an event is invalid for the map on which it claims to be based.
-	errUnfit = errors.New("the event is inconsistent with the cluster map")
+	errInconsistent = errors.New("the event is inconsistent with the cluster map")
 )
 
 // Encode returns the change as a log entry.
@@ -97,7 +97,7 @@ func (m Map) Apply(index uint64, c Change) (Map, error) {
 	}
 	next := m.clone()
 	for _, e := range c.Events {
-		if err := next.fold(e, index); err != nil {
+		if err := next.applyEvent(e, index); err != nil {
 			return m, err
 		}
 	}
@@ -106,35 +106,35 @@ func (m Map) Apply(index uint64, c Change) (Map, error) {
 }
 
 // applyEvent applies one event to the map in place. index is that of its log entry.
-func (m *Map) fold(e Event, index uint64) error {
+func (m *Map) applyEvent(e Event, index uint64) error {
 	if m.Version == 0 && e.Kind != Founded {
-		return errUnfit
+		return errInconsistent
 	}
 	switch e.Kind {
 	case Founded:
 		if m.Version != 0 || e.Map == nil || e.Map.Version != 0 {
-			return errUnfit
+			return errInconsistent
 		}
 		*m = e.Map.clone()
 		return nil
 	case Joined, Announced, Leaving, Left:
-		return m.foldMember(e)
+		return m.applyMember(e)
 	case Opened:
-		return m.foldOpened(e)
+		return m.applyOpened(e)
 	case Assigned, Retired, Revived, Sealed, Unsealed, Closed, Skipped:
-		return m.foldShard(e, index)
+		return m.applyShard(e, index)
 	case Counted:
 		m.WantShards = e.Count
 	case Upgraded:
 		m.Level = max(m.Level, e.Count)
 	case TokenMade, TokenGone:
-		return m.foldToken(e)
+		return m.applyToken(e)
 	case Granted, Revoked:
-		return m.foldAccess(e)
+		return m.applyAccess(e)
 	case Trusted:
 		m.Authorities = e.Authorities
 	case Kept, Dropped:
-		return m.foldItem(e, index)
+		return m.applyItem(e, index)
 	default:
 		return fmt.Errorf("%w: %q", ErrUnknown, e.Kind)
 	}
@@ -142,7 +142,7 @@ func (m *Map) fold(e Event, index uint64) error {
 }
 
 // applyMember applies a Joined, Announced, Leaving or Left event.
-func (m *Map) foldMember(e Event) error {
+func (m *Map) applyMember(e Event) error {
 	name := e.Name
 	if e.Member != nil {
 		name = e.Member.Name
@@ -154,11 +154,11 @@ func (m *Map) foldMember(e Event) error {
 	case e.Kind == Joined && e.Member != nil:
 		m.Members[i] = *e.Member
 	case !has:
-		return errUnfit
+		return errInconsistent
 	case e.Kind == Announced && e.Member != nil:
 		x := &m.Members[i]
 		x.Address, x.Version, x.Level, x.Zone, x.Quiet = e.Member.Address, e.Member.Version, e.Member.Level, e.Member.Zone, e.Member.Quiet
-		if x.Issued == 0 || e.Member.renewed(*x) {
+		if x.Issued == 0 || e.Member.hasRenewedCertificate(*x) {
 			x.Certified, x.Issued = e.Member.Certified, e.Member.Issued
 		}
 	case e.Kind == Leaving:
@@ -166,15 +166,15 @@ func (m *Map) foldMember(e Event) error {
 	case e.Kind == Left:
 		m.Members = slices.Delete(m.Members, i, i+1)
 	default:
-		return errUnfit
+		return errInconsistent
 	}
 	return nil
 }
 
 // applyOpened adds the shard that an Opened event creates.
-func (m *Map) foldOpened(e Event) error {
+func (m *Map) applyOpened(e Event) error {
 	if e.Shard != m.Next || e.Shard > LastShard || len(e.Replicas) == 0 {
-		return errUnfit
+		return errInconsistent
 	}
 	m.Shards = append(m.Shards, Shard{ID: e.Shard, Replicas: e.Replicas, Founders: e.Replicas})
 	m.Next++
@@ -182,15 +182,15 @@ func (m *Map) foldOpened(e Event) error {
 }
 
 // applyShard applies an event about an existing shard.
-func (m *Map) foldShard(e Event, index uint64) error {
+func (m *Map) applyShard(e Event, index uint64) error {
 	s := m.shard(e.Shard)
 	if s == nil || (e.Shard == 0 && e.Kind != Assigned) {
-		return errUnfit
+		return errInconsistent
 	}
 	switch e.Kind {
 	case Assigned:
 		if len(e.Replicas) == 0 {
-			return errUnfit
+			return errInconsistent
 		}
 		s.Replicas = e.Replicas
 	case Retired:
@@ -213,9 +213,9 @@ func (m *Map) foldShard(e Event, index uint64) error {
 }
 
 // applyToken applies a TokenMade or TokenGone event.
-func (m *Map) foldToken(e Event) error {
+func (m *Map) applyToken(e Event) error {
 	if e.Token == nil {
-		return errUnfit
+		return errInconsistent
 	}
 	i := slices.IndexFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, e.Token.Hash) })
 	switch {
@@ -224,7 +224,7 @@ func (m *Map) foldToken(e Event) error {
 	case e.Kind == TokenGone && i >= 0:
 		m.Tokens = slices.Delete(m.Tokens, i, i+1)
 	default:
-		return errUnfit
+		return errInconsistent
 	}
 	return nil
 }

@@ -42,7 +42,7 @@ func (m Map) Newest(name string) (newest Item) {
 }
 
 // MayKeep returns an error if the cluster's format version does not support items yet.
-func (m Map) MayKeep() error { return m.old() }
+func (m Map) MayKeep() error { return m.requireCertifiedLevel() }
 
 // Keep returns the events that store a new version of an item and drop old ones, so that no more than most
 // remain. It returns ErrOvertaken unless before is the number of the newest version.
@@ -50,8 +50,8 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 	newest := m.Newest(x.Name)
 	hash := hashOf(content)
 	switch {
-	case m.old() != nil:
-		return nil, m.old()
+	case m.requireCertifiedLevel() != nil:
+		return nil, m.requireCertifiedLevel()
 	case x.Name == "" || most < 1:
 		return nil, errors.New("a cluster object needs a name and a positive history length")
 	case len(content) > MostItem:
@@ -79,9 +79,9 @@ func (m Map) Keep(x Item, content []byte, before uint64, most int, now time.Time
 }
 
 // applyItem applies a Kept or Dropped event. A new item gets index as its number.
-func (m *Map) foldItem(e Event, index uint64) error {
+func (m *Map) applyItem(e Event, index uint64) error {
 	if e.Item == nil {
-		return errUnfit
+		return errInconsistent
 	}
 	x := *e.Item
 	i := slices.IndexFunc(m.Items, func(y Item) bool { return y.Number == x.Number })
@@ -92,7 +92,7 @@ func (m *Map) foldItem(e Event, index uint64) error {
 	case e.Kind == Dropped && i >= 0:
 		m.Items = slices.Delete(m.Items, i, i+1)
 	default:
-		return errUnfit
+		return errInconsistent
 	}
 	return nil
 }

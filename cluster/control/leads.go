@@ -10,7 +10,7 @@ import (
 func (m Map) Leads() map[ShardID]string {
 	leads := map[ShardID]string{}
 	count := map[string]int{}
-	names := m.leaders()
+	names := m.eligibleLeaders()
 	for _, s := range m.Shards {
 		if may := names[s.ID]; len(may) > 0 {
 			// Break ties in round-robin order.
@@ -19,21 +19,21 @@ func (m Map) Leads() map[ShardID]string {
 				if d := count[a] - count[b]; d != 0 {
 					return d
 				}
-				return m.after(a, turn) - m.after(b, turn)
+				return m.rotatedIndex(a, turn) - m.rotatedIndex(b, turn)
 			})
 			leads[s.ID] = may[0]
 			count[may[0]]++
 		}
 	}
-	for m.spread(leads, count, names) {
+	for m.balanceOnce(leads, count, names) {
 	}
 	return leads
 }
 
 // eligibleLeaders returns the names of the members that may lead each shard.
-func (m Map) leaders() map[ShardID][]string {
+func (m Map) eligibleLeaders() map[ShardID][]string {
 	names := map[ShardID][]string{}
-	defer m.keepQuiet(names)
+	defer m.excludeQuiet(names)
 	for _, s := range m.Shards {
 		for _, id := range s.Replicas {
 			if x, ok := m.Member(NameOf(id)); ok && x.RaftID() == id && !x.Leaving && !x.Witness {
@@ -45,14 +45,14 @@ func (m Map) leaders() map[ShardID][]string {
 }
 
 // rotatedIndex returns the member's position in the member list when that is rotated to start at index turn.
-func (m Map) after(name string, turn int) int {
+func (m Map) rotatedIndex(name string, turn int) int {
 	i := slices.IndexFunc(m.Members, func(x Member) bool { return x.Name == name })
 	return (i - turn + len(m.Members)) % len(m.Members)
 }
 
 // balanceOnce shifts leadership along a chain of members, from the one that leads the most shards to one that
 // leads at least two fewer. It reports whether it found such a chain.
-func (m Map) spread(leads map[ShardID]string, count map[string]int, names map[ShardID][]string) bool {
+func (m Map) balanceOnce(leads map[ShardID]string, count map[string]int, names map[ShardID][]string) bool {
 	if len(count) == 0 {
 		return false
 	}

@@ -124,7 +124,7 @@ func Found(members []Member, replication, shards int) Map {
 	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, Next: 1}
 	slices.SortFunc(m.Members, byName)
 	for i, x := range m.Members {
-		m.Members[i] = m.certified(x) // an initial member may run an older version
+		m.Members[i] = m.stripUnsupported(x) // an initial member may run an older version
 	}
 	m.Level = leastLevel(m.Members)
 	if m.Replication == 0 {
@@ -139,10 +139,10 @@ func Found(members []Member, replication, shards int) Map {
 		}
 		return slices.Sorted(slices.Values(ids))
 	}
-	all := ring(0, factor(controlReplicas, len(members), len(members)))
+	all := ring(0, replicaCount(controlReplicas, len(members), len(members)))
 	m.Control = Shard{Replicas: all, Founders: all}
 	for i := range shards {
-		ids := ring(i, factor(m.Replication, len(members), len(members)))
+		ids := ring(i, replicaCount(m.Replication, len(members), len(members)))
 		m.Shards = append(m.Shards, Shard{ID: m.Next, Replicas: ids, Founders: ids})
 		m.Next++
 	}
@@ -152,8 +152,8 @@ func Found(members []Member, replication, shards int) Map {
 // replicaCount returns how many replicas a group should have: the largest odd number that exceeds neither
 // limit nor members. If only two are possible, a second replica is not added, because either failure would
 // stop the group, but a group that has two keeps both.
-func factor(most, members, has int) int {
-	n := min(most, members)
+func replicaCount(limit, members, has int) int {
+	n := min(limit, members)
 	if n == 2 && has >= 2 {
 		return 2
 	}

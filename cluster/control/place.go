@@ -34,11 +34,11 @@ type Report struct {
 // leaving, open, retire and close shards, and move at most one replica per group.
 func Next(m Map, f Facts) []Event {
 	p := &plan{m: m.clone(), Facts: f}
-	p.settleLevel()
+	p.chooseInitialLevel()
 	p.dropMembers()
-	p.countShards()
+	p.adjustShardCount()
 	p.closeShards()
-	p.place()
+	p.placeReplicas()
 	return p.events
 }
 
@@ -50,30 +50,30 @@ type plan struct {
 }
 
 // emit applies an event to the plan's map and records it. An invalid event is discarded.
-func (p *plan) do(e Event) {
-	if p.m.fold(e, p.m.Version+1) == nil {
+func (p *plan) emit(e Event) {
+	if p.m.applyEvent(e, p.m.Version+1) == nil {
 		p.events = append(p.events, e)
 	}
 }
 
 // chooseInitialLevel sets a new cluster's format version once all initial members have reported theirs.
-func (p *plan) settleLevel() {
+func (p *plan) chooseInitialLevel() {
 	if least := leastLevel(p.m.Members); p.m.Level == 0 && least > 0 {
-		p.do(Event{Kind: Upgraded, Count: least})
+		p.emit(Event{Kind: Upgraded, Count: least})
 	}
 }
 
 // dropMembers drops leaving members that have no replicas left and have stopped accepting mail.
 func (p *plan) dropMembers() {
 	for _, x := range slices.Clone(p.m.Members) {
-		if x.Leaving && !p.holds(x.Name) && !p.Serves(x.Name) {
-			p.do(Event{Kind: Left, Name: x.Name})
+		if x.Leaving && !p.mayHoldReplica(x.Name) && !p.Serves(x.Name) {
+			p.emit(Event{Kind: Left, Name: x.Name})
 		}
 	}
 }
 
 // mayHoldReplica reports whether any incarnation of the member is, or may be, a replica of any group.
-func (p *plan) holds(name string) bool {
+func (p *plan) mayHoldReplica(name string) bool {
 	named := func(id string) bool { return NameOf(id) == name }
 	for _, s := range p.m.Groups() {
 		r, known := p.Groups[s.ID]
@@ -86,7 +86,7 @@ func (p *plan) holds(name string) bool {
 }
 
 // stayingMembers returns the members that are not leaving, and those of them that are alive.
-func (p *plan) staying() (all, alive []Member) {
+func (p *plan) stayingMembers() (all, alive []Member) {
 	for _, x := range p.m.Members {
 		if x.Leaving {
 			continue
@@ -101,9 +101,9 @@ func (p *plan) staying() (all, alive []Member) {
 
 // adjustShardCount retires, revives or opens shards until the desired number accept mail. By default that
 // follows the membership: it grows with live members, and shrinks when members leave.
-func (p *plan) countShards() {
-	all, alive := p.staying()
-	all, alive = holders(all), holders(alive)
+func (p *plan) adjustShardCount() {
+	all, alive := p.stayingMembers()
+	all, alive = fullMembers(all), fullMembers(alive)
 	most, least := p.m.WantShards, p.m.WantShards
 	if p.m.WantShards == 0 {
 		most, least = max(len(all), 1), max(len(alive), 1)
@@ -116,28 +116,28 @@ func (p *plan) countShards() {
 	}
 	for i := len(p.m.Shards) - 1; i >= 0 && taking > most; i-- {
 		if s := p.m.Shards[i]; !s.Retiring {
-			p.do(Event{Kind: Retired, Shard: s.ID})
+			p.emit(Event{Kind: Retired, Shard: s.ID})
 			taking--
 		}
 	}
 	for i := 0; i < len(p.m.Shards) && taking < least; i++ {
 		if s := p.m.Shards[i]; s.Retiring {
-			p.do(Event{Kind: Revived, Shard: s.ID})
+			p.emit(Event{Kind: Revived, Shard: s.ID})
 			taking++
 		}
 	}
-	n := factor(p.m.Replication, p.room(p.m.Next), 0)
+	n := replicaCount(p.m.Replication, p.countEligibleMembers(p.m.Next), 0)
 	for ; taking < least && p.m.Next <= LastShard; taking++ {
-		ids := p.founders(alive, n)
+		ids := p.chooseInitialReplicas(alive, n)
 		if len(ids) < n {
 			return
 		}
-		p.do(Event{Kind: Opened, Shard: p.m.Next, Replicas: ids})
+		p.emit(Event{Kind: Opened, Shard: p.m.Next, Replicas: ids})
 	}
 }
 
 // replicasPerMember returns how many shard replicas each member has, by name.
-func (p *plan) load() map[string]int {
+func (p *plan) replicasPerMember() map[string]int {
 	load := map[string]int{}
 	for _, s := range p.m.Shards {
 		for _, id := range s.Replicas {
@@ -157,102 +157,102 @@ func (p *plan) closeShards() {
 		if !s.Retiring || !known {
 			continue
 		}
-		lacking := p.lacking(s, r)
+		lacking := p.hasLostReplica(s, r)
 		switch {
 		case lacking && s.Sealed != 0:
-			p.do(Event{Kind: Unsealed, Shard: s.ID})
+			p.emit(Event{Kind: Unsealed, Shard: s.ID})
 		case lacking:
 		case s.Sealed == 0 && r.Empty:
-			p.do(Event{Kind: Sealed, Shard: s.ID})
+			p.emit(Event{Kind: Sealed, Shard: s.ID})
 		case s.Sealed == 0 || r.Seen < s.Sealed:
 		case !r.Empty:
-			p.do(Event{Kind: Unsealed, Shard: s.ID})
+			p.emit(Event{Kind: Unsealed, Shard: s.ID})
 		case r.Settled && r.Ended == s.Sealed:
-			p.do(Event{Kind: Closed, Shard: s.ID})
+			p.emit(Event{Kind: Closed, Shard: s.ID})
 		}
 	}
 }
 
 // hasLostReplica reports whether one of the shard's replicas is gone for good: it has been replaced or
 // removed, or is leaving and down.
-func (p *plan) lacking(s Shard, r Report) bool {
+func (p *plan) hasLostReplica(s Shard, r Report) bool {
 	return slices.ContainsFunc(slices.Concat(s.Replicas, r.Voters, r.Others), func(id string) bool {
-		return !p.stays(id) && p.lives(id) == 0
+		return !p.isStaying(id) && p.liveness(id) == 0
 	})
 }
 
 // placeReplicas moves each group one step toward its desired replicas. Only when all groups are stable does it
 // rebalance, one replica per call.
-func (p *plan) place() {
+func (p *plan) placeReplicas() {
 	resting := true
 	for _, s := range p.m.Groups() {
 		if s.Sealed != 0 {
 			continue
 		}
 		r, known := p.Groups[s.ID]
-		if !known || !r.Settled || p.awaits(s, r) {
+		if !known || !r.Settled || p.awaitsNewVoter(s, r) {
 			resting = false
 			continue
 		}
-		to := p.step(s, r)
-		if same(to, s.Replicas) {
-			resting = resting && same(to, r.Voters) && len(r.Others) == 0
+		to := p.nextReplicas(s, r)
+		if sameSet(to, s.Replicas) {
+			resting = resting && sameSet(to, r.Voters) && len(r.Others) == 0
 			continue
 		}
 		resting = false
-		p.do(Event{Kind: Assigned, Shard: s.ID, Replicas: to})
+		p.emit(Event{Kind: Assigned, Shard: s.ID, Replicas: to})
 	}
 	if resting {
-		p.even()
+		p.rebalanceOne()
 	}
 }
 
 // awaitsNewVoter reports whether the group has an assigned replica that is alive and staying, but not a voter
 // yet.
-func (p *plan) awaits(s Shard, r Report) bool {
+func (p *plan) awaitsNewVoter(s Shard, r Report) bool {
 	return slices.ContainsFunc(s.Replicas, func(id string) bool {
-		return !slices.Contains(r.Voters, id) && p.stays(id) && p.Alive(NameOf(id))
+		return !slices.Contains(r.Voters, id) && p.isStaying(id) && p.Alive(NameOf(id))
 	})
 }
 
 // isStaying reports whether the Raft ID belongs to a current member that is not leaving.
-func (p *plan) stays(id string) bool {
+func (p *plan) isStaying(id string) bool {
 	x, ok := p.m.Member(NameOf(id))
 	return ok && x.RaftID() == id && !x.Leaving
 }
 
 // nextReplicas returns the replica set that a group should have next: its current voters with at most one
 // added, removed or exchanged.
-func (p *plan) step(s Shard, r Report) []string {
-	most := p.most(s.ID)
+func (p *plan) nextReplicas(s Shard, r Report) []string {
+	most := p.maxReplicas(s.ID)
 	// Remove dead voters first, because they weaken the quorum.
 	var going, staying []string
 	for _, id := range r.Voters {
-		if !p.stays(id) || p.odd(s.ID, r.Voters, id) {
+		if !p.isStaying(id) || p.isSurplusWitness(s.ID, r.Voters, id) {
 			going = append(going, id)
 		} else {
 			staying = append(staying, id)
 		}
 	}
-	slices.SortStableFunc(going, func(a, b string) int { return p.lives(a) - p.lives(b) })
-	n := factor(most, p.room(s.ID), len(staying))
+	slices.SortStableFunc(going, func(a, b string) int { return p.liveness(a) - p.liveness(b) })
+	n := replicaCount(most, p.countEligibleMembers(s.ID), len(staying))
 	switch {
-	case len(r.Voters) > n && p.onItsWay(s, r, going):
+	case len(r.Voters) > n && p.removalInProgress(s, r, going):
 		return s.Replicas
 	case len(going) > 0 && len(r.Voters) > n:
-		return without(r.Voters, going[0])
+		return withoutID(r.Voters, going[0])
 	case len(going) > 0:
-		if to := p.newcomer(s.ID, r.Voters, staying, NameOf(going[0])); to != "" {
-			return with(without(r.Voters, going[0]), to)
+		if to := p.chooseNewReplica(s.ID, r.Voters, staying, NameOf(going[0])); to != "" {
+			return withID(withoutID(r.Voters, going[0]), to)
 		}
 	case len(r.Voters) < n:
-		if to := p.newcomer(s.ID, r.Voters, staying, ""); to != "" {
-			return with(r.Voters, to)
+		if to := p.chooseNewReplica(s.ID, r.Voters, staying, ""); to != "" {
+			return withID(r.Voters, to)
 		}
 	case len(r.Voters) > n:
-		load := p.load()
-		return without(r.Voters, slices.MaxFunc(r.Voters, func(a, b string) int {
-			return cmp.Or(p.lives(b)-p.lives(a), p.m.Crowded(without(r.Voters, b))-p.m.Crowded(without(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
+		load := p.replicasPerMember()
+		return withoutID(r.Voters, slices.MaxFunc(r.Voters, func(a, b string) int {
+			return cmp.Or(p.liveness(b)-p.liveness(a), p.m.Crowded(withoutID(r.Voters, b))-p.m.Crowded(withoutID(r.Voters, a)), load[NameOf(a)]-load[NameOf(b)])
 		}))
 	}
 	return r.Voters
@@ -260,18 +260,18 @@ func (p *plan) step(s Shard, r Report) []string {
 
 // removalInProgress reports whether the map already removes a suitable voter from the group. Removing a live
 // voter is unsuitable while a dead one remains.
-func (p *plan) onItsWay(s Shard, r Report, going []string) bool {
+func (p *plan) removalInProgress(s Shard, r Report, going []string) bool {
 	for _, id := range r.Voters {
-		if same(s.Replicas, without(r.Voters, id)) {
+		if sameSet(s.Replicas, withoutID(r.Voters, id)) {
 			return (len(going) == 0 || slices.Contains(going, id)) &&
-				(p.lives(id) == 0 || !slices.ContainsFunc(r.Voters, func(v string) bool { return p.lives(v) == 0 }))
+				(p.liveness(id) == 0 || !slices.ContainsFunc(r.Voters, func(v string) bool { return p.liveness(v) == 0 }))
 		}
 	}
 	return false
 }
 
 // liveness returns 1 if the Raft ID belongs to a live member and 0 otherwise, for use as a sort key.
-func (p *plan) lives(id string) int {
+func (p *plan) liveness(id string) int {
 	if p.m.Current(id) && p.Alive(NameOf(id)) {
 		return 1
 	}
@@ -280,8 +280,8 @@ func (p *plan) lives(id string) int {
 
 // chooseNewReplica returns the Raft ID of the live member that should join the staying replicas, or "". It
 // prefers the member with the given name, then the best spread across zones, then the fewest replicas.
-func (p *plan) newcomer(shard ShardID, voters, staying []string, name string) string {
-	load := p.load()
+func (p *plan) chooseNewReplica(shard ShardID, voters, staying []string, name string) string {
+	load := p.replicasPerMember()
 	best := ""
 	for _, x := range p.candidates(shard, staying) {
 		id := x.RaftID()
@@ -291,7 +291,7 @@ func (p *plan) newcomer(shard ShardID, voters, staying []string, name string) st
 		if x.Name == name {
 			return id
 		}
-		if best == "" || cmp.Or(p.m.Crowded(with(staying, id))-p.m.Crowded(with(staying, best)), load[x.Name]-load[NameOf(best)]) < 0 {
+		if best == "" || cmp.Or(p.m.Crowded(withID(staying, id))-p.m.Crowded(withID(staying, best)), load[x.Name]-load[NameOf(best)]) < 0 {
 			best = id
 		}
 	}
@@ -299,16 +299,16 @@ func (p *plan) newcomer(shard ShardID, voters, staying []string, name string) st
 }
 
 // sameSet reports whether a and b contain the same Raft IDs.
-func same(a, b []string) bool {
+func sameSet(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
 // withID returns a sorted copy of ids with id added.
-func with(ids []string, id string) []string {
+func withID(ids []string, id string) []string {
 	return slices.Sorted(slices.Values(append(slices.Clone(ids), id)))
 }
 
 // withoutID returns a sorted copy of ids with id removed.
-func without(ids []string, id string) []string {
+func withoutID(ids []string, id string) []string {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(ids)), func(x string) bool { return x == id })
 }

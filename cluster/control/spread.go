@@ -35,7 +35,7 @@ func (m Map) Crowded(raftIDs []string) (squares int) {
 // excludeQuiet removes members that accept no mail from each shard's eligible leaders, if the cluster has
 // zones and another leader remains. Mail can then go to a shard led where it arrives, and waits for one trip
 // between zones instead of two.
-func (m Map) keepQuiet(names map[ShardID][]string) {
+func (m Map) excludeQuiet(names map[ShardID][]string) {
 	if !slices.ContainsFunc(m.Members, func(x Member) bool { return x.Zone != "" }) {
 		return
 	}
@@ -52,12 +52,12 @@ func (m Map) keepQuiet(names map[ShardID][]string) {
 
 // chooseSpread returns the Raft IDs of n of the members, preferring the best spread across zones and then the
 // fewest replicas.
-func (p *plan) choose(from []Member, n int) (ids []string) {
-	load := p.load()
+func (p *plan) chooseSpread(from []Member, n int) (ids []string) {
+	load := p.replicasPerMember()
 	for len(ids) < n {
 		left := slices.DeleteFunc(slices.Clone(from), func(x Member) bool { return slices.Contains(ids, x.RaftID()) })
 		ids = append(ids, slices.MinFunc(left, func(a, b Member) int {
-			return cmp.Or(p.m.Crowded(with(ids, a.RaftID()))-p.m.Crowded(with(ids, b.RaftID())), load[a.Name]-load[b.Name])
+			return cmp.Or(p.m.Crowded(withID(ids, a.RaftID()))-p.m.Crowded(withID(ids, b.RaftID())), load[a.Name]-load[b.Name])
 		}).RaftID())
 	}
 	return slices.Sorted(slices.Values(ids))
@@ -66,9 +66,9 @@ func (p *plan) choose(from []Member, n int) (ids []string) {
 // rebalanceOne exchanges at most one replica, either to improve a group's spread across zones or, without
 // worsening it, to move a replica to a member that has at least two fewer. Replicas of the control group are
 // small and do not count as load.
-func (p *plan) even() {
-	load := p.load()
-	_, alive := p.staying()
+func (p *plan) rebalanceOne() {
+	load := p.replicasPerMember()
+	_, alive := p.stayingMembers()
 	best := struct {
 		shard        ShardID
 		replicas     []string
@@ -80,10 +80,10 @@ func (p *plan) even() {
 		}
 		for _, id := range s.Replicas {
 			for _, x := range alive {
-				if slices.Contains(s.Replicas, x.RaftID()) || !p.exchanges(s, id, x) {
+				if slices.Contains(s.Replicas, x.RaftID()) || !p.mayReplace(s, id, x) {
 					continue
 				}
-				to := with(without(s.Replicas, id), x.RaftID())
+				to := withID(withoutID(s.Replicas, id), x.RaftID())
 				spread, gain := p.m.Crowded(s.Replicas)-p.m.Crowded(to), load[NameOf(id)]-load[x.Name]
 				if spread < 0 || spread == 0 && (gain < 2 || s.ID == 0) {
 					continue
@@ -95,6 +95,6 @@ func (p *plan) even() {
 		}
 	}
 	if best.replicas != nil {
-		p.do(Event{Kind: Assigned, Shard: best.shard, Replicas: best.replicas})
+		p.emit(Event{Kind: Assigned, Shard: best.shard, Replicas: best.replicas})
 	}
 }

@@ -18,12 +18,12 @@ func (m Member) kind() string {
 }
 
 // fullMembers returns the members that are not witnesses.
-func holders(members []Member) []Member {
+func fullMembers(members []Member) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(x Member) bool { return x.Witness })
 }
 
 // maxReplicas returns how many replicas a group has if there are enough members.
-func (p *plan) most(shard ShardID) int {
+func (p *plan) maxReplicas(shard ShardID) int {
 	if shard == 0 {
 		return controlReplicas
 	}
@@ -35,22 +35,22 @@ func (p *plan) most(shard ShardID) int {
 // that losing half of them would lose the quorum; or one zone would have a majority of the replicas without a
 // witness, and none would with one.
 func (p *plan) wantsWitness(shard ShardID) bool {
-	all, _ := p.staying()
-	mail := holders(all)
+	all, _ := p.stayingMembers()
+	mail := fullMembers(all)
 	if shard == 0 || len(mail) < 2 || len(mail) == len(all) {
 		return false
 	}
-	if len(mail)%2 == 0 && len(mail) < p.most(shard) {
+	if len(mail)%2 == 0 && len(mail) < p.maxReplicas(shard) {
 		return true
 	}
-	n := factor(p.most(shard), len(mail), 0)
-	return n > 1 && p.topHeavy(p.choose(mail, n)) && slices.ContainsFunc(all, func(x Member) bool {
-		return x.Witness && !p.topHeavy(with(p.choose(mail, n-1), x.RaftID()))
+	n := replicaCount(p.maxReplicas(shard), len(mail), 0)
+	return n > 1 && p.oneZoneHasMajority(p.chooseSpread(mail, n)) && slices.ContainsFunc(all, func(x Member) bool {
+		return x.Witness && !p.oneZoneHasMajority(withID(p.chooseSpread(mail, n-1), x.RaftID()))
 	})
 }
 
 // oneZoneHasMajority reports whether a majority of the replicas are in the same zone.
-func (p *plan) topHeavy(ids []string) bool {
+func (p *plan) oneZoneHasMajority(ids []string) bool {
 	return slices.ContainsFunc(ids, func(id string) bool {
 		same := 0
 		for _, other := range ids {
@@ -63,41 +63,41 @@ func (p *plan) topHeavy(ids []string) bool {
 }
 
 // countEligibleMembers returns how many members could hold a replica of the group.
-func (p *plan) room(shard ShardID) int {
-	all, _ := p.staying()
+func (p *plan) countEligibleMembers(shard ShardID) int {
+	all, _ := p.stayingMembers()
 	switch {
 	case shard == 0:
 		return len(all)
 	case p.wantsWitness(shard):
-		return len(holders(all)) + 1
+		return len(fullMembers(all)) + 1
 	}
-	return len(holders(all))
+	return len(fullMembers(all))
 }
 
 // isSurplusWitness reports whether the replica is a witness in a shard that needs none or already has another.
-func (p *plan) odd(shard ShardID, voters []string, id string) bool {
+func (p *plan) isSurplusWitness(shard ShardID, voters []string, id string) bool {
 	if shard == 0 || !p.m.Witness(NameOf(id)) {
 		return false
 	}
-	first := slices.IndexFunc(voters, func(v string) bool { return p.stays(v) && p.m.Witness(NameOf(v)) })
+	first := slices.IndexFunc(voters, func(v string) bool { return p.isStaying(v) && p.m.Witness(NameOf(v)) })
 	return !p.wantsWitness(shard) || first >= 0 && voters[first] != id
 }
 
 // candidates returns the live members that could join the staying replicas. For a shard these are the
 // witnesses if it needs one and has all its other replicas, and otherwise the full members.
 func (p *plan) candidates(shard ShardID, staying []string) []Member {
-	_, alive := p.staying()
+	_, alive := p.stayingMembers()
 	if shard == 0 {
 		return alive
 	}
 	has := slices.ContainsFunc(staying, func(id string) bool { return p.m.Witness(NameOf(id)) })
-	witness := !has && p.wantsWitness(shard) && len(staying) >= factor(p.most(shard), p.room(shard), 0)-1
+	witness := !has && p.wantsWitness(shard) && len(staying) >= replicaCount(p.maxReplicas(shard), p.countEligibleMembers(shard), 0)-1
 	return slices.DeleteFunc(alive, func(x Member) bool { return x.Witness != witness })
 }
 
 // mayReplace reports whether member x may replace the replica id. A member may replace one of its own kind,
 // and a witness may replace a full member if the shard needs a witness and has none.
-func (p *plan) exchanges(s Shard, id string, x Member) bool {
+func (p *plan) mayReplace(s Shard, id string, x Member) bool {
 	if s.ID == 0 || x.Witness == p.m.Witness(NameOf(id)) {
 		return true
 	}
@@ -107,15 +107,15 @@ func (p *plan) exchanges(s Shard, id string, x Member) bool {
 
 // chooseInitialReplicas returns n Raft IDs for a new shard: live full members, plus a witness if it needs one.
 // It returns fewer if too few members are alive.
-func (p *plan) founders(alive []Member, n int) []string {
+func (p *plan) chooseInitialReplicas(alive []Member, n int) []string {
 	mail := n
 	if p.wantsWitness(p.m.Next) {
 		mail--
 	}
-	ids := p.choose(alive, min(mail, len(alive)))
+	ids := p.chooseSpread(alive, min(mail, len(alive)))
 	if len(ids) == mail && mail < n {
-		if witness := p.newcomer(p.m.Next, ids, ids, ""); witness != "" {
-			ids = with(ids, witness)
+		if witness := p.chooseNewReplica(p.m.Next, ids, ids, ""); witness != "" {
+			ids = withID(ids, witness)
 		}
 	}
 	return ids

@@ -15,13 +15,13 @@ const announceTimeout = 5 * time.Second
 type Announcer struct {
 	controller *Controller
 	self       func() control.Member
-	telling    chan struct{} // holds a value while an announcement is in flight
-	tellers    sync.WaitGroup
+	inFlight   chan struct{} // holds a value while an announcement is in flight
+	running    sync.WaitGroup
 }
 
 // NewAnnouncer returns an Announcer. self returns this node's current details.
 func (c *Controller) NewAnnouncer(self func() control.Member) *Announcer {
-	return &Announcer{controller: c, self: self, telling: make(chan struct{}, 1)}
+	return &Announcer{controller: c, self: self, inFlight: make(chan struct{}, 1)}
 }
 
 // Look compares this node with its entry in m, and announces any difference in the background.
@@ -31,12 +31,12 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 		return
 	}
 	select {
-	case a.telling <- struct{}{}:
+	case a.inFlight <- struct{}{}:
 	default:
 		return // an announcement is already in flight
 	}
-	a.tellers.Go(func() {
-		defer func() { <-a.telling }()
+	a.running.Go(func() {
+		defer func() { <-a.inFlight }()
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
 		if err := a.controller.Order(ctx, Order{Act: Announce, Member: own}); err != nil && ctx.Err() == nil {
@@ -46,4 +46,4 @@ func (a *Announcer) Look(ctx context.Context, m control.Map) {
 }
 
 // Wait blocks until no announcement is in flight.
-func (a *Announcer) Wait() { a.tellers.Wait() }
+func (a *Announcer) Wait() { a.running.Wait() }

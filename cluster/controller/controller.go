@@ -23,7 +23,7 @@ const (
 	orderPause   = 200 * time.Millisecond
 	// bootstrapTimeout limits a command on the leader, which may wait for the cluster to bootstrap. It is
 	// shorter than orderTimeout so that the caller learns the reason.
-	foundingTimeout = orderTimeout / 2
+	bootstrapTimeout = orderTimeout / 2
 )
 
 // ControlGroup is this node's interface to the control group. It must be safe for concurrent use.
@@ -67,7 +67,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {
-			err := c.decide(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
+			err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.facts()), nil })
 			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
 				c.o.Log.Warn("failed to update the cluster map", "err", err)
 			}
@@ -82,7 +82,7 @@ func (c *Controller) Run(ctx context.Context) {
 
 // decideAndCommit calls decision on the newest map and commits the resulting events, retrying if the map
 // changes meanwhile. If the control group has no map yet, it commits the initial map first.
-func (c *Controller) decide(ctx context.Context, decision func(control.Map) ([]control.Event, error)) error {
+func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.Map) ([]control.Event, error)) error {
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {

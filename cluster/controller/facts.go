@@ -61,7 +61,7 @@ func (s Sight) facts() control.Facts {
 
 // poisonedReplicas returns, by member name, the entry at which each live member's replica of the shard has
 // stopped because of a panic.
-func (s Sight) poisoned(shard control.ShardID) map[string]uint64 {
+func (s Sight) poisonedReplicas(shard control.ShardID) map[string]uint64 {
 	all := map[string]uint64{}
 	note := func(name string, r peers.Report) {
 		if at := r.Shards[shard].Poison; at != 0 {

@@ -51,10 +51,10 @@ type Order struct {
 // Here executes a command on this node, which must lead the control group. If the cluster is still
 // bootstrapping, it retries for up to bootstrapTimeout.
 func (c *Controller) Here(ctx context.Context, o Order) error {
-	ctx, cancel := context.WithTimeout(ctx, foundingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	for {
-		err := c.carryOut(ctx, o)
+		err := c.execute(ctx, o)
 		if !errors.Is(err, control.ErrFounding) {
 			return err
 		}
@@ -67,8 +67,8 @@ func (c *Controller) Here(ctx context.Context, o Order) error {
 }
 
 // execute turns a command into events and commits them.
-func (c *Controller) carryOut(ctx context.Context, o Order) error {
-	return c.decide(ctx, func(m control.Map) ([]control.Event, error) {
+func (c *Controller) execute(ctx context.Context, o Order) error {
+	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 		switch o.Act {
 		case Join:
 			return m.Join(o.Member, c.o.Sight.Alive)
@@ -83,7 +83,7 @@ func (c *Controller) carryOut(ctx context.Context, o Order) error {
 		case Upgrade:
 			return m.Upgrade()
 		case Skip:
-			return m.Skip(o.Shard, o.Index, o.Force, c.o.Sight.poisoned(o.Shard))
+			return m.Skip(o.Shard, o.Index, o.Force, c.o.Sight.poisonedReplicas(o.Shard))
 		case Announce:
 			return m.Announce(o.Member)
 		case Grant:

@@ -26,12 +26,12 @@ type bucket struct {
 	sets map[string]int
 	// sentTo lists the members that have this bucket's complete content, and receivedFrom those that have sent
 	// all of theirs. Both map a name to a boot ID.
-	told, heard map[string]uint64
-	dropped     int64
+	sentTo, receivedFrom map[string]uint64
+	dropped              int64
 }
 
 func newBucket() *bucket {
-	return &bucket{records: map[Key]*record{}, sets: map[string]int{}, told: map[string]uint64{}, heard: map[string]uint64{}}
+	return &bucket{records: map[Key]*record{}, sets: map[string]int{}, sentTo: map[string]uint64{}, receivedFrom: map[string]uint64{}}
 }
 
 // changeLocked applies change to the key's record, creating it if necessary, and updates the memory
@@ -72,7 +72,7 @@ func (b *bucket) expireLocked(now int64) {
 }
 
 // evictionSample is how many records are examined to choose one for eviction.
-const sample = 16
+const evictionSample = 16
 
 // trimLocked evicts records until the bucket uses no more than most bytes, or only one is left.
 func (b *bucket) trimLocked(most int, now int64) {
@@ -80,10 +80,10 @@ func (b *bucket) trimLocked(most int, now int64) {
 		var least *record
 		seen := 0
 		for _, r := range b.records { // map order is random
-			if least == nil || b.lessLocked(r, least, now) {
+			if least == nil || b.evictsBeforeLocked(r, least, now) {
 				least = r
 			}
-			if seen++; seen == sample {
+			if seen++; seen == evictionSample {
 				break
 			}
 		}
@@ -94,14 +94,14 @@ func (b *bucket) trimLocked(most int, now int64) {
 
 // evictsBeforeLocked reports whether x should be evicted before y. Expired records go first, then those of the
 // larger set, then those that have used less of their limit, then those that expire sooner.
-func (b *bucket) lessLocked(x, y *record, now int64) bool {
+func (b *bucket) evictsBeforeLocked(x, y *record, now int64) bool {
 	if gone := x.Until <= now; gone != (y.Until <= now) {
 		return gone
 	}
 	if x.Set != y.Set {
 		return b.sets[x.Set] > b.sets[y.Set]
 	}
-	if a, b := x.worth(now), y.worth(now); a != b {
+	if a, b := x.usedFraction(now), y.usedFraction(now); a != b {
 		return a < b
 	}
 	return x.Until < y.Until

@@ -93,7 +93,7 @@ func TestMembersWithOlderPrograms(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		w.set(w.old, "n1", true)
 		w.set(w.old, "n2", true)
-		w.node("n3").look()
+		w.node("n3").refreshView()
 		ctx := t.Context()
 		for i := range 50 {
 			for range 3 {

@@ -59,13 +59,13 @@ type Counters struct {
 	o       Options
 	call    jsoncall.Call
 	buckets [buckets]*bucket
-	ahead   ahead
+	credits credits
 	view    atomic.Pointer[view]
 
-	mu     sync.Mutex // guards the rest
-	silent map[string]silence
-	asks   map[string]*line[op, answer]
-	tells  map[string]*line[copied, struct{}]
+	mu             sync.Mutex // guards the rest
+	backoffs       map[string]backoff
+	opBatchers     map[string]*batcher[op, opResult]
+	updateBatchers map[string]*batcher[recordUpdate, struct{}]
 }
 
 // New returns empty counters.
@@ -89,36 +89,36 @@ func New(o Options) (*Counters, error) {
 		o.Meter = noop.Meter{}
 	}
 	c := &Counters{
-		o: o, call: o.Call, ahead: ahead{keys: map[Key]*credit{}},
-		silent: map[string]silence{}, asks: map[string]*line[op, answer]{}, tells: map[string]*line[copied, struct{}]{},
+		o: o, call: o.Call, credits: credits{keys: map[Key]*credit{}},
+		backoffs: map[string]backoff{}, opBatchers: map[string]*batcher[op, opResult]{}, updateBatchers: map[string]*batcher[recordUpdate, struct{}]{},
 	}
 	for i := range c.buckets {
 		c.buckets[i] = newBucket()
 	}
-	c.look()
-	return c, c.publish()
+	c.refreshView()
+	return c, c.registerMetrics()
 }
 
 // Handlers returns the RPC handlers that must be registered for other nodes, by method name.
 func (c *Counters) Handlers() map[string]func(ctx context.Context, from string, request []byte) ([]byte, error) {
 	return map[string]func(context.Context, string, []byte) ([]byte, error){
-		methodCount: jsoncall.Handler(func(ctx context.Context, ops []op) ([]answer, error) { return c.here(ctx, ops), nil }),
-		methodHand:  jsoncall.Handler(c.taken),
-		methodList:  jsoncall.Handler(c.listHere),
+		methodCount: jsoncall.Handler(func(ctx context.Context, ops []op) ([]opResult, error) { return c.executeLocally(ctx, ops), nil }),
+		methodHand:  jsoncall.Handler(c.serveSync),
+		methodList:  jsoncall.Handler(c.listLocal),
 	}
 }
 
 // maintenanceInterval is the interval of the background tasks.
-const pace = 250 * time.Millisecond
+const maintenanceInterval = 250 * time.Millisecond
 
 // Run replicates buckets, reports local counts and expires records until ctx is done. It always returns nil.
 func (c *Counters) Run(ctx context.Context) error {
 	var running sync.WaitGroup
-	running.Go(func() { every(ctx, c.handOver) })
+	running.Go(func() { runPeriodically(ctx, c.syncBuckets) })
 	next := 0
-	every(ctx, func(ctx context.Context) {
-		c.look()
-		c.settle(ctx, false)
+	runPeriodically(ctx, func(ctx context.Context) {
+		c.refreshView()
+		c.flushCredits(ctx, false)
 		for _, b := range c.buckets[next : next+8] {
 			b.mu.Lock()
 			b.expireLocked(c.o.Now().UnixMilli())
@@ -127,15 +127,15 @@ func (c *Counters) Run(ctx context.Context) error {
 		next = (next + 8) % buckets
 	})
 	running.Wait()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTime)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
-	c.settle(last, true)
+	c.flushCredits(last, true)
 	return nil
 }
 
 // runPeriodically calls f every maintenanceInterval until ctx is done.
-func every(ctx context.Context, f func(context.Context)) {
-	tick := time.NewTicker(pace)
+func runPeriodically(ctx context.Context, f func(context.Context)) {
+	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		f(ctx)
@@ -147,10 +147,10 @@ func every(ctx context.Context, f func(context.Context)) {
 }
 
 // flushCredits reports the amounts counted locally to their owners: those of expired credits, or all of them.
-func (c *Counters) settle(ctx context.Context, all bool) {
+func (c *Counters) flushCredits(ctx context.Context, all bool) {
 	var asking sync.WaitGroup
-	for _, o := range c.ahead.due(all) {
-		asking.Go(func() { _, _ = c.callHome(ctx, o) })
+	for _, o := range c.credits.takeExpired(all) {
+		asking.Go(func() { _, _ = c.callOwner(ctx, o) })
 	}
 	asking.Wait()
 }
@@ -159,15 +159,15 @@ func (c *Counters) settle(ctx context.Context, all bool) {
 // means no limit, and a negative n refunds an earlier count. If n is 0, it only reports whether one more would
 // fit.
 func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, most int64) (Count, error) {
-	o := op{Key: k, What: toCount, N: n, Per: per.Milliseconds(), Most: most}
-	if used, ok := c.ahead.take(&o); ok {
+	o := op{Key: k, What: opCount, N: n, Per: per.Milliseconds(), Most: most}
+	if used, ok := c.credits.take(&o); ok {
 		return Count{Used: used}, nil
 	}
-	a, err := c.callHome(ctx, o)
+	a, err := c.callOwner(ctx, o)
 	if err != nil {
 		return Count{}, err
 	}
-	c.ahead.grant(&o, &a)
+	c.credits.grant(&o, &a)
 	count := Count{Used: a.Used, Over: a.Over}
 	if a.Fits != 0 {
 		count.Fits = time.UnixMilli(a.Fits)
@@ -177,46 +177,46 @@ func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, m
 
 // Get returns the total under a key within the window per, without changing it.
 func (c *Counters) Get(ctx context.Context, k Key, per time.Duration) (int64, error) {
-	a, err := c.callHome(ctx, op{Key: k, What: toCount, Per: per.Milliseconds(), Most: -1})
+	a, err := c.callOwner(ctx, op{Key: k, What: opCount, Per: per.Milliseconds(), Most: -1})
 	return a.Used, err
 }
 
 // Seen records that a key was seen, and retains it for at least keep from now. It returns when the key was
 // first seen, and whether it was already known.
 func (c *Counters) Seen(ctx context.Context, k Key, keep time.Duration) (first time.Time, known bool, err error) {
-	a, err := c.callHome(ctx, op{Key: k, What: toSee, Keep: keep.Milliseconds()})
+	a, err := c.callOwner(ctx, op{Key: k, What: opSee, Keep: keep.Milliseconds()})
 	return time.UnixMilli(a.First), a.Known, err
 }
 
 // Reset clears a key.
 func (c *Counters) Reset(ctx context.Context, k Key) error {
-	_, err := c.callHome(ctx, op{Key: k, What: toReset})
+	_, err := c.callOwner(ctx, op{Key: k, What: opReset})
 	return err
 }
 
 // callOwner executes an operation at the key's owner. An unresponsive owner is skipped, and after two failures
 // the operation is executed locally.
-func (c *Counters) callHome(ctx context.Context, o op) (answer, error) {
+func (c *Counters) callOwner(ctx context.Context, o op) (opResult, error) {
 	for range 2 {
 		home := c.view.Load().order[bucketOf(o.Key)][0].Name
 		if home == c.o.Node || ctx.Err() != nil {
 			break
 		}
-		answers, err := c.questions(home).request(ctx, []op{o})
+		answers, err := c.opBatcher(home).request(ctx, []op{o})
 		if err == nil {
 			return answers[0], nil
 		}
-		c.passOver(home, err)
+		c.backOffMember(home, err)
 	}
-	return c.here(ctx, []op{o})[0], ctx.Err()
+	return c.executeLocally(ctx, []op{o})[0], ctx.Err()
 }
 
 var errShort = errors.New("the response is too short")
 
 // opBatcher returns the batcher for operations sent to an owner.
-func (c *Counters) questions(node string) *line[op, answer] {
-	return lineTo(c, c.asks, node, func(ctx context.Context, ops []op) (answers []answer, err error) {
-		ctx, cancel := context.WithTimeout(ctx, askTime)
+func (c *Counters) opBatcher(node string) *batcher[op, opResult] {
+	return batcherFor(c, c.opBatchers, node, func(ctx context.Context, ops []op) (answers []opResult, err error) {
+		ctx, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
 		err = c.call.Do(ctx, node, methodCount, ops, &answers)
 		if err == nil && len(answers) != len(ops) {
@@ -227,21 +227,21 @@ func (c *Counters) questions(node string) *line[op, answer] {
 }
 
 // updateBatcher returns the batcher for record updates sent to a replication partner.
-func (c *Counters) copies(node string) *line[copied, struct{}] {
-	return lineTo(c, c.tells, node, func(ctx context.Context, news []copied) ([]struct{}, error) {
-		ctx, cancel := context.WithTimeout(ctx, tellTime)
+func (c *Counters) updateBatcher(node string) *batcher[recordUpdate, struct{}] {
+	return batcherFor(c, c.updateBatchers, node, func(ctx context.Context, news []recordUpdate) ([]struct{}, error) {
+		ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 		defer cancel()
-		return make([]struct{}, len(news)), c.give(ctx, node, handed{Records: news})
+		return make([]struct{}, len(news)), c.sendSync(ctx, node, syncRequest{Records: news})
 	})
 }
 
 // batcherFor returns the node's batcher from lines, creating it with call if necessary.
-func lineTo[Q, A any](c *Counters, lines map[string]*line[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *line[Q, A] {
+func batcherFor[Q, A any](c *Counters, lines map[string]*batcher[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *batcher[Q, A] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l := lines[node]
 	if l == nil {
-		l = &line[Q, A]{call: call}
+		l = &batcher[Q, A]{call: call}
 		lines[node] = l
 	}
 	return l

@@ -49,10 +49,10 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 	for i, m := range all {
 		asking.Go(func() {
 			if m.Name == c.o.Node {
-				lists[i], errs[i] = c.listHere(ctx, q)
+				lists[i], errs[i] = c.listLocal(ctx, q)
 				return
 			}
-			ctx, cancel := context.WithTimeout(ctx, handTime)
+			ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 			defer cancel()
 			if err := c.call.Do(ctx, m.Name, methodList, q, &lists[i]); err != nil {
 				errs[i] = fmt.Errorf("read rate limit counters from member %s: %w", m.Name, err)
@@ -70,22 +70,22 @@ func (c *Counters) List(ctx context.Context, set, name string, most int) ([]Item
 	for _, x := range byKey {
 		list = append(list, x)
 	}
-	return first(list, most), errors.Join(errs...)
+	return topItems(list, most), errors.Join(errs...)
 }
 
 // topItems sorts items by the fraction of their limit that is used, and returns the first most.
-func first(list []Item, most int) []Item {
+func topItems(list []Item, most int) []Item {
 	slices.SortFunc(list, func(a, b Item) int {
-		return cmp.Or(cmp.Compare(b.share(), a.share()), cmp.Compare(b.Used, a.Used), cmp.Compare(a.Set, b.Set), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(b.usedFraction(), a.usedFraction()), cmp.Compare(b.Used, a.Used), cmp.Compare(a.Set, b.Set), cmp.Compare(a.Name, b.Name))
 	})
 	return list[:min(most, len(list))]
 }
 
 // usedFraction returns the fraction of the item's limit that is used.
-func (x *Item) share() float64 { return float64(x.Used) / float64(max(x.Most, 1)) }
+func (x *Item) usedFraction() float64 { return float64(x.Used) / float64(max(x.Most, 1)) }
 
 // listLocal returns the keys that match the query and that this node owns.
-func (c *Counters) listHere(_ context.Context, q query) ([]Item, error) {
+func (c *Counters) listLocal(_ context.Context, q query) ([]Item, error) {
 	v, now := c.view.Load(), c.o.Now().UnixMilli()
 	var list []Item
 	for i, b := range c.buckets {
@@ -100,7 +100,7 @@ func (c *Counters) listHere(_ context.Context, q query) ([]Item, error) {
 		}
 		b.mu.Unlock()
 	}
-	return first(list, q.Most), nil
+	return topItems(list, q.Most), nil
 }
 
 // item converts the record to an Item with the given total.
@@ -113,7 +113,7 @@ func (r *record) item(used int64) Item {
 }
 
 // registerMetrics exports the numbers of stored and evicted keys.
-func (c *Counters) publish() error {
+func (c *Counters) registerMetrics() error {
 	keys, err1 := c.o.Meter.Int64ObservableGauge("quorumta_counters_keys",
 		metric.WithDescription("Rate limit and greylisting keys held in memory, including copies held for other nodes"))
 	dropped, err2 := c.o.Meter.Int64ObservableCounter("quorumta_counters_dropped",

@@ -45,10 +45,10 @@ type slot struct {
 }
 
 // slotWidth returns the length of one slot of the window per.
-func width(per int64) int64 { return max(per/slots, 1) }
+func slotWidth(per int64) int64 { return max(per/slots, 1) }
 
 // expiry returns when the slot stops counting toward the window per.
-func (s slot) ends(per int64) int64 { return s.At + width(per) + per }
+func (s slot) expiry(per int64) int64 { return s.At + slotWidth(per) + per }
 
 // row returns the row of a run, creating it if necessary.
 func (r *record) row(by uint64) *row {
@@ -63,14 +63,14 @@ func (r *record) row(by uint64) *row {
 // add counts n in the row of a run, and returns the updated slot.
 func (r *record) add(by uint64, n, now int64) slot {
 	x := r.row(by)
-	at := max(now-now%width(r.Per), r.Cleared+1)
+	at := max(now-now%slotWidth(r.Per), r.Cleared+1)
 	if last := len(x.Slots) - 1; last < 0 || x.Slots[last].At < at {
 		x.Slots = append(x.Slots, slot{At: at})
 	}
 	s := &x.Slots[len(x.Slots)-1]
 	s.Added += max(n, 0)
 	s.Back -= min(n, 0)
-	r.Until = max(r.Until, s.ends(r.Per))
+	r.Until = max(r.Until, s.expiry(r.Per))
 	return *s
 }
 
@@ -79,7 +79,7 @@ func (r *record) used(per, now int64) int64 {
 	var sum int64
 	for _, x := range r.Rows {
 		for _, s := range x.Slots {
-			if s.ends(per) > now {
+			if s.expiry(per) > now {
 				sum += s.Added - s.Back
 			}
 		}
@@ -88,7 +88,7 @@ func (r *record) used(per, now int64) int64 {
 }
 
 // fitsAt returns when n more will fit within the limit, or 0 if they never will.
-func (r *record) fits(n, now int64) int64 {
+func (r *record) fitsAt(n, now int64) int64 {
 	if n > r.Most {
 		return 0
 	}
@@ -99,7 +99,7 @@ func (r *record) fits(n, now int64) int64 {
 	slices.SortFunc(all, func(a, b slot) int { return cmp.Compare(a.At, b.At) })
 	used := r.used(r.Per, now)
 	for _, s := range all {
-		if end := s.ends(r.Per); end > now {
+		if end := s.expiry(r.Per); end > now {
 			if used -= s.Added - s.Back; used+n <= r.Most {
 				return end
 			}
@@ -112,7 +112,7 @@ func (r *record) fits(n, now int64) int64 {
 func (r *record) prune(now int64) {
 	for i := range r.Rows {
 		x := &r.Rows[i]
-		x.Slots = slices.DeleteFunc(x.Slots, func(s slot) bool { return s.ends(r.Per) <= now || s.At <= r.Cleared })
+		x.Slots = slices.DeleteFunc(x.Slots, func(s slot) bool { return s.expiry(r.Per) <= now || s.At <= r.Cleared })
 	}
 	r.Rows = slices.DeleteFunc(r.Rows, func(x row) bool { return len(x.Slots) == 0 })
 }
@@ -138,7 +138,7 @@ func (r *record) dropFuture(now int64) {
 		}
 	}
 	if dropped && r.First == 0 {
-		r.Until = min(r.Until, limit+width(r.Per)+r.Per)
+		r.Until = min(r.Until, limit+slotWidth(r.Per)+r.Per)
 	}
 }
 
@@ -214,6 +214,6 @@ func (r *record) size() int {
 
 // usedFraction returns the fraction of the limit that is used, which measures what eviction would lose. It is
 // 0 for a key that was only seen.
-func (r *record) worth(now int64) float64 {
+func (r *record) usedFraction(now int64) float64 {
 	return float64(r.used(r.Per, now)) / float64(max(r.Most, 1))
 }

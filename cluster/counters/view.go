@@ -23,9 +23,9 @@ type Member struct {
 const (
 	// An unresponsive member is skipped for minBackoff, which doubles with each further failure up to
 	// maxBackoff. A member that runs an older version always gets maxBackoff.
-	rest, longestRest = 2 * time.Second, 30 * time.Second
+	minBackoff, maxBackoff = 2 * time.Second, 30 * time.Second
 	// logInterval is the minimum time between two log messages about the same member.
-	quiet = time.Minute
+	logInterval = time.Minute
 )
 
 // view is an immutable snapshot of the cluster's membership.
@@ -39,7 +39,7 @@ type view struct {
 }
 
 // rendezvousHash returns the sort key that gives each bucket its own order of members.
-func order(name string, bucket int) string {
+func rendezvousHash(name string, bucket int) string {
 	sum := sha256.Sum256(fmt.Append(nil, bucket, " ", name))
 	return string(sum[:])
 }
@@ -50,7 +50,7 @@ func newView(all []Member, size int) *view {
 	for i := range v.order {
 		v.order[i] = slices.Clone(all)
 		slices.SortFunc(v.order[i], func(a, b Member) int {
-			return strings.Compare(order(a.Name, i), order(b.Name, i))
+			return strings.Compare(rendezvousHash(a.Name, i), rendezvousHash(b.Name, i))
 		})
 	}
 	return v
@@ -68,25 +68,25 @@ func (v *view) partner(bucket int, self string) (Member, bool) {
 }
 
 // isHolder reports whether the member is the bucket's owner or holds its copy.
-func (v *view) wants(bucket int, name string) bool {
+func (v *view) isHolder(bucket int, name string) bool {
 	first := v.order[bucket]
 	return slices.ContainsFunc(first[:min(2, len(first))], func(m Member) bool { return m.Name == name })
 }
 
 // backoff records how long one run of a member is skipped.
-type silence struct {
-	boot        uint64
-	rest        time.Duration
-	until, told time.Time
+type backoff struct {
+	boot          uint64
+	duration      time.Duration
+	until, logged time.Time
 }
 
 // refreshView rebuilds the view if the set of usable members has changed.
-func (c *Counters) look() {
+func (c *Counters) refreshView() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	members, now := c.o.Members(), time.Now()
 	all := slices.DeleteFunc(slices.Clone(members), func(m Member) bool {
-		x := c.silent[m.Name]
+		x := c.backoffs[m.Name]
 		return m.Name != c.o.Node && (!m.Alive || x.boot == m.Boot && now.Before(x.until))
 	})
 	if !slices.ContainsFunc(all, func(m Member) bool { return m.Name == c.o.Node }) {
@@ -99,30 +99,30 @@ func (c *Counters) look() {
 }
 
 // backOffMember excludes a member from the view for a while after a failed RPC.
-func (c *Counters) passOver(node string, err error) {
+func (c *Counters) backOffMember(node string, err error) {
 	old := errors.Is(err, wire.ErrNoMethod)
 	c.mu.Lock()
-	x, now := c.silent[node], time.Now()
+	x, now := c.backoffs[node], time.Now()
 	if i := slices.IndexFunc(c.view.Load().all, func(m Member) bool { return m.Name == node }); i >= 0 {
 		x.boot = c.view.Load().all[i].Boot
 	}
 	switch {
 	case old:
-		x.rest = longestRest
+		x.duration = maxBackoff
 	case now.Before(x.until): // a concurrent RPC has already failed
-	case now.Sub(x.until) < x.rest:
-		x.rest = min(2*x.rest, longestRest)
+	case now.Sub(x.until) < x.duration:
+		x.duration = min(2*x.duration, maxBackoff)
 	default:
-		x.rest = rest
+		x.duration = minBackoff
 	}
-	x.until = now.Add(x.rest)
-	tell := now.Sub(x.told) > quiet
+	x.until = now.Add(x.duration)
+	tell := now.Sub(x.logged) > logInterval
 	if tell {
-		x.told = now
+		x.logged = now
 	}
-	c.silent[node] = x
+	c.backoffs[node] = x
 	c.mu.Unlock()
-	c.look()
+	c.refreshView()
 	switch {
 	case !tell:
 	case old:

@@ -22,10 +22,10 @@ const (
 	deepTimeout       = 30 * time.Minute
 	// replicaTimeout is how long an on-demand comparison waits for a replica to reach the checkpoint. An RPC
 	// gets responseSlack more for its response.
-	patience = 3 * time.Second
-	slack    = time.Second
+	replicaTimeout = 3 * time.Second
+	responseSlack  = time.Second
 	// maxTries limits the number of checkpoints proposed for one comparison.
-	mostTries = 3
+	maxTries = 3
 	// passedPoll is how often a replica that is waiting for a checkpoint checks whether it has passed it.
 	passedPoll = time.Second
 )
@@ -74,10 +74,10 @@ type CheckpointRequest struct {
 }
 
 // Differs reports whether any two replicas provided different digests.
-func (d Shard) Differs() bool { return len(d.kinds()) > 1 }
+func (d Shard) Differs() bool { return len(d.groupByDigest()) > 1 }
 
 // groupByDigest groups the names of the responding replicas by digest, largest group first.
-func (d Shard) kinds() [][]string {
+func (d Shard) groupByDigest() [][]string {
 	type digest struct {
 		applied       uint64
 		chain, sha256 string
@@ -101,8 +101,8 @@ func (d Shard) kinds() [][]string {
 
 // findDiverged returns the replicas that differ from a majority of all compared replicas. doubt is set if they
 // differ and no majority agrees.
-func (d Shard) judge() (wrong []string, doubt bool) {
-	kinds := d.kinds()
+func (d Shard) findDiverged() (wrong []string, doubt bool) {
+	kinds := d.groupByDigest()
 	if len(kinds) < 2 {
 		return nil, false
 	}
@@ -115,7 +115,7 @@ func (d Shard) judge() (wrong []string, doubt bool) {
 // Compare serves MethodCompare. It compares the replicas of a shard that this node leads, and reports a
 // lagging or unreachable replica as an error after a few seconds.
 func (c *Comparer) Compare(ctx context.Context, r Request) (Shard, error) {
-	return c.compare(ctx, r, patience)
+	return c.compare(ctx, r, replicaTimeout)
 }
 
 // compare compares the replicas of a shard that this node leads. It proposes a checkpoint, so that every
@@ -131,7 +131,7 @@ func (c *Comparer) compare(ctx context.Context, r Request, within time.Duration)
 	for tries := 1; ; tries++ {
 		d, err := c.compareOnce(ctx, r, within)
 		passed := slices.ContainsFunc(d.Replicas, func(r Replica) bool { return r.Passed })
-		if err != nil || !passed || tries == mostTries {
+		if err != nil || !passed || tries == maxTries {
 			return d, err
 		}
 	}
@@ -165,7 +165,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 			continue
 		}
 		asking.Go(func() {
-			d.Replicas[i] = c.question(ctx, v, at)
+			d.Replicas[i] = c.queryVoter(ctx, v, at)
 		})
 	}
 	asking.Wait()
@@ -175,10 +175,10 @@ func (c *Comparer) compareOnce(ctx context.Context, r Request, within time.Durat
 
 // queryVoter requests a voter's digest at the checkpoint. It uses a short timeout if the voter is
 // unresponsive, or for a shallow on-demand comparison; hashing a complete state takes longer.
-func (c *Comparer) question(ctx context.Context, v Voter, at CheckpointRequest) (found Replica) {
+func (c *Comparer) queryVoter(ctx context.Context, v Voter, at CheckpointRequest) (found Replica) {
 	if v.Silent || (at.Within > 0 && !at.Deep) {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience+slack)
+		ctx, cancel = context.WithTimeout(ctx, replicaTimeout+responseSlack)
 		defer cancel()
 	}
 	if err := c.o.Ask(ctx, v.Node, MethodAt, at, &found); err != nil {
@@ -205,13 +205,13 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (Replica, error)
 			return found, nil
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
 			return found, fmt.Errorf("the replica did not reach the checkpoint: %w", err)
-		case c.passed(r):
+		case c.hasPassed(r):
 			return Replica{Passed: true, Error: "the replica installed a snapshot past the checkpoint"}, nil
 		}
 	}
 }
 
 // hasPassed reports whether the replica's applied index has reached that of the checkpoint.
-func (c *Comparer) passed(r CheckpointRequest) bool {
+func (c *Comparer) hasPassed(r CheckpointRequest) bool {
 	return r.Index > 0 && c.o.Replicas.Applied(r.Shard) >= r.Index
 }

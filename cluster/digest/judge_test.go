@@ -37,7 +37,7 @@ func TestJudge(t *testing.T) {
 			}
 			d.Replicas = append(d.Replicas, r)
 		}
-		wrong, doubt := d.judge()
+		wrong, doubt := d.findDiverged()
 		slices.Sort(wrong)
 		if !slices.Equal(wrong, c.wrong) || doubt != c.doubt {
 			t.Errorf("%s: wrong %v, doubt %v", c.name, wrong, doubt)

@@ -16,7 +16,7 @@ import (
 const (
 	// The shards led by this node are checked every checkInterval. A shard is compared after a leadership
 	// change, and then once per interval if its log has grown.
-	look           = 5 * time.Second
+	checkInterval  = 5 * time.Second
 	interval       = time.Minute
 	verdictTimeout = 5 * time.Second
 )
@@ -100,7 +100,7 @@ func New(o Options) (*Comparer, error) {
 }
 
 // lastComparison records a shard's position at its most recent comparison.
-type last struct {
+type lastComparison struct {
 	term, commit uint64
 	at           time.Time
 }
@@ -108,8 +108,8 @@ type last struct {
 // Run compares replicas periodically until ctx is done. As long as the nodes keep running, each shard's
 // complete states are compared once per Options.Scrub, even if its leader changes.
 func (c *Comparer) Run(ctx context.Context) {
-	compared := map[uint16]last{}
-	tick := time.NewTicker(look)
+	compared := map[uint16]lastComparison{}
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -124,11 +124,11 @@ func (c *Comparer) Run(ctx context.Context) {
 			if len(c.o.Voters(l.Shard)) < 2 || (resting && !deep) {
 				continue
 			}
-			if err := c.examine(ctx, Request{Shard: l.Shard, Deep: deep}); err != nil {
+			if err := c.compareAndNotify(ctx, Request{Shard: l.Shard, Deep: deep}); err != nil {
 				c.o.Log.Debug("the replicas could not be compared", "shard", l.Shard, "err", err)
 				continue
 			}
-			compared[l.Shard] = last{term: l.Term, commit: c.o.Replicas.Applied(l.Shard), at: time.Now()}
+			compared[l.Shard] = lastComparison{term: l.Term, commit: c.o.Replicas.Applied(l.Shard), at: time.Now()}
 		}
 	}
 }
@@ -145,13 +145,13 @@ func (c *Comparer) scrubDue(shard uint16) bool {
 }
 
 // compareAndNotify compares a shard's replicas and sends the verdict to each of them.
-func (c *Comparer) examine(ctx context.Context, r Request) error {
+func (c *Comparer) compareAndNotify(ctx context.Context, r Request) error {
 	d, err := c.compare(ctx, r, 0)
 	if err != nil {
 		return err
 	}
-	wrong, doubt := d.judge()
-	c.alarm(ctx, d)
+	wrong, doubt := d.findDiverged()
+	c.updateGauge(ctx, d)
 	if d.Differs() {
 		c.o.Log.Error("the replicas of a shard differ", "shard", r.Shard, "wrong", wrong, "doubt", doubt, "replicas", d.Replicas)
 	}
@@ -175,7 +175,7 @@ func (c *Comparer) examine(ctx context.Context, r Request) error {
 
 // updateGauge sets the divergence metric. Once raised, it stays at 1 until all replicas respond and agree, so
 // stopping the diverged replica does not clear it.
-func (c *Comparer) alarm(ctx context.Context, d Shard) {
+func (c *Comparer) updateGauge(ctx context.Context, d Shard) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	silent := slices.ContainsFunc(d.Replicas, func(r Replica) bool { return r.Error != "" })

@@ -20,8 +20,8 @@ const (
 	interval = 100 * time.Millisecond
 	// How long a write may stall before the node fails. The limit is shorter for a leader, because its shards
 	// wait for it.
-	leaderPatience   = 10 * time.Second
-	followerPatience = 30 * time.Second
+	leaderStallLimit   = 10 * time.Second
+	followerStallLimit = 30 * time.Second
 )
 
 // Options configures a Watch. Every field is required.
@@ -56,18 +56,18 @@ type Age struct {
 type Watch struct {
 	o Options
 	meters
-	pace    pace
+	latency syncLatency
 	slow    atomic.Bool
 	slower  atomic.Bool
 	low     atomic.Bool // the last logged result of Low
-	space   atomic.Pointer[space]
+	space   atomic.Pointer[spaceSample]
 	excused time.Time // when a slow disk was last excused; owned by Run
 }
 
 // meters holds the metrics. Each gauge is 1 while its condition holds.
 type meters struct {
-	slow, slower, lack metric.Int64Gauge
-	syncs              metric.Float64Histogram
+	slow, slower, lowSpace metric.Int64Gauge
+	syncs                  metric.Float64Histogram
 }
 
 // newMeters registers the disk metrics.
@@ -77,7 +77,7 @@ func newMeters(m metric.Meter) (x meters, err error) {
 		metric.WithDescription("1 while a disk write has been pending for more than a second"))
 	x.slower, errs[1] = m.Int64Gauge("quorumta_raft_slower_disk",
 		metric.WithDescription("1 while this node's fsync latency is much higher than that of the other nodes. The node then gives up shard leadership"))
-	x.lack, errs[2] = m.Int64Gauge("quorumta_raft_low_disk",
+	x.lowSpace, errs[2] = m.Int64Gauge("quorumta_raft_low_disk",
 		metric.WithDescription("1 while free disk space is below keep.free_disk. The node then gives up shard leadership. Shards accept mail while a majority of their replicas have enough space"))
 	x.syncs, errs[3] = m.Float64Histogram("quorumta_raft_disk_sync_seconds", metric.WithUnit("s"),
 		metric.WithDescription("Histogram: fsync latency of the Raft log on this node"),
@@ -89,7 +89,7 @@ func newMeters(m metric.Meter) (x meters, err error) {
 }
 
 // spaceSample is a measurement of free space.
-type space struct {
+type spaceSample struct {
 	at    time.Time
 	bytes uint64
 }
@@ -100,18 +100,18 @@ func New(o Options) (*Watch, error) {
 	if err != nil {
 		return nil, err
 	}
-	x.lack.Record(context.Background(), 0) // start at zero, so that an alert sees the change
+	x.lowSpace.Record(context.Background(), 0) // start at zero, so that an alert sees the change
 	return &Watch{o: o, meters: x}, nil
 }
 
 // Synced records the duration of one fsync of the log.
 func (w *Watch) Synced(took time.Duration) {
-	w.pace.note(took)
+	w.latency.record(took)
 	w.syncs.Record(context.Background(), took.Seconds())
 }
 
 // Sync returns the median of the recent fsync latencies, or 0 if there are too few samples.
-func (w *Watch) Sync() time.Duration { return w.pace.median() }
+func (w *Watch) Sync() time.Duration { return w.latency.median() }
 
 // Slower reports whether fsync is much slower on this node than on the other members.
 func (w *Watch) Slower() bool { return w.slower.Load() }
@@ -124,7 +124,7 @@ func (w *Watch) Slow() bool { return w.slow.Load() }
 func (w *Watch) Free() uint64 {
 	s := w.space.Load()
 	if s == nil || time.Since(s.at) > interval {
-		s = &space{at: time.Now(), bytes: w.o.Free()}
+		s = &spaceSample{at: time.Now(), bytes: w.o.Free()}
 		w.space.Store(s)
 	}
 	return s.bytes
@@ -142,7 +142,7 @@ func (w *Watch) Run(ctx context.Context) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		w.look(ctx)
+		w.check(ctx)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -152,9 +152,9 @@ func (w *Watch) Run(ctx context.Context) {
 }
 
 // check updates the disk's status, and calls Options.Fail if a write has stalled for too long.
-func (w *Watch) look(ctx context.Context) {
+func (w *Watch) check(ctx context.Context) {
 	w.logFreeSpace(ctx)
-	w.compare(ctx)
+	w.compareWithPeers(ctx)
 	var oldest, leading time.Duration
 	for _, a := range w.o.Ages() {
 		oldest = max(oldest, a.Age)
@@ -171,35 +171,35 @@ func (w *Watch) look(ctx context.Context) {
 		} else {
 			w.o.Log.Info("the disk is fast again", "dir", w.o.Dir, "slow", false)
 		}
-		w.meters.slow.Record(ctx, is, w.dir())
+		w.meters.slow.Record(ctx, is, w.dirLabel())
 	}
 	if slow && w.o.Excused() {
 		w.excused = time.Now()
 	}
 	counted := time.Since(w.excused)
-	if min(leading, counted) > leaderPatience || min(oldest, counted) > followerPatience {
+	if min(leading, counted) > leaderStallLimit || min(oldest, counted) > followerStallLimit {
 		w.o.Fail(fmt.Errorf("a disk write has been blocked for %s; check the disk that holds %s", oldest, w.o.Dir))
 	}
 }
 
 // compareWithPeers updates, logs and exports whether this disk is much slower than those of the other members.
-func (w *Watch) compare(ctx context.Context) {
-	slower, changed := w.pace.compare(time.Now(), w.o.Others())
+func (w *Watch) compareWithPeers(ctx context.Context) {
+	slower, changed := w.latency.compare(time.Now(), w.o.Others())
 	if !changed {
 		return
 	}
 	w.slower.Store(slower)
 	if slower {
 		w.o.Log.Warn("the disk is much slower than those of the other nodes: check what else uses it; this node will not lead shards until it recovers", "dir", w.o.Dir, "sync", w.Sync())
-		w.meters.slower.Record(ctx, 1, w.dir())
+		w.meters.slower.Record(ctx, 1, w.dirLabel())
 		return
 	}
 	w.o.Log.Info("the disk is as fast as those of the other nodes again", "dir", w.o.Dir, "sync", w.Sync())
-	w.meters.slower.Record(ctx, 0, w.dir())
+	w.meters.slower.Record(ctx, 0, w.dirLabel())
 }
 
 // dirLabel returns the metric label that identifies the disk.
-func (w *Watch) dir() metric.RecordOption {
+func (w *Watch) dirLabel() metric.RecordOption {
 	return metric.WithAttributes(attribute.String("dir", w.o.Dir))
 }
 
@@ -211,9 +211,9 @@ func (w *Watch) logFreeSpace(ctx context.Context) {
 	}
 	if low {
 		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir, "free", w.Free(), "free_disk", w.o.Floor)
-		w.lack.Record(ctx, 1)
+		w.lowSpace.Record(ctx, 1)
 		return
 	}
 	w.o.Log.Info("the disk has enough free space again", "dir", w.o.Dir, "free", w.Free())
-	w.lack.Record(ctx, 0)
+	w.lowSpace.Record(ctx, 0)
 }

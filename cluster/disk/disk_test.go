@@ -13,7 +13,7 @@ import (
 // A write that has waited for room, or while most disks hung, needs a moment to end when that is
 // over. The node's patience begins then.
 func TestExcusedTimeDoesNotCount(t *testing.T) {
-	for leads, patience := range map[bool]time.Duration{true: leaderPatience, false: followerPatience} {
+	for leads, patience := range map[bool]time.Duration{true: leaderStallLimit, false: followerStallLimit} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			var failed atomic.Bool

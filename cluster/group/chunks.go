@@ -15,7 +15,7 @@ import (
 
 // manifestReadRate limits how fast the state is read to build a manifest, in bytes per second, to leave disk
 // bandwidth for mail.
-const measureRate = 128 << 20
+const manifestReadRate = 128 << 20
 
 // sharedSnapshots implements both sides of a chunked snapshot transfer for one shard.
 type sharedSnapshots struct {
@@ -37,7 +37,7 @@ func (s sharedSnapshots) Close() { s.pins.Close() }
 
 // Pin implements fetch.Chunks.
 func (s sharedSnapshots) Pin(ctx context.Context, index uint64) ([]byte, int64, error) {
-	m, err := s.pins.Pin(ctx, s.shard, index, measureRate, func() transfer.View { return s.state.View() })
+	m, err := s.pins.Pin(ctx, s.shard, index, manifestReadRate, func() transfer.View { return s.state.View() })
 	if err != nil {
 		return nil, 0, err
 	}

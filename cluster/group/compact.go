@@ -45,12 +45,12 @@ func (g *Group) CompactLog() {
 	var needed uint64
 	switch {
 	case err == nil:
-		needed = g.firstNeeded(r.latest())
+		needed = g.firstNeeded(r.latestServers())
 		applied, _ := g.o.State.Applied()
-		if label, _ := g.o.Snapshots.Label(); applied > label && !r.pending() {
+		if label, _ := g.o.Snapshots.Label(); applied > label && !r.hasPendingSnapshot() {
 			r.snapshot()
 		}
-	case errors.Is(err, ErrStopped) && !g.witness():
+	case errors.Is(err, ErrStopped) && !g.isWitness():
 		needed = math.MaxUint64 // a stopped replica serves no other
 	default:
 		return
@@ -85,7 +85,7 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		}
 		behind[s.ID], slowest = l, min(slowest, applied)
 		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
-		if g.witness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
+		if g.isWitness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
 			needed = min(needed, applied)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // splitVoters separates voters from non-voters.
-func split(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
+func splitVoters(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter {
 			voters = append(voters, s.ID)
@@ -26,7 +26,7 @@ func split(servers []raft.Server) (voters, nonvoters []raft.ServerID) {
 
 // committedConfig returns the newest Raft configuration known to be committed. Its index is 0 if there is
 // none.
-func (g *Group) committed() fold.Configuration {
+func (g *Group) committedConfig() fold.Configuration {
 	var c fold.Configuration
 	if newest := g.fsm.Newest(); newest != nil {
 		c = *newest
@@ -38,28 +38,30 @@ func (g *Group) committed() fold.Configuration {
 }
 
 // latestServers returns the servers of the newest configuration in the log, which may be uncommitted.
-func (r *replica) latest() []raft.Server {
+func (r *replica) latestServers() []raft.Server {
 	return r.raft.GetConfiguration().Configuration().Servers
 }
 
 // voters returns the voters of the newest configuration in the log.
 func (r *replica) voters() []raft.ServerID {
-	voters, _ := split(r.latest())
+	voters, _ := splitVoters(r.latestServers())
 	return voters
 }
 
 // isMember reports whether id is in the newest configuration.
-func (r *replica) member(id raft.ServerID) bool { return slices.ContainsFunc(r.latest(), is(id)) }
+func (r *replica) isMember(id raft.ServerID) bool {
+	return slices.ContainsFunc(r.latestServers(), hasID(id))
+}
 
 // mayBeNewVoter reports whether a candidate may have been made a voter by entries that this replica lacks: it
 // has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). now is nil until Raft has
 // started.
-func (r *replica) newVoter(now *raft.Raft, candidate raft.ServerID, end journal.Position) bool {
+func (r *replica) mayBeNewVoter(now *raft.Raft, candidate raft.ServerID, end journal.Position) bool {
 	if now == nil || r.g.o.Assigned == nil {
 		return false
 	}
-	voters, _ := split(now.GetConfiguration().Configuration().Servers)
-	own := r.end()
+	voters, _ := splitVoters(now.GetConfiguration().Configuration().Servers)
+	own := r.lastPosition()
 	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.Assigned(candidate)
 }
 
@@ -67,9 +69,9 @@ func (r *replica) newVoter(now *raft.Raft, candidate raft.ServerID, end journal.
 // committed; both are zero if it knows of none. settled means that the log has no later change, so on the
 // active leader this is the shard's current configuration.
 func (g *Group) Configuration() (servers []raft.Server, index uint64, settled bool) {
-	c := g.committed()
+	c := g.committedConfig()
 	r, err := g.replica()
-	return c.Servers, c.Index, err == nil && c.Index > 0 && slices.Equal(c.Servers, r.latest())
+	return c.Servers, c.Index, err == nil && c.Index > 0 && slices.Equal(c.Servers, r.latestServers())
 }
 
 // AddNonvoter adds a replica that receives the log but does not vote.
@@ -79,7 +81,7 @@ func (g *Group) Configuration() (servers []raft.Server, index uint64, settled bo
 // change succeeds.
 func (g *Group) AddNonvoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
-		if slices.ContainsFunc(servers, is(id)) {
+		if slices.ContainsFunc(servers, hasID(id)) {
 			return servers, nil
 		}
 		return append(servers, raft.Server{Suffrage: raft.Nonvoter, ID: id, Address: raft.ServerAddress(id)}), nil
@@ -92,7 +94,7 @@ func (g *Group) AddNonvoter(ctx context.Context, id raft.ServerID) error {
 // may otherwise stall until it has caught up.
 func (g *Group) AddVoter(ctx context.Context, id raft.ServerID) error {
 	return g.reconfigure(ctx, func(servers []raft.Server) ([]raft.Server, error) {
-		i := slices.IndexFunc(servers, is(id))
+		i := slices.IndexFunc(servers, hasID(id))
 		if i < 0 {
 			return nil, fmt.Errorf("%w: %s has no replica of shard %d yet; add it as a non-voter first", ErrRefused, id, g.o.Shard)
 		}
@@ -110,14 +112,14 @@ func (g *Group) RemoveServer(ctx context.Context, id raft.ServerID) error {
 		if id == g.o.Self {
 			return nil, fmt.Errorf("%w: %s leads shard %d; transfer leadership first", ErrRefused, id, g.o.Shard)
 		}
-		return slices.DeleteFunc(servers, is(id)), nil
+		return slices.DeleteFunc(servers, hasID(id)), nil
 	}, func(r *raft.Raft, base uint64) raft.Future {
 		return r.RemoveServer(id, base, enqueueTimeout)
 	})
 }
 
 // hasID returns a predicate that matches the server with the given ID.
-func is(id raft.ServerID) func(raft.Server) bool {
+func hasID(id raft.ServerID) func(raft.Server) bool {
 	return func(s raft.Server) bool { return s.ID == id }
 }
 
@@ -128,7 +130,7 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	if err != nil {
 		return err
 	}
-	if !r.holds(r.office.Load()) {
+	if !r.isActiveLeader(r.activeTerm.Load()) {
 		return ErrNotLeader
 	}
 	servers, base, settled := g.Configuration()
@@ -142,16 +144,16 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	if !r.change.begin(r, target) {
 		return fmt.Errorf("%w: a change of shard %d's configuration is in progress", ErrNotLeader, g.o.Shard)
 	}
-	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", names(servers), "to", names(target))
+	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", formatServers(servers), "to", formatServers(target))
 	_, err = r.awaitThen(ctx, func() { r.change.end(r) }, func() raft.Future { return make(r.raft, base) })
 	if err != nil {
-		return r.outcome(err)
+		return r.classifyError(err)
 	}
 	return nil
 }
 
 // formatServers formats a configuration for logging, with non-voters in parentheses.
-func names(servers []raft.Server) []string {
+func formatServers(servers []raft.Server) []string {
 	var all []string
 	for _, s := range servers {
 		if name := string(s.ID); s.Suffrage == raft.Voter {
@@ -165,42 +167,42 @@ func names(servers []raft.Server) []string {
 
 // configChange keeps the lease informed of a configuration change in progress, during which a leader could be
 // elected under either the old or the new configuration.
-type change struct {
+type configChange struct {
 	mu     sync.Mutex      // guards target, and orders the updates of the lease
 	target []raft.ServerID // the voters after the change; nil if none is in progress
 }
 
 // begin adds the target configuration to the lease before Raft learns of it. It returns false if another
 // change is in progress.
-func (c *change) begin(r *replica, target []raft.Server) bool {
+func (c *configChange) begin(r *replica, target []raft.Server) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.target != nil {
 		return false
 	}
-	c.target, _ = split(target)
-	c.tellLocked(r)
+	c.target, _ = splitVoters(target)
+	c.updateLeaseLocked(r)
 	return true
 }
 
 // end updates the lease once the outcome is known: the target configuration is either in the log or never will
 // be.
-func (c *change) end(r *replica) {
+func (c *configChange) end(r *replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.target = nil
-	c.tellLocked(r)
+	c.updateLeaseLocked(r)
 }
 
 // updateLease passes the current voters to the lease.
-func (c *change) updateLease(r *replica) {
+func (c *configChange) updateLease(r *replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tellLocked(r)
+	c.updateLeaseLocked(r)
 }
 
 // updateLeaseLocked passes the current voters, and those of a pending change, to the lease.
-func (c *change) tellLocked(r *replica) {
+func (c *configChange) updateLeaseLocked(r *replica) {
 	voters := [][]raft.ServerID{r.voters()}
 	if c.target != nil {
 		voters = append(voters, c.target)

@@ -9,7 +9,7 @@
 // Package transport has some of the guards. The others are listed here, and each has a test that fails without
 // it:
 //
-//   - A dead leader is replaced immediately (takeover.go).
+//   - A dead leader is replaced immediately (failover.go).
 //   - A leader whose disk stalls offers leadership to another replica (resign.go, succession.go).
 //   - A replica that has lost the end of its log does not vote (open.go).
 //   - Installing a snapshot over a longer log reopens the replica (open.go).

@@ -135,7 +135,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 			return resp, leading.trans.InstallSnapshot(follower.o.Self, raft.ServerAddress(follower.o.Self), &raft.InstallSnapshotRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(self), Addr: []byte(self)}, SnapshotVersion: 1,
 				Term: term, LastLogIndex: index, LastLogTerm: term, Size: int64(stream.Len()),
-				Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: leading.latest()}), ConfigurationIndex: 1,
+				Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: leading.latestServers()}), ConfigurationIndex: 1,
 			}, &resp, bytes.NewReader(stream.Bytes()))
 		}
 		last, _ := follower.o.Entries.Tail()

@@ -108,7 +108,7 @@ type Peers interface {
 }
 
 // timing holds the state from which Raft's timeouts are derived. It outlives each replica.
-type times struct {
+type timing struct {
 	reloads   sync.Mutex // held while Raft's configuration is read and changed
 	promise   *patience.Promise
 	roundTrip atomic.Int64 // returned by RoundTrip
@@ -116,14 +116,14 @@ type times struct {
 
 // Group is one shard on this node. Its methods are safe for concurrent use.
 type Group struct {
-	o       Options
-	fsm     *fold.FSM
-	metrics *instruments
-	pace    *semaphore.Weighted
-	chunks  sharedSnapshots // serves snapshots to other replicas
-	fetcher *fetch.Fetcher  // downloads snapshots from them
-	told    told            // owned by the replica's main loop
-	times
+	o        Options
+	fsm      *fold.FSM
+	metrics  *instruments
+	inFlight *semaphore.Weighted
+	chunks   sharedSnapshots // serves snapshots to other replicas
+	fetcher  *fetch.Fetcher  // downloads snapshots from them
+	warnings witnessWarnings // owned by the replica's main loop
+	timing
 	progress
 
 	mu      sync.Mutex    // guards the rest
@@ -145,15 +145,15 @@ func New(o Options) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		o:       o,
-		metrics: m,
-		times:   times{promise: promise},
-		pace:    semaphore.NewWeighted(largeInFlight),
-		chunks:  newSharedSnapshots(o.Shard, o.State, o.Snapshots),
-		wake:    make(chan struct{}, 1),
-		halted:  make(chan struct{}),
+		o:        o,
+		metrics:  m,
+		timing:   timing{promise: promise},
+		inFlight: semaphore.NewWeighted(largeInFlight),
+		chunks:   newSharedSnapshots(o.Shard, o.State, o.Snapshots),
+		wake:     make(chan struct{}, 1),
+		halted:   make(chan struct{}),
 	}
-	_, chunked := g.snapshots()
+	_, chunked := g.snapshotStores()
 	g.fetcher = fetch.New(chunked)
 	g.fsm = fold.New(fold.Options{
 		Shard:     o.Shard,
@@ -165,8 +165,8 @@ func New(o Options) (*Group, error) {
 		Poison:    o.Poison,
 		Durable:   o.Entries.Await,
 		Kept:      o.Entries.RefOf,
-		Applied:   m.applied,
-		Skipped:   m.skipped,
+		Applied:   m.recordApply,
+		Skipped:   m.countSkip,
 		Log:       o.Log,
 	})
 	return g, nil
@@ -179,17 +179,17 @@ func (g *Group) Run(ctx context.Context) {
 	defer g.fsm.Digests.Clear()
 	defer g.chunks.Close()
 	for ctx.Err() == nil {
-		again := g.serve(ctx)
+		again := g.runReplica(ctx)
 		if again == nil {
 			continue
 		}
 		var reopen *reopenError
 		if !errors.As(again, &reopen) {
-			g.rest(ctx, again)
+			g.waitForResume(ctx, again)
 			continue
 		}
 		g.o.Log.Warn("reopening the shard's replica", "shard", g.o.Shard, "reason", reopen.why)
-		g.metrics.reopened()
+		g.metrics.countReopen()
 		select {
 		case <-time.After(reopenPause):
 		case <-ctx.Done():
@@ -204,8 +204,8 @@ type reopenError struct{ why string }
 func (e *reopenError) Error() string { return e.why }
 
 // runReplica opens a replica, runs it and closes it. It returns nil if it stopped because ctx is done.
-func (g *Group) serve(ctx context.Context) error {
-	if g.final() {
+func (g *Group) runReplica(ctx context.Context) error {
+	if g.isHalted() {
 		return g.halt
 	}
 	opened := g.logSlowOpening()
@@ -242,7 +242,7 @@ func (g *Group) replica() (*replica, error) {
 // Reopen closes the replica and opens it again.
 func (g *Group) Reopen(why string) {
 	if r, err := g.replica(); err == nil {
-		r.askReopen(why)
+		r.requestReopen(why)
 	}
 }
 
@@ -265,7 +265,7 @@ func (g *Group) Row(key []byte) []byte {
 // DiskAge returns how long the oldest pending write or apply has been waiting for the disk.
 func (g *Group) DiskAge() time.Duration {
 	fold := g.fsm.Age()
-	if fold > 0 && fold < stuckFold { // on a busy machine it may only be waiting for CPU time
+	if fold > 0 && fold < stuckApplyAge { // on a busy machine it may only be waiting for CPU time
 		fold = min(fold, g.o.State.OldestRead())
 	}
 	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), fold)
@@ -277,10 +277,10 @@ func (g *Group) Owes() bool { return g.o.Entries.Synced() != math.MaxUint64 }
 
 // mustStepDown reports whether this replica's disk is so slow that it must stop acting as the leader and let
 // the others elect a new one (PROTOCOL 30).
-func (g *Group) silent() bool { return g.DiskAge() > SlowDisk && !g.o.Excused() }
+func (g *Group) mustStepDown() bool { return g.DiskAge() > SlowDisk && !g.o.Excused() }
 
 // stuckApplyAge is the time after which applying an entry counts as a stalled disk, whatever the cause.
-const stuckFold = 5 * time.Second
+const stuckApplyAge = 5 * time.Second
 
 // SlowDisk is how long a write may be pending before the disk counts as slow.
 const SlowDisk = time.Second

@@ -42,7 +42,7 @@ func (s *sum) Apply(view View, batch Batch, e Entry) []Result {
 	case "slow":
 		time.Sleep(3 * time.Second)
 	case "stuck":
-		time.Sleep(2 * stuckFold)
+		time.Sleep(2 * stuckApplyAge)
 	case "read":
 		view.Get([]byte("before"))
 	}
@@ -314,7 +314,7 @@ func TestStuckTransferReopens(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.outcome(fmt.Errorf("apply: %w", raft.ErrLeadershipTransferInProgress)); !errors.Is(err, ErrNotLeader) {
+		if err := r.classifyError(fmt.Errorf("apply: %w", raft.ErrLeadershipTransferInProgress)); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("%v", err)
 		}
 		wait(t, "another replica", func() bool {
@@ -339,11 +339,11 @@ func TestTransfersThatAreRefusedReopen(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.moves.Begin(0)
-		r.transferred(errors.New("it has timed out"))
+		r.transfers.Begin(0)
+		r.finishTransfer(errors.New("it has timed out"))
 		wait(t, "another replica", func() bool {
-			r.moves.Begin(0)
-			r.transferred(raft.ErrLeadershipTransferInProgress)
+			r.transfers.Begin(0)
+			r.finishTransfer(raft.ErrLeadershipTransferInProgress)
 			again, err := b.g.replica()
 			return err == nil && again != r
 		})

@@ -82,37 +82,37 @@ func newInstruments(m metric.Meter, shard uint16) (*instruments, error) {
 }
 
 // recordCommit records the latency of one proposal.
-func (i *instruments) committed(d time.Duration) {
+func (i *instruments) recordCommit(d time.Duration) {
 	i.commit.Record(context.Background(), d.Seconds(), i.shard)
 }
 
 // recordApply records the duration and size of one applied batch.
-func (i *instruments) applied(d time.Duration, entries int) {
+func (i *instruments) recordApply(d time.Duration, entries int) {
 	i.apply.Record(context.Background(), d.Seconds(), i.shard)
 	i.entries.Add(context.Background(), int64(entries), i.shard)
 }
 
-func (i *instruments) entered()  { i.offices.Add(context.Background(), 1, i.shard) }
-func (i *instruments) tookOver() { i.takeover.Add(context.Background(), 1, i.shard) }
-func (i *instruments) resigned() { i.resigns.Add(context.Background(), 1, i.shard) }
-func (i *instruments) skipped()  { i.skips.Add(context.Background(), 1, i.shard) }
-func (i *instruments) reopened() { i.reopens.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countLeadership()  { i.offices.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countFailover()    { i.takeover.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countResignation() { i.resigns.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countSkip()        { i.skips.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countReopen()      { i.reopens.Add(context.Background(), 1, i.shard) }
 
 // updateGauges sets the gauges from the replica's current state.
-func (i *instruments) observe(r *replica) {
+func (i *instruments) updateGauges(r *replica) {
 	ctx := context.Background()
 	_, leader := r.raft.LeaderWithID()
 	i.term.Record(ctx, int64(r.raft.CurrentTerm()), i.shard)
-	i.leading.Record(ctx, number(r.office.Load() != 0), i.shard)
-	i.leader.Record(ctx, number(leader != ""), i.shard)
-	distance, _ := r.distance()
-	i.heartbeat.Record(ctx, r.patience().Seconds(), i.shard)
+	i.leading.Record(ctx, boolToInt(r.activeTerm.Load() != 0), i.shard)
+	i.leader.Record(ctx, boolToInt(leader != ""), i.shard)
+	distance, _ := r.quorumLatency()
+	i.heartbeat.Record(ctx, r.heartbeatTimeout().Seconds(), i.shard)
 	i.roundTrip.Record(ctx, distance.Seconds(), i.shard)
-	i.lag.Record(ctx, int64(r.raft.CommitIndex())-int64(r.applied()), i.shard)
+	i.lag.Record(ctx, int64(r.raft.CommitIndex())-int64(r.appliedIndex()), i.shard)
 }
 
 // boolToInt returns 1 for true and 0 for false.
-func number(b bool) int64 {
+func boolToInt(b bool) int64 {
 	if b {
 		return 1
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"quorumta/cluster/group/fetch"
 	"quorumta/cluster/group/fold"
 	"quorumta/cluster/group/journal"
 	"quorumta/cluster/store"
@@ -68,7 +69,7 @@ func (g *Group) prepare() (blank bool, err error) {
 	log, snaps := g.o.Entries, g.o.Snapshots
 	label, labelTerm := snaps.Label()
 	last, lastTerm := log.Tail()
-	blank = g.blank()
+	blank = g.isBlank()
 	if blank && (g.o.Joining == nil || !g.o.Joining()) {
 		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
@@ -81,11 +82,11 @@ func (g *Group) prepare() (blank bool, err error) {
 	if applied, _ := g.o.State.Applied(); applied < label {
 		return false, fmt.Errorf("the state ends at entry %d, before the snapshot's %d: %w", applied, label, errRejoin)
 	}
-	return blank, g.dropForeignLog(label, labelTerm)
+	return blank, g.dropDivergedLog(label, labelTerm)
 }
 
 // isBlank reports whether the replica has neither a log nor a snapshot.
-func (g *Group) blank() bool {
+func (g *Group) isBlank() bool {
 	label, _ := g.o.Snapshots.Label()
 	last, _ := g.o.Entries.Tail()
 	return label == 0 && last == 0
@@ -93,7 +94,7 @@ func (g *Group) blank() bool {
 
 // hasEntry reports whether the log contains the entry or the snapshot ends at it. If so, the replica also has
 // all earlier entries.
-func (g *Group) has(index, term uint64) bool {
+func (g *Group) hasEntry(index, term uint64) bool {
 	if label, labelTerm := g.o.Snapshots.Label(); label == index && labelTerm == term {
 		return true
 	}
@@ -103,9 +104,14 @@ func (g *Group) has(index, term uint64) bool {
 
 // isSnapshotOutdated reports whether a snapshot at index and term must not be installed, because the replica
 // already has its content and would lose later entries.
-func (g *Group) outdated(index, term uint64) bool {
+func (g *Group) isSnapshotOutdated(index, term uint64) bool {
 	label, _ := g.o.Snapshots.Label()
-	return index < label || g.has(index, term)
+	return index < label || g.hasEntry(index, term)
+}
+
+// mustRejectSnapshot reports whether a snapshot at index and term is outdated, or the disk is too full for one.
+func (g *Group) mustRejectSnapshot(index, term uint64) bool {
+	return g.lacksSpaceFor(fetch.MaxUnchunked) || g.isSnapshotOutdated(index, term)
 }
 
 // restoreReceived restores a received snapshot that has not been restored yet, if there is one.
@@ -134,7 +140,7 @@ func (g *Group) restoreReceived() error {
 
 // dropDivergedLog deletes a log that does not continue from the snapshot, because its entry at the snapshot's
 // index is missing or has another term. A log that starts immediately after the snapshot is kept.
-func (g *Group) dropForeignLog(label, term uint64) error {
+func (g *Group) dropDivergedLog(label, term uint64) error {
 	log := g.o.Entries
 	first, err := log.FirstIndex()
 	if err != nil || first == 0 || label == 0 || first == label+1 {

@@ -175,14 +175,14 @@ func TestSilentWhileSlow(t *testing.T) {
 		written := make(chan error)
 		go func() { written <- b.o.Entries.SetUint64([]byte("test"), 1) }()
 		time.Sleep(SlowDisk / 2)
-		if b.g.silent() {
+		if b.g.mustStepDown() {
 			t.Error("silent before a second has passed")
 		}
 		time.Sleep(SlowDisk)
-		if !b.g.silent() {
+		if !b.g.mustStepDown() {
 			t.Error("not silent after a second")
 		}
-		if excused = true; b.g.silent() {
+		if excused = true; b.g.mustStepDown() {
 			t.Error("silent with everybody else")
 		}
 		b.disk.end()

@@ -24,22 +24,22 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	}
 	release := func() {}
 	if n := int64(len(data)); n >= largeEntry {
-		if err := g.pace.Acquire(ctx, n); err != nil {
+		if err := g.inFlight.Acquire(ctx, n); err != nil {
 			return nil, fmt.Errorf("%w: too much is in flight: %w", ErrNotLeader, err)
 		}
-		release = func() { g.pace.Release(n) }
+		release = func() { g.inFlight.Release(n) }
 	}
 	r, err := g.replica()
-	if err == nil && (!r.holds(term) || !r.moves.Propose()) {
+	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {
 		err = ErrNotLeader
 	}
 	if err != nil {
 		release()
 		return nil, err
 	}
-	defer r.moves.Proposed()
+	defer r.transfers.Proposed()
 	start := time.Now()
-	answer, err := r.propose(ctx, raft.Log{Data: data, Extensions: traceOf(ctx)}, release)
+	answer, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpan(ctx)}, release)
 	if err != nil {
 		return nil, err
 	}
@@ -47,13 +47,13 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 	if !ok {
 		return nil, fmt.Errorf("%w: the shard has stopped", ErrUnknownOutcome)
 	}
-	g.metrics.committed(time.Since(start))
+	g.metrics.recordCommit(time.Since(start))
 	return done.Results, nil
 }
 
 // isActiveLeader reports whether this node is the active leader in term and has a valid lease.
-func (r *replica) holds(term uint64) bool {
-	return term != 0 && r.office.Load() == term && r.leads(term) && r.lease.Runs(term, time.Now())
+func (r *replica) isActiveLeader(term uint64) bool {
+	return term != 0 && r.activeTerm.Load() == term && r.isRaftLeader(term) && r.lease.Runs(term, time.Now())
 }
 
 // propose submits an entry to Raft and waits for the state machine's response. release, if not nil, is called
@@ -65,7 +65,7 @@ func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (
 		return future
 	})
 	if err != nil {
-		return nil, r.outcome(err)
+		return nil, r.classifyError(err)
 	}
 	if err := r.g.o.Failed(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
@@ -75,8 +75,8 @@ func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (
 
 // classifyError wraps a Raft error in ErrNotLeader if nothing was proposed, and otherwise in ErrUnknownOutcome
 // (PROTOCOL 19).
-func (r *replica) outcome(err error) error {
-	r.stuck(err)
+func (r *replica) classifyError(err error) error {
+	r.reopenIfTransferStuck(err)
 	for _, not := range []error{raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress, errClosing} {
 		if errors.Is(err, not) {
 			return fmt.Errorf("%w: %w", ErrNotLeader, err)
@@ -92,11 +92,11 @@ func (g *Group) Barrier(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !r.holds(r.office.Load()) {
+	if !r.isActiveLeader(r.activeTerm.Load()) {
 		return ErrNotLeader
 	}
 	if _, err := r.await(ctx, func() raft.Future { return r.raft.Barrier(enqueueTimeout) }); err != nil {
-		return r.outcome(err)
+		return r.classifyError(err)
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	to := slog.LevelDebug
 	switch level {
 	case hclog.Error:
-		if to = slog.LevelWarn; everyday(msg, args) {
+		if to = slog.LevelWarn; isRoutineError(msg, args) {
 			to = slog.LevelDebug
 		}
 	case hclog.Warn:
@@ -49,18 +49,18 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 }
 
 // networkFailurePrefixes lists the prefixes of Raft's log messages about failed communication with a peer.
-var talkFailures = []string{
+var networkFailurePrefixes = []string{
 	"failed to heartbeat", "failed to appendEntries", "failed to pipeline", "failed to start pipeline", "failed to make request",
 	"failed to decode incoming", "failed to flush response",
 }
 
 // isRoutineError reports whether a Raft error message is one that every shard logs several times a second
 // while a member restarts. The leader logs the outage separately.
-func everyday(msg string, args []any) bool {
+func isRoutineError(msg string, args []any) bool {
 	if strings.HasPrefix(msg, "peer has newer term") {
 		return true
 	}
-	if !slices.ContainsFunc(talkFailures, func(begin string) bool { return strings.HasPrefix(msg, begin) }) {
+	if !slices.ContainsFunc(networkFailurePrefixes, func(begin string) bool { return strings.HasPrefix(msg, begin) }) {
 		return false
 	}
 	for _, a := range args {

@@ -34,13 +34,13 @@ type replica struct {
 	tenure
 	grace time.Time // no vote is granted before this time
 
-	notify chan bool          // from Raft: leadership won or lost
-	again  chan string        // reasons to reopen the replica
-	lost   chan raft.ServerID // peers whose connection broke
-	office atomic.Uint64      // the term in which Lead was called, or 0
-	moves  futures.Transfers
-	follow atomic.Pointer[dead] // the fast failover in progress
-	change change               // the configuration change in progress
+	notify     chan bool          // from Raft: leadership won or lost
+	reopen     chan string        // reasons to reopen the replica
+	lost       chan raft.ServerID // peers whose connection broke
+	activeTerm atomic.Uint64      // the term in which Lead was called, or 0
+	transfers  futures.Transfers
+	failover   atomic.Pointer[failover] // the fast failover in progress
+	change     configChange             // the configuration change in progress
 
 	futures futures.Futures
 	helpers sync.WaitGroup // this replica's goroutines
@@ -48,8 +48,8 @@ type replica struct {
 
 // tenure holds the leader's lease and the timeout requests on which its length depends.
 type tenure struct {
-	lease *transport.Lease
-	asks  *patience.Leader
+	lease           *transport.Lease
+	timeoutRequests *patience.Leader
 	// resigned receives the term in which leadership was offered to another replica because of a stalled disk.
 	resigned chan uint64
 }
@@ -83,7 +83,7 @@ func (g *Group) open() (*replica, error) {
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
 		g:      g,
-		again:  make(chan string, 1),
+		reopen: make(chan string, 1),
 		lost:   make(chan raft.ServerID, 1),
 		notify: make(chan bool, 1),
 		grace:  time.Now().Add(config.HeartbeatTimeout),
@@ -92,59 +92,59 @@ func (g *Group) open() (*replica, error) {
 	config.NotifyCh = r.notify
 	begin := func() error { return nil }
 	if blank && g.o.Joined != nil {
-		begin = untilDone(g.o.Joined)
+		begin = onceSuccessful(g.o.Joined)
 	}
 	stream := g.o.Connect(r.connectionLost)
-	snapshots, chunked := g.snapshots()
+	snapshots, chunked := g.snapshotStores()
 	r.agent = fetch.NewAgent(fetch.Options{
 		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, Begin: begin,
-		Leads: r.leads, Member: r.member, Outdated: func(index, term uint64) bool { return g.lacksSpaceFor(fetch.MaxUnchunked) || g.outdated(index, term) }, Log: g.o.Log,
-		Unread: func() { r.askReopen("a snapshot was received and cannot be opened") },
+		Leads: r.isRaftLeader, Member: r.isMember, Outdated: g.mustRejectSnapshot, Log: g.o.Log,
+		Unread: func() { r.requestReopen("a snapshot was received and cannot be opened") },
 	}, stream)
-	r.asks = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
+	r.timeoutRequests = patience.NewLeader(r.lease, r.agent.Call, transport.Timeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
 	r.trans = transport.New(transport.Options{
 		Stream:    stream,
 		Framed:    g.o.Framed,
 		Lease:     r.lease,
 		Term:      func() uint64 { return termOf(started.Load()) },
-		Silent:    g.silent,
-		Passive:   g.modest,
-		Ahead:     g.ahead,
-		Patience:  r.patience,
+		Silent:    g.mustStepDown,
+		Passive:   g.avoidsLeadership,
+		Ahead:     g.witnessIsAhead,
+		Patience:  r.heartbeatTimeout,
 		Grace:     r.grace,
-		Blank:     g.blank,
-		Member:    r.member,
-		Holds:     g.has,
+		Blank:     g.isBlank,
+		Member:    r.isMember,
+		Holds:     g.hasEntry,
 		Snapshot:  func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
 		Synced:    g.o.Entries.Synced,
 		Settle:    g.o.Entries.Settle,
 		Entry:     g.o.Entries.GetLog,
 		Committed: func() uint64 { return commitOf(started.Load()) },
 		Zones:     stream,
-		Send:      g.sender(r.agent),
-		Traced:    g.traced,
+		Send:      g.snapshotSender(r.agent),
+		Traced:    g.startAppendSpans,
 		Log:       config.Logger,
 		NewVoter: func(id raft.ServerID, term, index uint64) bool {
-			return r.newVoter(started.Load(), id, journal.Position{Term: term, Index: index})
+			return r.mayBeNewVoter(started.Load(), id, journal.Position{Term: term, Index: index})
 		},
 	})
-	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.rests, Needed: g.keeps(&started),
+	log := &journal.Journal{Log: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
 		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache,
-		Installed: func() { r.askReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
+		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
 	if r.raft, err = raft.NewRaft(config, g.fsm, log, g.o.Entries, r.agent.Store(), r.trans); err != nil {
 		r.agent.Close()
 		_ = r.trans.Close()
 		return nil, fmt.Errorf("start Raft: %w", err)
 	}
 	started.Store(r.raft)
-	r.serve(stream)
-	r.hurry()
+	r.registerHandler(stream)
+	r.campaignIfSoleVoter()
 	return r, nil
 }
 
 // onceSuccessful returns a function that calls f until f has succeeded once, and does nothing afterward.
-func untilDone(f func() error) func() error {
+func onceSuccessful(f func() error) func() error {
 	var mu sync.Mutex
 	done := false
 	return func() error {
@@ -180,10 +180,10 @@ func commitOf(r *raft.Raft) uint64 {
 
 // campaignIfSoleVoter makes the only voter of a group elect itself without waiting for the election timeout.
 // It does so by shortening the timeouts, which makes Raft check its timers.
-func (r *replica) hurry() {
+func (r *replica) campaignIfSoleVoter() {
 	if r.raft.State() == raft.Follower && slices.Equal(r.voters(), []raft.ServerID{r.g.o.Self}) {
 		r.setTimeouts(func(d time.Duration) time.Duration { return d + time.Millisecond })
-		r.setTimeouts(whole)
+		r.setTimeouts(unscaled)
 	}
 }
 
@@ -196,9 +196,9 @@ func (r *replica) connectionLost(peer string) {
 }
 
 // requestReopen signals the main loop to close the replica and open it again.
-func (r *replica) askReopen(why string) {
+func (r *replica) requestReopen(why string) {
 	select {
-	case r.again <- why:
+	case r.reopen <- why:
 	default:
 	}
 }
@@ -208,9 +208,9 @@ func (r *replica) askReopen(why string) {
 func (r *replica) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r.helpers.Go(func() { r.keepOffice(ctx) })
+	r.helpers.Go(func() { r.leadershipLoop(ctx) })
 	r.helpers.Go(func() { r.watchDisk(ctx) })
-	r.helpers.Go(func() { r.keepPatience(ctx) })
+	r.helpers.Go(func() { r.negotiateTimeoutLoop(ctx) })
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	size := r.g.o.Entries.Size()
@@ -218,16 +218,16 @@ func (r *replica) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case why := <-r.again:
+		case why := <-r.reopen:
 			return &reopenError{why}
 		case err := <-r.g.fsm.Broken():
 			return err
 		case <-r.g.halted:
 			return r.g.halt
 		case peer := <-r.lost:
-			r.suspect(ctx, peer)
+			r.startFailover(ctx, peer)
 		case <-tick.C:
-			r.watch()
+			r.runPeriodicChecks()
 			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {
 				size = now
 				r.helpers.Go(r.snapshot)
@@ -237,12 +237,12 @@ func (r *replica) run(ctx context.Context) error {
 }
 
 // runPeriodicChecks polls the conditions for which there is no notification, and updates the metrics.
-func (r *replica) watch() {
-	r.endTakeover()
-	r.hurry()
-	r.measure()
+func (r *replica) runPeriodicChecks() {
+	r.finishFailover()
+	r.campaignIfSoleVoter()
+	r.updateRoundTrip()
 	r.watchWitness()
-	r.g.metrics.observe(r)
+	r.g.metrics.updateGauges(r)
 }
 
 // snapshot takes a Raft snapshot, which makes the state durable and compacts the log.
@@ -251,14 +251,14 @@ func (r *replica) snapshot() {
 		return
 	}
 	defer r.futures.Done()
-	r.reload(func(c *raft.ReloadableConfig) {
-		c.TrailingLogs = max(r.g.trailing(), r.agent.Trailing(r.raft.LastIndex()), 1)
+	r.reloadConfig(func(c *raft.ReloadableConfig) {
+		c.TrailingLogs = max(r.g.trailingEntries(), r.agent.Trailing(r.raft.LastIndex()), 1)
 	})
 	err := r.raft.Snapshot().Error()
 	// Another snapshot was installed meanwhile, but Raft considers this one the newest and would reject the
 	// entries that follow the other.
-	if label, _ := r.g.o.Snapshots.Label(); r.raft.LastIndex() < label && !r.pending() {
-		r.askReopen("a newer snapshot was installed while one was taken")
+	if label, _ := r.g.o.Snapshots.Label(); r.raft.LastIndex() < label && !r.hasPendingSnapshot() {
+		r.requestReopen("a newer snapshot was installed while one was taken")
 	}
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
 		r.g.o.Log.Warn("cannot take a snapshot", "shard", r.g.o.Shard, "err", err)
@@ -266,13 +266,13 @@ func (r *replica) snapshot() {
 }
 
 // hasPendingSnapshot reports whether a received snapshot has not been restored yet.
-func (r *replica) pending() bool {
+func (r *replica) hasPendingSnapshot() bool {
 	_, _, _, pending := r.g.o.Snapshots.Received()
 	return pending
 }
 
 // reloadConfig applies change to Raft's reloadable configuration.
-func (r *replica) reload(change func(*raft.ReloadableConfig)) {
+func (r *replica) reloadConfig(change func(*raft.ReloadableConfig)) {
 	r.g.reloads.Lock()
 	defer r.g.reloads.Unlock()
 	c := r.raft.ReloadableConfig()

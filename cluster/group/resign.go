@@ -19,18 +19,18 @@ const (
 	// maxHealthyDiskAge is the longest pending write with which a replica still takes over from a leader whose
 	// disk has stalled. It is below SlowDisk because shared storage that stalls all replicas stalls the
 	// leader's write a moment earlier.
-	wellDisk = SlowDisk / 2
+	maxHealthyDiskAge = SlowDisk / 2
 )
 
 // registerHandler serves the requests that other replicas send outside Raft.
-func (r *replica) serve(stream raft.StreamLayer) {
+func (r *replica) registerHandler(stream raft.StreamLayer) {
 	layer, ok := stream.(fetch.Caller)
 	if !ok {
 		return
 	}
 	layer.Serve(func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		if isSuccession(request) {
-			return r.answerSuccession(ctx, raft.ServerID(from), request)
+			return r.handleSuccession(ctx, raft.ServerID(from), request)
 		}
 		if patience.Concerns(request) {
 			return nil, r.g.promise.Handle(ctx, follower{r}, request)
@@ -51,7 +51,7 @@ func (r *replica) watchDisk(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if term := r.raft.CurrentTerm(); term != resigned && r.leads(term) && r.g.silent() && r.resign(ctx, term) {
+		if term := r.raft.CurrentTerm(); term != resigned && r.isRaftLeader(term) && r.g.mustStepDown() && r.resign(ctx, term) {
 			resigned = term
 		}
 	}
@@ -62,8 +62,8 @@ func (r *replica) watchDisk(ctx context.Context) {
 func (r *replica) resign(ctx context.Context, term uint64) bool {
 	voters := r.voters()
 	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self })
-	able := r.successors(ctx, term, others)
-	if len(able) <= len(voters)/2 || !r.g.silent() {
+	able := r.pollSuccessors(ctx, term, others)
+	if len(able) <= len(voters)/2 || !r.g.mustStepDown() {
 		return false
 	}
 	r.trans.Resign(term)
@@ -71,14 +71,14 @@ func (r *replica) resign(ctx context.Context, term uint64) bool {
 	case r.resigned <- term:
 	case <-ctx.Done():
 	}
-	to, err := r.passOn(ctx, term, able)
-	r.g.metrics.resigned()
+	to, err := r.offerLeadership(ctx, term, able)
+	r.g.metrics.countResignation()
 	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.DiskAge(), "to", to, "err", err)
 	return true
 }
 
 // lastPosition returns the end of this replica's log or snapshot, whichever is later.
-func (r *replica) end() journal.Position {
+func (r *replica) lastPosition() journal.Position {
 	last, term := r.g.o.Entries.Tail()
 	label, labelTerm := r.g.o.Snapshots.Label()
 	return journal.Position{Term: term, Index: last}.Later(journal.Position{Term: labelTerm, Index: label})

@@ -122,7 +122,7 @@ func TestWhichFoldsAreTheDisksFault(t *testing.T) {
 	}{
 		{"slow", 2 * time.Second, false},
 		{"read", 2 * time.Second, true},
-		{"stuck", stuckFold + time.Second, true},
+		{"stuck", stuckApplyAge + time.Second, true},
 	} {
 		t.Run(c.entry, func(t *testing.T) {
 			hung(t, func(t *testing.T, _ []*bench, first *bench) {

@@ -8,13 +8,13 @@ import (
 )
 
 // pausedForSpace reports whether the replica accepts no entries because its disk is nearly full.
-func (g *Group) rests() bool { return g.o.Rests != nil && g.o.Rests() }
+func (g *Group) pausedForSpace() bool { return g.o.Rests != nil && g.o.Rests() }
 
 // lacksSpaceFor reports whether a snapshot of the size must be rejected (PROTOCOL 31). A paused replica never
 // learns that its mail was delivered, so it accepts a snapshot that frees space: one that is less than half of
 // its state, and fits on the disk both as a download and as tables.
 func (g *Group) lacksSpaceFor(size int64) bool {
-	if !g.rests() {
+	if !g.pausedForSpace() {
 		return false
 	}
 	state, err := g.o.State.DiskBytes()

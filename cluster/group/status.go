@@ -54,25 +54,25 @@ func (g *Group) Status() Status {
 		return s
 	}
 	_, leader := r.raft.LeaderWithID()
-	voters, nonvoters := split(r.latest())
+	voters, nonvoters := splitVoters(r.latestServers())
 	return Status{
 		Leader:    leader,
 		Term:      r.raft.CurrentTerm(),
 		Commit:    r.raft.CommitIndex(),
-		Applied:   r.applied(),
+		Applied:   r.appliedIndex(),
 		Last:      r.raft.LastIndex(),
 		Voters:    voters,
 		Nonvoters: nonvoters,
-		Leads:     r.office.Load() != 0,
-		Heartbeat: r.patience(),
+		Leads:     r.activeTerm.Load() != 0,
+		Heartbeat: r.heartbeatTimeout(),
 		Contacts:  r.lease.Contacts(r.raft.CurrentTerm()),
-		Lacking:   r.lacking(),
+		Lacking:   r.strandedVoters(),
 	}
 }
 
 // appliedIndex returns the last index whose effects are in the state. It consults both Raft, which counts an
 // entry as applied once it is handed over, and the state, which does not count entries without effects.
-func (r *replica) applied() uint64 {
+func (r *replica) appliedIndex() uint64 {
 	handed := r.raft.AppliedIndex()
 	if folded, _ := r.g.o.State.Applied(); folded >= handed {
 		return handed // avoids Stats, which formats about twenty values

@@ -20,13 +20,13 @@ func KeepPoison(fs vfs.FS, dir string) func(shard uint16, index uint64, data []b
 }
 
 // waitForResume marks the replica as stopped, and blocks until Resume or Stop is called or ctx is done.
-func (g *Group) rest(ctx context.Context, why error) {
+func (g *Group) waitForResume(ctx context.Context, why error) {
 	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", why)
 	g.mu.Lock()
 	g.stopped = why
 	g.mu.Unlock()
 	halted := g.halted
-	if g.final() {
+	if g.isHalted() {
 		halted = nil // Stop has already been called
 	}
 	select {
@@ -50,7 +50,7 @@ func (g *Group) Err() error {
 }
 
 // isHalted reports whether Stop has been called.
-func (g *Group) final() bool {
+func (g *Group) isHalted() bool {
 	select {
 	case <-g.halted:
 		return true

@@ -28,14 +28,14 @@ import (
 //	'H'  can the replica take over? The response is a successor in JSON
 //	'O'  take over now; the response is empty
 const (
-	askSuccessor     = 'H'
+	querySuccessor   = 'H'
 	offerLead        = 'O'
 	successionLength = 9
 )
 
 // successionTimeout limits each of the two requests. It allows for more than two round trips between distant
 // nodes.
-const successionTime = 500 * time.Millisecond
+const successionTimeout = 500 * time.Millisecond
 
 // successor is a voter's response to a leader that is looking for a successor.
 type successor struct {
@@ -52,7 +52,7 @@ type successor struct {
 
 // isSuccession reports whether request is a succession request.
 func isSuccession(request []byte) bool {
-	return len(request) == successionLength && (request[0] == askSuccessor || request[0] == offerLead)
+	return len(request) == successionLength && (request[0] == querySuccessor || request[0] == offerLead)
 }
 
 // successionRequest encodes a succession request.
@@ -61,10 +61,10 @@ func successionRequest(kind byte, term uint64) []byte {
 }
 
 // handleSuccession serves a request for which isSuccession is true.
-func (r *replica) answerSuccession(ctx context.Context, leader raft.ServerID, request []byte) ([]byte, error) {
+func (r *replica) handleSuccession(ctx context.Context, leader raft.ServerID, request []byte) ([]byte, error) {
 	term := binary.BigEndian.Uint64(request[1:])
 	own := r.asSuccessor(leader, term)
-	if request[0] == askSuccessor {
+	if request[0] == querySuccessor {
 		return json.Marshal(own)
 	}
 	if !own.Able {
@@ -77,17 +77,17 @@ func (r *replica) answerSuccession(ctx context.Context, leader raft.ServerID, re
 func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
 	_, known := r.raft.LeaderWithID()
 	if known != leader || r.raft.State() != raft.Follower || r.raft.CurrentTerm() != term ||
-		!slices.Contains(r.voters(), r.g.o.Self) || r.g.DiskAge() > wellDisk {
+		!slices.Contains(r.voters(), r.g.o.Self) || r.g.DiskAge() > maxHealthyDiskAge {
 		return successor{}
 	}
-	at := r.end()
-	return successor{Able: true, Draining: r.g.modest(), Term: at.Term, Index: at.Index}
+	at := r.lastPosition()
+	return successor{Able: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index}
 }
 
 // pollSuccessors queries the voters, which must not include this node, and returns those that could succeed
 // it. They are sorted by longest log first, with draining voters last.
-func (r *replica) successors(ctx context.Context, term uint64, voters []raft.ServerID) []successor {
-	ctx, cancel := context.WithTimeout(ctx, successionTime)
+func (r *replica) pollSuccessors(ctx context.Context, term uint64, voters []raft.ServerID) []successor {
+	ctx, cancel := context.WithTimeout(ctx, successionTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var able []successor
@@ -95,7 +95,7 @@ func (r *replica) successors(ctx context.Context, term uint64, voters []raft.Ser
 	for _, id := range voters {
 		asking.Go(func() {
 			s := successor{id: id}
-			answer, err := r.agent.Call(ctx, string(id), successionRequest(askSuccessor, term))
+			answer, err := r.agent.Call(ctx, string(id), successionRequest(querySuccessor, term))
 			if err == nil {
 				err = json.Unmarshal(answer, &s)
 			}
@@ -123,10 +123,10 @@ func (r *replica) successors(ctx context.Context, term uint64, voters []raft.Ser
 
 // offerLeadership offers leadership to each successor in turn until one starts an election, and returns that
 // one. This node's lease for the term must already have ended.
-func (r *replica) passOn(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
+func (r *replica) offerLeadership(ctx context.Context, term uint64, to []successor) (raft.ServerID, error) {
 	errs := []error{errors.New("no replica accepted leadership")}
 	for _, s := range to {
-		within, cancel := context.WithTimeout(ctx, successionTime)
+		within, cancel := context.WithTimeout(ctx, successionTimeout)
 		_, err := r.agent.Call(within, string(s.id), successionRequest(offerLead, term))
 		cancel()
 		if err == nil {

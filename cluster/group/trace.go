@@ -21,12 +21,12 @@ const (
 
 	// maxTraceAge is the age after which an entry gets no span, because no client waits for a replica that is
 	// catching up.
-	traceFor = 10 * time.Second
+	maxTraceAge = 10 * time.Second
 )
 
 // encodeSpan encodes the span context in ctx for an entry's Extensions. It returns nil if the span is not
 // sampled.
-func traceOf(ctx context.Context) []byte {
+func encodeSpan(ctx context.Context) []byte {
 	c := trace.SpanContextFromContext(ctx)
 	if !c.IsSampled() {
 		return nil
@@ -36,7 +36,7 @@ func traceOf(ctx context.Context) []byte {
 }
 
 // decodeSpan returns the span context in an entry's Extensions, if there is one.
-func spanIn(l *raft.Log) (trace.SpanContext, bool) {
+func decodeSpan(l *raft.Log) (trace.SpanContext, bool) {
 	if l.Type != raft.LogCommand || len(l.Extensions) != traceLength {
 		return trace.SpanContext{}, false
 	}
@@ -49,14 +49,14 @@ func spanIn(l *raft.Log) (trace.SpanContext, bool) {
 // startAppendSpans starts a span for each traced entry that a follower has received. The returned function,
 // which is nil if there are no spans, ends them when the follower responds, after storing and syncing the
 // entries.
-func (g *Group) traced(entries []*raft.Log) (answered func(raft.RPCResponse)) {
+func (g *Group) startAppendSpans(entries []*raft.Log) (answered func(raft.RPCResponse)) {
 	if g.o.Tracer == nil {
 		return nil
 	}
 	var spans []trace.Span
 	for _, l := range entries {
-		above, ok := spanIn(l)
-		if !ok || time.Since(l.AppendedAt).Abs() > traceFor {
+		above, ok := decodeSpan(l)
+		if !ok || time.Since(l.AppendedAt).Abs() > maxTraceAge {
 			continue
 		}
 		_, span := g.o.Tracer.Start(trace.ContextWithRemoteSpanContext(context.Background(), above), "raft.append", trace.WithAttributes(

@@ -17,12 +17,12 @@ func TestWhoseAppendsAreTraced(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	g := &Group{o: Options{Tracer: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")}}
 	above := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
-	named := traceOf(trace.ContextWithSpanContext(t.Context(), above))
-	if traceOf(t.Context()) != nil || traceOf(trace.ContextWithSpanContext(t.Context(), above.WithTraceFlags(0))) != nil {
+	named := encodeSpan(trace.ContextWithSpanContext(t.Context(), above))
+	if encodeSpan(t.Context()) != nil || encodeSpan(trace.ContextWithSpanContext(t.Context(), above.WithTraceFlags(0))) != nil {
 		t.Error("an entry names a span that is not sampled")
 	}
 	now := time.Now()
-	if g.traced([]*raft.Log{
+	if g.startAppendSpans([]*raft.Log{
 		{AppendedAt: now}, {AppendedAt: now, Extensions: make([]byte, 8)}, {AppendedAt: now, Extensions: make([]byte, 17)},
 		{AppendedAt: now.Add(-time.Minute), Extensions: named},
 	}) != nil {
@@ -36,7 +36,7 @@ func TestWhoseAppendsAreTraced(t *testing.T) {
 		{raft.RPCResponse{Response: &raft.AppendEntriesResponse{}}, codes.Error},
 		{raft.RPCResponse{Error: errors.New("no disk")}, codes.Error},
 	} {
-		g.traced([]*raft.Log{{AppendedAt: now}, {AppendedAt: now, Extensions: named}})(c.answer)
+		g.startAppendSpans([]*raft.Log{{AppendedAt: now}, {AppendedAt: now, Extensions: named}})(c.answer)
 		all := spans.Ended()
 		last := all[len(all)-1]
 		if last.Parent().SpanID() != above.SpanID() || last.Parent().TraceID() != above.TraceID() || last.Status().Code != c.want {

@@ -20,45 +20,45 @@ const (
 	// witnessPause is the pause between a witness's attempts to transfer leadership.
 	witnessPause = 50 * time.Millisecond
 	// witnessLeadWarnAfter is how long a witness may remain the leader before a warning is logged.
-	witnessPatience = 10 * time.Second
+	witnessLeadWarnAfter = 10 * time.Second
 )
 
 // isWitness reports whether this replica is a witness, which votes and stores recent log entries but applies
 // nothing (PROTOCOL 48).
-func (g *Group) witness() bool { return g.o.Machine == nil }
+func (g *Group) isWitness() bool { return g.o.Machine == nil }
 
 // avoidsLeadership reports whether this replica should lead only when no other can.
-func (g *Group) modest() bool { return g.witness() || g.o.Passive() }
+func (g *Group) avoidsLeadership() bool { return g.isWitness() || g.o.Passive() }
 
 // snapshotStores returns the replica's snapshot store and its chunked transfer implementation. A witness
 // stores only snapshot metadata.
-func (g *Group) snapshots() (fetch.Snapshots, fetch.Chunks) {
-	if g.witness() {
-		return markSnapshots{Snapshots: g.o.Snapshots}, noChunks{}
+func (g *Group) snapshotStores() (fetch.Snapshots, fetch.Chunks) {
+	if g.isWitness() {
+		return metadataSnapshots{Snapshots: g.o.Snapshots}, noChunks{}
 	}
 	return g.o.Snapshots, guardedChunks{g.chunks, g.lacksSpaceFor}
 }
 
 // witnessIsAhead reports whether this replica is a witness whose log extends beyond the given term and index.
 // It may then be the only replica with those entries.
-func (g *Group) ahead(term, index uint64) bool {
+func (g *Group) witnessIsAhead(term, index uint64) bool {
 	last, lastTerm := g.o.Entries.Tail()
-	return g.witness() && (lastTerm > term || lastTerm == term && last > index)
+	return g.isWitness() && (lastTerm > term || lastTerm == term && last > index)
 }
 
 // transferFromWitness offers leadership to each responsive voter in turn until this witness is no longer the
 // leader in term. The witness was elected because its log was the longest, and all of it is now committed.
-func (r *replica) handOver(ctx context.Context, term uint64) {
-	jammed := jam{time.Now()}
-	for turn := 0; r.leads(term) && ctx.Err() == nil; turn++ {
-		if heirs := r.followers(term); len(heirs) > 0 {
+func (r *replica) transferFromWitness(ctx context.Context, term uint64) {
+	jammed := transferWatchdog{time.Now()}
+	for turn := 0; r.isRaftLeader(term) && ctx.Err() == nil; turn++ {
+		if heirs := r.responsiveVoters(term); len(heirs) > 0 {
 			to := heirs[turn%len(heirs)]
-			r.moves.Begin(0) // a witness proposes nothing
+			r.transfers.Begin(0) // a witness proposes nothing
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
-			r.moves.End()
+			r.transfers.End()
 			r.g.o.Log.Info("the witness is transferring leadership", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
-			if jammed.by(err, r.patience()+2*transport.Timeout) {
-				r.askReopen("a leadership transfer is stuck in Raft")
+			if jammed.isStuck(err, r.heartbeatTimeout()+2*transport.Timeout) {
+				r.requestReopen("a leadership transfer is stuck in Raft")
 			}
 		}
 		select {
@@ -70,25 +70,25 @@ func (r *replica) handOver(ctx context.Context, term uint64) {
 
 // transferWatchdog detects that Raft keeps reporting a leadership transfer in progress, as it does after a
 // transfer to a replica that has died (hashicorp/raft#696).
-type jam struct {
-	free time.Time // when Raft last returned any other result
+type transferWatchdog struct {
+	lastUnblocked time.Time // when Raft last returned any other result
 }
 
 // isStuck records the result of a transfer attempt, and reports whether Raft has returned only
 // ErrLeadershipTransferInProgress for longer than patience.
-func (j *jam) by(err error, patience time.Duration) bool {
+func (j *transferWatchdog) isStuck(err error, patience time.Duration) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		j.free = time.Now()
+		j.lastUnblocked = time.Now()
 	}
-	return time.Since(j.free) > patience
+	return time.Since(j.lastUnblocked) > patience
 }
 
 // responsiveVoters returns the other voters that have responded within the heartbeat timeout, most recent
 // first.
-func (r *replica) followers(term uint64) []raft.ServerID {
+func (r *replica) responsiveVoters(term uint64) []raft.ServerID {
 	heard := r.lease.Contacts(term)
 	ids := slices.DeleteFunc(r.voters(), func(id raft.ServerID) bool {
-		return id == r.g.o.Self || time.Since(heard[id]) > r.patience()
+		return id == r.g.o.Self || time.Since(heard[id]) > r.heartbeatTimeout()
 	})
 	slices.SortFunc(ids, func(a, b raft.ServerID) int { return heard[b].Compare(heard[a]) })
 	return ids
@@ -97,7 +97,7 @@ func (r *replica) followers(term uint64) []raft.ServerID {
 // witnessFirstNeeded returns the first entry that a witness must retain: the lowest applied index of the other
 // replicas, limited by TrailingBytes, or by witnessTail if disk space is low. A replica that has not reported
 // since startup is assumed to have nothing.
-func (g *Group) needed(replicas []raft.Server) uint64 {
+func (g *Group) witnessFirstNeeded(replicas []raft.Server) uint64 {
 	last, _ := g.o.Entries.Tail()
 	from := last + 1 - min(g.o.Entries.EntriesWithin(witnessTail), last)
 	for _, s := range replicas {
@@ -115,8 +115,8 @@ func (g *Group) needed(replicas []raft.Server) uint64 {
 
 // trailingEntries returns how many entries Raft retains before a snapshot. For a witness it returns 1, because
 // the log store decides what to retain at the time of compaction.
-func (g *Group) trailing() uint64 {
-	if g.witness() {
+func (g *Group) trailingEntries() uint64 {
+	if g.isWitness() {
 		return 1
 	}
 	return g.o.Entries.EntriesWithin(g.o.TrailingBytes)
@@ -124,8 +124,8 @@ func (g *Group) trailing() uint64 {
 
 // strandedVoters returns the voters that need entries that this witness has already discarded. If all other
 // replicas fail, these still hold mail but cannot become the leader.
-func (r *replica) lacking() (ids []raft.ServerID) {
-	if !r.g.witness() {
+func (r *replica) strandedVoters() (ids []raft.ServerID) {
+	if !r.g.isWitness() {
 		return nil
 	}
 	first, _ := r.g.o.Entries.FirstIndex()
@@ -138,7 +138,7 @@ func (r *replica) lacking() (ids []raft.ServerID) {
 }
 
 // witnessWarnings records which warnings a witness has logged, so that they are not repeated.
-type told struct {
+type witnessWarnings struct {
 	lacking []raft.ServerID
 	since   time.Time // when the witness became the leader; zero while it is not
 	stuck   bool
@@ -147,11 +147,11 @@ type told struct {
 // watchWitness warns when a witness has discarded entries that a replica needs, or cannot hand over
 // leadership.
 func (r *replica) watchWitness() {
-	if !r.g.witness() {
+	if !r.g.isWitness() {
 		return
 	}
-	t, log := &r.g.told, r.g.o.Log.With("shard", r.g.o.Shard)
-	lacking := r.lacking()
+	t, log := &r.g.warnings, r.g.o.Log.With("shard", r.g.o.Shard)
+	lacking := r.strandedVoters()
 	r.g.metrics.lacking.Record(context.Background(), int64(len(lacking)), r.g.metrics.shard)
 	if len(lacking) > 0 && !slices.Equal(lacking, t.lacking) {
 		log.Warn("this witness has compacted its log at cluster.log_keep, past entries that some replicas are missing; bring them back while an up-to-date replica is running", "lacking", lacking)
@@ -162,7 +162,7 @@ func (r *replica) watchWitness() {
 		t.since, t.stuck = time.Time{}, false
 	case t.since.IsZero():
 		t.since = time.Now()
-	case !t.stuck && time.Since(t.since) > witnessPatience:
+	case !t.stuck && time.Since(t.since) > witnessLeadWarnAfter:
 		t.stuck = true
 		log.Warn("this witness has the newest log, and no replica can take over as leader; bring back an up-to-date replica", "lacking", lacking)
 	}
@@ -170,8 +170,8 @@ func (r *replica) watchWitness() {
 
 // witnessRetention returns the function that gives the log store the first entry to retain, or nil if this
 // replica is not a witness.
-func (g *Group) keeps(started *atomic.Pointer[raft.Raft]) func() uint64 {
-	if !g.witness() {
+func (g *Group) witnessRetention(started *atomic.Pointer[raft.Raft]) func() uint64 {
+	if !g.isWitness() {
 		return nil
 	}
 	return func() uint64 {
@@ -179,14 +179,14 @@ func (g *Group) keeps(started *atomic.Pointer[raft.Raft]) func() uint64 {
 		if now == nil {
 			return 0 // retain everything until the other replicas are known
 		}
-		return g.needed(now.GetConfiguration().Configuration().Servers)
+		return g.witnessFirstNeeded(now.GetConfiguration().Configuration().Servers)
 	}
 }
 
 // snapshotSender returns the hook that the transport calls before it sends a snapshot.
-func (g *Group) sender(a *fetch.Agent) func(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
-	if g.witness() {
-		return sendNothing
+func (g *Group) snapshotSender(a *fetch.Agent) func(raft.ServerID, *raft.InstallSnapshotRequest, io.Reader) (io.Reader, error) {
+	if g.isWitness() {
+		return refuseSnapshotSend
 	}
 	return a.Send
 }

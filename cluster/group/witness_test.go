@@ -97,13 +97,13 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 func TestAHandoverThatIsStuckIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(*testing.T) {
 		busy := fmt.Errorf("transfer: %w", raft.ErrLeadershipTransferInProgress)
-		j := jam{time.Now()}
+		j := transferWatchdog{time.Now()}
 		for i, step := range []struct {
 			err   error
 			stuck bool
 		}{{nil, false}, {busy, false}, {busy, false}, {errors.New("no"), false}, {busy, false}, {busy, false}, {busy, true}} {
 			time.Sleep(4 * time.Second)
-			if got := j.by(step.err, 10*time.Second); got != step.stuck {
+			if got := j.isStuck(step.err, 10*time.Second); got != step.stuck {
 				t.Errorf("step %d: stuck is %t", i, got)
 			}
 		}

@@ -14,38 +14,39 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksumPrefix starts a file's last line, which holds the CRC32C of the preceding lines in hex.
-const sealMark = "crc32c "
+const checksumPrefix = "crc32c "
 
 // addChecksum returns text followed by a checksum line.
-func seal(text []byte) []byte {
+func addChecksum(text []byte) []byte {
 	text = append(bytes.TrimRight(bytes.Clone(text), "\n"), '\n')
-	return fmt.Appendf(text, "%s%08x\n", sealMark, crc32.Checksum(text, castagnoli))
+	return fmt.Appendf(text, "%s%08x\n", checksumPrefix, crc32.Checksum(text, castagnoli))
 }
 
 // verifyChecksum checks and removes the checksum line. sealed is false if there is none, as in files written
 // by older versions.
-func open(path string, text []byte) (content []byte, sealed bool, err error) {
-	i := bytes.LastIndex(text, []byte("\n"+sealMark))
+func verifyChecksum(path string, text []byte) (content []byte, sealed bool, err error) {
+	i := bytes.LastIndex(text, []byte("\n"+checksumPrefix))
 	if i < 0 {
 		return text, false, nil
 	}
-	if i++; !bytes.Equal(seal(text[:i]), text) {
-		return nil, false, damaged(path)
+	if i++; !bytes.Equal(addChecksum(text[:i]), text) {
+		return nil, false, checksumError(path)
 	}
 	return text[:i], true, nil
 }
 
 // checksumError returns the error for a corrupt file.
-func damaged(path string) error {
+func checksumError(path string) error {
 	return fmt.Errorf("%s is damaged (checksum mismatch). To rejoin as a new node, "+
 		"empty the data directory and run quorumta cluster join", path)
 }
 
+// path returns the path of a file in the data directory.
 func (i *Identity) path(name string) string { return i.owner.FS.PathJoin(i.owner.Dir, name) }
 
 // readFile reads a file in the data directory and verifies its checksum. It returns fs.ErrNotExist if the file
 // is missing.
-func (i *Identity) read(name string) (text []byte, sealed bool, err error) {
+func (i *Identity) readFile(name string) (text []byte, sealed bool, err error) {
 	f, err := i.owner.FS.Open(i.path(name))
 	if err != nil {
 		if _, absent := i.owner.FS.Stat(i.path(name)); absent != nil {
@@ -57,11 +58,11 @@ func (i *Identity) read(name string) (text []byte, sealed bool, err error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, false, err
 	}
-	return open(i.path(name), text)
+	return verifyChecksum(i.path(name), text)
 }
 
 // replaceFile atomically and durably replaces a file in the data directory with text and its checksum.
-func (i *Identity) replace(name string, text []byte) error {
+func (i *Identity) replaceFile(name string, text []byte) error {
 	files := i.owner.FS
 	if err := files.MkdirAll(i.owner.Dir, 0o700); err != nil {
 		return err
@@ -70,7 +71,7 @@ func (i *Identity) replace(name string, text []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(seal(text))
+	_, err = f.Write(addChecksum(text))
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}

@@ -76,17 +76,17 @@ type Identity struct {
 // information.
 func Open(o Owner) (*Identity, error) {
 	i := &Identity{owner: o}
-	text, sealed, err := i.read("id")
+	text, sealed, err := i.readFile("id")
 	if err == nil {
 		if err := json.Unmarshal(text, &i.id); err != nil {
 			return nil, fmt.Errorf("read identity %s: %w", i.path("id"), err)
 		}
 		if !sealed && i.id.Shards == 0 {
-			return nil, damaged(i.path("id"))
+			return nil, checksumError(i.path("id"))
 		}
 		i.old = i.id.Shards > 0
-		i.id.convert()
-		return i, i.agree()
+		i.id.upgradeLegacyFields()
+		return i, i.checkOwner()
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read identity: %w", err)
@@ -128,7 +128,7 @@ func NewIncarnation() string {
 }
 
 // upgradeLegacyFields converts the Shards and Founded fields of older files to Replicas.
-func (r *record) convert() {
+func (r *record) upgradeLegacyFields() {
 	if r.Replicas == nil {
 		r.Replicas = map[uint16]Stage{}
 	}
@@ -143,7 +143,7 @@ func (r *record) convert() {
 }
 
 // checkOwner returns an error if the stored identity does not match the Owner passed to Open.
-func (i *Identity) agree() error {
+func (i *Identity) checkOwner() error {
 	o, id := i.owner, i.id
 	switch {
 	case id.Node != o.Name:
@@ -174,7 +174,7 @@ func (i *Identity) Admitted() bool {
 
 // Admit durably records that the node has seen itself on a cluster map.
 func (i *Identity) Admit() error {
-	return i.change(func(id *record) bool {
+	return i.update(func(id *record) bool {
 		news := !id.Admitted
 		id.Admitted = true
 		return news
@@ -191,7 +191,7 @@ func (i *Identity) Restore() (id, list string) {
 
 // ConfirmRestores durably records the restored directories that start the cluster together.
 func (i *Identity) ConfirmRestores(list string) error {
-	return i.change(func(id *record) bool {
+	return i.update(func(id *record) bool {
 		id.Restores = list
 		return true
 	})
@@ -202,7 +202,7 @@ const maxDeparted = 256
 
 // NoteDepartures durably records that these Raft IDs have left the map.
 func (i *Identity) NoteDepartures(ids []string) error {
-	return i.change(func(id *record) bool {
+	return i.update(func(id *record) bool {
 		all := slices.Concat(id.Departed, ids)
 		id.Departed = all[max(0, len(all)-maxDeparted):]
 		return len(ids) > 0
@@ -230,7 +230,7 @@ func (i *Identity) RaftID() string { return i.id.Node + "/" + i.id.Incarnation }
 
 // update applies f to a copy of the record. If f reports a change, the copy is written to disk before readers
 // can see it.
-func (i *Identity) change(f func(*record) bool) error {
+func (i *Identity) update(f func(*record) bool) error {
 	i.files.Lock()
 	defer i.files.Unlock()
 	i.mu.Lock()
@@ -255,7 +255,7 @@ func (i *Identity) write(id record) error {
 	if err != nil {
 		return err
 	}
-	if err := i.replace("id", append(text, '\n')); err != nil {
+	if err := i.replaceFile("id", append(text, '\n')); err != nil {
 		return fmt.Errorf("write identity: %w", err)
 	}
 	return nil
@@ -269,12 +269,12 @@ func (i *Identity) WriteBy(fs vfs.FS) { i.owner.FS = fs }
 func (i *Identity) Map() ([]byte, error) {
 	i.files.Lock()
 	defer i.files.Unlock()
-	text, sealed, err := i.read("map")
+	text, sealed, err := i.readFile("map")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
 	case err == nil && !sealed:
-		return nil, damaged(i.path("map"))
+		return nil, checksumError(i.path("map"))
 	}
 	return text, err
 }
@@ -283,7 +283,7 @@ func (i *Identity) Map() ([]byte, error) {
 func (i *Identity) KeepMap(text []byte) error {
 	i.files.Lock()
 	defer i.files.Unlock()
-	if err := i.replace("map", text); err != nil {
+	if err := i.replaceFile("map", text); err != nil {
 		return fmt.Errorf("write the cluster map: %w", err)
 	}
 	return nil

@@ -46,7 +46,7 @@ func (i *Identity) Replicas() []uint16 {
 
 // Set durably records the stage of the given shards.
 func (i *Identity) Set(stage Stage, shards ...uint16) error {
-	return i.change(func(id *record) bool {
+	return i.update(func(id *record) bool {
 		was := maps.Clone(id.Replicas)
 		for _, shard := range shards {
 			id.Replicas[shard] = stage

@@ -21,18 +21,18 @@ const (
 	interval = time.Second
 	// cooldown is how long leadership stays in place after a planned transfer (PROTOCOL 29). It does not apply
 	// after a failover or drain, whose result was not a choice.
-	restFor = time.Minute
+	cooldown = time.Minute
 	// minUptime is how long a member must have been responsive before it is given leadership.
-	settled = 2 * time.Second
+	minUptime = 2 * time.Second
 	// maxLag is how many entries a voter may be behind and still be given leadership.
-	closeEnough = 1024
+	maxLag = 1024
 
 	transferTimeout = 10 * time.Second
 	// noticeTimeout limits notifying the target of a transfer.
 	noticeTimeout = time.Second
 	// leavingPenalty is added to the leadership count of a leaving member, which makes it the last choice.
-	leavers       = 1 << 16
-	drainInterval = 50 * time.Millisecond
+	leavingPenalty = 1 << 16
+	drainInterval  = 50 * time.Millisecond
 )
 
 // RPC methods. Their names and JSON may change only with the cluster's format version.
@@ -97,8 +97,8 @@ func (m *Mover) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		for _, g := range m.o.Groups.All() {
-			if g.Leads && (m.flees() || !m.moves.lately(g.Shard, restFor)) {
-				m.place(ctx, g)
+			if g.Leads && (m.mustEvacuate() || !m.moves.movedWithin(g.Shard, cooldown)) {
+				m.rebalance(ctx, g)
 			}
 		}
 		select {
@@ -111,21 +111,21 @@ func (m *Mover) Run(ctx context.Context) {
 
 // mustEvacuate reports whether this node must give up all leadership, because it is draining or its disk is
 // unfit.
-func (m *Mover) flees() bool { return m.Draining() || m.o.Unfit() }
+func (m *Mover) mustEvacuate() bool { return m.Draining() || m.o.Unfit() }
 
 // rebalance transfers a shard that this node leads to its preferred leader or, if this node must evacuate, to
 // the best available one.
-func (m *Mover) place(ctx context.Context, g Group) {
+func (m *Mover) rebalance(ctx context.Context, g Group) {
 	to := m.o.Preferred(g.Shard)
-	if m.flees() {
-		to = m.refuge(g)
+	if m.mustEvacuate() {
+		to = m.evacuationTarget(g)
 	}
-	if to == "" || to == m.o.Self || !m.fit(to, g) {
+	if to == "" || to == m.o.Self || !m.isEligible(to, g) {
 		return
 	}
 	move := m.Move
-	if m.flees() {
-		move = m.flee
+	if m.mustEvacuate() {
+		move = m.evacuate
 	}
 	if err := move(ctx, g.Shard, to); err != nil && ctx.Err() == nil {
 		m.o.Log.Info("leadership transfer failed", "shard", g.Shard, "to", to, "err", err)
@@ -134,16 +134,16 @@ func (m *Mover) place(ctx context.Context, g Group) {
 
 // isEligible reports whether the member is a healthy, up-to-date voter that may be given the shard's
 // leadership.
-func (m *Mover) fit(name string, g Group) bool {
+func (m *Mover) isEligible(name string, g Group) bool {
 	o, alive := m.o.Peers.Get(name)
 	at := o.Report.Shards[g.Shard]
-	return alive && time.Since(o.Since) >= settled &&
+	return alive && time.Since(o.Since) >= minUptime &&
 		!o.Report.Draining && !(o.Report.Witness && g.Shard != 0) && !o.Report.Slow && !o.Report.Slower && !o.Report.Low && !at.Stopped &&
-		at.Applied+closeEnough >= g.Commit && m.voter(g, name) != ""
+		at.Applied+maxLag >= g.Commit && m.voterID(g, name) != ""
 }
 
 // voterID returns the member's Raft ID if it is a voter in the group, and "" otherwise.
-func (m *Mover) voter(g Group, name string) string {
+func (m *Mover) voterID(g Group, name string) string {
 	o, _ := m.o.Peers.Get(name)
 	if id := name + "/" + o.Report.Incarnation; slices.Contains(g.Voters, id) {
 		return id
@@ -154,17 +154,17 @@ func (m *Mover) voter(g Group, name string) string {
 // evacuationTarget chooses the eligible member to take over a shard, or returns "". It picks the preferred
 // leader, or else the member that leads the fewest shards. A leaving member is the last choice, because
 // leadership would soon move again.
-func (m *Mover) refuge(g Group) string {
+func (m *Mover) evacuationTarget(g Group) string {
 	best, fewest := "", 0
 	for _, name := range m.o.Peers.Names() {
-		if !m.fit(name, g) {
+		if !m.isEligible(name, g) {
 			continue
 		}
 		o, _ := m.o.Peers.Get(name)
-		leads := m.moves.with(name, o.Report.Leads())
+		leads := m.moves.countLeaderships(name, o.Report.Leads())
 		switch {
 		case m.o.Leaving(name):
-			leads += leavers
+			leads += leavingPenalty
 		case name == m.o.Preferred(g.Shard):
 			leads = -1
 		}
@@ -177,25 +177,25 @@ func (m *Mover) refuge(g Group) string {
 
 // Move transfers the leadership of a shard that this node leads, and starts the cooldown on both nodes.
 func (m *Mover) Move(ctx context.Context, shard uint16, to string) error {
-	return m.move(ctx, shard, to, func(ctx context.Context) {
-		m.moves.note(shard)
-		m.announce(ctx, shard, to)
+	return m.transfer(ctx, shard, to, func(ctx context.Context) {
+		m.moves.startCooldown(shard)
+		m.notifyTarget(ctx, shard, to)
 	})
 }
 
 // evacuate transfers leadership without starting the cooldown. As after a failover, the new leader is not a
 // deliberate choice and may be changed at once.
-func (m *Mover) flee(ctx context.Context, shard uint16, to string) error {
-	return m.move(ctx, shard, to, func(context.Context) {})
+func (m *Mover) evacuate(ctx context.Context, shard uint16, to string) error {
+	return m.transfer(ctx, shard, to, func(context.Context) {})
 }
 
 // transfer validates the target, calls first, and then transfers the shard's leadership.
-func (m *Mover) move(ctx context.Context, shard uint16, to string, first func(context.Context)) error {
+func (m *Mover) transfer(ctx context.Context, shard uint16, to string, first func(context.Context)) error {
 	g, err := m.o.Groups.Get(shard)
 	if err != nil {
 		return err
 	}
-	id := m.voter(g, to)
+	id := m.voterID(g, to)
 	if id == "" {
 		return fmt.Errorf("%s is not a voting replica of shard %d", to, shard)
 	}
@@ -209,14 +209,14 @@ func (m *Mover) move(ctx context.Context, shard uint16, to string, first func(co
 	if err := m.o.Groups.Transfer(ctx, shard, id); err != nil {
 		return err
 	}
-	m.moves.gave(shard, to)
+	m.moves.recordHandover(shard, to)
 	m.o.Log.Info("the lead was moved", "shard", shard, "to", to)
 	return nil
 }
 
 // notifyTarget tells the target of a transfer to start its cooldown. If that fails, leadership may move once
 // more.
-func (m *Mover) announce(ctx context.Context, shard uint16, to string) {
+func (m *Mover) notifyTarget(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
 	if err := m.o.Ask(ctx, to, MethodNotice, shard, &struct{}{}); err != nil {
@@ -226,7 +226,7 @@ func (m *Mover) announce(ctx context.Context, shard uint16, to string) {
 
 // Notice serves MethodNotice. It starts the cooldown for a shard that is being transferred to this node.
 func (m *Mover) Notice(_ context.Context, shard uint16) (struct{}, error) {
-	m.moves.note(shard)
+	m.moves.startCooldown(shard)
 	return struct{}{}, nil
 }
 
@@ -236,8 +236,8 @@ func (m *Mover) Here(ctx context.Context, r Request) (struct{}, error) {
 	if err != nil || r.To == m.o.Self {
 		return struct{}{}, err
 	}
-	if !m.fit(r.To, g) {
-		return struct{}{}, fmt.Errorf("%s is not fit to lead shard %d: it must have been up for %s, be caught up, not be draining, and have a healthy disk with free space", r.To, r.Shard, settled)
+	if !m.isEligible(r.To, g) {
+		return struct{}{}, fmt.Errorf("%s is not fit to lead shard %d: it must have been up for %s, be caught up, not be draining, and have a healthy disk with free space", r.To, r.Shard, minUptime)
 	}
 	return struct{}{}, m.Move(ctx, r.Shard, r.To)
 }
@@ -272,12 +272,12 @@ func (m *Mover) drainOnce(ctx context.Context) (left int, err error) {
 			continue
 		}
 		left++
-		to := m.refuge(g)
+		to := m.evacuationTarget(g)
 		if to == "" {
 			err = errors.New("no other member is able to take over leadership")
 			continue
 		}
-		err = m.flee(ctx, g.Shard, to)
+		err = m.evacuate(ctx, g.Shard, to)
 	}
 	return left, err
 }

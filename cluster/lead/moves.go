@@ -7,39 +7,39 @@ import (
 )
 
 // reportDelay is how long a new leader's status report may take to reflect a transfer.
-const newsFor = 2 * time.Second
+const reportDelay = 2 * time.Second
 
 // moves tracks recent and pending leadership transfers.
 type moves struct {
-	mu       sync.Mutex // guards the rest; not held during a transfer
-	last     map[uint16]time.Time
-	given    map[uint16]gift
-	underWay map[uint16]bool
+	mu         sync.Mutex // guards the rest; not held during a transfer
+	last       map[uint16]time.Time
+	handovers  map[uint16]handover
+	inProgress map[uint16]bool
 }
 
 // handover is a completed transfer from this node.
-type gift struct {
+type handover struct {
 	to string
 	at time.Time
 }
 
 func newMoves() *moves {
-	return &moves{last: map[uint16]time.Time{}, given: map[uint16]gift{}, underWay: map[uint16]bool{}}
+	return &moves{last: map[uint16]time.Time{}, handovers: map[uint16]handover{}, inProgress: map[uint16]bool{}}
 }
 
 // begin marks a transfer of the shard as in progress. It returns false if one already is.
 func (m *moves) begin(shard uint16) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.underWay[shard] {
+	if m.inProgress[shard] {
 		return false
 	}
-	m.underWay[shard] = true
+	m.inProgress[shard] = true
 	return true
 }
 
 // startCooldown records a planned transfer of the shard, from or to this node.
-func (m *moves) note(shard uint16) {
+func (m *moves) startCooldown(shard uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.last[shard] = time.Now()
@@ -49,11 +49,11 @@ func (m *moves) note(shard uint16) {
 func (m *moves) end(shard uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.underWay, shard)
+	delete(m.inProgress, shard)
 }
 
 // movedWithin reports whether the shard had a planned transfer within the last d.
-func (m *moves) lately(shard uint16, d time.Duration) bool {
+func (m *moves) movedWithin(shard uint16, d time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	last, moved := m.last[shard]
@@ -61,20 +61,20 @@ func (m *moves) lately(shard uint16, d time.Duration) bool {
 }
 
 // recordHandover records that the shard's leadership has been transferred to the member.
-func (m *moves) gave(shard uint16, to string) {
+func (m *moves) recordHandover(shard uint16, to string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.given[shard] = gift{to, time.Now()}
+	m.handovers[shard] = handover{to, time.Now()}
 }
 
 // countLeaderships returns how many shards a member leads: those that it has reported, plus recent transfers
 // that the report does not include yet.
-func (m *moves) with(name string, reported []uint16) int {
+func (m *moves) countLeaderships(name string, reported []uint16) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	leads := len(reported)
-	for shard, g := range m.given {
-		if g.to == name && time.Since(g.at) < newsFor && !slices.Contains(reported, shard) {
+	for shard, g := range m.handovers {
+		if g.to == name && time.Since(g.at) < reportDelay && !slices.Contains(reported, shard) {
 			leads++
 		}
 	}

@@ -15,9 +15,9 @@ import (
 
 const (
 	// minSize is the smallest input worth compressing.
-	shortest = 512
+	minSize = 512
 	// Compression must save at least 1/minSavingDivisor of the input.
-	worth = 8
+	minSavingDivisor = 8
 	// window limits back references, and thus the memory that decompression needs in addition to its result.
 	window = 1 << 20
 )
@@ -49,7 +49,7 @@ func New() *Packer {
 // Pack appends the compressed form of b to dst. If that saves too little, it returns dst's original content
 // and false.
 func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
-	if len(b) < shortest {
+	if len(b) < minSize {
 		return dst, false
 	}
 	e, err := p.encoder()
@@ -57,7 +57,7 @@ func (p *Packer) Pack(dst, b []byte) (packed []byte, ok bool) {
 		return dst, false
 	}
 	packed = e.EncodeAll(b, dst)
-	if len(packed)-len(dst) > len(b)-len(b)/worth {
+	if len(packed)-len(dst) > len(b)-len(b)/minSavingDivisor {
 		return packed[:len(dst)], false
 	}
 	return packed, true

@@ -42,7 +42,7 @@ func TestMailShrinks(t *testing.T) {
 
 func TestWhatDoesNotShrinkStaysAsItIs(t *testing.T) {
 	p := New()
-	for what, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), shortest-1), "nothing": nil} {
+	for what, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
 		if packed, ok := p.Pack([]byte("before"), b); ok || string(packed) != "before" {
 			t.Errorf("%s is packed to %d bytes", what, len(packed))
 		}

@@ -23,8 +23,8 @@ const (
 
 // Peers holds the last known status of the other members. It is safe for concurrent use.
 type Peers struct {
-	ask   func(ctx context.Context, name string) (Report, error)
-	heard func(ctx context.Context, name string, r Report)
+	fetchReport func(ctx context.Context, name string) (Report, error)
+	onReport    func(ctx context.Context, name string, r Report)
 
 	mu     sync.Mutex // guards the rest
 	others map[string]*state
@@ -40,13 +40,13 @@ type Peer struct {
 
 type state struct {
 	Peer
-	asking bool
+	polling bool
 }
 
 // New returns an empty Peers. ask fetches a member's report. heard is called with each report, concurrently
 // for different members.
 func New(ask func(ctx context.Context, name string) (Report, error), heard func(ctx context.Context, name string, r Report)) *Peers {
-	return &Peers{ask: ask, heard: heard, others: map[string]*state{}}
+	return &Peers{fetchReport: ask, onReport: heard, others: map[string]*state{}}
 }
 
 // Set replaces the set of monitored members.
@@ -76,8 +76,8 @@ func (p *Peers) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		for _, name := range p.Names() {
-			if o := p.begin(name); o != nil {
-				asking.Go(func() { p.question(ctx, name, o) })
+			if o := p.beginPoll(name); o != nil {
+				asking.Go(func() { p.poll(ctx, name, o) })
 			}
 		}
 		select {
@@ -90,33 +90,33 @@ func (p *Peers) Run(ctx context.Context) {
 
 // beginPoll marks a poll of the member as in flight and returns its state. It returns nil if one already is,
 // or the member is unknown.
-func (p *Peers) begin(name string) *state {
+func (p *Peers) beginPoll(name string) *state {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	o := p.others[name]
-	if o == nil || o.asking {
+	if o == nil || o.polling {
 		return nil
 	}
-	o.asking = true
+	o.polling = true
 	return o
 }
 
 // poll fetches and records one report from a member.
-func (p *Peers) question(ctx context.Context, name string, o *state) {
+func (p *Peers) poll(ctx context.Context, name string, o *state) {
 	within, cancel := context.WithTimeout(ctx, timeout)
-	r, err := p.ask(within, name)
+	r, err := p.fetchReport(within, name)
 	cancel()
-	p.note(o, r, err)
+	p.recordResult(o, r, err)
 	if err == nil {
-		p.heard(ctx, name, r)
+		p.onReport(ctx, name, r)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o.asking = false
+	o.polling = false
 }
 
 // recordResult updates a member's state with the result of a poll.
-func (p *Peers) note(o *state, r Report, err error) {
+func (p *Peers) recordResult(o *state, r Report, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {

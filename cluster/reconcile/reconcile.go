@@ -46,7 +46,7 @@ type Step struct {
 // Next returns the next step from a committed configuration toward the wanted replicas.
 func Next(servers []Server, wanted []string, f Facts) Step {
 	g := group{servers, wanted, f}
-	for _, next := range []func() Step{g.forget, g.renew, g.promote, g.invite, g.retire} {
+	for _, next := range []func() Step{g.removeUnwantedNonvoter, g.removeLost, g.promoteCaughtUp, g.addMissing, g.removeUnwantedVoter} {
 		if s := next(); s.Action != None {
 			return s
 		}
@@ -72,7 +72,7 @@ func (g group) voters() (ids []string) {
 }
 
 // hasLiveMajority reports whether a majority of the given voters are alive.
-func (g group) safe(voters []string) bool {
+func (g group) hasLiveMajority(voters []string) bool {
 	live := 0
 	for _, id := range voters {
 		if id == g.f.Self || g.f.Live(id) {
@@ -83,7 +83,7 @@ func (g group) safe(voters []string) bool {
 }
 
 // removeUnwantedNonvoter returns a step that removes a non-voter that is not wanted, if there is one.
-func (g group) forget() Step {
+func (g group) removeUnwantedNonvoter() Step {
 	for _, s := range g.servers {
 		if !s.Voter && !slices.Contains(g.wanted, s.ID) {
 			return Step{Remove, s.ID}
@@ -93,10 +93,10 @@ func (g group) forget() Step {
 }
 
 // removeLost returns a step that removes a replica that has lost its data, so that it can rejoin empty.
-func (g group) renew() Step {
+func (g group) removeLost() Step {
 	for _, s := range g.servers {
 		rest := slices.DeleteFunc(g.voters(), func(v string) bool { return v == s.ID })
-		if g.f.Lost(s.ID) && (!s.Voter || g.safe(rest)) {
+		if g.f.Lost(s.ID) && (!s.Voter || g.hasLiveMajority(rest)) {
 			return Step{Remove, s.ID}
 		}
 	}
@@ -104,9 +104,9 @@ func (g group) renew() Step {
 }
 
 // promoteCaughtUp returns a step that promotes a non-voter that has caught up, if that is safe.
-func (g group) promote() Step {
+func (g group) promoteCaughtUp() Step {
 	for _, s := range g.servers {
-		if !s.Voter && g.f.CaughtUp(s.ID) && g.safe(append(g.voters(), s.ID)) {
+		if !s.Voter && g.f.CaughtUp(s.ID) && g.hasLiveMajority(append(g.voters(), s.ID)) {
 			return Step{AddVoter, s.ID}
 		}
 	}
@@ -114,7 +114,7 @@ func (g group) promote() Step {
 }
 
 // addMissing returns a step that adds a live, wanted replica as a non-voter, if one is missing.
-func (g group) invite() Step {
+func (g group) addMissing() Step {
 	for _, id := range g.wanted {
 		if !slices.ContainsFunc(g.servers, func(s Server) bool { return s.ID == id }) && g.f.Live(id) {
 			return Step{AddNonvoter, id}
@@ -125,7 +125,7 @@ func (g group) invite() Step {
 
 // removeUnwantedVoter returns a step that removes a voter that is not wanted. The leader goes last, by
 // transferring leadership. Until all wanted replicas vote, only a surplus or dead voter is removed.
-func (g group) retire() Step {
+func (g group) removeUnwantedVoter() Step {
 	voters := g.voters()
 	missing := slices.ContainsFunc(g.wanted, func(id string) bool { return !slices.Contains(voters, id) })
 	surplus := len(voters) > len(g.wanted)
@@ -133,7 +133,7 @@ func (g group) retire() Step {
 		if slices.Contains(g.wanted, id) || id == g.f.Self || (missing && !surplus && g.f.Live(id)) {
 			continue
 		}
-		if g.safe(slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == id })) {
+		if g.hasLiveMajority(slices.DeleteFunc(slices.Clone(voters), func(v string) bool { return v == id })) {
 			return Step{Remove, id}
 		}
 	}

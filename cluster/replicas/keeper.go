@@ -13,7 +13,7 @@ import (
 )
 
 // openRetryDelay is how long to wait after a replica has failed to open.
-const pause = 30 * time.Second
+const openRetryDelay = 30 * time.Second
 
 // Replica is an open replica.
 type Replica interface {
@@ -55,60 +55,60 @@ type Options struct {
 // Keeper reconciles a node's replicas with the cluster map. It is not safe for concurrent use.
 type Keeper struct {
 	o       Options
-	waiting map[uint16]time.Time // when to retry shards that failed to open
+	retryAt map[uint16]time.Time // when to retry shards that failed to open
 }
 
 // NewKeeper returns a Keeper.
-func NewKeeper(o Options) *Keeper { return &Keeper{o: o, waiting: map[uint16]time.Time{}} }
+func NewKeeper(o Options) *Keeper { return &Keeper{o: o, retryAt: map[uint16]time.Time{}} }
 
 // Act opens, resumes, rebuilds and deletes replicas to match m. The map must already be on disk, so that the
 // next start sees it too.
 func (k *Keeper) Act(ctx context.Context, m control.Map) {
-	k.seal(m)
-	k.open(m)
-	k.resume(m)
-	k.renew()
-	k.release(ctx, m)
+	k.reopenSealed(m)
+	k.openAssigned(m)
+	k.resumeSkipped(m)
+	k.closeDamaged()
+	k.deleteReleased(ctx, m)
 }
 
 // reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
 // shard is deleted if its leader finds it empty after that.
-func (k *Keeper) seal(m control.Map) {
+func (k *Keeper) reopenSealed(m control.Map) {
 	for _, r := range k.o.Node.Replicas() {
 		s, ok := m.Shard(r.Shard())
 		if ok && s.Sealed != 0 && r.Sealed() != s.Sealed {
 			k.o.Node.Close(s.ID)
-			k.begin(s)
+			k.openReplica(s)
 		}
 	}
 }
 
 // openAssigned opens the replicas that the map assigns to this node and that are not open yet.
-func (k *Keeper) open(m control.Map) {
+func (k *Keeper) openAssigned(m control.Map) {
 	open := map[uint16]bool{}
 	for _, r := range k.o.Node.Replicas() {
 		open[r.Shard()] = true
 	}
 	for _, s := range m.Groups() {
-		if open[s.ID] || !slices.Contains(s.Replicas, k.o.Self) || time.Now().Before(k.waiting[s.ID]) {
+		if open[s.ID] || !slices.Contains(s.Replicas, k.o.Self) || time.Now().Before(k.retryAt[s.ID]) {
 			continue
 		}
 		if stage := k.o.Identity.Stage(s.ID); stage != identity.Damaged && stage != identity.Dropping {
-			k.begin(s)
+			k.openReplica(s)
 		}
 	}
 }
 
 // openReplica opens one replica. After a failure, it delays the next attempt by openRetryDelay.
-func (k *Keeper) begin(s control.Shard) {
+func (k *Keeper) openReplica(s control.Shard) {
 	if err := k.o.Node.Open(s); err != nil {
 		k.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
-		k.waiting[s.ID] = time.Now().Add(pause)
+		k.retryAt[s.ID] = time.Now().Add(openRetryDelay)
 	}
 }
 
 // resumeSkipped resumes replicas that stopped at an entry that the map now marks as skipped.
-func (k *Keeper) resume(m control.Map) {
+func (k *Keeper) resumeSkipped(m control.Map) {
 	for _, r := range k.o.Node.Replicas() {
 		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
 			if err := r.Resume(); err != nil {
@@ -120,7 +120,7 @@ func (k *Keeper) resume(m control.Map) {
 
 // closeDamaged marks replicas that stopped with store.ErrDamaged as damaged and closes them, so that they are
 // rebuilt.
-func (k *Keeper) renew() {
+func (k *Keeper) closeDamaged() {
 	for _, r := range k.o.Node.Replicas() {
 		_, why := r.Stopped()
 		if !errors.Is(why, store.ErrDamaged) {

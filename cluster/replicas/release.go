@@ -27,7 +27,7 @@ func (r Request) Sound(m control.Map) bool {
 
 // deleteReleased deletes unassigned and damaged replicas, once their shard no longer exists or its leader
 // confirms that they have left its configuration.
-func (k *Keeper) release(ctx context.Context, m control.Map) {
+func (k *Keeper) deleteReleased(ctx context.Context, m control.Map) {
 	if m.Version == 0 {
 		return
 	}
@@ -40,7 +40,7 @@ func (k *Keeper) release(ctx context.Context, m control.Map) {
 		case stage == identity.Dropping: // an earlier deletion was interrupted
 		case slices.Contains(s.Replicas, k.o.Self) && !lost:
 			continue
-		case exists && !k.letGo(ctx, s, ask):
+		case exists && !k.closeIfReleased(ctx, s, ask):
 			continue
 		case !exists && id >= m.Next:
 			continue
@@ -57,7 +57,7 @@ func (k *Keeper) release(ctx context.Context, m control.Map) {
 // The leader is queried again after closing. The map may have reassigned the shard meanwhile, and an open
 // replica could have become a voter and acknowledged entries that no other replica has. A closed replica can
 // do neither, so the second response stays valid whatever the leader does next.
-func (k *Keeper) letGo(ctx context.Context, s control.Shard, ask Request) bool {
+func (k *Keeper) closeIfReleased(ctx context.Context, s control.Shard, ask Request) bool {
 	if !k.o.Released(ctx, ask) {
 		return false
 	}
@@ -65,7 +65,7 @@ func (k *Keeper) letGo(ctx context.Context, s control.Shard, ask Request) bool {
 		return true
 	}
 	k.o.Log.Info("a replica that was due for deletion is needed again", "shard", s.ID)
-	k.begin(s)
+	k.openReplica(s)
 	return false
 }
 

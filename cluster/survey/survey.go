@@ -94,14 +94,14 @@ func OfNode(x control.Member, r peers.Report, alive bool) Node {
 		Draining: r.Draining,
 		Leaving:  x.Leaving,
 		Witness:  x.Witness,
-		Lacking:  lacking(r),
+		Lacking:  strandedMembers(r),
 		Alike:    r.Alike,
 	}
 }
 
 // strandedMembers returns the sorted names of the members that need entries that the reporting witness has
 // discarded.
-func lacking(r peers.Report) (names []string) {
+func strandedMembers(r peers.Report) (names []string) {
 	for _, at := range r.Shards {
 		for _, id := range at.Lacking {
 			if name := control.NameOf(id); !slices.Contains(names, name) {

@@ -12,7 +12,7 @@ import (
 var ErrLate = errors.New("the term of the leadership offer has ended")
 
 // errNotOffered blocks a vote request that claims a leadership transfer in a term for which none was offered.
-var errUnasked = errors.New("request not sent: the leader has not offered leadership in this term")
+var errNotOffered = errors.New("request not sent: the leader has not offered leadership in this term")
 
 // campaigns limits a leadership offer to one term. The recipient requests votes with Raft's transfer flag,
 // which makes voters ignore their promise to the current leader. That is safe in the term that follows the
@@ -23,7 +23,7 @@ type campaigns struct {
 	// granted is the only term in which vote requests may carry the transfer flag.
 	granted atomic.Uint64
 	// leaderTerm is the newest term in which a leader has contacted this replica. It is owned by dispatchLoop.
-	led uint64
+	leaderTerm uint64
 }
 
 // offer is an offer of leadership for the term that follows after.
@@ -55,14 +55,14 @@ func (t *Transport) Campaign(ctx context.Context, term uint64) error {
 
 // acceptOffer passes an offer to Raft as a TimeoutNow request, unless it is outdated. It runs in dispatchLoop,
 // so no append from a later leader can be acknowledged between the check and the request.
-func (t *Transport) campaign(o offer) {
-	if t.campaigns.led > o.after || t.o.Term() != o.after {
+func (t *Transport) acceptOffer(o offer) {
+	if t.campaigns.leaderTerm > o.after || t.o.Term() != o.after {
 		o.taken <- ErrLate
 		return
 	}
 	t.campaigns.granted.Store(o.after + 1)
 	now := &raft.TimeoutNowRequest{RPCHeader: t.header()}
-	if !t.give(raft.RPC{Command: now, RespChan: make(chan raft.RPCResponse, 1)}) {
+	if !t.forward(raft.RPC{Command: now, RespChan: make(chan raft.RPCResponse, 1)}) {
 		o.taken <- raft.ErrTransportShutdown
 		return
 	}
@@ -70,12 +70,12 @@ func (t *Transport) campaign(o offer) {
 }
 
 // observeRequest updates the election state from a request that is about to be passed to Raft.
-func (t *Transport) note(rpc raft.RPC) {
+func (t *Transport) observeRequest(rpc raft.RPC) {
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		t.campaigns.led = max(t.campaigns.led, req.Term)
+		t.campaigns.leaderTerm = max(t.campaigns.leaderTerm, req.Term)
 	case *raft.InstallSnapshotRequest:
-		t.campaigns.led = max(t.campaigns.led, req.Term)
+		t.campaigns.leaderTerm = max(t.campaigns.leaderTerm, req.Term)
 	case *raft.RequestPreVoteRequest:
 		if t.o.Ahead != nil && t.o.Ahead(req.LastLogTerm, req.LastLogIndex) {
 			t.Stand()
@@ -88,7 +88,7 @@ func (t *Transport) note(rpc raft.RPC) {
 // admitNewVoter makes Raft consider a candidate that is not yet a voter in this replica's configuration
 // (PROTOCOL 56). Raft looks up a request's ID in its configuration but uses the address for everything else,
 // so the ID is replaced with this replica's own.
-func (t *Transport) introduce(rpc raft.RPC) {
+func (t *Transport) admitNewVoter(rpc raft.RPC) {
 	as := func(h *raft.RPCHeader, term, index uint64) {
 		if t.o.NewVoter != nil && t.o.NewVoter(raft.ServerID(h.ID), term, index) {
 			h.ID = t.header().ID
@@ -105,8 +105,8 @@ func (t *Transport) introduce(rpc raft.RPC) {
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if args.LeadershipTransfer && args.Term != t.campaigns.granted.Load() {
-		return errUnasked
+		return errNotOffered
 	}
-	t.contacts.acts(args.Term)
-	return afresh(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	t.contacts.recordTerm(args.Term)
+	return retryIfStale(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }

@@ -29,7 +29,7 @@ func TestCampaignIsForOneTerm(t *testing.T) {
 		ask := func(term uint64) error {
 			return to.RequestVote("n1/i", "n1/i", &raft.RequestVoteRequest{Term: term, LeadershipTransfer: true}, &raft.RequestVoteResponse{})
 		}
-		if err := ask(7); !errors.Is(err, errUnasked) {
+		if err := ask(7); !errors.Is(err, errNotOffered) {
 			t.Errorf("a vote of term 7 is asked for with the privilege of term 6: %v", err)
 		}
 		go func() { rpc := <-from.Consumer(); rpc.Respond(&raft.RequestVoteResponse{Term: 6, Granted: true}, nil) }()
@@ -80,7 +80,7 @@ func TestResigning(t *testing.T) {
 		if err := from.InstallSnapshot("n2/i", "n2/i", &raft.InstallSnapshotRequest{Term: 5}, &raft.InstallSnapshotResponse{}, nil); !errors.Is(err, errResigned) {
 			t.Error(err)
 		}
-		if err := from.mute(6); err != nil {
+		if err := from.checkMaySend(6); err != nil {
 			t.Errorf("it is silent in the next term: %v", err)
 		}
 	})

@@ -23,7 +23,7 @@ type contacts struct {
 }
 
 // recordTerm records that this node is acting as leader or candidate in term.
-func (c *contacts) acts(term uint64) {
+func (c *contacts) recordTerm(term uint64) {
 	for {
 		old := c.newest.Load()
 		if term <= old || c.newest.CompareAndSwap(old, term) {
@@ -33,7 +33,7 @@ func (c *contacts) acts(term uint64) {
 }
 
 // recordReply records that the peer has responded, which releases its delayed requests.
-func (c *contacts) noteReply(peer raft.ServerID) {
+func (c *contacts) recordReply(peer raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if silent := c.silent[peer]; silent != nil {
@@ -44,7 +44,7 @@ func (c *contacts) noteReply(peer raft.ServerID) {
 
 // recordFailure records a failed append. again is true if the previous one failed too. answered is closed when
 // the peer responds.
-func (c *contacts) fail(peer raft.ServerID) (answered <-chan struct{}, again bool) {
+func (c *contacts) recordFailure(peer raft.ServerID) (answered <-chan struct{}, again bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	silent, again := c.silent[peer]
@@ -60,8 +60,8 @@ func (c *contacts) fail(peer raft.ServerID) (answered <-chan struct{}, again boo
 
 // delayFailure records a failed append. After a repeated failure it blocks until the peer responds, needed
 // returns false, this node acts in a later term, or done is closed.
-func (c *contacts) hold(peer raft.ServerID, term uint64, needed func() bool, done <-chan struct{}) {
-	answered, again := c.fail(peer)
+func (c *contacts) delayFailure(peer raft.ServerID, term uint64, needed func() bool, done <-chan struct{}) {
+	answered, again := c.recordFailure(peer)
 	if !again {
 		return
 	}

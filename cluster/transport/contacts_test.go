@@ -14,25 +14,25 @@ func TestAppendsToASilentPeerAreHeld(t *testing.T) {
 		name string
 		end  func(c *contacts, removed *atomic.Bool, done chan struct{})
 	}{
-		{"the peer answers", func(c *contacts, _ *atomic.Bool, _ chan struct{}) { c.noteReply("n2") }},
-		{"a new term", func(c *contacts, _ *atomic.Bool, _ chan struct{}) { c.acts(6) }},
+		{"the peer answers", func(c *contacts, _ *atomic.Bool, _ chan struct{}) { c.recordReply("n2") }},
+		{"a new term", func(c *contacts, _ *atomic.Bool, _ chan struct{}) { c.recordTerm(6) }},
 		{"the peer is removed", func(_ *contacts, removed *atomic.Bool, _ chan struct{}) { removed.Store(true) }},
 		{"closed", func(_ *contacts, _ *atomic.Bool, done chan struct{}) { close(done) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var all contacts
-				all.acts(5)
+				all.recordTerm(5)
 				var removed atomic.Bool
 				member := func() bool { return !removed.Load() }
 				done, held := make(chan struct{}), make(chan struct{})
-				all.hold("n2", 5, member, done) // the first returns at once
+				all.delayFailure("n2", 5, member, done) // the first returns at once
 				go func() {
 					defer close(held)
-					all.hold("n2", 5, member, done)
+					all.delayFailure("n2", 5, member, done)
 				}()
 				time.Sleep(time.Minute)
-				all.noteReply("n3")
+				all.recordReply("n3")
 				synctest.Wait()
 				select {
 				case <-held:

@@ -25,7 +25,7 @@ func full() *raft.AppendEntriesRequest {
 
 // frameOf is an append as it is sent.
 func frameOf(r *raft.AppendEntriesRequest) []byte {
-	b := putRequest(nil, r)
+	b := encodeRequest(nil, r)
 	for _, e := range r.Entries {
 		b = append(b, e.Data...)
 	}
@@ -37,7 +37,7 @@ func readRequest(b []byte) (*raft.AppendEntriesRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return requestOf(frame)
+	return decodeRequest(frame)
 }
 
 func TestAppendsArriveAsTheyWere(t *testing.T) {
@@ -55,12 +55,12 @@ func TestAnswersArriveAsTheyWere(t *testing.T) {
 		{Response: &raft.AppendEntriesResponse{NoRetryBackoff: true}, Error: errors.New("no")},
 		{Error: errors.New("not at all")},
 	} {
-		frame, err := readFrame(bytes.NewReader(putAnswer(nil, want)))
+		frame, err := readFrame(bytes.NewReader(encodeResponse(nil, want)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		got := raft.AppendEntriesResponse{Term: 99}
-		said, err := answerOf(frame, &got)
+		said, err := decodeResponse(frame, &got)
 		if r, ok := want.Response.(*raft.AppendEntriesResponse); err != nil || (ok && !reflect.DeepEqual(&got, r)) || (!ok && got.Term != 0) {
 			t.Errorf("%+v arrives as %+v, %v", want.Response, got, err)
 		}
@@ -78,12 +78,12 @@ func TestMalformedAppends(t *testing.T) {
 			t.Errorf("%d of %d bytes are an append", n, len(whole))
 		}
 		if n >= 4 { // the length is right, and the fields are not
-			if _, err := requestOf(whole[4:n]); !errors.Is(err, errMalformed) {
+			if _, err := decodeRequest(whole[4:n]); !errors.Is(err, errMalformed) {
 				t.Errorf("a frame of %d bytes in place of %d: %v", n, len(whole), err)
 			}
 		}
 	}
-	if _, err := requestOf(append(whole[4:], 0)); !errors.Is(err, errMalformed) {
+	if _, err := decodeRequest(append(whole[4:], 0)); !errors.Is(err, errMalformed) {
 		t.Errorf("a byte too many: %v", err)
 	}
 	// Nobody waits for more than there can be.
@@ -98,7 +98,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add(frameOf(heartbeat(5))[4:])
 	f.Add([]byte{3, 0, 0, 1, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		got, err := requestOf(frame)
+		got, err := decodeRequest(frame)
 		if err != nil {
 			if !errors.Is(err, errMalformed) {
 				t.Error(err)
@@ -113,10 +113,10 @@ func FuzzRequest(f *testing.F) {
 }
 
 func FuzzAnswer(f *testing.F) {
-	f.Add(putAnswer(nil, raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: 5, Success: true}, Error: errors.New("no")})[4:])
+	f.Add(encodeResponse(nil, raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: 5, Success: true}, Error: errors.New("no")})[4:])
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		var r raft.AppendEntriesResponse
-		if _, err := answerOf(frame, &r); err != nil && !errors.Is(err, errMalformed) {
+		if _, err := decodeResponse(frame, &r); err != nil && !errors.Is(err, errMalformed) {
 			t.Error(err)
 		}
 	})

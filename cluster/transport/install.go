@@ -23,13 +23,13 @@ type Standing interface {
 // InstallSnapshot implements raft.Transport. Raft backs off as it does for appends, so a repeated failure is
 // delayed in the same way. data is closed before that, because it pins data that the state has deleted.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	t.contacts.acts(args.Term)
+	t.contacts.recordTerm(args.Term)
 	sent, err := t.o.Send(id, args, data)
 	if err == nil {
-		err = t.mute(args.Term)
+		err = t.checkMaySend(args.Term)
 	}
 	if err == nil {
-		err = t.install(id, target, args, resp, sent)
+		err = t.sendSnapshot(id, target, args, resp, sent)
 	}
 	for _, r := range []io.Reader{sent, data} {
 		if c, ok := r.(io.Closer); ok {
@@ -37,17 +37,17 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		}
 	}
 	if err != nil {
-		t.hold(id, args.Term)
+		t.delayFailure(id, args.Term)
 		return err
 	}
-	t.contacts.noteReply(id)
+	t.contacts.recordReply(id)
 	return nil
 }
 
 // sendSnapshot sends a snapshot and waits for the response, which comes after the follower has restored it.
 // For a manifest it sets the timeout from the snapshot's real size. Raft's transport would scale it by the
 // bytes sent, give up too early, and cause a second download.
-func (t *Transport) install(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, sent io.Reader) error {
+func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, sent io.Reader) error {
 	standing, ok := sent.(Standing)
 	if !ok {
 		return t.NetworkTransport.InstallSnapshot(id, target, args, resp, sent)
@@ -58,7 +58,7 @@ func (t *Transport) install(id raft.ServerID, target raft.ServerAddress, args *r
 		Logger:  t.o.Log,
 		Stream:  dials,
 		MaxPool: 1,
-		Timeout: patience(standing.StandsFor()),
+		Timeout: restoreTimeout(standing.StandsFor()),
 	})
 	patient.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
 	defer func() { _ = patient.Close() }()
@@ -66,7 +66,7 @@ func (t *Transport) install(id raft.ServerID, target raft.ServerAddress, args *r
 }
 
 // restoreTimeout returns how long a follower may take to restore a snapshot of the given size.
-func patience(size int64) time.Duration {
+func restoreTimeout(size int64) time.Duration {
 	return Timeout + time.Duration(size/restoreRate)*time.Second
 }
 
@@ -93,12 +93,12 @@ func (d *dialer) Close() error {
 // reports whether it did. Raft would install it and lose the later entries. Such a snapshot arrives when the
 // leader has missed a response, or from a leader's goroutine that outlived the replica's removal and return
 // within one term.
-func (t *Transport) settled(rpc raft.RPC) bool {
+func (t *Transport) skipRedundantSnapshot(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok || req.Term != t.o.Term() || req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm) {
 		return false
 	}
-	t.relay.Go(func() {
+	t.running.Go(func() {
 		_, err := io.Copy(io.Discard, rpc.Reader)
 		rpc.Respond(&raft.InstallSnapshotResponse{RPCHeader: t.header(), Term: req.Term, Success: err == nil}, err)
 	})
@@ -108,7 +108,7 @@ func (t *Transport) settled(rpc raft.RPC) bool {
 // stripCompactedEntries removes the entries covered by this replica's snapshot from an append whose previous
 // entry has been compacted. Raft would fail to find that entry and reject the append, however far back the
 // leader went. The entries are committed, so they need no comparison (PROTOCOL 5).
-func (t *Transport) behindSnapshot(rpc raft.RPC) raft.RPC {
+func (t *Transport) stripCompactedEntries(rpc raft.RPC) raft.RPC {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || req.PrevLogEntry == 0 && len(req.Entries) == 0 {
 		return rpc

@@ -68,13 +68,13 @@ func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.turnLocked(term) {
+	if !l.advanceTermLocked(term) {
 		return
 	}
 	p := l.peers[peer]
 	counts := l.least
 	if p.agreed != 0 && !sent.Before(p.since) {
-		counts = l.countsFor(p.agreed)
+		counts = l.durationFor(p.agreed)
 	}
 	if sent.Add(counts).After(p.sent.Add(p.counts)) {
 		p.sent, p.counts = sent, counts
@@ -83,7 +83,7 @@ func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 }
 
 // advanceTermLocked resets the followers if term is new, and reports whether term is the current one.
-func (l *Lease) turnLocked(term uint64) bool {
+func (l *Lease) advanceTermLocked(term uint64) bool {
 	if term > l.term {
 		l.term = term
 		clear(l.peers)
@@ -92,7 +92,7 @@ func (l *Lease) turnLocked(term uint64) bool {
 }
 
 // durationFor returns the lease duration for a heartbeat timeout, but at least the minimum.
-func (l *Lease) countsFor(patience time.Duration) time.Duration {
+func (l *Lease) durationFor(patience time.Duration) time.Duration {
 	return max(LeaseOf(patience), l.least)
 }
 
@@ -101,7 +101,7 @@ func (l *Lease) countsFor(patience time.Duration) time.Duration {
 func (l *Lease) Lengthen(term uint64, peer raft.ServerID, patience time.Duration, request uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.turnLocked(term) {
+	if !l.advanceTermLocked(term) {
 		return
 	}
 	p := l.peers[peer]
@@ -115,7 +115,7 @@ func (l *Lease) Shorten(patience time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, p := range l.peers {
-		p.counts, p.agreed = min(p.counts, l.countsFor(patience)), min(p.agreed, patience)
+		p.counts, p.agreed = min(p.counts, l.durationFor(patience)), min(p.agreed, patience)
 		l.peers[id] = p
 	}
 }
@@ -153,7 +153,7 @@ func (l *Lease) Runs(term uint64, now time.Time) bool {
 		return false
 	}
 	for _, voters := range l.configurations {
-		if !l.runsLocked(term, now, voters) {
+		if !l.hasQuorumLocked(term, now, voters) {
 			return false
 		}
 	}
@@ -161,7 +161,7 @@ func (l *Lease) Runs(term uint64, now time.Time) bool {
 }
 
 // hasQuorumLocked reports whether a majority of the voters are still bound to this leader at now.
-func (l *Lease) runsLocked(term uint64, now time.Time, voters []raft.ServerID) bool {
+func (l *Lease) hasQuorumLocked(term uint64, now time.Time, voters []raft.ServerID) bool {
 	needed := len(voters)/2 + 1
 	for _, v := range voters {
 		p := l.peers[v]

@@ -16,16 +16,16 @@ const (
 	// sendBuffer is the size of a connection's write buffer. Larger data is written without copying.
 	sendBuffer = 64 << 10
 	// maxIdle limits the idle connections per peer in each pool.
-	mostIdle = 3
+	maxIdle = 3
 )
 
 // link is a connection that carries appends in one direction and their responses, in the same order, in the
 // other.
 type link struct {
 	net.Conn
-	out  *bufio.Writer // only on the leader's side; responses are short
-	head []byte        // buffer reused for outgoing frames
-	form former        // only on the leader's side
+	out     *bufio.Writer // only on the leader's side; responses are short
+	head    []byte        // buffer reused for outgoing frames
+	encoder frameEncoder  // only on the leader's side
 }
 
 // exchange sends an append and waits for the response. said is the error that the peer returned. After err,
@@ -35,7 +35,7 @@ func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 	for _, e := range args.Entries {
 		size += len(e.Data)
 	}
-	_ = l.SetDeadline(time.Now().Add(patienceFor(size)))
+	_ = l.SetDeadline(time.Now().Add(exchangeTimeout(size)))
 	if err := l.send(args); err != nil {
 		return nil, err
 	}
@@ -43,17 +43,17 @@ func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 	if err != nil {
 		return nil, err
 	}
-	return answerOf(frame, resp)
+	return decodeResponse(frame, resp)
 }
 
 // send writes an append without waiting for the response.
 func (l *link) send(args *raft.AppendEntriesRequest) error {
-	l.count(beats(args))
-	if frame := l.form.frame(args); frame != nil {
+	l.classifyTraffic(isHeartbeat(args))
+	if frame := l.encoder.encode(args); frame != nil {
 		_, err := l.Write(frame)
 		return err
 	}
-	l.head = putRequest(l.head, args)
+	l.head = encodeRequest(l.head, args)
 	_, _ = l.out.Write(l.head) // Flush reports any error
 	for _, e := range args.Entries {
 		_, _ = l.out.Write(e.Data)
@@ -63,19 +63,19 @@ func (l *link) send(args *raft.AppendEntriesRequest) error {
 
 // reply writes the response to an append.
 func (l *link) reply(a raft.RPCResponse) error {
-	l.head = putAnswer(l.head, a)
+	l.head = encodeResponse(l.head, a)
 	_, err := l.Write(l.head)
 	return err
 }
 
 // linkPool holds idle append connections.
-type links struct {
+type linkPool struct {
 	mu   sync.Mutex // guards idle
 	idle map[raft.ServerAddress][]*link
 }
 
 // get removes and returns an idle connection to the peer, or returns nil.
-func (l *links) take(peer raft.ServerAddress) *link {
+func (l *linkPool) get(peer raft.ServerAddress) *link {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	idle := l.idle[peer]
@@ -88,10 +88,10 @@ func (l *links) take(peer raft.ServerAddress) *link {
 }
 
 // put returns a connection to the pool, or closes it if the pool is full.
-func (l *links) keep(peer raft.ServerAddress, one *link) {
+func (l *linkPool) put(peer raft.ServerAddress, one *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.idle[peer]) == mostIdle {
+	if len(l.idle[peer]) == maxIdle {
 		_ = one.Close()
 		return
 	}
@@ -102,7 +102,7 @@ func (l *links) keep(peer raft.ServerAddress, one *link) {
 }
 
 // close closes all idle connections.
-func (l *links) close() {
+func (l *linkPool) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, idle := range l.idle {
@@ -116,17 +116,17 @@ func (l *links) close() {
 // CloseStreams closes the connections that are not in use.
 func (t *Transport) CloseStreams() {
 	t.links.close()
-	t.pulses.links.close()
+	t.heartbeats.links.close()
 	t.NetworkTransport.CloseStreams()
 }
 
 // exchange sends an append over a pooled connection and waits for the response. While older versions may be
 // members, it uses Raft's own transport instead.
-func (t *Transport) exchange(by *links, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) exchange(by *linkPool, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !t.o.Framed() {
 		return t.NetworkTransport.AppendEntries(id, target, args, resp)
 	}
-	return afresh(func() error {
+	return retryIfStale(func() error {
 		l, err := t.connect(by, target, Timeout)
 		if err != nil {
 			return err
@@ -136,7 +136,7 @@ func (t *Transport) exchange(by *links, id raft.ServerID, target raft.ServerAddr
 			_ = l.Close()
 			return err
 		}
-		by.keep(target, l)
+		by.put(target, l)
 		return said
 	})
 }
@@ -144,10 +144,10 @@ func (t *Transport) exchange(by *links, id raft.ServerID, target raft.ServerAddr
 // retryIfStale calls exchange, and retries it while it fails on a connection that the peer has closed. Idle
 // connections outlive a restart of the peer, and a transfer or vote that failed for that reason would cost an
 // election. exchange must be safe to repeat.
-func afresh(exchange func() error) error {
+func retryIfStale(exchange func() error) error {
 	err := exchange()
-	for range mostIdle {
-		if !gone(err) {
+	for range maxIdle {
+		if !isConnClosed(err) {
 			break
 		}
 		err = exchange()
@@ -157,7 +157,7 @@ func afresh(exchange func() error) error {
 
 // isConnClosed reports whether err shows that an established connection was closed. A refused connection does
 // not count.
-func gone(err error) bool {
+func isConnClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
 		errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }

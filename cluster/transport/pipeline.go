@@ -13,12 +13,12 @@ import (
 
 const (
 	// maxInFlight limits the unacknowledged appends to one follower.
-	mostFlying = 64
+	maxInFlight = 64
 	// pipelineRate is the assumed bandwidth in bytes per second. The bytes in flight are limited to one round
 	// trip's worth, or two full appends if that is more.
-	flyingRate = 128 << 20
+	pipelineRate = 128 << 20
 	// minTransferRate is the rate, in bytes per second, below which an exchange times out.
-	slowest = 1 << 20
+	minTransferRate = 1 << 20
 )
 
 var (
@@ -36,19 +36,19 @@ type pipeline struct {
 	t        *Transport
 	peer     raft.ServerID
 	link     *link
-	flying   chan *flight
+	inFlight chan *pendingAppend
 	answered chan raft.AppendFuture
 
-	broken, closed           chan struct{}
-	breakOff, closeAnswering func()
+	broken, closed        chan struct{}
+	abort, closeAnswering func()
 
 	mu    sync.Mutex
 	bytes int           // unacknowledged bytes
-	room  chan struct{} // signaled when a response arrives
+	acked chan struct{} // signaled when a response arrives
 }
 
 // pendingAppend is an append in flight. It also serves as Raft's future.
-type flight struct {
+type pendingAppend struct {
 	args *raft.AppendEntriesRequest
 	resp *raft.AppendEntriesResponse
 	sent time.Time
@@ -59,23 +59,23 @@ type flight struct {
 }
 
 // Error implements raft.Future. Raft calls it only after the response has arrived.
-func (f *flight) Error() error { return f.err }
+func (f *pendingAppend) Error() error { return f.err }
 
 // Start implements raft.AppendFuture.
-func (f *flight) Start() time.Time { return f.sent }
+func (f *pendingAppend) Start() time.Time { return f.sent }
 
 // Request implements raft.AppendFuture.
-func (f *flight) Request() *raft.AppendEntriesRequest { return f.args }
+func (f *pendingAppend) Request() *raft.AppendEntriesRequest { return f.args }
 
 // Response implements raft.AppendFuture.
-func (f *flight) Response() *raft.AppendEntriesResponse { return f.resp }
+func (f *pendingAppend) Response() *raft.AppendEntriesResponse { return f.resp }
 
 // AppendEntriesPipeline implements raft.Transport. Raft calls it after each successful single append. Only
 // distant followers get a pipeline.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	// A new leader's first responses include the follower's disk latency, and a pipeline lasts until something
 	// fails. So wait for a few heartbeats, which involve no sync.
-	if d, known := t.Distance(id, t.o.Patience()); !known || min(d, t.distances.to(id)) < far || !t.o.Framed() {
+	if d, known := t.Distance(id, t.o.Patience()); !known || min(d, t.rtts.minRTT(id)) < minPipelineRTT || !t.o.Framed() {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
 	conn, err := t.o.Stream.DialAppends(target, Timeout)
@@ -84,15 +84,15 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	}
 	p := &pipeline{
 		t: t, peer: id, link: t.newLink(conn, target),
-		flying: make(chan *flight, mostFlying), answered: make(chan raft.AppendFuture),
-		broken: make(chan struct{}), closed: make(chan struct{}), room: make(chan struct{}, 1),
+		inFlight: make(chan *pendingAppend, maxInFlight), answered: make(chan raft.AppendFuture),
+		broken: make(chan struct{}), closed: make(chan struct{}), acked: make(chan struct{}, 1),
 	}
-	p.breakOff = sync.OnceFunc(func() {
+	p.abort = sync.OnceFunc(func() {
 		close(p.broken)
 		_ = conn.Close()
 	})
 	p.closeAnswering = sync.OnceFunc(func() { close(p.closed) })
-	if !t.keeps(p) {
+	if !t.startReader(p) {
 		_ = p.Close()
 		return nil, raft.ErrTransportShutdown
 	}
@@ -101,7 +101,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 
 // startReader starts the goroutine that reads a pipeline's responses. It returns false if the transport is
 // closed.
-func (t *Transport) keeps(p *pipeline) bool {
+func (t *Transport) startReader(p *pipeline) bool {
 	t.ending.Lock()
 	defer t.ending.Unlock()
 	select {
@@ -109,29 +109,29 @@ func (t *Transport) keeps(p *pipeline) bool {
 		return false
 	default:
 	}
-	t.relay.Go(p.read)
+	t.running.Go(p.readLoop)
 	return true
 }
 
 // AppendEntries implements raft.AppendPipeline. It splits a large append into parts instead of truncating it,
 // because Raft would not send the rest until there are new entries.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	p.t.contacts.acts(args.Term)
-	if p.t.near(p.peer) {
-		_, _ = p.wait(math.MaxInt32) // this never fits, so it waits for all responses
-		p.breakOff()                 // Raft continues with single appends
+	p.t.contacts.recordTerm(args.Term)
+	if p.t.tooNearToPipeline(p.peer) {
+		_, _ = p.reserve(math.MaxInt32) // this never fits, so it waits for all responses
+		p.abort()                       // Raft continues with single appends
 		return nil, errNear
 	}
 	synced := p.t.o.Synced()
 	for {
 		one := *args
-		f := &flight{args: &one, resp: resp}
-		f.size = trim(&one, p.t.rooms.of(p.peer, 2*appendLimit)/2)
+		f := &pendingAppend{args: &one, resp: resp}
+		f.size = truncateAppend(&one, p.t.windows.size(p.peer, 2*appendLimit)/2)
 		one.LeaderCommitIndex = min(one.LeaderCommitIndex, synced)
 		rest := args.Entries[len(one.Entries):]
 		f.part = len(rest) > 0
 		if err := p.send(f); err != nil {
-			p.breakOff()
+			p.abort()
 			return nil, err
 		}
 		if !f.part {
@@ -145,30 +145,30 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 }
 
 // send writes an append once it fits into the send window.
-func (p *pipeline) send(f *flight) (err error) {
-	if f.all, err = p.wait(f.size); err != nil {
+func (p *pipeline) send(f *pendingAppend) (err error) {
+	if f.all, err = p.reserve(f.size); err != nil {
 		return err
 	}
-	if err := p.t.mute(f.args.Term); err != nil { // this node may have resigned while waiting
+	if err := p.t.checkMaySend(f.args.Term); err != nil { // this node may have resigned while waiting
 		return err
 	}
 	f.sent = time.Now()
 	select {
-	case p.flying <- f:
+	case p.inFlight <- f:
 	case <-p.broken:
 		return errPipelineEnded
 	case <-p.t.done:
 		return raft.ErrTransportShutdown
 	}
-	_ = p.link.SetWriteDeadline(f.sent.Add(patienceFor(p.outstanding())))
+	_ = p.link.SetWriteDeadline(f.sent.Add(exchangeTimeout(p.outstanding())))
 	return p.link.send(f.args)
 }
 
 // reserve waits until size more bytes fit into the send window, reserves them, and returns the total in
 // flight.
-func (p *pipeline) wait(size int) (all int, err error) {
+func (p *pipeline) reserve(size int) (all int, err error) {
 	for {
-		most := p.t.rooms.of(p.peer, max(2*appendLimit, int(p.t.distances.to(p.peer).Seconds()*flyingRate)))
+		most := p.t.windows.size(p.peer, max(2*appendLimit, int(p.t.rtts.minRTT(p.peer).Seconds()*pipelineRate)))
 		p.mu.Lock()
 		free := p.bytes == 0 || p.bytes+size <= most
 		if free {
@@ -180,7 +180,7 @@ func (p *pipeline) wait(size int) (all int, err error) {
 			return all, nil
 		}
 		select {
-		case <-p.room:
+		case <-p.acked:
 		case <-p.broken:
 			return 0, errPipelineEnded
 		case <-p.t.done:
@@ -197,17 +197,17 @@ func (p *pipeline) outstanding() int {
 }
 
 // exchangeTimeout returns the timeout for sending the given number of bytes and receiving the response.
-func patienceFor(bytes int) time.Duration {
-	return Timeout + time.Duration(bytes)*time.Second/slowest
+func exchangeTimeout(bytes int) time.Duration {
+	return Timeout + time.Duration(bytes)*time.Second/minTransferRate
 }
 
 // readLoop reads responses and passes them to Raft, up to and including the first failure.
-func (p *pipeline) read() {
-	defer p.breakOff()
+func (p *pipeline) readLoop() {
+	defer p.abort()
 	for {
-		var f *flight
+		var f *pendingAppend
 		select {
-		case f = <-p.flying:
+		case f = <-p.inFlight:
 		case <-p.broken: // the sender has reported the error to Raft
 			return
 		case <-p.t.done:
@@ -215,7 +215,7 @@ func (p *pipeline) read() {
 		}
 		ok := p.awaitReply(f)
 		if !ok {
-			p.breakOff()
+			p.abort()
 		}
 		if !ok || !f.part {
 			if !p.deliver(f) || !ok {
@@ -226,7 +226,7 @@ func (p *pipeline) read() {
 }
 
 // deliver passes a completed append to Raft. It returns false if the pipeline or transport has been closed.
-func (p *pipeline) deliver(f *flight) bool {
+func (p *pipeline) deliver(f *pendingAppend) bool {
 	select {
 	case p.answered <- f:
 		return true
@@ -237,31 +237,31 @@ func (p *pipeline) deliver(f *flight) bool {
 }
 
 // awaitReply reads the response to an append, and reports whether the follower accepted it.
-func (p *pipeline) awaitReply(f *flight) bool {
-	_ = p.link.SetReadDeadline(time.Now().Add(patienceFor(p.outstanding())))
+func (p *pipeline) awaitReply(f *pendingAppend) bool {
+	_ = p.link.SetReadDeadline(time.Now().Add(exchangeTimeout(p.outstanding())))
 	frame, err := readFrame(p.link)
 	var resp raft.AppendEntriesResponse
 	if err == nil {
 		var said error
-		said, err = answerOf(frame, &resp)
+		said, err = decodeResponse(frame, &resp)
 		err = errors.Join(err, said)
 	}
 	p.mu.Lock()
 	p.bytes -= f.size
 	p.mu.Unlock()
 	select {
-	case p.room <- struct{}{}:
+	case p.acked <- struct{}{}:
 	default:
 	}
 	if err != nil {
-		p.t.rooms.failed(p.peer, f.all, err)
+		p.t.windows.recordFailure(p.peer, f.all, err)
 		f.err, resp = err, raft.AppendEntriesResponse{}
 	}
 	if *f.resp = resp; !resp.Success || resp.Term != f.args.Term {
 		return false
 	}
-	p.t.rooms.noteReply(p.peer, f.all, time.Since(f.sent), p.t.mayTake(p.peer))
-	p.t.noteReply(p.peer, f.args, &resp, f.sent)
+	p.t.windows.recordReply(p.peer, f.all, time.Since(f.sent), p.t.responseLimit(p.peer))
+	p.t.recordReply(p.peer, f.args, &resp, f.sent)
 	return true
 }
 
@@ -271,6 +271,6 @@ func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answered }
 // Close implements raft.AppendPipeline.
 func (p *pipeline) Close() error {
 	p.closeAnswering()
-	p.breakOff()
+	p.abort()
 	return nil
 }

@@ -23,10 +23,10 @@ func away(t *testing.T, from *Transport) raft.AppendPipeline {
 
 // distant has the follower have answered heartbeats after so long.
 func distant(from *Transport, d time.Duration) {
-	from.pulses.mu.Lock()
-	defer from.pulses.mu.Unlock()
-	from.distances.measured("n2/i", d, time.Now())
-	from.pulses.peers = map[raft.ServerID]*pulse{"n2/i": {heard: time.Now(), took: [quickestOf]time.Duration{d, d, d}}}
+	from.heartbeats.mu.Lock()
+	defer from.heartbeats.mu.Unlock()
+	from.rtts.record("n2/i", d, time.Now())
+	from.heartbeats.peers = map[raft.ServerID]*peerHeartbeats{"n2/i": {heard: time.Now(), took: [latencySamples]time.Duration{d, d, d}}}
 }
 
 // entries is an append of the entries behind prev, each with so many bytes.
@@ -245,18 +245,18 @@ func TestStopsWithAPipeline(t *testing.T) {
 
 // The shortest round trips of late count: a slow disk is no distance.
 func TestTheShortestRoundTripCounts(t *testing.T) {
-	var d distances
+	var d rttTracker
 	now := time.Now()
 	for i := range 100 {
-		d.measured("n2", time.Duration(10+i%7)*time.Millisecond, now.Add(time.Duration(i)*100*time.Millisecond))
+		d.record("n2", time.Duration(10+i%7)*time.Millisecond, now.Add(time.Duration(i)*100*time.Millisecond))
 	}
-	if got := d.to("n2"); got != 10*time.Millisecond {
+	if got := d.minRTT("n2"); got != 10*time.Millisecond {
 		t.Errorf("the distance is %v", got)
 	}
 	for i := range 150 {
-		d.measured("n2", time.Duration(50+i%7)*time.Millisecond, now.Add(10*time.Second+time.Duration(i)*100*time.Millisecond))
+		d.record("n2", time.Duration(50+i%7)*time.Millisecond, now.Add(10*time.Second+time.Duration(i)*100*time.Millisecond))
 	}
-	if got := d.to("n2"); got != 50*time.Millisecond || d.to("n3") != 0 {
+	if got := d.minRTT("n2"); got != 50*time.Millisecond || d.minRTT("n3") != 0 {
 		t.Errorf("the distance is %v after it has grown", got)
 	}
 }
@@ -300,10 +300,10 @@ func TestAPipelineEndsWhereItsFollowerIsNear(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() { <-p.Consumer() }()
-		from.distances.mu.Lock()
-		from.distances.peers = nil
-		from.distances.mu.Unlock()
-		distant(from, far/4)
+		from.rtts.mu.Lock()
+		from.rtts.peers = nil
+		from.rtts.mu.Unlock()
+		distant(from, minPipelineRTT/4)
 		start := time.Now()
 		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); !errors.Is(err, errNear) {
 			t.Errorf("the next append: %v", err)

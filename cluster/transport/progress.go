@@ -13,26 +13,26 @@ type Progress struct {
 	mu      sync.Mutex // guards the rest
 	term    uint64
 	since   time.Time // when the first follower responded in the term
-	peers   map[raft.ServerID]reached
+	peers   map[raft.ServerID]followerProgress
 	changed chan struct{} // closed when a follower advances; nil if nobody is waiting
 }
 
 // followerProgress is the last entry that a follower has synced, and the time of its last response.
-type reached struct {
+type followerProgress struct {
 	index uint64
 	at    time.Time
 }
 
 // recordAccepted records that a follower has accepted an append, which means that it has synced all entries up
 // to its end. A heartbeat shows only that the follower is alive.
-func (p *Progress) accepted(peer raft.ServerID, a *raft.AppendEntriesRequest, now time.Time) {
+func (p *Progress) recordAccepted(peer raft.ServerID, a *raft.AppendEntriesRequest, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if a.Term < p.term {
 		return
 	}
 	if a.Term > p.term {
-		p.term, p.since, p.peers = a.Term, now, map[raft.ServerID]reached{}
+		p.term, p.since, p.peers = a.Term, now, map[raft.ServerID]followerProgress{}
 	}
 	f := p.peers[peer]
 	further := a.PrevLogEntry + uint64(len(a.Entries))
@@ -40,7 +40,7 @@ func (p *Progress) accepted(peer raft.ServerID, a *raft.AppendEntriesRequest, no
 		close(p.changed)
 		p.changed = nil
 	}
-	p.peers[peer] = reached{max(f.index, further), now}
+	p.peers[peer] = followerProgress{max(f.index, further), now}
 }
 
 // Changed returns a channel that is closed when any follower next advances.
@@ -74,7 +74,7 @@ func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.
 		return true
 	}
 	for _, id := range followers {
-		if f := p.peers[id]; now.Sub(f.at) < patience && f.index+closeEnough >= index {
+		if f := p.peers[id]; now.Sub(f.at) < patience && f.index+maxLag >= index {
 			return true
 		}
 	}
@@ -82,4 +82,4 @@ func (p *Progress) Keep(term, index uint64, followers []raft.ServerID, now time.
 }
 
 // maxLag is how many entries a follower may be behind and still count as keeping up.
-const closeEnough = 1024
+const maxLag = 1024

@@ -12,7 +12,7 @@ func TestProgressOfFollowers(t *testing.T) {
 	const patience = time.Second
 	far, now := []raft.ServerID{"n3"}, time.Unix(1000, 0)
 	accept := func(p *Progress, id raft.ServerID, term, before uint64, entries int) {
-		p.accepted(id, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: before, Entries: make([]*raft.Log, entries)}, now)
+		p.recordAccepted(id, &raft.AppendEntriesRequest{Term: term, PrevLogEntry: before, Entries: make([]*raft.Log, entries)}, now)
 	}
 	var p Progress
 	accept(&p, "n3", 2, 90, 10)
@@ -38,7 +38,7 @@ func TestProgressOfFollowers(t *testing.T) {
 		t.Error("a silent follower keeps up, or one that answers does not")
 	}
 	accept(&p, "n3", 2, 0, 0)
-	if !p.Keep(2, 151, far, now, patience) || p.Keep(2, 151+2*closeEnough, far, now, patience) {
+	if !p.Keep(2, 151, far, now, patience) || p.Keep(2, 151+2*maxLag, far, now, patience) {
 		t.Error("who lacks few entries does not keep up, or who lacks many does")
 	}
 	if !p.Keep(3, 151, far, now, patience) || p.Keep(3, 151, nil, now, patience) {

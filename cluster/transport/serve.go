@@ -7,26 +7,26 @@ import (
 )
 
 // maxReadAhead is how many appends are buffered per connection while one is being processed.
-const mostAhead = 32
+const maxReadAhead = 32
 
 // acceptLoop serves incoming append connections until the stream layer is closed.
-func (t *Transport) listen() {
+func (t *Transport) acceptLoop() {
 	for {
 		conn, err := t.o.Stream.AcceptAppends()
 		if err != nil {
 			return
 		}
-		t.relay.Go(func() { t.serve(&link{Conn: conn}) })
+		t.running.Go(func() { t.serveAppends(&link{Conn: conn}) })
 	}
 }
 
 // serveAppends passes a connection's appends to Raft until it closes. Pipelined appends that have arrived
 // meanwhile are merged, so that they share one sync.
-func (t *Transport) serve(l *link) {
-	ahead, ended := make(chan *raft.AppendEntriesRequest, mostAhead), make(chan struct{})
+func (t *Transport) serveAppends(l *link) {
+	ahead, ended := make(chan *raft.AppendEntriesRequest, maxReadAhead), make(chan struct{})
 	defer close(ended)
 	defer l.Close()
-	t.relay.Go(func() { t.readAhead(l, ahead, ended) })
+	t.running.Go(func() { t.readAhead(l, ahead, ended) })
 	var next *raft.AppendEntriesRequest
 	for {
 		first := next
@@ -36,8 +36,8 @@ func (t *Transport) serve(l *link) {
 			}
 		}
 		var together []*raft.AppendEntriesRequest
-		together, next = gather(first, ahead)
-		if !t.carryOut(l, together) {
+		together, next = gatherContiguous(first, ahead)
+		if !t.processAppends(l, together) {
 			return
 		}
 	}
@@ -47,7 +47,7 @@ func (t *Transport) serve(l *link) {
 func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
 	defer close(ahead)
 	for {
-		req, err := t.next(l)
+		req, err := t.readAppend(l)
 		if errors.Is(err, errMalformed) {
 			t.o.Log.Error("cannot read an append", "peer", l.RemoteAddr().String(), "err", err)
 		}
@@ -64,7 +64,7 @@ func (t *Transport) readAhead(l *link, ahead chan<- *raft.AppendEntriesRequest, 
 
 // gatherContiguous returns first and the buffered appends that directly continue it, up to a size limit. next
 // is the append that did not continue them, if any.
-func gather(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRequest) (together []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
+func gatherContiguous(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRequest) (together []*raft.AppendEntriesRequest, next *raft.AppendEntriesRequest) {
 	together = []*raft.AppendEntriesRequest{first}
 	size, count := 0, 0
 	for last := first; ; last = next {
@@ -72,7 +72,7 @@ func gather(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRe
 			size += len(e.Data) + entryOverhead
 		}
 		count += len(last.Entries)
-		if len(last.Entries) == 0 || size > appendLimit || count > mostEntries/2 {
+		if len(last.Entries) == 0 || size > appendLimit || count > maxEntries/2 {
 			return together, nil
 		}
 		select {
@@ -90,7 +90,7 @@ func gather(first *raft.AppendEntriesRequest, ahead <-chan *raft.AppendEntriesRe
 
 // processAppends merges contiguous appends into one request to Raft, and sends a response to each. It reports
 // whether the connection is still usable.
-func (t *Transport) carryOut(l *link, together []*raft.AppendEntriesRequest) bool {
+func (t *Transport) processAppends(l *link, together []*raft.AppendEntriesRequest) bool {
 	whole := together[0]
 	var ends []func(raft.RPCResponse)
 	for i, one := range together {

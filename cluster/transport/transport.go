@@ -90,21 +90,21 @@ type Options struct {
 // Transport is Raft's network transport with this package's guards.
 type Transport struct {
 	*raft.NetworkTransport
-	o         Options
-	modesty   modesty
-	contacts  contacts
-	campaigns campaigns
-	resigned  atomic.Uint64 // the newest term passed to Resign
+	o             Options
+	campaignDelay campaignDelay
+	contacts      contacts
+	campaigns     campaigns
+	resigned      atomic.Uint64 // the newest term passed to Resign
 
-	ways
-	pulses  pulses        // outgoing heartbeats
-	links   links         // idle outgoing connections
-	appends chan raft.RPC // incoming appends
-	rpcs    chan raft.RPC
-	done    chan struct{}
-	relay   sync.WaitGroup
-	ending  sync.Mutex // orders closing done against adding to running
-	close   func()
+	paths
+	heartbeats heartbeats    // outgoing heartbeats
+	links      linkPool      // idle outgoing connections
+	appends    chan raft.RPC // incoming appends
+	rpcs       chan raft.RPC
+	done       chan struct{}
+	running    sync.WaitGroup
+	ending     sync.Mutex // orders closing done against adding to running
+	close      func()
 }
 
 var (
@@ -119,7 +119,7 @@ func New(o Options) *Transport {
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Logger:  o.Log,
 			Stream:  o.Stream,
-			MaxPool: mostIdle,
+			MaxPool: maxIdle,
 			Timeout: Timeout,
 		}),
 		o:         o,
@@ -134,11 +134,11 @@ func New(o Options) *Transport {
 		t.ending.Unlock()
 		_ = t.NetworkTransport.Close()
 		t.CloseStreams()
-		t.pulses.close()
-		t.relay.Wait()
+		t.heartbeats.close()
+		t.running.Wait()
 	})
-	t.relay.Go(t.pass)
-	t.relay.Go(t.listen)
+	t.running.Go(t.dispatchLoop)
+	t.running.Go(t.acceptLoop)
 	return t
 }
 
@@ -149,50 +149,50 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := t.mute(args.Term); err != nil {
+	if err := t.checkMaySend(args.Term); err != nil {
 		return err
 	}
 	offered := len(args.Entries)
-	size := trim(args, t.rooms.of(id, appendLimit))
+	size := truncateAppend(args, t.windows.size(id, appendLimit))
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.Synced()) // Raft counts the leader before its own sync completes
-	t.contacts.acts(args.Term)
-	if beats(args) {
-		return t.beat(id, target, args, resp)
+	t.contacts.recordTerm(args.Term)
+	if isHeartbeat(args) {
+		return t.sendHeartbeat(id, target, args, resp)
 	}
 	sent := time.Now()
 	if err := t.exchange(&t.links, id, target, args, resp); err != nil {
-		t.rooms.failed(id, size, err)
-		t.hold(id, args.Term)
+		t.windows.recordFailure(id, size, err)
+		t.delayFailure(id, args.Term)
 		return err
 	}
-	t.rooms.noteReply(id, size, time.Since(sent), t.mayTake(id))
-	t.noteReply(id, args, resp, sent)
+	t.windows.recordReply(id, size, time.Since(sent), t.responseLimit(id))
+	t.recordReply(id, args, resp, sent)
 	if resp.Success && len(args.Entries) == offered {
-		t.spare(id, args, size)
+		t.pauseIfNotNeeded(id, args, size)
 	}
 	return nil
 }
 
 // recordReply updates the round-trip time and contact state after a response. If the append succeeded, it also
 // updates the lease and the follower's progress.
-func (t *Transport) noteReply(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, sent time.Time) {
+func (t *Transport) recordReply(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, sent time.Time) {
 	now := time.Now()
-	t.distances.measured(id, now.Sub(sent), now)
-	t.contacts.noteReply(id)
+	t.rtts.record(id, now.Sub(sent), now)
+	t.contacts.recordReply(id)
 	if resp.Success && resp.Term == args.Term {
 		t.o.Lease.confirm(args.Term, id, sent)
-		t.o.Lease.Progress.accepted(id, args, now)
+		t.o.Lease.Progress.recordAccepted(id, args, now)
 	}
 }
 
 // delayFailure blocks after a repeatedly failed request until a retry is worthwhile (see contacts).
-func (t *Transport) hold(id raft.ServerID, term uint64) {
-	t.contacts.hold(id, term, func() bool { return t.o.Term() <= term && t.o.Member(id) }, t.done)
+func (t *Transport) delayFailure(id raft.ServerID, term uint64) {
+	t.contacts.delayFailure(id, term, func() bool { return t.o.Term() <= term && t.o.Member(id) }, t.done)
 }
 
 // checkMaySend returns an error if this node must not send as the leader of term, because its disk is slow or
 // it has resigned. Raft then steps down for lack of responses.
-func (t *Transport) mute(term uint64) error {
+func (t *Transport) checkMaySend(term uint64) error {
 	switch {
 	case t.o.Silent():
 		return errSilent
@@ -212,17 +212,17 @@ func (t *Transport) Resign(term uint64) {
 }
 
 // isHeartbeat reports whether the append is a heartbeat, which Raft sends and paces separately.
-func beats(args *raft.AppendEntriesRequest) bool {
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 	return args.PrevLogEntry == 0 && len(args.Entries) == 0
 }
 
 // truncateAppend limits an append to limit bytes, but keeps at least one entry, and returns its size. It works
 // in place, because Raft derives the follower's position from the same slice. It also caps the commit index at
 // the append's last entry, because the follower's log beyond that may come from another leader.
-func trim(args *raft.AppendEntriesRequest, most int) (size int) {
+func truncateAppend(args *raft.AppendEntriesRequest, limit int) (size int) {
 	for i, e := range args.Entries {
 		more := len(e.Data) + len(e.Extensions) + entryOverhead
-		if size+more > most && i > 0 {
+		if size+more > limit && i > 0 {
 			args.Entries = args.Entries[:i]
 			break
 		}
@@ -237,21 +237,21 @@ func trim(args *raft.AppendEntriesRequest, most int) (size int) {
 // moment afterward.
 func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	t.o.Lease.End(t.o.Term())
-	return afresh(func() error { return t.NetworkTransport.TimeoutNow(id, target, args, resp) })
+	return retryIfStale(func() error { return t.NetworkTransport.TimeoutNow(id, target, args, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.o.Silent() || (t.o.Passive() && t.modesty.holds(time.Now(), 3*t.o.Patience())) {
+	if t.o.Silent() || (t.o.Passive() && t.campaignDelay.shouldDefer(time.Now(), 3*t.o.Patience())) {
 		return errPassive
 	}
-	t.contacts.acts(args.Term)
-	return afresh(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	t.contacts.recordTerm(args.Term)
+	return retryIfStale(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
 // campaignDelay makes a passive node let others campaign first, but only for a while: its log may be the only
 // one that can win, and it must then be elected in order to hand over.
-type modesty struct {
+type campaignDelay struct {
 	mu    sync.Mutex // guards the rest
 	since time.Time  // the first of the current series of attempts
 	last  time.Time
@@ -259,7 +259,7 @@ type modesty struct {
 
 // shouldDefer reports whether an attempt to campaign should be dropped. length is how long others get to go
 // first.
-func (m *modesty) holds(now time.Time, length time.Duration) bool {
+func (m *campaignDelay) shouldDefer(now time.Time, length time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.Sub(m.last) > length {
@@ -270,28 +270,28 @@ func (m *modesty) holds(now time.Time, length time.Duration) bool {
 }
 
 // waive lets the following attempts through, until there have been none for a while.
-func (m *modesty) end(now time.Time) {
+func (m *campaignDelay) waive(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.since, m.last = time.Time{}, now
 }
 
 // Stand lets a passive node campaign without delay, because no other replica can win.
-func (t *Transport) Stand() { t.modesty.end(time.Now()) }
+func (t *Transport) Stand() { t.campaignDelay.waive(time.Now()) }
 
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
 // dispatchLoop passes incoming requests and leadership offers to Raft, one at a time.
-func (t *Transport) pass() {
+func (t *Transport) dispatchLoop() {
 	for {
 		select {
 		case rpc := <-t.appends:
-			t.guard(rpc)
+			t.dispatch(rpc)
 		case rpc := <-t.NetworkTransport.Consumer():
-			t.guard(rpc)
+			t.dispatch(rpc)
 		case o := <-t.campaigns.offers:
-			t.campaign(o)
+			t.acceptOffer(o)
 		case <-t.done:
 			return
 		}
@@ -300,19 +300,19 @@ func (t *Transport) pass() {
 
 // dispatch passes a request to Raft, except for votes that must be withheld, redundant snapshots, and appends
 // to a log that cannot be synced.
-func (t *Transport) guard(rpc raft.RPC) {
-	if t.withhold(rpc) || t.settled(rpc) || !t.sound(rpc) {
+func (t *Transport) dispatch(rpc raft.RPC) {
+	if t.withholdVote(rpc) || t.skipRedundantSnapshot(rpc) || !t.syncBeforeAppend(rpc) {
 		return
 	}
-	t.note(rpc)
-	t.introduce(rpc)
-	t.give(t.behindSnapshot(rpc))
+	t.observeRequest(rpc)
+	t.admitNewVoter(rpc)
+	t.forward(t.stripCompactedEntries(rpc))
 }
 
 // syncBeforeAppend waits for the log to be synced if rpc is an append, which could otherwise acknowledge
 // unsynced entries that this replica wrote as the leader. If syncing fails, it responds with the error and
 // returns false.
-func (t *Transport) sound(rpc raft.RPC) bool {
+func (t *Transport) syncBeforeAppend(rpc raft.RPC) bool {
 	if _, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok {
 		return true
 	}
@@ -324,7 +324,7 @@ func (t *Transport) sound(rpc raft.RPC) bool {
 }
 
 // forward waits until Raft's main loop has taken the request. It returns false if the transport is closed.
-func (t *Transport) give(rpc raft.RPC) bool {
+func (t *Transport) forward(rpc raft.RPC) bool {
 	select {
 	case t.rpcs <- rpc:
 		return true
@@ -340,7 +340,7 @@ func (t *Transport) header() raft.RPCHeader {
 
 // withholdVote denies a vote or pre-vote request during the grace period or while the replica is empty, and
 // reports whether it did.
-func (t *Transport) withhold(rpc raft.RPC) bool {
+func (t *Transport) withholdVote(rpc raft.RPC) bool {
 	grace := time.Now().Before(t.o.Grace)
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:

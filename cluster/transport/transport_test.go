@@ -362,17 +362,17 @@ func TestAppendsAreCut(t *testing.T) {
 	for i := uint64(10); i < 74; i++ {
 		args.Entries = append(args.Entries, entry(i, 512<<10))
 	}
-	trim(args, appendLimit)
+	truncateAppend(args, appendLimit)
 	if n := len(args.Entries); n != 7 || args.LeaderCommitIndex != 16 {
 		t.Errorf("%d entries of half a MiB, commit %d", n, args.LeaderCommitIndex)
 	}
 	args = &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 8, Entries: []*raft.Log{entry(10, 5<<20)}}
-	trim(args, appendLimit)
+	truncateAppend(args, appendLimit)
 	if len(args.Entries) != 1 || args.LeaderCommitIndex != 8 {
 		t.Errorf("one entry beyond the limit: %d, commit %d", len(args.Entries), args.LeaderCommitIndex)
 	}
 	args = &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 12}
-	if trim(args, appendLimit); args.LeaderCommitIndex != 9 {
+	if truncateAppend(args, appendLimit); args.LeaderCommitIndex != 9 {
 		t.Errorf("an append without entries commits %d", args.LeaderCommitIndex)
 	}
 }
@@ -439,14 +439,14 @@ func TestSilence(t *testing.T) {
 
 // A draining node campaigns only when nobody else seems able to.
 func TestModesty(t *testing.T) {
-	var m modesty
+	var m campaignDelay
 	now := time.Now()
 	for at, want := range []bool{true, true, true, false, false} {
-		if got := m.holds(now.Add(time.Duration(at)*time.Second), 3*time.Second); got != want {
+		if got := m.shouldDefer(now.Add(time.Duration(at)*time.Second), 3*time.Second); got != want {
 			t.Errorf("attempt after %d s: held is %t", at, got)
 		}
 	}
-	if !m.holds(now.Add(time.Minute), 3*time.Second) {
+	if !m.shouldDefer(now.Add(time.Minute), 3*time.Second) {
 		t.Error("the next time begins without modesty")
 	}
 }

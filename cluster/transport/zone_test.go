@@ -152,7 +152,7 @@ func (w *town) entry(name string, index uint64) *raft.Log {
 
 // beat has both followers answer some heartbeats.
 func (w *town) beat() {
-	for range quickestOf {
+	for range latencySamples {
 		for _, to := range []string{"n2/i", "n3/i"} {
 			_ = w.leader.AppendEntries(raft.ServerID(to), raft.ServerAddress(to), heartbeat(5), new(raft.AppendEntriesResponse))
 		}
@@ -244,7 +244,7 @@ func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
 				took, _ := w.replicate(1+i, noise(50_000))
 				if longest := max(took[0], took[1]); i > 0 && longest > 20*time.Millisecond+tenth { // the first makes its connection
 					late++
-					if longest > nearPatience+100*time.Millisecond {
+					if longest > neighborTimeout+100*time.Millisecond {
 						t.Errorf("with the neighbour cut off, an entry takes %v", took)
 					}
 				}
@@ -254,7 +254,7 @@ func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
 			}
 			w.net.Heal()
 			w.delay()
-			time.Sleep(wholeFor)
+			time.Sleep(fallbackPeriod)
 			w.beat()
 			if _, bytes := w.replicate(11, noise(50_000)); min(bytes[0], bytes[1]) > 1000 {
 				t.Errorf("when the neighbours reach each other again, %v bytes are sent", bytes)
@@ -279,12 +279,12 @@ func TestTextGoesPackedToAnotherZone(t *testing.T) {
 
 // formedFrame is an append in a form, as it is sent.
 func formedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int, pack bool) []byte {
-	f := former{t: tr}
-	f.put(r, form, neighbour, absent)
-	if pack && f.pack(form) {
+	f := frameEncoder{t: tr}
+	f.encodeUncompressed(r, form, neighbour, absent)
+	if pack && f.compress(form) {
 		return f.packed
 	}
-	return f.room
+	return f.buf
 }
 
 // What is not as it should be ends the connection, and nothing of it is believed.
@@ -293,22 +293,22 @@ func TestMalformedForms(t *testing.T) {
 		r := full()
 		r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 		read := func(b []byte) (*raft.AppendEntriesRequest, error) {
-			frame, formed, err := readAny(bytes.NewReader(b))
+			frame, formed, err := readAnyFrame(bytes.NewReader(b))
 			if err != nil || !formed {
 				return nil, errors.Join(err, errMalformed)
 			}
-			form, f, err := w.leader.open(frame)
+			form, f, err := w.leader.openExtendedFrame(frame)
 			if err != nil {
 				return nil, err
 			}
-			return w.leader.formed(form, f)
+			return w.leader.decodeExtendedAppend(form, f)
 		}
-		whole := formedFrame(w.leader, r, carried, "", 0, true)
+		whole := formedFrame(w.leader, r, formCarrier, "", 0, true)
 		if got, err := read(whole); err != nil || !reflect.DeepEqual(got, r) || len(whole) > 1000 {
 			t.Fatalf("%d bytes, %+v, %v", len(whole), got, err)
 		}
 		for n := 5; n < len(whole); n++ {
-			cut := finishFormed(bytes.Clone(whole[:n]))
+			cut := finishExtendedFrame(bytes.Clone(whole[:n]))
 			if _, err := read(cut); !errors.Is(err, errMalformed) {
 				t.Fatalf("%d of %d bytes: %v", n, len(whole), err)
 			}
@@ -329,14 +329,14 @@ func TestMalformedForms(t *testing.T) {
 // A neighbour whose entry is not the leader's is not believed.
 func TestADamagedNeighbourIsNotBelieved(t *testing.T) {
 	good := []byte("what the leader has")
-	answer := func(data string) []byte { return append(putNumbers(nil, uint64(len(data))), data...) }
+	answer := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
 	for data, ok := range map[string]bool{string(good): true, "what the leader had": false, "more": false} {
-		m := missing{sum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
-		if err := fill([]missing{m}, answer(data)); (err == nil) != ok {
+		m := omittedEntry{sum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
+		if err := fillOmitted([]omittedEntry{m}, answer(data)); (err == nil) != ok {
 			t.Errorf("%q: %v", data, err)
 		}
 	}
-	if err := fill([]missing{{entry: &raft.Log{}}}, nil); !errors.Is(err, errNotThere) {
+	if err := fillOmitted([]omittedEntry{{entry: &raft.Log{}}}, nil); !errors.Is(err, errNotThere) {
 		t.Errorf("an empty answer: %v", err)
 	}
 }
@@ -351,12 +351,12 @@ func FuzzForm(f *testing.F) {
 	r := full()
 	r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 	for _, pack := range []bool{false, true} {
-		f.Add(formedFrame(tr, r, carried, "", 0, pack)[4:])
+		f.Add(formedFrame(tr, r, formCarrier, "", 0, pack)[4:])
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
-		form, rest, err := tr.open(frame)
-		if err == nil && form&(lean|asks) == 0 {
-			_, err = rest.request(nil)
+		form, rest, err := tr.openExtendedFrame(frame)
+		if err == nil && form&(formOmitted|formRequest) == 0 {
+			_, err = rest.readRequest(nil)
 		}
 		if err != nil && !errors.Is(err, errMalformed) {
 			t.Error(fmt.Errorf("form %d: %w", form, err))

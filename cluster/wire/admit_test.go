@@ -97,7 +97,7 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 				a := open(t, n, "a", "c", ca.config("a"))
 				open(t, n, "b", "c", ca.config("b"))
 				var silent []net.Conn
-				for i := range 3 * admitting {
+				for i := range 3 * maxHandshakes {
 					conn, err := n.Host(from).Dial(t.Context(), "b:1")
 					if err != nil {
 						t.Fatal(err)
@@ -129,30 +129,30 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 
 // One address cannot take the places of the others.
 func TestPlacesAtTheDoor(t *testing.T) {
-	var d door
+	var d handshakeLimiter
 	at := func(host string) net.Conn { return placed{host + ":1"} }
-	first, _ := d.enter(at("10.0.0.1"))
-	for i := range ofOneStranger + 10 {
-		_, out := d.enter(at("10.0.0.9"))
-		if (out != nil) != (i >= ofOneStranger) || out != nil && out.from != "10.0.0.9" {
+	first, _ := d.add(at("10.0.0.1"))
+	for i := range maxHandshakesPerHost + 10 {
+		_, out := d.add(at("10.0.0.9"))
+		if (out != nil) != (i >= maxHandshakesPerHost) || out != nil && out.from != "10.0.0.9" {
 			t.Fatalf("connection %d from one address sends away %+v", i, out)
 		}
 	}
-	for i := range admitting {
-		if _, out := d.enter(at(fmt.Sprintf("10.1.%d.1", i))); out != nil && out.from == "10.0.0.1" {
+	for i := range maxHandshakes {
+		if _, out := d.add(at(fmt.Sprintf("10.1.%d.1", i))); out != nil && out.from == "10.0.0.1" {
 			break // the oldest of those that have one each
-		} else if out != nil && out.from != "10.0.0.9" && len(d.strangers) != admitting {
+		} else if out != nil && out.from != "10.0.0.9" && len(d.fromUnknown) != maxHandshakes {
 			t.Fatalf("%+v is sent away though there is a place", out)
 		}
 	}
-	if d.leave(first); len(d.strangers) > admitting {
-		t.Errorf("%d places are taken", len(d.strangers))
+	if d.remove(first); len(d.fromUnknown) > maxHandshakes {
+		t.Errorf("%d places are taken", len(d.fromUnknown))
 	}
-	d.settle(map[string]string{"n1": "10.0.0.9:7900"})
-	if v, out := d.enter(at("10.0.0.9")); out != nil || v == nil {
+	d.addMembers(map[string]string{"n1": "10.0.0.9:7900"})
+	if v, out := d.add(at("10.0.0.9")); out != nil || v == nil {
 		t.Error("a member's address has no places of its own")
 	}
-	if a, b := addressOf(raftAddr("[2001:db8::1]:5")), addressOf(raftAddr("[2001:db8::2]:6")); a != b {
+	if a, b := sourceKey(raftAddr("[2001:db8::1]:5")), sourceKey(raftAddr("[2001:db8::2]:6")); a != b {
 		t.Errorf("%s and %s are of one network", a, b)
 	}
 }

@@ -26,7 +26,7 @@ const (
 
 	clusterHeader = "Quorumta-Cluster"
 	kindHeader    = "Quorumta-Error"
-	tellHeader    = "Quorumta-Tell" // carries Options.Refusal to a non-member
+	refusalHeader = "Quorumta-Tell" // carries Options.Refusal to a non-member
 	fromHeader    = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
 )
 
@@ -59,7 +59,7 @@ func (e *CallError) Error() string { return e.Text }
 func (e *CallError) Unwrap() error { return e.kind }
 
 // errorName returns the name of the entry in Options.Errors that err matches, or "".
-func (c *calls) kindOf(err error) string {
+func (c *rpcEndpoint) errorName(err error) string {
 	for _, name := range slices.Sorted(maps.Keys(c.port.o.Errors)) {
 		if errors.Is(err, c.port.o.Errors[name]) {
 			return name
@@ -71,7 +71,7 @@ func (c *calls) kindOf(err error) string {
 type callClient = connect.Client[wrapperspb.BytesValue, wrapperspb.BytesValue]
 
 // rpcEndpoint is the port's HTTP/2 server and client for RPCs.
-type calls struct {
+type rpcEndpoint struct {
 	port   *Port
 	mux    *http.ServeMux
 	server *http.Server
@@ -84,19 +84,19 @@ type calls struct {
 
 	mu       sync.Mutex // guards the rest
 	handlers map[string]Handler
-	clients  map[string]*callClient // by URL
-	dialed   map[*dialed]struct{}   // nil once closed
+	clients  map[string]*callClient   // by URL
+	dialed   map[*dialedConn]struct{} // nil once closed
 }
 
 // newRPCEndpoint sets up the RPC server and client of a port.
-func newCalls(p *Port) *calls {
-	c := &calls{
+func newRPCEndpoint(p *Port) *rpcEndpoint {
+	c := &rpcEndpoint{
 		port:     p,
 		refusals: connect.NewErrorWriter(),
 		mux:      http.NewServeMux(),
 		handlers: map[string]Handler{},
 		clients:  map[string]*callClient{},
-		dialed:   map[*dialed]struct{}{},
+		dialed:   map[*dialedConn]struct{}{},
 	}
 	// HTTP/2 pings detect an unresponsive peer.
 	pings := &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 2 * time.Second}
@@ -128,14 +128,14 @@ func newCalls(p *Port) *calls {
 }
 
 // dialedConn is an outgoing RPC connection, tracked so that it can be closed at shutdown.
-type dialed struct {
+type dialedConn struct {
 	net.Conn
-	calls *calls
+	calls *rpcEndpoint
 }
 
 // track registers an outgoing connection so that close can close it.
-func (c *calls) track(conn net.Conn) net.Conn {
-	d := &dialed{conn, c}
+func (c *rpcEndpoint) track(conn net.Conn) net.Conn {
+	d := &dialedConn{conn, c}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dialed == nil {
@@ -147,7 +147,7 @@ func (c *calls) track(conn net.Conn) net.Conn {
 }
 
 // Close implements net.Conn.
-func (d *dialed) Close() error {
+func (d *dialedConn) Close() error {
 	d.calls.mu.Lock()
 	delete(d.calls.dialed, d)
 	d.calls.mu.Unlock()
@@ -155,14 +155,14 @@ func (d *dialed) Close() error {
 }
 
 // serve runs the HTTP/2 server on l until close is called.
-func (c *calls) serve(l net.Listener) {
+func (c *rpcEndpoint) serve(l net.Listener) {
 	if err := c.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		c.port.o.Log.Error("the cluster RPC server stopped", "err", err)
 	}
 }
 
 // close aborts all RPCs in both directions, and waits for the handlers.
-func (c *calls) close() {
+func (c *rpcEndpoint) close() {
 	_ = c.server.Close()
 	c.mu.Lock()
 	open := c.dialed
@@ -183,11 +183,11 @@ func (p *Port) Handle(method string, h Handler) {
 	c.handlers[method] = h
 	unary := connect.NewUnaryHandler(prefix+method,
 		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
-			answer, err := h(ctx, callerOf(ctx), r.Msg.GetValue())
+			answer, err := h(ctx, callerName(ctx), r.Msg.GetValue())
 			if err != nil {
 				// CodeAborted distinguishes a handler's error from a transport error.
 				said := connect.NewError(connect.CodeAborted, err)
-				if kind := c.kindOf(err); kind != "" {
+				if kind := c.errorName(err); kind != "" {
 					said.Meta().Set(kindHeader, kind)
 				}
 				return nil, said
@@ -195,11 +195,11 @@ func (p *Port) Handle(method string, h Handler) {
 			return connect.NewResponse(wrapperspb.Bytes(answer)), nil
 		},
 		connect.WithReadMaxBytes(callLimit), connect.WithCompression("gzip", nil, nil))
-	c.mux.Handle(prefix+method, c.guarded(unary))
+	c.mux.Handle(prefix+method, c.requireMember(unary))
 }
 
 // beginHandler registers a running handler. It returns false if the port is closing.
-func (c *calls) begin() bool {
+func (c *rpcEndpoint) beginHandler() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dialed == nil {
@@ -219,7 +219,7 @@ type caller struct {
 }
 
 // callerName returns the name of the node whose RPC is being served in ctx.
-func callerOf(ctx context.Context) string {
+func callerName(ctx context.Context) string {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c.name
 }
@@ -233,9 +233,9 @@ func CallerID(ctx context.Context) string {
 
 // requireMember wraps h so that it serves only members of this cluster and permitted introductions. Other
 // callers are logged and rejected.
-func (c *calls) guarded(h http.Handler) http.Handler {
+func (c *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !c.begin() {
+		if !c.beginHandler() {
 			http.Error(w, "closing", http.StatusServiceUnavailable)
 			return
 		}
@@ -243,7 +243,7 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 		id := r.Header.Get(fromHeader)
 		from := nameOf(id)
 		if r.TLS != nil {
-			from = c.port.member(r.TLS.PeerCertificates[0])
+			from = c.port.memberName(r.TLS.PeerCertificates[0])
 		}
 		_, member := c.port.roster.address(from)
 		why := foreignCluster
@@ -254,7 +254,7 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
 			return
 		}
-		if who, permitted := c.outsider(r); permitted {
+		if who, permitted := c.identifyOutsider(r); permitted {
 			if r.TLS != nil {
 				w.Header().Set("Connection", "close")
 			}
@@ -262,13 +262,13 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 			return
 		}
 		level := slog.LevelWarn
-		if c.port.roster.leaves(nameOf(id)) {
+		if c.port.roster.leftRecently(nameOf(id)) {
 			level = slog.LevelInfo
 		}
 		c.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", why.String())
 		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("%s rejected %s: %s", c.port.o.Self, id, why))
 		if c.port.o.Refusal != nil && why == foreignNode && r.Header.Get(clusterHeader) == c.port.o.Cluster {
-			err.Meta().Set(tellHeader, c.port.o.Refusal(nameOf(id)))
+			err.Meta().Set(refusalHeader, c.port.o.Refusal(nameOf(id)))
 		}
 		if r.TLS != nil {
 			w.Header().Set("Connection", "close")
@@ -284,7 +284,7 @@ func (c *calls) guarded(h http.Handler) http.Handler {
 func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	c := p.calls
 	if node == nameOf(p.o.Self) {
-		return c.local(ctx, method, request)
+		return c.callLocal(ctx, method, request)
 	}
 	if _, ok := p.roster.address(node); !ok {
 		return nil, fmt.Errorf("%w: %q is not a member", ErrUnreachable, node)
@@ -292,7 +292,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	r := connect.NewRequest(wrapperspb.Bytes(request))
 	r.Header().Set(clusterHeader, p.o.Cluster)
 	r.Header().Set(fromHeader, p.o.Self)
-	answer, err := c.to(node, method).CallUnary(ctx, r)
+	answer, err := c.clientFor(node, method).CallUnary(ctx, r)
 	switch {
 	case err == nil:
 		return answer.Msg.GetValue(), nil
@@ -302,8 +302,8 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		return nil, &CallError{Text: e.Message(), kind: p.o.Errors[e.Meta().Get(kindHeader)]}
 	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodePermissionDenied:
 		var e *connect.Error
-		if errors.As(err, &e) && e.Meta().Get(tellHeader) != "" && p.o.Refused != nil {
-			p.o.Refused(e.Meta().Get(tellHeader))
+		if errors.As(err, &e) && e.Meta().Get(refusalHeader) != "" && p.o.Refused != nil {
+			p.o.Refused(e.Meta().Get(refusalHeader))
 		}
 		return nil, fmt.Errorf("%w: %w: %w", ErrUnreachable, ErrForeign, err)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
@@ -313,7 +313,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 }
 
 // callLocal runs a method on this node without using the network.
-func (c *calls) local(ctx context.Context, method string, request []byte) ([]byte, error) {
+func (c *rpcEndpoint) callLocal(ctx context.Context, method string, request []byte) ([]byte, error) {
 	c.mu.Lock()
 	h := c.handlers[method]
 	c.mu.Unlock()
@@ -323,13 +323,13 @@ func (c *calls) local(ctx context.Context, method string, request []byte) ([]byt
 	self := caller{name: nameOf(c.port.o.Self), id: c.port.o.Self}
 	answer, err := h(context.WithValue(ctx, callerKey{}, self), self.name, request)
 	if err != nil {
-		return nil, &CallError{Text: err.Error(), kind: c.port.o.Errors[c.kindOf(err)]}
+		return nil, &CallError{Text: err.Error(), kind: c.port.o.Errors[c.errorName(err)]}
 	}
 	return answer, nil
 }
 
 // clientFor returns the cached client for a method on a node.
-func (c *calls) to(node, method string) *callClient {
+func (c *rpcEndpoint) clientFor(node, method string) *callClient {
 	scheme := "https://"
 	if c.port.o.TLS == nil {
 		scheme = "http://"

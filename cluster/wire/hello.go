@@ -90,34 +90,34 @@ func readHello(r io.Reader) (h hello, err error) {
 
 // acceptRaftConn reads and checks a connection's hello, and passes the connection to the shard's layer. name
 // is from the peer's certificate, or "" without TLS. below is the connection underneath TLS.
-func (p *Port) welcome(conn net.Conn, below *held, name string) {
+func (p *Port) acceptRaftConn(conn net.Conn, below *memberConn, name string) {
 	h, err := readHello(conn)
 	if err != nil {
-		p.refuse(conn, "bad hello", err)
+		p.reject(conn, "bad hello", err)
 		return
 	}
-	v, layer := p.judge(h, name)
-	if v == welcome && !p.owns(below, nameOf(h.From)) {
+	v, layer := p.checkHello(h, name)
+	if v == welcome && !p.ensureOwner(below, nameOf(h.From)) {
 		v = foreignNode
 	}
 	if _, err := conn.Write([]byte{byte(v)}); err != nil || v != welcome {
-		p.refuse(conn, v.String(), err)
+		p.reject(conn, v.String(), err)
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	below.count(p.traffic.to(nameOf(h.From)), ofElections)
-	layer.take(conn, below, h)
+	below.countAs(p.traffic.forPeer(nameOf(h.From)), kindElections)
+	layer.addInbound(conn, below, h)
 }
 
 // ensureOwner assigns a connection without a certificate to the named member. It returns false if there is no
 // such member.
-func (p *Port) owns(below *held, name string) bool {
-	return below.shown != nil || p.roster.own(below, control.Certificate{Name: name}, nil)
+func (p *Port) ensureOwner(below *memberConn, name string) bool {
+	return below.cert != nil || p.roster.assignOwner(below, control.Certificate{Name: name}, nil)
 }
 
 // checkHello returns the verdict on a hello and, if it is accepted, the shard's layer. name is from the peer's
 // certificate, or "" without TLS.
-func (p *Port) judge(h hello, name string) (verdict, *Layer) {
+func (p *Port) checkHello(h hello, name string) (verdict, *Layer) {
 	from := nameOf(h.From)
 	_, member := p.roster.address(from)
 	switch {
@@ -135,7 +135,7 @@ func (p *Port) judge(h hello, name string) (verdict, *Layer) {
 }
 
 // sendHello sends a hello on a new connection, and returns an error unless the peer accepts it.
-func greet(conn net.Conn, h hello) error {
+func sendHello(conn net.Conn, h hello) error {
 	if err := writeHello(conn, h); err != nil {
 		return err
 	}

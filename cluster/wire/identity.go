@@ -13,13 +13,13 @@ import (
 )
 
 // nonMemberGrace is how long a non-member's RPC connection stays open, so that it can receive its rejection.
-const outsideTime = time.Second
+const nonMemberGrace = time.Second
 
 // memberName returns the name of the member that owns the certificate, or "".
-func (p *Port) member(cert *x509.Certificate) string {
+func (p *Port) memberName(cert *x509.Certificate) string {
 	// Only the common name counts; the other names are hosts chosen by the requester.
 	c := control.ReadCertificate(cert)
-	if !p.roster.knows(c) {
+	if !p.roster.isMember(c) {
 		return ""
 	}
 	return c.Name
@@ -27,7 +27,7 @@ func (p *Port) member(cert *x509.Certificate) string {
 
 // tlsConfig returns a copy of the TLS configuration with the currently trusted CAs. Session resumption is
 // disabled, so that every connection presents its certificate.
-func (p *Port) tls() *tls.Config {
+func (p *Port) tlsConfig() *tls.Config {
 	c := p.o.TLS.Clone()
 	c.MinVersion = tls.VersionTLS13
 	c.SessionTicketsDisabled = true
@@ -54,7 +54,7 @@ func Pool(authorities [][]byte) *x509.CertPool {
 }
 
 // findIssuer returns the DER certificate of the trusted CA that signed der, or Options.CA if none did.
-func (p *Port) issuer(der []byte) []byte {
+func (p *Port) findIssuer(der []byte) []byte {
 	if p.o.Authorities == nil {
 		return p.o.CA
 	}
@@ -70,12 +70,12 @@ func (p *Port) issuer(der []byte) []byte {
 // serverTLS returns the configuration for incoming connections. It requires a client certificate, except for
 // join requests.
 func (p *Port) serverTLS() *tls.Config {
-	c := p.tls()
+	c := p.tlsConfig()
 	c.NextProtos = []string{raftProtocol, callProtocol}
 	c.ClientAuth = tls.RequireAndVerifyClientCert
 	if p.o.Join != nil {
 		c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if asksToJoin(hello) {
+			if wantsToJoin(hello) {
 				return p.joinTLS(), nil
 			}
 			return nil, nil
@@ -93,18 +93,18 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	if err != nil {
 		return nil, err
 	}
-	below.count(p.traffic.to(name), protocolKinds[protocol])
+	below.countAs(p.traffic.forPeer(name), protocolKinds[protocol])
 	conn := wrap(below)
 	if p.o.TLS == nil {
 		return conn, nil
 	}
-	c := p.tls()
+	c := p.tlsConfig()
 	c.NextProtos = []string{protocol}
 	c.ServerName = name
 	// A certificate can have several names, but only its common name identifies the member.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		reached := control.ReadCertificate(s.PeerCertificates[0])
-		if reached.Name != name || !p.roster.own(below, reached, s.PeerCertificates[0]) {
+		if reached.Name != name || !p.roster.assignOwner(below, reached, s.PeerCertificates[0]) {
 			return fmt.Errorf("%s presented a certificate for %q, issued %v, which is not the current certificate of %s",
 				below.dialed, reached.Name, time.Unix(reached.Issued, 0).UTC(), name)
 		}
@@ -123,7 +123,7 @@ func Own(config *tls.Config) (c control.Certificate, err error) {
 	if config == nil {
 		return c, nil
 	}
-	pair, err := certificate(config, &tls.ClientHelloInfo{})
+	pair, err := serverCertificate(config, &tls.ClientHelloInfo{})
 	if err != nil {
 		return c, err
 	}

@@ -25,7 +25,7 @@ func (p *Port) HandleIntroductions(h Introduction) {
 
 // identifyOutsider returns the caller of a request that does not come from a known member, and whether the
 // request is a permitted introduction.
-func (c *calls) outsider(r *http.Request) (caller, bool) {
+func (c *rpcEndpoint) identifyOutsider(r *http.Request) (caller, bool) {
 	id := r.Header.Get(fromHeader)
 	name, incarnation, _ := strings.Cut(id, "/")
 	cert := control.Certificate{Name: name, Incarnation: incarnation}

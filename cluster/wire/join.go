@@ -24,14 +24,14 @@ import (
 const (
 	joinProtocol = "quorumta-join/1"
 
-	joinTimeout = 5 * time.Second
-	joinRequest = 16 << 10
-	joinAnswer  = 64 << 10
+	joinTimeout     = 5 * time.Second
+	maxJoinRequest  = 16 << 10
+	maxJoinResponse = 64 << 10
 	// maxJoins limits concurrent join requests, and maxJoinsPerHost those from one address. A rejected request
 	// keeps its slot for joinDelay, which slows down guessing tokens.
-	joining   = 16
-	ofOneHost = 4
-	joinDelay = time.Second
+	maxJoins        = 16
+	maxJoinsPerHost = 4
+	joinDelay       = time.Second
 
 	joined  byte = 0
 	refused byte = 1
@@ -46,33 +46,33 @@ type JoinError struct {
 func (e *JoinError) Error() string { return "join rejected: " + e.Text }
 
 // wantsToJoin reports whether a client offers only joinProtocol.
-func asksToJoin(hello *tls.ClientHelloInfo) bool {
+func wantsToJoin(hello *tls.ClientHelloInfo) bool {
 	return slices.Equal(hello.SupportedProtos, []string{joinProtocol})
 }
 
 // joinTLS returns the server configuration for join requests. It requires no client certificate, and presents
 // the CA's certificate after the node's.
 func (p *Port) joinTLS() *tls.Config {
-	c := p.tls()
+	c := p.tlsConfig()
 	c.NextProtos = []string{joinProtocol}
 	c.ClientAuth = tls.NoClientCert
 	c.ClientCAs, c.VerifyPeerCertificate, c.VerifyConnection = nil, nil, nil
 	own := c.Clone()
 	c.Certificates, c.GetConfigForClient = nil, nil
 	c.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		cert, err := certificate(own, hello)
+		cert, err := serverCertificate(own, hello)
 		if err != nil {
 			return nil, err
 		}
 		shown := *cert
-		shown.Certificate = append(slices.Clone(cert.Certificate[:1]), p.issuer(cert.Certificate[0]))
+		shown.Certificate = append(slices.Clone(cert.Certificate[:1]), p.findIssuer(cert.Certificate[0]))
 		return &shown, nil
 	}
 	return c
 }
 
 // serverCertificate returns the certificate that a TLS configuration presents.
-func certificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func serverCertificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if c.GetCertificate != nil {
 		if cert, err := c.GetCertificate(hello); cert != nil || err != nil {
 			return cert, err
@@ -85,26 +85,26 @@ func certificate(c *tls.Config, hello *tls.ClientHelloInfo) (*tls.Certificate, e
 }
 
 // serveJoin serves one join request and closes the connection.
-func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
+func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(joinTimeout))
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	request, err := readFrame(conn, joinRequest)
+	request, err := readFrame(conn, maxJoinRequest)
 	if err != nil {
-		p.refuse(conn, "bad join", err)
+		p.reject(conn, "bad join", err)
 		return
 	}
 	// Take a slot only after the request has arrived, so that idle connections cannot use them up.
-	from := addressOf(conn.RemoteAddr())
-	if !p.door.beginJoin(from) {
+	from := sourceKey(conn.RemoteAddr())
+	if !p.handshakes.beginJoin(from) {
 		_, _ = conn.Write(appendFrame([]byte{refused}, []byte("too many nodes are trying to join: try again")))
-		p.refuse(conn, "busy", nil)
+		p.reject(conn, "busy", nil)
 		return
 	}
-	defer p.door.endJoin(from)
+	defer p.handshakes.endJoin(from)
 	answer, err := p.o.Join(ctx, request)
-	if err == nil && len(answer) > joinAnswer {
+	if err == nil && len(answer) > maxJoinResponse {
 		err = errors.New("the response is too long")
 	}
 	if err == nil {
@@ -117,15 +117,15 @@ func (p *Port) letJoin(ctx context.Context, conn net.Conn) {
 	case <-ctx.Done():
 	}
 	_, _ = conn.Write(appendFrame([]byte{refused}, []byte(err.Error())))
-	p.refuse(conn, "join", err)
+	p.reject(conn, "join", err)
 }
 
 // Join sends a join request to the cluster port at address. pin is the SHA-256 of the CA's certificate, and
 // nothing is sent to a server whose certificate was not issued by that CA. A rejection is returned as a
 // *JoinError.
 func Join(ctx context.Context, network Network, address string, pin [32]byte, request []byte) (answer []byte, err error) {
-	if len(request) > joinRequest {
-		return nil, fmt.Errorf("join: a request of %d bytes is longer than %d", len(request), joinRequest)
+	if len(request) > maxJoinRequest {
+		return nil, fmt.Errorf("join: a request of %d bytes is longer than %d", len(request), maxJoinRequest)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 	defer cancel()
@@ -139,7 +139,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 		NextProtos:            []string{joinProtocol},
 		MinVersion:            tls.VersionTLS13,
 		InsecureSkipVerify:    true, // the chain is verified against the pinned CA
-		VerifyPeerCertificate: func(chain [][]byte, _ [][]*x509.Certificate) error { return pinned(chain, pin) },
+		VerifyPeerCertificate: func(chain [][]byte, _ [][]*x509.Certificate) error { return verifyPinnedChain(chain, pin) },
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("join at %s: %w", address, err)
@@ -151,7 +151,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
 		return nil, fmt.Errorf("join at %s: no response, try again: %w", address, err)
 	}
-	answer, err = readFrame(conn, joinAnswer)
+	answer, err = readFrame(conn, maxJoinResponse)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("join at %s: %w", address, err)
@@ -162,7 +162,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 }
 
 // verifyPinnedChain checks that chain consists of a leaf certificate and its issuer, whose SHA-256 is pin.
-func pinned(chain [][]byte, pin [32]byte) error {
+func verifyPinnedChain(chain [][]byte, pin [32]byte) error {
 	if len(chain) != 2 || sha256.Sum256(chain[1]) != pin {
 		return errors.New("the server's CA does not match the token: the token belongs to another cluster, or the connection was intercepted")
 	}

@@ -75,7 +75,7 @@ func TestJoin(t *testing.T) {
 		if _, err := Join(t.Context(), host, "a:1", other, []byte("secret")); err == nil || !strings.Contains(err.Error(), "another cluster") {
 			t.Errorf("another CA: %v", err)
 		}
-		if _, err := Join(t.Context(), host, "a:1", pin, make([]byte, joinRequest+1)); err == nil {
+		if _, err := Join(t.Context(), host, "a:1", pin, make([]byte, maxJoinRequest+1)); err == nil {
 			t.Error("a request that is too long is sent")
 		}
 		if asked.Load() != 0 {
@@ -138,13 +138,13 @@ func TestJoiningIsBounded(t *testing.T) {
 		long := dial()
 		defer long.Close()
 		// It may be refused by its length, before all of it is written.
-		_, _ = long.Write(appendFrame(nil, make([]byte, joinRequest+1)))
+		_, _ = long.Write(appendFrame(nil, make([]byte, maxJoinRequest+1)))
 		if _, err := long.Read(make([]byte, 1)); err == nil {
 			t.Error("a request of more than 16 KiB is taken")
 		}
 		start := time.Now()
-		ended := make(chan error, joining)
-		for range joining {
+		ended := make(chan error, maxJoins)
+		for range maxJoins {
 			go func() {
 				_, err := Join(t.Context(), n.Host("new"), "a:1", pin, []byte("slow"))
 				ended <- err
@@ -154,7 +154,7 @@ func TestJoiningIsBounded(t *testing.T) {
 		if _, err := Join(t.Context(), n.Host("new"), "a:1", pin, []byte("fifth")); err == nil || time.Since(start) > time.Second {
 			t.Errorf("the fifth at once waits %v: %v", time.Since(start), err)
 		}
-		for range joining {
+		for range maxJoins {
 			if err := <-ended; err == nil {
 				t.Error("joined a port that did not answer")
 			}

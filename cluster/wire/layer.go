@@ -27,11 +27,11 @@ var errFrame = errors.New("request longer than 16 MiB")
 type Layer struct {
 	port    *Port
 	shard   uint16
-	conns   *inbox
-	appends *inbox // connections that carry only appends
+	conns   *connQueue
+	appends *connQueue // connections that carry only appends
 	lost    func(peer string)
 	ctx     context.Context // canceled by Close, which aborts pending dials
-	end     context.CancelFunc
+	cancel  context.CancelFunc
 
 	mu    sync.Mutex           // guards the rest
 	open  map[*stream]struct{} // nil once closed
@@ -46,11 +46,11 @@ func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 	ctx, end := context.WithCancel(context.Background())
 	l := &Layer{
 		ctx:     ctx,
-		end:     end,
+		cancel:  end,
 		port:    p,
 		shard:   shard,
-		conns:   newInbox(raftAddr(p.o.Self)),
-		appends: newInbox(raftAddr(p.o.Self)),
+		conns:   newConnQueue(raftAddr(p.o.Self)),
+		appends: newConnQueue(raftAddr(p.o.Self)),
 		lost:    lost,
 		open:    map[*stream]struct{}{},
 	}
@@ -61,7 +61,7 @@ func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
 }
 
 // addInbound hands an accepted connection to Accept or AcceptAppends, according to its hello.
-func (l *Layer) take(conn net.Conn, below *held, h hello) {
+func (l *Layer) addInbound(conn net.Conn, below *memberConn, h hello) {
 	s := l.track(&stream{Conn: conn, below: below, layer: l, peer: h.From, inbound: true})
 	switch {
 	case s == nil:
@@ -112,21 +112,21 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
 	peer := string(address)
-	below := &burst{}
-	var counted *held
+	below := &batchingConn{}
+	var counted *memberConn
 	conn, err := l.port.dial(ctx, nameOf(peer), raftProtocol, func(c net.Conn) net.Conn {
-		below.Conn, counted = c, c.(*held)
+		below.Conn, counted = c, c.(*memberConn)
 		return below
 	})
 	if err != nil {
 		return nil, err
 	}
 	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secured{secure, below}
+		conn = batchingTLSConn{secure, below}
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	h := hello{Cluster: l.port.o.Cluster, Shard: l.shard, From: l.port.o.Self, To: peer, Appends: appends}
-	if err := greet(conn, h); err != nil {
+	if err := sendHello(conn, h); err != nil {
 		stop()
 		_ = conn.Close()
 		return nil, fmt.Errorf("dial %s for shard %d: %w", peer, l.shard, err)
@@ -145,7 +145,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 // Close implements net.Listener. It closes every connection of the layer, in
 // both directions.
 func (l *Layer) Close() error {
-	l.end()
+	l.cancel()
 	l.conns.close()
 	l.appends.close()
 	l.port.mu.Lock()
@@ -166,7 +166,7 @@ func (l *Layer) Close() error {
 // stream is one connection of a layer.
 type stream struct {
 	net.Conn
-	below   *held
+	below   *memberConn
 	layer   *Layer
 	peer    string
 	inbound bool
@@ -175,7 +175,7 @@ type stream struct {
 	// unanswered counts the bytes received since the last response, and unlimited exempts the current request
 	// from frameLimit. Append connections use neither, because they read and write concurrently.
 	unanswered int
-	endless    bool
+	unlimited  bool
 }
 
 // Read implements net.Conn. On an incoming connection it limits the size of a request.
@@ -185,15 +185,15 @@ func (s *stream) Read(p []byte) (int, error) {
 		return n, err
 	}
 	if err != nil {
-		s.layer.broken(s)
+		s.layer.reportBroken(s)
 	}
 	if s.framed {
 		return n, err
 	}
 	if n > 0 && s.unanswered == 0 {
-		s.endless = p[0] == installSnapshot
+		s.unlimited = p[0] == installSnapshot
 	}
-	if s.unanswered += n; err == nil && s.unanswered > frameLimit && !s.endless {
+	if s.unanswered += n; err == nil && s.unanswered > frameLimit && !s.unlimited {
 		return 0, errFrame
 	}
 	return n, err
@@ -206,7 +206,7 @@ func (s *stream) Write(p []byte) (int, error) {
 	}
 	n, err := s.Conn.Write(p)
 	if err != nil && s.inbound {
-		s.layer.broken(s)
+		s.layer.reportBroken(s)
 	}
 	return n, err
 }
@@ -220,7 +220,7 @@ func (s *stream) Close() error {
 }
 
 // reportBroken calls the lost callback for a failed stream, unless this side has closed it.
-func (l *Layer) broken(s *stream) {
+func (l *Layer) reportBroken(s *stream) {
 	l.mu.Lock()
 	_, open := l.open[s]
 	l.mu.Unlock()

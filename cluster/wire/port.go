@@ -78,14 +78,14 @@ type Options struct {
 
 // Port is a node's endpoint for all connections between nodes. It is safe for concurrent use.
 type Port struct {
-	o       Options
-	calls   *calls
-	roster  *roster
-	door    door
-	refused metric.Int64Counter
-	notes   notes
-	traffic traffic
-	packer  *pack.Packer
+	o          Options
+	calls      *rpcEndpoint
+	roster     *roster
+	handshakes handshakeLimiter
+	refused    metric.Int64Counter
+	rejectLog  logLimiter
+	traffic    traffic
+	packer     *pack.Packer
 
 	mu     sync.Mutex // guards layers
 	layers map[uint16]*Layer
@@ -97,9 +97,9 @@ func New(o Options) (*Port, error) {
 		o.Zone = func(string) string { return "" }
 	}
 	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, packer: pack.New()}
-	p.door.settle(o.Members)
-	p.traffic.settle(nameOf(o.Self), o.Members)
-	p.calls = newCalls(p)
+	p.handshakes.addMembers(o.Members)
+	p.traffic.setMembers(nameOf(o.Self), o.Members)
+	p.calls = newRPCEndpoint(p)
 	p.Handle(replicaMethod, p.serveReplica)
 	var err error
 	p.refused, err = o.Meter.Int64Counter("quorumta_raft_refused_connections",
@@ -107,7 +107,7 @@ func New(o Options) (*Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make metric: %w", err)
 	}
-	for _, why := range refusals { // start at zero, so that an alert sees the first increase
+	for _, why := range rejectReasons { // start at zero, so that an alert sees the first increase
 		p.refused.Add(context.Background(), 0, metric.WithAttributes(attribute.String("reason", why)))
 	}
 	return p, p.traffic.publish(o.Meter, o.Zone)
@@ -125,9 +125,9 @@ func (p *Port) Run(ctx context.Context) error {
 		return fmt.Errorf("open the cluster port: %w", err)
 	}
 	var running sync.WaitGroup
-	served := newInbox(l.Addr())
+	served := newConnQueue(l.Addr())
 	running.Go(func() { p.calls.serve(served) })
-	running.Go(func() { p.accept(ctx, l, served) })
+	running.Go(func() { p.acceptLoop(ctx, l, served) })
 	<-ctx.Done()
 	err = l.Close()
 	p.calls.close()
@@ -139,7 +139,7 @@ func (p *Port) Run(ctx context.Context) error {
 }
 
 // acceptLoop accepts connections and authenticates each in its own goroutine.
-func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
+func (p *Port) acceptLoop(ctx context.Context, l net.Listener, served *connQueue) {
 	var admissions sync.WaitGroup
 	defer admissions.Wait()
 	defer served.Close()
@@ -157,12 +157,12 @@ func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
 			}
 			continue
 		}
-		visit, out := p.door.enter(conn)
+		visit, out := p.handshakes.add(conn)
 		if out != nil {
-			p.refuse(out.conn, "busy", nil)
+			p.reject(out.conn, "busy", nil)
 		}
 		admissions.Go(func() {
-			defer p.door.leave(visit)
+			defer p.handshakes.remove(visit)
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 			p.admit(ctx, visit, served)
 		})
@@ -170,15 +170,15 @@ func (p *Port) accept(ctx context.Context, l net.Listener, served *inbox) {
 }
 
 // admit authenticates a connection and passes it to the handler of its protocol, or closes it.
-func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
+func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	raw := v.conn
 	_ = raw.SetDeadline(time.Now().Add(admitTimeout))
-	below := p.roster.hold(raw, "", "")
-	ahead := &burst{Conn: below}
+	below := p.roster.track(raw, "", "")
+	ahead := &batchingConn{Conn: below}
 	var conn net.Conn = ahead
 	protocol, name := "", ""
 	if p.o.TLS == nil {
-		plain, err := peek(conn)
+		plain, err := peekFirstByte(conn)
 		if err != nil {
 			_ = conn.Close() // a probe, which closes without sending anything
 			return
@@ -187,54 +187,54 @@ func (p *Port) admit(ctx context.Context, v *visit, served *inbox) {
 	} else {
 		secure := tls.Server(conn, p.serverTLS())
 		if err := secure.HandshakeContext(ctx); err != nil {
-			if !p.door.leave(v) {
-				p.refuse(conn, "tls", err)
+			if !p.handshakes.remove(v) {
+				p.reject(conn, "tls", err)
 			}
 			return
 		}
 		state := secure.ConnectionState()
 		if state.NegotiatedProtocol == joinProtocol {
-			p.letJoin(ctx, secure)
+			p.serveJoin(ctx, secure)
 			return
 		}
 		conn, protocol = secure, state.NegotiatedProtocol
 		shown := state.PeerCertificates[0]
 		says := control.ReadCertificate(shown)
-		if name = says.Name; !p.roster.own(below, says, shown) {
-			p.turnAway(ctx, conn, protocol, shown, served)
+		if name = says.Name; !p.roster.assignOwner(below, says, shown) {
+			p.rejectNonMember(ctx, conn, protocol, shown, served)
 			return
 		}
-		p.door.home(raw.RemoteAddr())
+		p.handshakes.addKnownAddress(raw.RemoteAddr())
 	}
 	if protocol == callProtocol {
-		below.count(p.traffic.to(name), ofCalls) // without TLS the peer is still unknown
+		below.countAs(p.traffic.forPeer(name), kindCalls) // without TLS the peer is still unknown
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
 		return
 	}
-	ahead.readAhead()
-	p.welcome(conn, below, name)
+	ahead.enableReadBuffer()
+	p.acceptRaftConn(conn, below, name)
 }
 
 // rejectNonMember rejects a peer that has a certificate from the CA but is not a member. Its RPCs are served
 // briefly, so that a removed or replaced node learns of that from the rejection.
-func (p *Port) turnAway(ctx context.Context, conn net.Conn, protocol string, shown *x509.Certificate, served *inbox) {
+func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, shown *x509.Certificate, served *connQueue) {
 	if protocol == callProtocol && p.o.Refusal != nil {
 		_ = conn.SetDeadline(time.Time{})
 		served.put(conn)
 		select {
-		case <-time.After(outsideTime):
+		case <-time.After(nonMemberGrace):
 		case <-ctx.Done():
 		}
 	}
 	why := "no member"
 	switch says := control.ReadCertificate(shown); {
-	case p.roster.leaves(says.Name):
+	case p.roster.leftRecently(says.Name):
 		why = hasLeft
-	case says.Incarnation != "" && !says.Person && time.Since(time.Unix(says.Issued, 0)).Abs() <= farewell:
+	case says.Incarnation != "" && !says.Person && time.Since(time.Unix(says.Issued, 0)).Abs() <= churnGrace:
 		why = isNew
 	}
-	p.refuse(conn, why, fmt.Errorf("certificate %q, issued %v", shown.Subject, shown.NotBefore.UTC()))
+	p.reject(conn, why, fmt.Errorf("certificate %q, issued %v", shown.Subject, shown.NotBefore.UTC()))
 }
 
 // Reasons for rejecting a node that was removed recently, and one whose certificate was issued recently, which
@@ -245,19 +245,19 @@ const (
 )
 
 // rejectReasons lists the values of the metric's reason label.
-var refusals = []string{
+var rejectReasons = []string{
 	"busy", "timeout", "tls", "no member", hasLeft, isNew, "bad hello", "bad join", "join",
 	foreignCluster.String(), foreignNode.String(), shardClosed.String(),
 }
 
 // disconnectErrors are the errors of connections that either side closed during the handshake. Probes and
 // restarting members cause them.
-var cuts = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE, context.Canceled}
+var disconnectErrors = []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE, context.Canceled}
 
 // reject closes a connection that is not admitted, and counts and logs the reason. A connection that was
 // merely closed is logged only at debug level.
-func (p *Port) refuse(conn net.Conn, why string, err error) {
-	if slices.ContainsFunc(cuts, func(cut error) bool { return errors.Is(err, cut) }) {
+func (p *Port) reject(conn net.Conn, why string, err error) {
+	if slices.ContainsFunc(disconnectErrors, func(cut error) bool { return errors.Is(err, cut) }) {
 		p.o.Log.Debug("cluster connection closed during the handshake", "peer", conn.RemoteAddr().String(), "err", err)
 		_ = conn.Close()
 		return
@@ -272,7 +272,7 @@ func (p *Port) refuse(conn net.Conn, why string, err error) {
 	} else if why == hasLeft || why == isNew {
 		level = slog.LevelInfo
 	}
-	if left, ok := p.notes.take(why, time.Now()); ok {
+	if left, ok := p.rejectLog.allow(why, time.Now()); ok {
 		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", why, "err", err, "not_logged", left)
 	}
 	_ = conn.Close()
@@ -289,22 +289,22 @@ func (p *Port) Probe(ctx context.Context, name string) error {
 }
 
 // peekedConn is a plain connection whose first byte has been read ahead.
-type peeked struct {
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
 // peekFirstByte reads the first byte of a connection without consuming it.
-func peek(conn net.Conn) (*peeked, error) {
+func peekFirstByte(conn net.Conn) (*peekedConn, error) {
 	first := make([]byte, 1)
 	if _, err := conn.Read(first); err != nil {
 		return nil, err
 	}
-	return &peeked{conn, first}, nil
+	return &peekedConn{conn, first}, nil
 }
 
 // protocol identifies the protocol from the first byte.
-func (c *peeked) protocol() string {
+func (c *peekedConn) protocol() string {
 	if strings.HasPrefix(http2Preface, string(c.first)) {
 		return callProtocol
 	}
@@ -315,7 +315,7 @@ func (c *peeked) protocol() string {
 const http2Preface = "PRI * HTTP/2.0"
 
 // Read implements net.Conn.
-func (c *peeked) Read(p []byte) (int, error) {
+func (c *peekedConn) Read(p []byte) (int, error) {
 	if len(c.first) > 0 {
 		n := copy(p, c.first)
 		c.first = c.first[n:]
@@ -325,23 +325,23 @@ func (c *peeked) Read(p []byte) (int, error) {
 }
 
 // connQueue is a net.Listener for connections that have already been admitted.
-type inbox struct {
+type connQueue struct {
 	address net.Addr
 	conns   chan net.Conn
 	done    chan struct{}
 	close   func()
 }
 
-var _ net.Listener = (*inbox)(nil)
+var _ net.Listener = (*connQueue)(nil)
 
 // newConnQueue returns an open queue that reports the given address.
-func newInbox(address net.Addr) *inbox {
+func newConnQueue(address net.Addr) *connQueue {
 	done := make(chan struct{})
-	return &inbox{address, make(chan net.Conn), done, sync.OnceFunc(func() { close(done) })}
+	return &connQueue{address, make(chan net.Conn), done, sync.OnceFunc(func() { close(done) })}
 }
 
 // put waits until the connection is accepted, or closes it if the queue is closed first.
-func (i *inbox) put(conn net.Conn) {
+func (i *connQueue) put(conn net.Conn) {
 	select {
 	case i.conns <- conn:
 	case <-i.done:
@@ -350,7 +350,7 @@ func (i *inbox) put(conn net.Conn) {
 }
 
 // Accept implements net.Listener.
-func (i *inbox) Accept() (net.Conn, error) {
+func (i *connQueue) Accept() (net.Conn, error) {
 	select {
 	case conn := <-i.conns:
 		return conn, nil
@@ -360,10 +360,10 @@ func (i *inbox) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (i *inbox) Close() error {
+func (i *connQueue) Close() error {
 	i.close()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (i *inbox) Addr() net.Addr { return i.address }
+func (i *connQueue) Addr() net.Addr { return i.address }

@@ -208,7 +208,7 @@ func strangerOnlyLater(t *testing.T, subject pkix.Name, first string) {
 			if n := counted()[reason]; n != 1 {
 				t.Errorf("%s: counted %d times", reason, n)
 			}
-			time.Sleep(farewell + time.Second) // of virtual time
+			time.Sleep(churnGrace + time.Second) // of virtual time
 		}
 	})
 }

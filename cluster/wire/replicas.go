@@ -57,7 +57,7 @@ func (p *Port) serveReplica(ctx context.Context, _ string, b []byte) ([]byte, er
 	defer cancel()
 	defer context.AfterFunc(l.ctx, cancel)()
 	answer, err := serve(ctx, CallerID(ctx), request)
-	if s := p.traffic.to(nameOf(CallerID(ctx))); s != nil {
+	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil {
 		s.chunks.Add(int64(len(answer))) // snapshot chunks are nearly all of this traffic
 	}
 	return answer, err

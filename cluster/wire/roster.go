@@ -17,32 +17,32 @@ import (
 type roster struct {
 	mu      sync.Mutex        // guards the rest, and the owner of every connection
 	members map[string]string // addresses by name; never modified in place
-	open    map[*held]struct{}
+	open    map[*memberConn]struct{}
 	left    map[string]time.Time // when former members left
 
 	admits func(control.Certificate) bool // nil means that a member's name is enough
 }
 
 func newRoster(members map[string]string, admits func(control.Certificate) bool) *roster {
-	return &roster{members: maps.Clone(members), admits: admits, open: map[*held]struct{}{}, left: map[string]time.Time{}}
+	return &roster{members: maps.Clone(members), admits: admits, open: map[*memberConn]struct{}{}, left: map[string]time.Time{}}
 }
 
 // memberConn is a connection underneath TLS that is closed when its peer ceases to be a member.
-type held struct {
+type memberConn struct {
 	net.Conn
 	roster *roster
 	name   string // the member's name; "" until it is known
 	dialed string // the dialed address; "" if inbound
 	// cert is the peer's certificate, or nil without TLS, and identity is its content.
-	shown *x509.Certificate
-	says  control.Certificate
+	cert     *x509.Certificate
+	identity control.Certificate
 
-	sent atomic.Pointer[sent] // the member's traffic counters; nil until it is known
+	sent atomic.Pointer[peerTraffic] // the member's traffic counters; nil until it is known
 	kind atomic.Uint32
 }
 
 // Close implements net.Conn.
-func (h *held) Close() error {
+func (h *memberConn) Close() error {
 	h.roster.mu.Lock()
 	delete(h.roster.open, h)
 	h.roster.mu.Unlock()
@@ -50,8 +50,8 @@ func (h *held) Close() error {
 }
 
 // track registers a connection, so that it can be closed when the membership changes.
-func (r *roster) hold(conn net.Conn, name, dialed string) *held {
-	h := &held{Conn: conn, roster: r, name: name, dialed: dialed}
+func (r *roster) track(conn net.Conn, name, dialed string) *memberConn {
+	h := &memberConn{Conn: conn, roster: r, name: name, dialed: dialed}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open[h] = struct{}{}
@@ -60,18 +60,18 @@ func (r *roster) hold(conn net.Conn, name, dialed string) *held {
 
 // assignOwner associates a connection with a member, after checking the certificate if there is one. It
 // returns false if the peer is not a member.
-func (r *roster) own(h *held, says control.Certificate, shown *x509.Certificate) bool {
+func (r *roster) assignOwner(h *memberConn, says control.Certificate, shown *x509.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[says.Name]; !ok || shown != nil && !r.admitsLocked(says) {
 		return false
 	}
-	h.name, h.says, h.shown = says.Name, says, shown
+	h.name, h.identity, h.cert = says.Name, says, shown
 	return true
 }
 
 // isMember reports whether the certificate belongs to a current member.
-func (r *roster) knows(c control.Certificate) bool {
+func (r *roster) isMember(c control.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, ok := r.members[c.Name]
@@ -85,14 +85,14 @@ func (r *roster) admitsLocked(c control.Certificate) bool {
 
 // churnGrace is how long after a node's removal, or the issue of its certificate, its rejected connections are
 // logged as expected events.
-const farewell = 5 * time.Minute
+const churnGrace = 5 * time.Minute
 
 // leftRecently reports whether a member with the name was removed within churnGrace.
-func (r *roster) leaves(name string) bool {
+func (r *roster) leftRecently(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at, left := r.left[name]
-	return left && time.Since(at) <= farewell
+	return left && time.Since(at) <= churnGrace
 }
 
 // address returns a member's address, and whether it is a member.
@@ -105,7 +105,7 @@ func (r *roster) address(name string) (string, bool) {
 
 // setMembers replaces the members, and returns the connections to close: those of non-members, those whose
 // certificate is no longer accepted, and those to a member's old address.
-func (r *roster) set(members map[string]string, roots *x509.CertPool) []*held {
+func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*memberConn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name := range r.members {
@@ -115,15 +115,15 @@ func (r *roster) set(members map[string]string, roots *x509.CertPool) []*held {
 	}
 	maps.DeleteFunc(r.left, func(name string, at time.Time) bool {
 		_, back := members[name]
-		return back || time.Since(at) > farewell
+		return back || time.Since(at) > churnGrace
 	})
 	r.members = maps.Clone(members)
-	var over []*held
+	var over []*memberConn
 	for h := range r.open {
 		address, ok := members[h.name]
 		switch {
 		case h.name == "":
-		case !ok, h.dialed != "" && h.dialed != address, h.shown != nil && !(r.admitsLocked(h.says) && signedBy(h.shown, roots)):
+		case !ok, h.dialed != "" && h.dialed != address, h.cert != nil && !(r.admitsLocked(h.identity) && signedBy(h.cert, roots)):
 			over = append(over, h)
 		}
 	}
@@ -148,9 +148,9 @@ func (p *Port) SetMembers(members map[string]string) {
 	if p.o.Authorities != nil {
 		roots = Pool(p.o.Authorities())
 	}
-	p.door.settle(members)
-	p.traffic.settle(nameOf(p.o.Self), members)
-	for _, h := range p.roster.set(members, roots) {
+	p.handshakes.addMembers(members)
+	p.traffic.setMembers(nameOf(p.o.Self), members)
+	for _, h := range p.roster.setMembers(members, roots) {
 		p.o.Log.Info("cluster connection closed: the member has left or moved, or its certificate is no longer accepted",
 			"member", h.name, "peer", h.RemoteAddr().String())
 		_ = h.Close()
@@ -158,7 +158,7 @@ func (p *Port) SetMembers(members map[string]string) {
 }
 
 // connect opens a connection to a member, without TLS.
-func (p *Port) connect(ctx context.Context, name string) (*held, error) {
+func (p *Port) connect(ctx context.Context, name string) (*memberConn, error) {
 	address, ok := p.roster.address(name)
 	if !ok {
 		return nil, fmt.Errorf("dial %s: no such member", name)
@@ -167,7 +167,7 @@ func (p *Port) connect(ctx context.Context, name string) (*held, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := p.roster.hold(conn, name, address)
+	h := p.roster.track(conn, name, address)
 	if now, _ := p.roster.address(name); now != address {
 		_ = h.Close()
 		return nil, fmt.Errorf("dial %s: its address has changed", name)

@@ -13,73 +13,73 @@ import (
 )
 
 // trafficKind classifies the bytes sent between members.
-type kind uint32
+type trafficKind uint32
 
 const (
-	ofAppends    kind = iota // entries and their responses
-	ofHeartbeats             // heartbeats and their responses
-	ofElections              // Raft's other requests
-	ofCalls
-	ofSnapshots // snapshot chunks
-	kinds
+	kindAppends    trafficKind = iota // entries and their responses
+	kindHeartbeats                    // heartbeats and their responses
+	kindElections                     // Raft's other requests
+	kindCalls
+	kindSnapshots // snapshot chunks
+	numKinds
 )
 
 // kindNames holds the values of the metric's kind label.
-var kindNames = [kinds]string{"appends", "heartbeats", "elections", "calls", "snapshots"}
+var kindNames = [numKinds]string{"appends", "heartbeats", "elections", "calls", "snapshots"}
 
 // protocolKinds is the default kind for each protocol.
-var protocolKinds = map[string]kind{raftProtocol: ofElections, callProtocol: ofCalls}
+var protocolKinds = map[string]trafficKind{raftProtocol: kindElections, callProtocol: kindCalls}
 
 // traffic counts the bytes that this node sends to other members. Received bytes are counted by the sender, so
 // the sum over all nodes includes every byte once.
 type traffic struct {
 	mu    sync.Mutex // guards the map, not the counters
-	peers map[string]*sent
+	peers map[string]*peerTraffic
 }
 
 // peerTraffic counts the bytes sent to one member since startup.
-type sent struct {
-	bytes [kinds]atomic.Int64
+type peerTraffic struct {
+	bytes [numKinds]atomic.Int64
 	// chunks is the number of snapshot bytes that have been passed to the RPC layer but not counted yet. They
 	// share connections with other RPCs.
 	chunks atomic.Int64
 }
 
 // setMembers adds counters for new members, and drops those of removed ones.
-func (t *traffic) settle(self string, members map[string]string) {
+func (t *traffic) setMembers(self string, members map[string]string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	peers := map[string]*sent{}
+	peers := map[string]*peerTraffic{}
 	for name := range members {
 		if name == self {
 			continue
 		}
 		if peers[name] = t.peers[name]; peers[name] == nil {
-			peers[name] = &sent{}
+			peers[name] = &peerTraffic{}
 		}
 	}
 	t.peers = peers
 }
 
 // forPeer returns a member's counters, or nil for a non-member.
-func (t *traffic) to(peer string) *sent {
+func (t *traffic) forPeer(peer string) *peerTraffic {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.peers[peer]
 }
 
 // add counts n sent bytes. RPC bytes count as snapshots while chunks are pending.
-func (s *sent) add(k kind, n int64) {
-	if k == ofCalls {
+func (s *peerTraffic) add(k trafficKind, n int64) {
+	if k == kindCalls {
 		part := s.takeChunks(n)
-		s.bytes[ofSnapshots].Add(part)
+		s.bytes[kindSnapshots].Add(part)
 		n -= part
 	}
 	s.bytes[k].Add(n)
 }
 
 // takeChunks returns how many of n RPC bytes belong to snapshots, and subtracts them from the pending chunks.
-func (s *sent) takeChunks(n int64) int64 {
+func (s *peerTraffic) takeChunks(n int64) int64 {
 	for {
 		have := s.chunks.Load()
 		part := min(have, n)
@@ -98,7 +98,7 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 			defer t.mu.Unlock()
 			for peer, s := range t.peers {
 				where := metric.WithAttributes(attribute.String("peer", peer), attribute.String("zone", zone(peer)))
-				for k := range kinds {
+				for k := range numKinds {
 					to.Observe(s.bytes[k].Load(), where, metric.WithAttributes(attribute.String("kind", kindNames[k])))
 				}
 			}
@@ -117,25 +117,25 @@ func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
 func (l *Layer) Packer() *pack.Packer { return l.port.packer }
 
 // countAs attributes the connection's later writes to a member and a kind of traffic.
-func (h *held) count(s *sent, k kind) {
+func (h *memberConn) countAs(s *peerTraffic, k trafficKind) {
 	h.kind.Store(uint32(k))
 	h.sent.Store(s)
 }
 
 // Write implements net.Conn.
-func (h *held) Write(b []byte) (int, error) {
+func (h *memberConn) Write(b []byte) (int, error) {
 	n, err := h.Conn.Write(b)
 	if s := h.sent.Load(); s != nil && n > 0 {
-		s.add(kind(h.kind.Load()), int64(n))
+		s.add(trafficKind(h.kind.Load()), int64(n))
 	}
 	return n, err
 }
 
 // Beats sets whether the next writes on an append connection count as heartbeats or as appends.
 func (s *stream) Beats(yes bool) {
-	k := ofAppends
+	k := kindAppends
 	if yes {
-		k = ofHeartbeats
+		k = kindHeartbeats
 	}
 	s.below.kind.Store(uint32(k))
 }

@@ -22,8 +22,8 @@ const (
 	length      = 17
 
 	// The last maxRecords checkpoints are remembered. At most one view is pinned, for at most viewLife.
-	mostNoted = 8
-	viewLife  = time.Minute
+	maxRecords = 8
+	viewLife   = time.Minute
 )
 
 // Digest is a replica's running digest immediately after the entry Applied. For a deep checkpoint it also has
@@ -62,12 +62,12 @@ func Entry(id [16]byte, deep bool) raft.Log {
 // Digests remembers a replica's digests at its most recent checkpoints. It is safe for concurrent use.
 type Digests struct {
 	mu      sync.Mutex // guards the rest
-	noted   []*noted
+	records []*record
 	changed chan struct{} // closed and replaced when a checkpoint is recorded
 }
 
 // record is the replica's state at one checkpoint.
-type noted struct {
+type record struct {
 	checkpoint []byte
 	digest     Digest
 	view       View // nil if the checkpoint is shallow, or the view was closed or handed out
@@ -80,11 +80,11 @@ func New() *Digests { return &Digests{changed: make(chan struct{})} }
 // Note records the applied index and running digest at a checkpoint. For a deep checkpoint it also calls open
 // to pin a view. It must be called between two updates of the state.
 func (s *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open func() View) {
-	n := &noted{checkpoint: bytes.Clone(checkpoint), digest: Digest{Applied: index, Chain: hex.EncodeToString(chain[:])}}
+	n := &record{checkpoint: bytes.Clone(checkpoint), digest: Digest{Applied: index, Chain: hex.EncodeToString(chain[:])}}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if checkpoint[0] == deepKind {
-		for _, old := range s.noted {
+		for _, old := range s.records {
 			old.dropView()
 		}
 		n.view = open()
@@ -94,17 +94,17 @@ func (s *Digests) Note(checkpoint []byte, index uint64, chain [32]byte, open fun
 			n.dropView()
 		})
 	}
-	if len(s.noted) == mostNoted {
-		s.noted[0].dropView()
-		s.noted = s.noted[1:]
+	if len(s.records) == maxRecords {
+		s.records[0].dropView()
+		s.records = s.records[1:]
 	}
-	s.noted = append(s.noted, n)
+	s.records = append(s.records, n)
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
 // dropView closes the pinned view, if any. The caller must hold Digests.mu.
-func (n *noted) dropView() {
+func (n *record) dropView() {
 	if n.view != nil {
 		n.expire.Stop()
 		n.view.Close()
@@ -116,10 +116,10 @@ func (n *noted) dropView() {
 func (s *Digests) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, n := range s.noted {
+	for _, n := range s.records {
 		n.dropView()
 	}
-	s.noted = nil
+	s.records = nil
 }
 
 // Wait blocks until the replica has applied the checkpoint, and returns its digest there.
@@ -147,7 +147,7 @@ func (s *Digests) Wait(ctx context.Context, checkpoint []byte) (Digest, error) {
 
 // takeLocked looks up a checkpoint, and passes ownership of its view, if any, to the caller.
 func (s *Digests) takeLocked(checkpoint []byte) (Digest, View, bool) {
-	for _, n := range s.noted {
+	for _, n := range s.records {
 		if bytes.Equal(n.checkpoint, checkpoint) {
 			view := n.view
 			if view != nil {

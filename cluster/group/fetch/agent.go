@@ -25,8 +25,8 @@ const (
 	sendTimeout = 5 * time.Second
 	// retainAfterPoll is how long after the last poll the log that follows a snapshot is retained. retainSlack
 	// allows for entries appended during compaction.
-	sentLife  = 5 * time.Minute
-	sentSlack = 1 << 16
+	retainAfterPoll = 5 * time.Minute
+	retainSlack     = 1 << 16
 )
 
 // Caller is a stream layer that carries RPCs between replicas, outside Raft.
@@ -70,7 +70,7 @@ type Agent struct {
 	o        Options
 	layer    Caller          // nil if the stream layer has no RPCs
 	ctx      context.Context // canceled by Close
-	end      context.CancelFunc
+	cancel   context.CancelFunc
 	fetching futures.Futures
 
 	// The log after a snapshot must be retained until the follower has fetched it, or the follower would
@@ -84,7 +84,7 @@ type Agent struct {
 // and call Close.
 func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 	a := &Agent{o: o}
-	a.ctx, a.end = context.WithCancel(context.Background())
+	a.ctx, a.cancel = context.WithCancel(context.Background())
 	if layer, ok := stream.(Caller); ok {
 		a.layer = layer
 	}
@@ -93,11 +93,11 @@ func NewAgent(o Options, stream raft.StreamLayer) *Agent {
 
 // Handle serves a snapshot request from the replica with the Raft ID from.
 func (a *Agent) Handle(from string, request []byte) ([]byte, error) {
-	if len(request) > 0 && request[0] == askPacked {
-		return a.packedChunk(from, request)
+	if len(request) > 0 && request[0] == kindPackedChunk {
+		return a.servePackedChunk(from, request)
 	}
-	back := func(ctx context.Context, request []byte) ([]byte, error) { return a.askBack(ctx, from, request) }
-	return a.o.Fetcher.serve(request, back, a.start)
+	back := func(ctx context.Context, request []byte) ([]byte, error) { return a.callSource(ctx, from, request) }
+	return a.o.Fetcher.serve(request, back, a.startDownload)
 }
 
 // Call sends a request to another replica of the shard. It returns wire.ErrNoMethod if the stream layer has no
@@ -111,7 +111,7 @@ func (a *Agent) Call(ctx context.Context, peer string, request []byte) ([]byte, 
 
 // Close cancels the agent's transfers and waits for its downloads to stop.
 func (a *Agent) Close() {
-	a.end()
+	a.cancel()
 	a.fetching.Close()
 	a.fetching.Wait()
 }
@@ -120,7 +120,7 @@ func (a *Agent) Close() {
 func (a *Agent) Store() raft.SnapshotStore { return snapshots{a.o.Snapshots, a} }
 
 // startDownload runs f in a goroutine whose context Close cancels. It returns false if the agent is closed.
-func (a *Agent) start(f func(context.Context)) bool {
+func (a *Agent) startDownload(f func(context.Context)) bool {
 	if !a.fetching.Begin() {
 		return false
 	}
@@ -135,18 +135,18 @@ func (a *Agent) start(f func(context.Context)) bool {
 // for that request. If the follower does not support fetching, the body is the complete snapshot, and
 // args.Size is updated to match.
 func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
-	p, ok := data.(*parcel)
+	p, ok := data.(*manifestReader)
 	if !ok {
 		return data, nil
 	}
-	err := a.deliver(peer, args, p.manifest)
+	err := a.awaitFetch(peer, args, p.manifest)
 	if err == nil {
-		return standIn{bytes.NewReader(p.manifest), p.size}, nil
+		return manifestBody{bytes.NewReader(p.manifest), p.size}, nil
 	}
 	if !errors.Is(err, wire.ErrNoMethod) {
 		return nil, fmt.Errorf("have %s fetch the snapshot: %w", peer, err)
 	}
-	meta, whole, err := snapshots{a.o.Snapshots, a}.whole(p.id)
+	meta, whole, err := snapshots{a.o.Snapshots, a}.openStream(p.id)
 	if err != nil {
 		return nil, err
 	}
@@ -155,27 +155,27 @@ func (a *Agent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data
 }
 
 // manifestBody is the request body that is sent in place of a snapshot that the follower has fetched.
-type standIn struct {
+type manifestBody struct {
 	*bytes.Reader
 	size int64
 }
 
-var _ transport.Standing = standIn{}
+var _ transport.Standing = manifestBody{}
 
 // StandsFor implements transport.Standing.
-func (s standIn) StandsFor() int64 { return s.size }
+func (s manifestBody) StandsFor() int64 { return s.size }
 
 // awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this
 // node loses leadership or the follower is removed.
-func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, manifest []byte) error {
+func (a *Agent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapshotRequest, manifest []byte) error {
 	call := func(ctx context.Context, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 		defer cancel()
 		return a.Call(ctx, string(peer), request)
 	}
 	for pause := firstPoll; ; pause = min(2*pause, sendPoll) {
-		a.keep(args.LastLogIndex)
-		at, err := request(a.ctx, call, manifest)
+		a.retainLog(args.LastLogIndex)
+		at, err := pollFetch(a.ctx, call, manifest)
 		switch {
 		case err != nil:
 			return err
@@ -202,14 +202,14 @@ func (a *Agent) deliver(peer raft.ServerID, args *raft.InstallSnapshotRequest, m
 }
 
 // retainLog retains the log after index for retainAfterPoll.
-func (a *Agent) keep(index uint64) {
+func (a *Agent) retainLog(index uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
 	if now.After(a.until) || index < a.index {
 		a.index = index
 	}
-	a.until = now.Add(sentLife)
+	a.until = now.Add(retainAfterPoll)
 }
 
 // Trailing returns how many entries a log that ends at last must retain for followers that are fetching a
@@ -220,5 +220,5 @@ func (a *Agent) Trailing(last uint64) uint64 {
 	if time.Now().After(a.until) || last < a.index {
 		return 0
 	}
-	return last - a.index + sentSlack
+	return last - a.index + retainSlack
 }

@@ -29,21 +29,21 @@ import (
 //	'C'  ID (16 bytes), chunk number (4 bytes, big endian); the response is the chunk
 //	'Z'  the same, between zones (see kindPackedChunk)
 const (
-	askFetch = 'F'
-	askChunk = 'C'
+	kindFetch = 'F'
+	kindChunk = 'C'
 
 	chunkTimeout = 30 * time.Second
 	chunkTries   = 3
 	// pollExpiry is how long a snapshot counts as wanted after the leader's last poll. It covers the polling
 	// interval, and the time until Raft's main loop installs a completed download.
-	askedLife = 5 * time.Second
+	pollExpiry = 5 * time.Second
 	// fetchRate limits downloads, in bytes per second, to leave disk bandwidth for mail.
 	fetchRate = 64 << 20
 
 	// magic starts every manifest, but no snapshot stream (see package transfer).
 	magic = "QTSM"
 	// maxManifestBytes is the maximum size of a manifest.
-	manifestMost = 16 << 20
+	maxManifestBytes = 16 << 20
 )
 
 // ErrDamaged means that a chunk does not match its manifest.
@@ -85,11 +85,11 @@ type progress struct {
 }
 
 // callFunc sends a request to a particular replica of the shard.
-type calls func(ctx context.Context, request []byte) ([]byte, error)
+type callFunc func(ctx context.Context, request []byte) ([]byte, error)
 
 // pollFetch tells a follower to fetch the snapshot that the manifest describes, and returns its progress.
-func request(ctx context.Context, call calls, manifest []byte) (p progress, err error) {
-	answer, err := call(ctx, append([]byte{askFetch}, manifest...))
+func pollFetch(ctx context.Context, call callFunc, manifest []byte) (p progress, err error) {
+	answer, err := call(ctx, append([]byte{kindFetch}, manifest...))
 	if err == nil {
 		err = json.Unmarshal(answer, &p)
 	}
@@ -100,32 +100,32 @@ func request(ctx context.Context, call calls, manifest []byte) (p progress, err 
 type Fetcher struct {
 	chunks Chunks
 
-	mu      sync.Mutex // guards the rest
-	what    [32]byte   // SHA-256 of the manifest
-	at      progress
-	asked   time.Time // when the leader last polled this download
-	running bool
-	taking  bool // the download is being turned into a snapshot
-	cancel  context.CancelFunc
-	taken   int
+	mu           sync.Mutex // guards the rest
+	manifestHash [32]byte   // SHA-256 of the manifest
+	status       progress
+	lastPoll     time.Time // when the leader last polled this download
+	running      bool
+	taking       bool // the download is being turned into a snapshot
+	cancel       context.CancelFunc
+	taken        int
 }
 
 // New returns a Fetcher that stores its downloads in c.
-func New(c Chunks) *Fetcher { return &Fetcher{chunks: c, asked: time.Now()} }
+func New(c Chunks) *Fetcher { return &Fetcher{chunks: c, lastPoll: time.Now()} }
 
 // serve handles a fetch or chunk request from another replica. call sends requests back to that replica, and
 // start runs the download in the background.
-func (f *Fetcher) serve(request []byte, call calls, start func(func(context.Context)) bool) ([]byte, error) {
+func (f *Fetcher) serve(request []byte, call callFunc, start func(func(context.Context)) bool) ([]byte, error) {
 	if len(request) == 0 {
 		return nil, errors.New("the request is empty")
 	}
 	switch kind, body := request[0], request[1:]; {
-	case kind == askFetch:
+	case kind == kindFetch:
 		if !IsManifest(body) {
 			return nil, errors.New("the request has no manifest")
 		}
 		return json.Marshal(f.fetch(bytes.Clone(body), call, start))
-	case kind == askChunk && len(body) == 20:
+	case kind == kindChunk && len(body) == 20:
 		return f.chunks.Chunk([16]byte(body[:16]), int(binary.BigEndian.Uint32(body[16:])))
 	}
 	return nil, fmt.Errorf("unknown request type %q", request[0])
@@ -134,47 +134,47 @@ func (f *Fetcher) serve(request []byte, call calls, start func(func(context.Cont
 // fetch starts or resumes a download and returns its progress. Two leaders, or two goroutines of one, may
 // request different snapshots. The second then waits as long as the first keeps polling; otherwise each would
 // cancel the other's download.
-func (f *Fetcher) fetch(manifest []byte, call calls, start func(func(context.Context)) bool) progress {
+func (f *Fetcher) fetch(manifest []byte, call callFunc, start func(func(context.Context)) bool) progress {
 	what, now := sha256.Sum256(manifest), time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	wanted := (f.running || f.at.Done) && now.Sub(f.asked) < askedLife
+	wanted := (f.running || f.status.Done) && now.Sub(f.lastPoll) < pollExpiry
 	switch {
-	case f.taking || f.what != what && wanted:
+	case f.taking || f.manifestHash != what && wanted:
 		return progress{}
-	case f.what != what && f.running:
+	case f.manifestHash != what && f.running:
 		f.cancel() // abandoned; the next poll starts the new download
 		return progress{}
 	}
-	f.asked = now
+	f.lastPoll = now
 	switch {
-	case f.what == what && (f.running || f.at.Done):
-		return f.at
-	case f.what == what && f.at.Error != "":
-		told := f.at // report the error once; the next poll resumes
-		f.at.Error = ""
+	case f.manifestHash == what && (f.running || f.status.Done):
+		return f.status
+	case f.manifestHash == what && f.status.Error != "":
+		told := f.status // report the error once; the next poll resumes
+		f.status.Error = ""
 		return told
 	}
-	f.what, f.at, f.cancel = what, progress{}, func() {}
+	f.manifestHash, f.status, f.cancel = what, progress{}, func() {}
 	f.running = start(func(ctx context.Context) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		f.mu.Lock()
 		f.cancel = cancel
 		f.mu.Unlock()
-		err := f.run(ctx, manifest, call)
+		err := f.download(ctx, manifest, call)
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.running = false
-		if f.at.Done = err == nil; err != nil {
-			f.at.Error = err.Error()
+		if f.status.Done = err == nil; err != nil {
+			f.status.Error = err.Error()
 		}
 	})
 	return progress{}
 }
 
 // download fetches the missing chunks, no faster than fetchRate.
-func (f *Fetcher) run(ctx context.Context, manifest []byte, call calls) error {
+func (f *Fetcher) download(ctx context.Context, manifest []byte, call callFunc) error {
 	id, d, err := f.chunks.Resume(manifest)
 	if err != nil {
 		return err
@@ -182,11 +182,11 @@ func (f *Fetcher) run(ctx context.Context, manifest []byte, call calls) error {
 	began, size := time.Now(), 0
 	for {
 		i, more := d.Next()
-		f.note(i)
+		f.setProgress(i)
 		if !more {
 			return d.Finish()
 		}
-		n, err := one(ctx, d, id, i, call)
+		n, err := fetchChunk(ctx, d, id, i, call)
 		if err != nil {
 			return errors.Join(err, d.Close())
 		}
@@ -200,8 +200,8 @@ func (f *Fetcher) run(ctx context.Context, manifest []byte, call calls) error {
 }
 
 // fetchChunk downloads and stores one chunk, and returns its size. It retries if the chunk arrives corrupted.
-func one(ctx context.Context, d Download, id [16]byte, i int, call calls) (n int, err error) {
-	request := binary.BigEndian.AppendUint32(append([]byte{askChunk}, id[:]...), uint32(i))
+func fetchChunk(ctx context.Context, d Download, id [16]byte, i int, call callFunc) (n int, err error) {
+	request := binary.BigEndian.AppendUint32(append([]byte{kindChunk}, id[:]...), uint32(i))
 	for range chunkTries {
 		within, cancel := context.WithTimeout(ctx, chunkTimeout)
 		chunk, err := call(within, request)
@@ -217,21 +217,21 @@ func one(ctx context.Context, d Download, id [16]byte, i int, call calls) (n int
 }
 
 // setProgress records how many chunks have been downloaded.
-func (f *Fetcher) note(have int) {
+func (f *Fetcher) setProgress(have int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.at.Have = have
+	f.status.Have = have
 }
 
 // take calls use to turn the completed download of the manifest into a snapshot. Nothing else is fetched
 // during the call, and a download can be taken only once.
 func (f *Fetcher) take(manifest []byte, use func() error) error {
 	f.mu.Lock()
-	if f.what != sha256.Sum256(manifest) || !f.at.Done || f.taking {
+	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.taking {
 		f.mu.Unlock()
 		return errors.New("the snapshot was not fetched")
 	}
-	f.at, f.taking = progress{}, true
+	f.status, f.taking = progress{}, true
 	f.mu.Unlock()
 	err := use()
 	f.mu.Lock()
@@ -248,10 +248,10 @@ func (f *Fetcher) take(manifest []byte, use func() error) error {
 func (f *Fetcher) Discard(after time.Duration, remove func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running || f.taking || time.Since(f.asked) < after {
+	if f.running || f.taking || time.Since(f.lastPoll) < after {
 		return nil
 	}
-	f.at = progress{}
+	f.status = progress{}
 	return remove()
 }
 

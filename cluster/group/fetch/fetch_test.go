@@ -145,7 +145,7 @@ func (s *sender) receive(t *testing.T, f *Fetcher) progress {
 		return true
 	}
 	for {
-		answer, err := f.serve(append([]byte{askFetch}, encoded...), s.call, start)
+		answer, err := f.serve(append([]byte{kindFetch}, encoded...), s.call, start)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -205,7 +205,7 @@ func TestFetchingGoesOn(t *testing.T) {
 // Bad requests are told so.
 func TestBadRequests(t *testing.T) {
 	s := newSender(t)
-	for _, request := range [][]byte{nil, {'X'}, {askFetch}, {askFetch, 1, 2}, {askChunk}, append([]byte{askChunk}, make([]byte, 20)...)} {
+	for _, request := range [][]byte{nil, {'X'}, {kindFetch}, {kindFetch, 1, 2}, {kindChunk}, append([]byte{kindChunk}, make([]byte, 20)...)} {
 		if answer, err := New(real{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
 			t.Errorf("%q is answered: %q", request, answer)
 		}
@@ -237,10 +237,10 @@ func TestSecondTransferWaits(t *testing.T) {
 			time.Sleep(sendPoll)
 			f.fetch(first, stuck, start)
 		}
-		if f.what != sha256.Sum256(first) || !f.running {
+		if f.manifestHash != sha256.Sum256(first) || !f.running {
 			t.Error("the first was ended though it is asked for")
 		}
-		time.Sleep(askedLife)
+		time.Sleep(pollExpiry)
 		f.fetch(second, s.call, start)
 		running.Wait()
 		f.fetch(second, s.call, start)
@@ -249,7 +249,7 @@ func TestSecondTransferWaits(t *testing.T) {
 			t.Fatalf("the second was not fetched when nobody asked for the first: %+v", at)
 		}
 		err := f.take(second, func() error {
-			time.Sleep(2 * askedLife)
+			time.Sleep(2 * pollExpiry)
 			if f.fetch(first, s.call, start); f.running {
 				t.Error("the first is fetched over the second, which is being taken")
 			}

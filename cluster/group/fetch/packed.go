@@ -10,14 +10,14 @@ import (
 
 // kindPackedChunk replaces kindChunk between zones. The response is the chunk's length (4 bytes, big endian)
 // followed by the compressed chunk, or 0 followed by the uncompressed chunk.
-const askPacked = 'Z'
+const kindPackedChunk = 'Z'
 
 // maxChunkBytes limits a decompressed chunk, which is normally about 1 MB.
-const mostUnpacked = 16 << 20
+const maxChunkBytes = 16 << 20
 
 // zonesIfRemote returns the provider of compression if the peer is known to be in another zone, and nil
 // otherwise.
-func (a *Agent) otherZone(peer string) transport.Zones {
+func (a *Agent) zonesIfRemote(peer string) transport.Zones {
 	if z, ok := a.layer.(transport.Zones); ok && z.Zone(peer) != "" {
 		return z
 	}
@@ -26,16 +26,16 @@ func (a *Agent) otherZone(peer string) transport.Zones {
 
 // callSource sends a request to the replica whose snapshot is being fetched. Chunks from another zone are
 // requested compressed.
-func (a *Agent) askBack(ctx context.Context, peer string, request []byte) ([]byte, error) {
-	zones := a.otherZone(peer)
-	if zones == nil || request[0] != askChunk {
+func (a *Agent) callSource(ctx context.Context, peer string, request []byte) ([]byte, error) {
+	zones := a.zonesIfRemote(peer)
+	if zones == nil || request[0] != kindChunk {
 		return a.Call(ctx, peer, request)
 	}
-	answer, err := a.Call(ctx, peer, append([]byte{askPacked}, request[1:]...))
+	answer, err := a.Call(ctx, peer, append([]byte{kindPackedChunk}, request[1:]...))
 	if err != nil {
 		return nil, err
 	}
-	if len(answer) < 4 || binary.BigEndian.Uint32(answer) > mostUnpacked {
+	if len(answer) < 4 || binary.BigEndian.Uint32(answer) > maxChunkBytes {
 		return nil, fmt.Errorf("%w: the response contains no valid chunk", ErrDamaged)
 	}
 	size, chunk := int(binary.BigEndian.Uint32(answer)), answer[4:]
@@ -46,12 +46,12 @@ func (a *Agent) askBack(ctx context.Context, peer string, request []byte) ([]byt
 }
 
 // servePackedChunk handles a kindPackedChunk request.
-func (a *Agent) packedChunk(from string, request []byte) ([]byte, error) {
-	chunk, err := a.o.Fetcher.serve(append([]byte{askChunk}, request[1:]...), nil, nil)
+func (a *Agent) servePackedChunk(from string, request []byte) ([]byte, error) {
+	chunk, err := a.o.Fetcher.serve(append([]byte{kindChunk}, request[1:]...), nil, nil)
 	if err != nil {
 		return nil, err
 	}
-	if zones := a.otherZone(from); zones != nil {
+	if zones := a.zonesIfRemote(from); zones != nil {
 		if answer, ok := zones.Packer().Pack(binary.BigEndian.AppendUint32(nil, uint32(len(chunk))), chunk); ok {
 			return answer, nil
 		}

@@ -49,7 +49,7 @@ func TestChunksArePackedBetweenZones(t *testing.T) {
 		w := &way{zone: c.zone, packer: pack.New()}
 		w.other = &Agent{o: Options{Fetcher: New(same{chunk: c.chunk})}, layer: w}
 		near := &Agent{layer: w}
-		got, err := near.askBack(t.Context(), "n1/i", append([]byte{askChunk}, make([]byte, 20)...))
+		got, err := near.callSource(t.Context(), "n1/i", append([]byte{kindChunk}, make([]byte, 20)...))
 		if err != nil || !bytes.Equal(got, c.chunk) || w.answered > c.most {
 			t.Errorf("to zone %q, %d bytes: %d arrive in %d, %v", c.zone, len(c.chunk), len(got), w.answered, err)
 		}

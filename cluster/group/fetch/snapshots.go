@@ -24,7 +24,7 @@ type snapshots struct {
 }
 
 // manifestReader is what Raft reads in place of a snapshot that the follower will fetch.
-type parcel struct {
+type manifestReader struct {
 	*bytes.Reader
 	id       string // the snapshot's ID
 	manifest []byte
@@ -32,7 +32,7 @@ type parcel struct {
 }
 
 // Close implements io.Closer.
-func (*parcel) Close() error { return nil }
+func (*manifestReader) Close() error { return nil }
 
 // Open implements raft.SnapshotStore. It pauses before returning an error, because during a leadership
 // transfer to a follower that needs the snapshot, Raft retries immediately and logs each failure.
@@ -48,7 +48,7 @@ func (s snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // received and still has its data, which Raft must restore.
 func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if s.HasData(id) {
-		meta, r, err := s.whole(id)
+		meta, r, err := s.openStream(id)
 		if err != nil {
 			s.agent.o.Unread()
 		}
@@ -64,30 +64,30 @@ func (s snapshots) open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, err
 	}
 	if size <= MaxUnchunked {
-		return s.whole(id)
+		return s.openStream(id)
 	}
 	meta.Size = int64(len(manifest))
-	return meta, &parcel{bytes.NewReader(manifest), id, manifest, size}, nil
+	return meta, &manifestReader{bytes.NewReader(manifest), id, manifest, size}, nil
 }
 
 // openStream opens a snapshot's full data as a stream.
-func (s snapshots) whole(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s snapshots) openStream(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.Snapshots.Open(id)
 	if err != nil {
 		return nil, nil, err
 	}
-	return meta, once{r, sync.OnceValue(r.Close)}, nil
+	return meta, onceCloser{r, sync.OnceValue(r.Close)}, nil
 }
 
 // onceCloser is a snapshot stream that may be closed twice: by the transport as soon as it is no longer
 // needed, and by Raft.
-type once struct {
+type onceCloser struct {
 	io.Reader
 	close func() error
 }
 
 // Close implements io.Closer.
-func (o once) Close() error { return o.close() }
+func (o onceCloser) Close() error { return o.close() }
 
 // Create implements raft.SnapshotStore. The result is a *Sink.
 func (s snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
@@ -104,9 +104,9 @@ type Sink struct {
 	raft.SnapshotSink
 	index, term uint64
 
-	agent *Agent
-	head  []byte // buffers the input while it may be a manifest
-	whole bool   // the input is a full snapshot stream
+	agent    *Agent
+	head     []byte // buffers the input while it may be a manifest
+	isStream bool   // the input is a full snapshot stream
 }
 
 // Label returns the index and term of the snapshot's last entry.
@@ -114,7 +114,7 @@ func (s *Sink) Label() (index, term uint64) { return s.index, s.term }
 
 // Write implements raft.SnapshotSink.
 func (s *Sink) Write(b []byte) (int, error) {
-	if s.whole {
+	if s.isStream {
 		return s.SnapshotSink.Write(b)
 	}
 	// Only received snapshots have data. This runs in Raft's main loop, so no append can intervene.
@@ -124,10 +124,10 @@ func (s *Sink) Write(b []byte) (int, error) {
 	s.head = append(s.head, b...)
 	switch {
 	case len(s.head) < 4: // too short to identify
-	case len(s.head) > manifestMost:
+	case len(s.head) > maxManifestBytes:
 		return 0, errors.New("the manifest is too long")
 	case !IsManifest(s.head):
-		s.whole = true
+		s.isStream = true
 		if _, err := s.SnapshotSink.Write(s.head); err != nil {
 			return 0, err
 		}
@@ -139,7 +139,7 @@ func (s *Sink) Write(b []byte) (int, error) {
 // Close implements raft.SnapshotSink.
 func (s *Sink) Close() error {
 	if len(s.head) > 0 {
-		if err := s.take(); err != nil {
+		if err := s.takeDownload(); err != nil {
 			return errors.Join(err, s.Cancel())
 		}
 	}
@@ -151,6 +151,6 @@ func (s *Sink) Close() error {
 }
 
 // takeDownload makes the completed download the data of this snapshot.
-func (s *Sink) take() error {
+func (s *Sink) takeDownload() error {
 	return s.agent.o.Fetcher.take(s.head, func() error { return s.agent.o.Chunks.Take(s.SnapshotSink, s.head) })
 }

@@ -107,7 +107,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		f.fail(fmt.Errorf("wait for the log: %w", err))
 		return answers
 	}
-	f.noteConfigurations(logs)
+	f.recordConfigurations(logs)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.failed.Load() {
@@ -116,7 +116,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	start := time.Now()
 	f.beginEntry()
 	defer f.since.Store(0)
-	if err := f.fold(logs, answers); err != nil {
+	if err := f.applyLogs(logs, answers); err != nil {
 		f.fail(err)
 		clear(answers)
 	}
@@ -145,13 +145,13 @@ func (f *FSM) fail(err error) {
 
 // applyLogs applies a batch as one update of the state. It commits early at each checkpoint, so that the
 // digest is taken exactly there. A panic is returned as a *poison.Error.
-func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
+func (f *FSM) applyLogs(logs []*raft.Log, answers []any) (err error) {
 	u := f.o.State.Update()
 	at := logs[0]
 	defer func() {
 		if p := recover(); p != nil {
 			u.Discard()
-			err = f.poisoned(at, p)
+			err = f.savePoison(at, p)
 		}
 	}()
 	applied, term := f.o.State.Applied()
@@ -179,7 +179,7 @@ func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 			if !kept {
 				sum = xxhash.Sum64(l.Data)
 			}
-			chain = link(chain, l, sum, results)
+			chain = extendDigest(chain, l, sum, results)
 			answers[i] = Folded{results, l.Index}
 		}
 	}
@@ -200,7 +200,7 @@ func (f *FSM) fold(logs []*raft.Log, answers []any) (err error) {
 //
 // It detects accidental divergence, not forgery: a member that could craft a collision is trusted with all the
 // mail anyway. A cryptographic hash of the data would dominate the cost.
-func link(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
+func extendDigest(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
 	var room [128]byte // exceeded only by entries with many groups
 	next := append(room[:0], chain[:]...)
 	next = binary.BigEndian.AppendUint64(next, l.Index)
@@ -217,7 +217,7 @@ func link(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32]byte {
 func (f *FSM) Newest() *Configuration { return f.newest.Load() }
 
 // recordConfigurations remembers the newest configuration among the committed entries.
-func (f *FSM) noteConfigurations(logs []*raft.Log) {
+func (f *FSM) recordConfigurations(logs []*raft.Log) {
 	for _, l := range logs {
 		if known := f.newest.Load(); l.Type == raft.LogConfiguration && (known == nil || l.Index > known.Index) {
 			f.newest.Store(&Configuration{l.Index, raft.DecodeConfiguration(l.Data).Servers})

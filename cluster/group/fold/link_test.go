@@ -20,7 +20,7 @@ func TestLinkSumsWhatItSays(t *testing.T) {
 		0, 4, // results
 	)
 	l := &raft.Log{Index: 2, Term: 3, Type: raft.LogCommand, Data: []byte("a")}
-	if got, want := link(before, l, xxhash.Sum64(l.Data), []Result{0, 4}), sha256.Sum256(summed); got != want {
+	if got, want := extendDigest(before, l, xxhash.Sum64(l.Data), []Result{0, 4}), sha256.Sum256(summed); got != want {
 		t.Errorf("got %x, want %x", got, want)
 	}
 }
@@ -32,6 +32,6 @@ func BenchmarkLink(b *testing.B) {
 	b.SetBytes(int64(len(l.Data)))
 	b.ReportAllocs()
 	for b.Loop() {
-		chain = link(chain, l, xxhash.Sum64(l.Data), results)
+		chain = extendDigest(chain, l, xxhash.Sum64(l.Data), results)
 	}
 }

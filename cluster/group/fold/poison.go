@@ -10,7 +10,7 @@ import (
 )
 
 // savePoison logs and saves an entry that panicked, and returns the resulting *poison.Error.
-func (f *FSM) poisoned(l *raft.Log, panicked any) error {
+func (f *FSM) savePoison(l *raft.Log, panicked any) error {
 	f.log.Error("the fold panicked", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
 	e := &poison.Error{Index: l.Index, Panic: panicked}
 	if f.o.Poison == nil {

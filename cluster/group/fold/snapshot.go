@@ -15,7 +15,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	if f.failed.Load() {
 		return nil, errors.New("the shard has stopped")
 	}
-	return marker{f}, nil
+	return metadataSnapshot{f}, nil
 }
 
 // Restore implements raft.FSM. It replaces the state with a snapshot received from another member.
@@ -56,11 +56,11 @@ func Unrestorable(err error) error {
 }
 
 // metadataSnapshot is a local snapshot. It has no data, because the state itself is durable.
-type marker struct{ fsm *FSM }
+type metadataSnapshot struct{ fsm *FSM }
 
 // Persist implements raft.FSMSnapshot. After a barrier or no-op, the snapshot's index can exceed the applied
 // index, which is therefore raised first (PROTOCOL 1). The state must be durable before the log is compacted.
-func (m marker) Persist(sink raft.SnapshotSink) error {
+func (m metadataSnapshot) Persist(sink raft.SnapshotSink) error {
 	s, ok := sink.(Labelled)
 	if !ok {
 		return fmt.Errorf("snapshot sink %T has no label", sink)
@@ -76,4 +76,4 @@ func (m marker) Persist(sink raft.SnapshotSink) error {
 }
 
 // Release implements raft.FSMSnapshot.
-func (marker) Release() {}
+func (metadataSnapshot) Release() {}

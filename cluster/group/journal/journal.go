@@ -111,12 +111,12 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 		return fmt.Errorf("note that the replica begins: %w", err)
 	}
 	leads := j.Leads()
-	if !leads && !j.replaces && j.rests() {
+	if !leads && !j.replaces && j.pausedForSpace() {
 		return ErrRests
 	}
 	tail := logs[len(logs)-1]
 	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
-	if leads && !slices.ContainsFunc(logs, apart) {
+	if leads && !slices.ContainsFunc(logs, needsImmediateSync) {
 		return j.Log.StoreSoon(logs, synced)
 	}
 	if err := j.Log.StoreLogs(logs); err != nil {
@@ -132,10 +132,10 @@ func (j *Journal) StoreLogs(logs []*raft.Log) error {
 }
 
 // pausedForSpace reports whether entries must be rejected because the disk is nearly full.
-func (j *Journal) rests() bool { return j.Rests != nil && j.Rests() }
+func (j *Journal) pausedForSpace() bool { return j.Rests != nil && j.Rests() }
 
 // needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
-func apart(log *raft.Log) bool { return log.Type != raft.LogCommand }
+func needsImmediateSync(log *raft.Log) bool { return log.Type != raft.LogCommand }
 
 // DeleteRange implements raft.LogStore.
 func (j *Journal) DeleteRange(lo, hi uint64) error {
@@ -151,7 +151,7 @@ func (j *Journal) DeleteRange(lo, hi uint64) error {
 		return j.Log.DeleteRange(lo, hi)
 	}
 	if lo > label { // a leader's entries will replace these
-		if j.rests() {
+		if j.pausedForSpace() {
 			return ErrRests
 		}
 		j.replaces = true

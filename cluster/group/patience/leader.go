@@ -29,30 +29,30 @@ type Leader struct {
 	call    Call
 	timeout time.Duration // limits one request
 
-	mu     sync.Mutex // guards the rest, and orders the updates of the lease
-	now    request
-	asking map[raft.ServerID]bool
+	mu       sync.Mutex // guards the rest, and orders the updates of the lease
+	current  request
+	inFlight map[raft.ServerID]bool
 }
 
 // NewLeader returns a Leader that has not requested anything yet.
 func NewLeader(lease Lease, call Call, timeout time.Duration) *Leader {
-	return &Leader{lease: lease, call: call, timeout: timeout, asking: map[raft.ServerID]bool{}}
+	return &Leader{lease: lease, call: call, timeout: timeout, inFlight: map[raft.ServerID]bool{}}
 }
 
 // Want sets the timeout that the leader of the term needs from now on, and reports whether it has changed.
 func (l *Leader) Want(term uint64, length time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term == l.now.term && length == l.now.length {
+	if term == l.current.term && length == l.current.length {
 		return false
 	}
-	if term != l.now.term {
-		l.now = request{term: term}
+	if term != l.current.term {
+		l.current = request{term: term}
 	}
 	// Shorten the lease before any follower learns of the shorter timeout.
 	l.lease.Shorten(length)
-	l.now.number++
-	l.now.length = length
+	l.current.number++
+	l.current.length = length
 	return true
 }
 
@@ -60,13 +60,13 @@ func (l *Leader) Want(term uint64, length time.Duration) bool {
 func (l *Leader) Wanted(term uint64) (length time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.now.length, term == l.now.term && l.now.number > 0
+	return l.current.length, term == l.current.term && l.current.number > 0
 }
 
 // Request sends the wanted timeout to a follower, unless it has already agreed or a request is in flight. If
 // the follower agrees, the lease is lengthened.
 func (l *Leader) Request(ctx context.Context, peer raft.ServerID) {
-	r, ok := l.begin(peer)
+	r, ok := l.beginRequest(peer)
 	if !ok {
 		return
 	}
@@ -75,21 +75,21 @@ func (l *Leader) Request(ctx context.Context, peer raft.ServerID) {
 	_, err := l.call(ctx, string(peer), r.encode())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.asking, peer)
+	delete(l.inFlight, peer)
 	// The agreement is void if the wanted timeout has changed since.
-	if err == nil && r == l.now {
+	if err == nil && r == l.current {
 		l.lease.Lengthen(r.term, peer, r.length, r.number)
 	}
 }
 
 // beginRequest marks a request to the peer as in flight and returns it. It returns false if none should be
 // sent.
-func (l *Leader) begin(peer raft.ServerID) (request, bool) {
+func (l *Leader) beginRequest(peer raft.ServerID) (request, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.asking[peer] || l.lease.Agreed(l.now.term, peer) == l.now.number {
+	if l.inFlight[peer] || l.lease.Agreed(l.current.term, peer) == l.current.number {
 		return request{}, false
 	}
-	l.asking[peer] = true
-	return l.now, true
+	l.inFlight[peer] = true
+	return l.current, true
 }

@@ -7,7 +7,7 @@ const (
 	// and several heartbeats in a row may be lost.
 	roundTrips = 8
 	// shrinkDelay is how long a shorter timeout must have been sufficient before it is requested.
-	steady = time.Minute
+	shrinkDelay = time.Minute
 )
 
 // steps lists the timeouts that a leader chooses from. They are coarse so that changes are rare.
@@ -45,7 +45,7 @@ func (p *Pace) Next(now time.Time, distance time.Duration) time.Duration {
 		}
 	}
 	p.needed = max(p.needed, need)
-	if p.needed >= p.length || now.Sub(p.since) >= steady {
+	if p.needed >= p.length || now.Sub(p.since) >= shrinkDelay {
 		p.length, p.needed, p.since = p.needed, 0, now
 	}
 	return p.length

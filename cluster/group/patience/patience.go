@@ -21,8 +21,8 @@ import (
 //
 //	'P'  term, request number within the term, timeout in nanoseconds; 8 bytes each, big endian
 const (
-	ask    = 'P'
-	length = 25
+	requestKind   = 'P'
+	requestLength = 25
 )
 
 // key is the stable store key of the promised timeout, in nanoseconds.
@@ -38,14 +38,16 @@ type request struct {
 }
 
 // Concerns reports whether b is a timeout request, which Promise.Handle can serve.
-func Concerns(b []byte) bool { return len(b) == length && b[0] == ask }
+func Concerns(b []byte) bool { return len(b) == requestLength && b[0] == requestKind }
 
+// encode returns the request in its wire format.
 func (r request) encode() []byte {
-	b := binary.BigEndian.AppendUint64([]byte{ask}, r.term)
+	b := binary.BigEndian.AppendUint64([]byte{requestKind}, r.term)
 	b = binary.BigEndian.AppendUint64(b, r.number)
 	return binary.BigEndian.AppendUint64(b, uint64(r.length))
 }
 
+// decode parses a request for which Concerns is true.
 func decode(b []byte) request {
 	return request{binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:]), time.Duration(binary.BigEndian.Uint64(b[17:]))}
 }
@@ -98,14 +100,14 @@ func (p *Promise) Handle(ctx context.Context, v Voter, b []byte) error {
 	select {
 	case p.turn <- struct{}{}:
 		defer func() { <-p.turn }()
-		return p.keep(v, decode(b))
+		return p.accept(v, decode(b))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
 // accept validates a request, stores the new timeout and applies it to the replica.
-func (p *Promise) keep(v Voter, r request) error {
+func (p *Promise) accept(v Voter, r request) error {
 	term, err := v.Term()
 	if err != nil {
 		return err

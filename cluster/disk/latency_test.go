@@ -1,0 +1,79 @@
+package disk
+
+import (
+	"testing"
+	"time"
+)
+
+// fill notes so many syncs that only they count.
+func (p *syncLatency) fill(took time.Duration) {
+	for range windowSize {
+		p.record(took)
+	}
+}
+
+func TestSlower(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name   string
+		own    time.Duration
+		others []time.Duration
+		want   bool
+	}{
+		{"alike", 30 * ms, []time.Duration{25 * ms, 30 * ms}, false},
+		{"slower, and bearable", 15 * ms, []time.Duration{ms, ms}, false},
+		{"much slower", 50 * ms, []time.Duration{ms, 8 * ms}, true},
+		{"another is as slow", 50 * ms, []time.Duration{ms, 40 * ms}, false},
+		{"one of four others is as slow", 50 * ms, []time.Duration{ms, ms, ms, 40 * ms}, true},
+		{"nobody to compare with", time.Second, nil, false},
+	} {
+		var p syncLatency
+		p.fill(c.own)
+		now := time.Now()
+		p.compare(now, c.others)
+		if slower, _ := p.compare(now.Add(slowerAfter-1), c.others); slower {
+			t.Errorf("%s: at once", c.name)
+		}
+		if slower, changed := p.compare(now.Add(slowerAfter), c.others); slower != c.want || changed != c.want {
+			t.Errorf("%s: slower %t, changed %t", c.name, slower, changed)
+		}
+	}
+}
+
+// A few long syncs among many are no slow disk, and neither is a disk that hardly anything is known of.
+func TestSingleSyncsSayLittle(t *testing.T) {
+	var p syncLatency
+	for range minSamples - 1 {
+		p.record(time.Second)
+	}
+	if m := p.median(); m != 0 {
+		t.Errorf("%v after %d syncs", m, minSamples-1)
+	}
+	for range windowSize - 10 {
+		p.record(time.Millisecond)
+	}
+	if m := p.median(); m != time.Millisecond {
+		t.Errorf("%v with few long ones", m)
+	}
+}
+
+// A disk counts as slower until it was much better for a minute.
+func TestNoLongerSlower(t *testing.T) {
+	others := []time.Duration{time.Millisecond, time.Millisecond}
+	p := syncLatency{slower: true}
+	now := time.Now()
+	look := func(took, after time.Duration) bool {
+		p.fill(took)
+		now = now.Add(after)
+		slower, _ := p.compare(now, others)
+		return slower
+	}
+	for _, took := range []time.Duration{15 * time.Millisecond, time.Millisecond, 15 * time.Millisecond, time.Millisecond} {
+		if !look(took, recoveredAfter) {
+			t.Errorf("it is as good as the others after a sync of %v", took)
+		}
+	}
+	if look(time.Millisecond, recoveredAfter) {
+		t.Error("it stays slower")
+	}
+}

@@ -1,0 +1,238 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/transport"
+)
+
+const (
+	// standingTimeout limits probing the leader, and polling other replicas that probe it. It allows for more
+	// than two round trips between distant nodes.
+	standingTimeout = time.Second
+	// minPollTimeout is the minimum time allowed for polling the other replicas. Waiting longer costs nothing
+	// while the leader's lease may still be valid.
+	minPollTimeout = 500 * time.Millisecond
+	// headStart is how long the replica that should win delays its campaign.
+	headStart = 60 * time.Millisecond
+	// A process that is being killed can lose its connections a moment before its listener, so it is probed
+	// several times.
+	probes     = 6
+	probePause = 20 * time.Millisecond
+)
+
+// failover describes a fast failover from a leader that is suspected to be dead.
+type failover struct {
+	leader    raft.ServerID
+	term      uint64 // the last term in which it may have been the leader
+	since     time.Time
+	shortened bool // Raft's timeouts have been shortened
+}
+
+// Standing is a replica's assessment of a leader that is suspected to be dead (PROTOCOL 26).
+type Standing struct {
+	// Agrees is set if this replica also finds the leader dead.
+	Agrees bool `json:"agrees"`
+	// Term and Index are the end of its log.
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+	// Witness is set for a witness, which should win only if no other replica has an equally long log.
+	Witness bool `json:"witness,omitempty"`
+	// Wait is how long the leader's lease may still be valid, by this replica's clock.
+	Wait time.Duration `json:"wait"`
+}
+
+// startFailover starts a fast failover in the background if the peer whose connection broke is the leader. It
+// ignores further calls while one is in progress.
+func (r *replica) startFailover(ctx context.Context, peer raft.ServerID) {
+	if _, leader := r.raft.LeaderWithID(); leader != peer {
+		return
+	}
+	if !r.failover.CompareAndSwap(nil, &failover{leader: peer, term: r.raft.CurrentTerm(), since: time.Now()}) {
+		return
+	}
+	r.helpers.Go(func() {
+		if !r.runFailover(ctx, peer) {
+			r.failover.Store(nil)
+		}
+	})
+}
+
+// runFailover confirms that the leader is dead, and triggers an election as soon as its lease must have
+// expired, instead of after a random timeout. It reports whether it has shortened Raft's timeouts to do so.
+func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
+	term := r.raft.CurrentTerm()
+	// Data that the leader sent before it died may still be read from a buffer, on this replica or another.
+	// That counts as contact and restarts the wait.
+	for range 5 {
+		o, ok := r.planCampaign(ctx, leader)
+		if !ok {
+			return false
+		}
+		select {
+		case <-time.After(time.Until(o.at)):
+		case <-ctx.Done():
+			return false
+		}
+		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
+			return false
+		}
+		if time.Since(r.raft.LastContact()) < transport.LeaseOf(r.g.promise.Kept()) || (o.best && r.anyStillWaiting(ctx, leader, o.agreeing)) {
+			continue
+		}
+		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
+		if o.best && r.g.isWitness() {
+			r.trans.Stand()
+		}
+		r.g.metrics.countFailover()
+		r.failover.Store(&failover{leader: leader, term: term, since: time.Now(), shortened: true})
+		r.setTimeouts(transport.LeaseOf)
+		return true
+	}
+	return false
+}
+
+// anyStillWaiting reports whether any of the agreeing replicas is still waiting for the leader's lease to
+// expire. It would deny its vote, and the next election would start late.
+func (r *replica) anyStillWaiting(ctx context.Context, leader raft.ServerID, agreeing []raft.ServerID) bool {
+	for _, s := range r.pollReplicas(ctx, leader, agreeing, standingTimeout) {
+		if s.Wait > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// campaignPlan is this replica's turn among the replicas that find the leader dead.
+type campaignPlan struct {
+	at       time.Time // when to campaign
+	best     bool      // this replica should win
+	agreeing []raft.ServerID
+}
+
+// planCampaign decides when this replica campaigns; ok is false if it does not find the leader dead. The
+// replica with the longest log goes last. The others cannot beat it, but campaigning makes them forget the
+// dead leader, and a follower that knows a leader grants no pre-vote.
+func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o campaignPlan, ok bool) {
+	own := r.assessLeader(ctx, leader)
+	if !own.Agrees {
+		return campaignPlan{}, false
+	}
+	last := time.Now().Add(own.Wait)
+	o = campaignPlan{at: last, best: true}
+	for id, other := range r.pollReplicas(ctx, leader, r.voters(), max(own.Wait, minPollTimeout)) {
+		ahead := cmp.Or(cmp.Compare(other.Term, own.Term), cmp.Compare(other.Index, own.Index),
+			int(boolToInt(own.Witness)-boolToInt(other.Witness)), cmp.Compare(r.g.o.Self, id))
+		o.best = o.best && ahead < 0
+		o.agreeing = append(o.agreeing, id)
+		if other.ends.After(last) {
+			last = other.ends
+		}
+	}
+	if o.best {
+		o.at = last.Add(headStart)
+	}
+	return o, true
+}
+
+// agreement is the standing of another replica that also finds the leader dead.
+type agreement struct {
+	Standing
+	ends time.Time // when its Wait expires
+}
+
+// pollReplicas requests the standing of the other replicas, and returns those that find the leader dead within
+// the time limit.
+func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replicas []raft.ServerID, within time.Duration) map[raft.ServerID]agreement {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var mu sync.Mutex
+	all := map[raft.ServerID]agreement{}
+	var asking sync.WaitGroup
+	for _, id := range replicas {
+		if id == leader || id == r.g.o.Self {
+			continue
+		}
+		asking.Go(func() {
+			s, err := r.g.o.Peers.Standing(ctx, id, r.g.o.Shard, leader)
+			if err != nil || !s.Agrees {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			all[id] = agreement{s, time.Now().Add(s.Wait)}
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+// assessLeader probes the leader and returns this replica's standing.
+func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Standing {
+	_, known := r.raft.LeaderWithID()
+	if r.raft.State() == raft.Leader || !slices.Contains(r.voters(), r.g.o.Self) || (known != leader && known != "") {
+		return Standing{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, standingTimeout)
+	defer cancel()
+	if !r.refusesConnections(ctx, leader) {
+		return Standing{}
+	}
+	end := r.raft.LastContact().Add(transport.LeaseOf(r.g.promise.Kept()))
+	if r.grace.After(end) {
+		end = r.grace
+	}
+	at := r.lastPosition()
+	return Standing{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isWitness(), Wait: max(time.Until(end), 0)}
+}
+
+// refusesConnections reports whether the leader's port refuses connections, which shows that its process is
+// gone.
+func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) bool {
+	for range probes {
+		if r.g.o.Peers.Refused(ctx, leader) {
+			return true
+		}
+		select {
+		case <-time.After(probePause):
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return false
+}
+
+// finishFailover restores Raft's timeouts once a new leader is known, or after ten heartbeat timeouts.
+func (r *replica) finishFailover() {
+	f := r.failover.Load()
+	if f == nil || !f.shortened {
+		return
+	}
+	_, leader := r.raft.LeaderWithID()
+	elected := leader != "" && (leader != f.leader || r.raft.CurrentTerm() > f.term)
+	if !elected && time.Since(f.since) < 10*r.g.promise.Kept() {
+		return
+	}
+	r.setTimeouts(unscaled)
+	r.failover.Store(nil)
+}
+
+// Standing returns this replica's assessment of a leader that another replica finds dead. If it agrees, it
+// joins the failover even if it has not noticed a broken connection itself.
+func (g *Group) Standing(ctx context.Context, leader raft.ServerID) Standing {
+	r, err := g.replica()
+	if err != nil {
+		return Standing{}
+	}
+	s := r.assessLeader(ctx, leader)
+	if s.Agrees {
+		r.connectionLost(string(leader))
+	}
+	return s
+}

@@ -1,0 +1,188 @@
+package group
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/transport"
+)
+
+// proposalDrainTimeout is how long a leadership transfer waits for pending proposals, which normally complete
+// within milliseconds.
+const proposalDrainTimeout = 100 * time.Millisecond
+
+// leadershipLoop calls the machine's Lead and Unlead as leadership changes, until ctx is done. It must receive
+// every value from notify, or Raft's main loop would block.
+func (r *replica) leadershipLoop(ctx context.Context) {
+	defer r.deactivateLeadership()
+	var reached chan barrier
+	var reclaimed time.Time
+	for {
+		select {
+		case won := <-r.notify:
+			if term := r.deactivateLeadership(); !won && term != 0 && time.Since(reclaimed) > regainInterval {
+				reclaimed = time.Now()
+				r.helpers.Go(func() { r.regainLeadership(ctx, term) })
+			}
+			reached = nil
+			r.setTimeouts(unscaled)
+			if won {
+				reached = r.startBarrier(ctx)
+			}
+		case b := <-reached:
+			reached = nil
+			if b.err == nil && r.g.isWitness() {
+				r.helpers.Go(func() { r.transferFromWitness(ctx, b.term) })
+			} else if b.err == nil {
+				r.activateLeadership(b.term)
+			} else if r.raft.State() == raft.Leader && ctx.Err() == nil {
+				r.g.o.Log.Info("cannot become the active leader yet", "shard", r.g.o.Shard, "err", b.err)
+				reached = r.startBarrier(ctx)
+			}
+		case term := <-r.resigned:
+			// Raft may not notice until the disk recovers, and callers that depend on this node's leadership
+			// would wait just as long.
+			if r.activeTerm.Load() == term {
+				r.deactivateLeadership()
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// barrier is the result of a new leader's first barrier.
+type barrier struct {
+	term uint64
+	err  error
+}
+
+// startBarrier applies a barrier in the background, which ensures that all entries of earlier terms are
+// applied, and returns a channel for the result. The term is read from the barrier's log entry, the only
+// reliable source.
+func (r *replica) startBarrier(ctx context.Context) chan barrier {
+	reached := make(chan barrier, 1)
+	r.helpers.Go(func() {
+		index, err := r.await(ctx, func() raft.Future { return r.raft.Barrier(0) })
+		var at raft.Log
+		if err == nil {
+			err = r.g.o.Entries.GetLog(index, &at)
+		}
+		if err != nil {
+			r.reopenIfTransferStuck(err)
+			select {
+			case <-time.After(50 * time.Millisecond):
+			case <-ctx.Done():
+			}
+		}
+		reached <- barrier{at.Term, err}
+	})
+	return reached
+}
+
+// activateLeadership makes this node the active leader and calls Lead, unless it has already lost leadership
+// of the term.
+func (r *replica) activateLeadership(term uint64) {
+	if !r.isRaftLeader(term) || r.lease.Over(term) {
+		return
+	}
+	// All configurations before the term's barrier are committed, and only the active leader proposes new
+	// ones.
+	r.change.updateLease(r)
+	r.activeTerm.Store(term)
+	r.g.metrics.countLeadership()
+	r.g.o.Log.Info("leads", "shard", r.g.o.Shard, "term", term)
+	r.g.o.Machine.Lead(term)
+}
+
+// deactivateLeadership ends the active leadership and calls Unlead. It returns the term, or 0 if this node was
+// not the active leader.
+func (r *replica) deactivateLeadership() (term uint64) {
+	if term = r.activeTerm.Swap(0); term != 0 {
+		r.g.o.Log.Info("leads no longer", "shard", r.g.o.Shard, "term", term)
+		r.g.o.Machine.Unlead()
+	}
+	return term
+}
+
+// isRaftLeader reports whether Raft considers this replica the leader in term.
+func (r *replica) isRaftLeader(term uint64) bool {
+	return r.raft.State() == raft.Leader && r.raft.CurrentTerm() == term
+}
+
+// Term returns the term in which this node is the active leader. ok is true only if it has applied all entries
+// of earlier terms and its lease is valid.
+func (g *Group) Term() (term uint64, ok bool) {
+	r, err := g.replica()
+	if err != nil {
+		return 0, false
+	}
+	term = r.activeTerm.Load()
+	return term, term != 0 && r.isRaftLeader(term) && r.lease.Runs(term, time.Now())
+}
+
+// Leader returns the Raft ID of the leader as far as this node knows, or "". It does not return this node
+// after it has offered leadership to another.
+func (g *Group) Leader() raft.ServerID {
+	r, err := g.replica()
+	if err != nil {
+		return ""
+	}
+	_, id := r.raft.LeaderWithID()
+	if id == g.o.Self && r.lease.Over(r.raft.CurrentTerm()) {
+		return ""
+	}
+	return id
+}
+
+// Transfer transfers leadership to a voter, and returns when this node has lost it. If the target was told to
+// take over and did not, this node still steps down, because it has given up its lease for the term.
+func (g *Group) Transfer(ctx context.Context, to raft.ServerID) error {
+	r, err := g.replica()
+	if err != nil {
+		return err
+	}
+	term := r.activeTerm.Load()
+	if term == 0 || !r.isRaftLeader(term) {
+		return ErrNotLeader
+	}
+	if !slices.Contains(r.voters(), to) {
+		return fmt.Errorf("%w: %s is not a voter in shard %d, so it cannot become the leader", ErrRefused, to, g.o.Shard)
+	}
+	r.transfers.Begin(proposalDrainTimeout)
+	_, err = r.await(ctx, func() raft.Future {
+		return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to))
+	})
+	r.finishTransfer(err)
+	if r.lease.Over(term) && r.isRaftLeader(term) {
+		r.requestReopen("leadership was offered to " + string(to) + ", which did not take it")
+	}
+	if err != nil {
+		return fmt.Errorf("transfer shard %d to %s: %w", g.o.Shard, to, err)
+	}
+	return nil
+}
+
+// finishTransfer records the result of a leadership transfer. An attempt rejected because another transfer is
+// in progress does not count as a transfer; otherwise repeated attempts would hide one that never completes.
+func (r *replica) finishTransfer(err error) {
+	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		r.transfers.End()
+		return
+	}
+	r.transfers.Refused()
+	r.reopenIfTransferStuck(err)
+}
+
+// reopenIfTransferStuck reopens the replica if err reports a leadership transfer in progress that this node
+// has not started recently. Such a transfer never completes (hashicorp/raft#696).
+func (r *replica) reopenIfTransferStuck(err error) {
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.transfers.None(r.heartbeatTimeout()+transport.Timeout) {
+		r.requestReopen("Raft reports a leadership transfer that this node did not start")
+	}
+}

@@ -1,0 +1,116 @@
+package group
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/group/patience"
+)
+
+// MostHeartbeat is the longest heartbeat timeout that a leader requests by default.
+const MostHeartbeat = patience.Most
+
+// unscaled is the argument to setTimeouts that selects the full heartbeat timeout.
+func unscaled(d time.Duration) time.Duration { return d }
+
+// setTimeouts sets Raft's election and heartbeat timeouts to this replica's promised timeout, transformed by
+// of. Raft checks its timers immediately when they become shorter. A leader sends heartbeats often enough for
+// a follower with the minimum timeout.
+func (r *replica) setTimeouts(of func(patience time.Duration) time.Duration) {
+	r.reloadConfig(func(c *raft.ReloadableConfig) {
+		c.ElectionTimeout = of(r.g.promise.Kept())
+		c.HeartbeatTimeout = c.ElectionTimeout
+		if r.raft.State() == raft.Leader {
+			c.HeartbeatTimeout = min(r.g.o.Heartbeat, c.ElectionTimeout)
+		}
+	})
+}
+
+// heartbeatTimeout returns how long this replica waits for an unresponsive leader or, if it is the leader, the
+// timeout that it requests from its followers.
+func (r *replica) heartbeatTimeout() time.Duration {
+	if term := r.activeTerm.Load(); term != 0 {
+		if wanted, ok := r.timeoutRequests.Wanted(term); ok {
+			return wanted
+		}
+	}
+	return r.g.promise.Kept()
+}
+
+// negotiateTimeoutLoop adapts the followers' heartbeat timeout to the round-trip time while this replica is
+// the leader (PROTOCOL 50).
+func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
+	pace := patience.Pace{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
+	var led uint64
+	tick := time.NewTicker(watchInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		term := r.activeTerm.Load()
+		if term == 0 || !r.isRaftLeader(term) || !r.g.o.Patient() {
+			continue
+		}
+		if term != led {
+			led = term
+			pace.Begin(time.Now(), r.g.promise.Kept())
+		}
+		before := pace.Now()
+		distance, known := r.quorumLatency()
+		if known && pace.Next(time.Now(), distance) != before {
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", distance, "from", before, "to", pace.Now())
+		}
+		r.timeoutRequests.Want(term, pace.Now())
+		for _, id := range r.voters() {
+			if id != r.g.o.Self {
+				r.helpers.Go(func() { r.timeoutRequests.Request(ctx, id) })
+			}
+		}
+	}
+}
+
+// quorumLatency returns the time within which a majority of the voters acknowledge a heartbeat. A single
+// distant replica therefore does not lengthen the timeout.
+func (r *replica) quorumLatency() (d time.Duration, known bool) {
+	if r.activeTerm.Load() == 0 {
+		return 0, false
+	}
+	voters := r.voters()
+	var all []time.Duration
+	for _, id := range voters {
+		if d, ok := r.trans.Distance(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
+			all = append(all, d)
+		}
+	}
+	needed := len(voters) / 2
+	if needed == 0 || len(all) < needed {
+		return 0, false
+	}
+	slices.Sort(all)
+	return all[needed-1], true
+}
+
+// follower adapts a replica to patience.Voter.
+type follower struct{ *replica }
+
+var _ patience.Voter = follower{}
+
+// Term implements patience.Voter.
+func (f follower) Term() (uint64, error) {
+	// A closing replica must not promise anything for its successor, which has already started with other
+	// timeouts.
+	if now, err := f.g.replica(); err != nil || now != f.replica {
+		return 0, fmt.Errorf("%w: the replica is closing", ErrNotLeader)
+	}
+	return f.raft.CurrentTerm(), nil
+}
+
+// Wait implements patience.Voter.
+func (f follower) Wait() { f.setTimeouts(unscaled) }

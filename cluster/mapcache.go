@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"quorumta/cluster/control"
+)
+
+// mapSnapshot is an immutable cluster map with precomputed lookups.
+type mapSnapshot struct {
+	control.Map
+	// IDs lists the shards in ascending order.
+	IDs []control.ShardID
+	// Lead names the preferred leader of each shard.
+	Lead map[control.ShardID]string
+	// received is when this node got the map.
+	received time.Time
+}
+
+// mapCache holds the newest cluster map that this node has seen. It is safe for concurrent use.
+type mapCache struct {
+	current atomic.Pointer[mapSnapshot]
+	news    chan struct{} // holds a value after the map has changed
+
+	mu      sync.Mutex    // held while the map is replaced; guards changed
+	changed chan struct{} // closed by the next change
+}
+
+// newMapCache returns a cache that holds m.
+func newMapCache(m control.Map) *mapCache {
+	a := &mapCache{news: make(chan struct{}, 1), changed: make(chan struct{})}
+	a.set(m)
+	return a
+}
+
+// Now returns the newest cluster map.
+func (a *mapCache) Now() *mapSnapshot { return a.current.Load() }
+
+// News returns a channel that delivers one value if the map has changed since the previous receive. It
+// supports only one receiver.
+func (a *mapCache) News() <-chan struct{} { return a.news }
+
+// Changed returns a channel that is closed at the next change of the map.
+func (a *mapCache) Changed() <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.changed
+}
+
+// Begin installs an initial map of version 0, unless the cache already has a map.
+func (a *mapCache) Begin(m control.Map) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if now := a.Now(); now.Version == 0 && len(now.Members) == 0 {
+		a.set(m)
+	}
+}
+
+// Offer installs m if it is newer than the cached map.
+func (a *mapCache) Offer(m control.Map) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if m.Version > a.Now().Version {
+		a.set(m)
+	}
+}
+
+// set installs m and notifies all listeners.
+func (a *mapCache) set(m control.Map) {
+	c := &mapSnapshot{Map: m, Lead: m.Leads(), received: time.Now()}
+	for _, s := range m.Shards {
+		c.IDs = append(c.IDs, s.ID)
+	}
+	a.current.Store(c)
+	close(a.changed)
+	a.changed = make(chan struct{})
+	select {
+	case a.news <- struct{}{}:
+	default:
+	}
+}

@@ -1,0 +1,60 @@
+package transport
+
+import (
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// inZone says of every peer that it is in that zone.
+type inZone struct {
+	Zones
+	name string
+}
+
+func (z inZone) Zone(string) string { return z.name }
+
+// Only a follower that nobody waits for, and that is not behind, is left alone for a moment.
+func TestASpareFollowerGetsEntriesTogether(t *testing.T) {
+	for name, x := range map[string]struct {
+		entries, bytes int
+		committed      uint64
+		refused        bool
+		want           time.Duration
+	}{
+		"not needed":    {entries: 2, committed: 12, want: batchPause},
+		"needed":        {entries: 2, committed: 11},
+		"no entries":    {committed: 12},
+		"many entries":  {entries: batchEntries, committed: 100},
+		"large entries": {entries: 2, bytes: batchBytes / 2, committed: 100},
+		"refused":       {entries: 2, committed: 12, refused: true},
+	} {
+		join(t, func(from, to *Transport) {
+			from.o.Committed = func() uint64 { return x.committed }
+			args := probe(5)
+			args.PrevLogEntry = 10
+			for i := range x.entries {
+				args.Entries = append(args.Entries, &raft.Log{Index: 11 + uint64(i), Term: 5, Data: make([]byte, x.bytes)})
+			}
+			answered := make(chan time.Time, 1)
+			go func() {
+				rpc := <-to.Consumer()
+				rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: !x.refused}, nil)
+				answered <- time.Now()
+			}()
+			if err := from.AppendEntries("n2/i", "n2/i", args, &raft.AppendEntriesResponse{}); err != nil {
+				t.Fatal(err)
+			}
+			if got := time.Since(<-answered).Truncate(batchPause); got != x.want {
+				t.Errorf("%s: a pause of %v, not of %v", name, got, x.want)
+			}
+			from.o.Zones = inZone{name: "far"}
+			began := time.Now()
+			if from.pauseIfNotNeeded("n2/i", args, x.bytes); time.Since(began) != 0 {
+				t.Errorf("%s: a pause for another zone", name)
+			}
+			from.o.Zones = nil
+		})
+	}
+}

@@ -1,0 +1,149 @@
+package transport
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"quorumta/cluster/pack"
+)
+
+// extendedBit is the highest bit of a frame's length. It marks the extended frames used between zones:
+//
+//	+------------+------+---------------------+-----------------------------------+--------------+
+//	| 1 + length | form | uncompressed length | neighbor, number of omitted       | an append,   |
+//	| 4 BE       | 1    | 4 BE, if compressed | entries, and for each: position,  | as in        |
+//	|            |      |                     | sum; if data is omitted           | frame.go     |
+//	+------------+------+---------------------+-----------------------------------+--------------+
+//
+// Compression covers everything after the uncompressed length. The append has the length of each omitted entry
+// but not its data, and sum is the XXH64 of that data. A replica requests the data from another one on the
+// same kind of connection:
+//
+//	| 1 + length | form | requester, timeout in ms, number of entries, index and term of each |
+//
+// The response is a plain frame with the length of each entry's data, followed by all the data. It is empty if
+// the entries have not arrived within the timeout.
+//
+// Every member with a known zone supports this, because both features require format version 7.
+const extendedBit = 1 << 31
+
+// The flags in the form byte of an extended frame. They can be combined, and their values must never change.
+const (
+	formCompressed = 1 << iota // compressed with package pack
+	formOmitted                // the data of some entries must be fetched from a neighbor
+	formCarrier                // neighbors will request the data of these entries
+	formRequest                // a request for entry data, not an append
+	knownForms
+)
+
+// Zones provides a transport with the peers' zones.
+type Zones interface {
+	// Zone returns the peer's zone. It returns "" if that is this node's zone or unknown, or if not all
+	// members support extended frames.
+	Zone(peer string) string
+	// Packer returns the node's compressor.
+	Packer() *pack.Packer
+}
+
+// omittedEntry is an entry whose data must be fetched from another replica.
+type omittedEntry struct {
+	at     uint64 // its position in the append
+	sum    uint64
+	length uint64
+	entry  *raft.Log
+}
+
+// openExtendedFrame returns the form byte of an extended frame and its body, decompressed if necessary.
+func (t *Transport) openExtendedFrame(frame []byte) (form byte, f fieldReader, err error) {
+	if len(frame) == 0 || frame[0] >= knownForms {
+		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
+	}
+	form, frame = frame[0], frame[1:]
+	if form&formCompressed == 0 {
+		return form, fieldReader{rest: frame}, nil
+	}
+	if len(frame) < 4 || binary.BigEndian.Uint32(frame) > frameLimit || t.o.Zones == nil {
+		return 0, f, fmt.Errorf("%w: the decompressed size exceeds the limit", errMalformed)
+	}
+	whole, err := t.o.Zones.Packer().Unpack(frame[4:], int(binary.BigEndian.Uint32(frame)))
+	if err != nil {
+		return 0, f, fmt.Errorf("%w: %w", errMalformed, err)
+	}
+	return form, fieldReader{rest: whole}, nil
+}
+
+// readAppend reads the next append from a connection, and fetches any omitted data. It serves the requests for
+// entry data that arrive meanwhile.
+func (t *Transport) readAppend(l *link) (*raft.AppendEntriesRequest, error) {
+	for {
+		frame, formed, err := readAnyFrame(l)
+		if err != nil {
+			return nil, err
+		}
+		if !formed {
+			r, err := decodeRequest(frame)
+			if err == nil {
+				l.classifyTraffic(isHeartbeat(r))
+			}
+			return r, err
+		}
+		form, f, err := t.openExtendedFrame(frame)
+		if err != nil {
+			return nil, err
+		}
+		if form == formRequest {
+			if err := t.serveEntries(l, f); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		return t.decodeExtendedAppend(form, f)
+	}
+}
+
+// decodeExtendedAppend decodes the append in an extended frame, fetches its omitted data, and caches it for
+// neighbors if this replica is the carrier.
+func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.AppendEntriesRequest, error) {
+	var neighbour raft.ServerAddress
+	var absent []omittedEntry
+	if form&formOmitted != 0 {
+		neighbour = raft.ServerAddress(f.readString())
+		absent = make([]omittedEntry, min(f.readUvarint(), maxEntries))
+		for i := range absent {
+			absent[i].at, absent[i].sum = f.readUvarint(), f.readUvarint()
+		}
+	}
+	r, err := f.readRequest(absent)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.fetchOmitted(r, neighbour, absent); err != nil {
+		return nil, fmt.Errorf("fetch entry data: %w", err)
+	}
+	if form&formCarrier != 0 {
+		t.cache.add(r.Entries, t.o.Holds)
+	}
+	return r, nil
+}
+
+// fetchOmitted fetches the omitted data from the neighbor or, failing that, from the leader.
+func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbour raft.ServerAddress, absent []omittedEntry) error {
+	if len(absent) == 0 {
+		return nil
+	}
+	size := uint64(0)
+	for _, m := range absent {
+		if size += m.length; m.length > frameLimit || size > frameLimit {
+			return fmt.Errorf("%w: the entries exceed the size limit", errMalformed)
+		}
+	}
+	err := t.fetchEntries(neighbour, absent, neighborTimeout+time.Duration(size)*time.Second/minNeighborRate)
+	if err == nil {
+		return nil
+	}
+	t.o.Log.Info("failed to fetch entry data from a node in this zone; requesting it from the leader", "neighbour", neighbour, "err", err)
+	return t.fetchEntries(t.DecodePeer(r.Addr), absent, leaderFetchTimeout)
+}

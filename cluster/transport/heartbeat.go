@@ -1,0 +1,169 @@
+package transport
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// maxHeartbeats limits the heartbeats in flight to one peer.
+	maxHeartbeats = maxIdle
+	// heartbeatsPerLease is how many heartbeats are started within the minimum lease while none is
+	// acknowledged. Contact is reported to Raft at the same rate.
+	heartbeatsPerLease = 4
+	// A peer's latency is the minimum of its last latencySamples responses, because some may have waited for a
+	// retransmission or a new connection.
+	latencySamples = 3
+)
+
+var errNoAnswer = errors.New("no heartbeat was answered")
+
+// heartbeats tracks the heartbeats to all peers. They use separate connections, so that they do not queue
+// behind entries. A lost TCP segment blocks its connection for one or more round trips, so an unacknowledged
+// heartbeat is followed by another on a different connection.
+type heartbeats struct {
+	links   linkPool
+	running sync.WaitGroup // incremented under mu, and never after closed is set
+
+	mu     sync.Mutex // guards the rest
+	closed bool
+	peers  map[raft.ServerID]*peerHeartbeats
+}
+
+// peerHeartbeats is the heartbeat state of one peer. It is guarded by heartbeats.mu.
+type peerHeartbeats struct {
+	term     uint64
+	heard    time.Time // the last response, or the term's first heartbeat
+	inFlight int       // heartbeats in flight
+	// took holds the latencies of the last responses, newest last; 0 means no sample.
+	took [latencySamples]time.Duration
+}
+
+// begin registers a heartbeat that is about to be sent. It returns false if too many are in flight or the
+// transport is closed.
+func (all *heartbeats) begin(peer raft.ServerID, term uint64) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	p := all.peers[peer]
+	if p == nil {
+		p = &peerHeartbeats{}
+		if all.peers == nil {
+			all.peers = map[raft.ServerID]*peerHeartbeats{}
+		}
+		all.peers[peer] = p
+	}
+	if term > p.term {
+		p.term, p.heard = term, time.Now()
+	}
+	if all.closed || p.inFlight == maxHeartbeats {
+		return false
+	}
+	p.inFlight++
+	all.running.Add(1)
+	return true
+}
+
+// end unregisters a heartbeat and, if it succeeded, records its latency.
+func (all *heartbeats) end(peer raft.ServerID, sent time.Time, err error) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	defer all.running.Done()
+	p := all.peers[peer]
+	p.inFlight--
+	if err == nil {
+		p.heard = time.Now()
+		copy(p.took[:], p.took[1:])
+		p.took[latencySamples-1] = max(p.heard.Sub(sent), 1)
+	}
+}
+
+// silence returns how long the peer has not responded. begin must have been called for it.
+func (all *heartbeats) silence(peer raft.ServerID) time.Duration {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return time.Since(all.peers[peer].heard)
+}
+
+// close closes the idle connections and waits for all heartbeats in flight. The stream layer must already be
+// closed.
+func (all *heartbeats) close() {
+	all.mu.Lock()
+	all.closed = true
+	all.mu.Unlock()
+	all.links.close()
+	all.running.Wait()
+}
+
+// Distance returns how long the peer takes to acknowledge a heartbeat. ok is false if there are too few
+// samples, or the peer has not responded within silent.
+func (t *Transport) Distance(peer raft.ServerID, silent time.Duration) (d time.Duration, ok bool) {
+	all := &t.heartbeats
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	p := all.peers[peer]
+	if p == nil || p.took[0] == 0 || time.Since(p.heard) >= silent {
+		return 0, false
+	}
+	return slices.Min(p.took[:]), true
+}
+
+// sendHeartbeat sends a heartbeat, and further ones while none is acknowledged. Raft makes a leader step down
+// after the minimum lease without contact with a quorum, and that setting cannot be changed at run time. If
+// the followers use a longer timeout, sendHeartbeat therefore reports success to Raft for the additional time
+// even without a response.
+func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	least := t.o.Lease.least
+	answers := make(chan heartbeatResult, maxHeartbeats+1)
+	tick := time.NewTicker(least / heartbeatsPerLease)
+	defer tick.Stop()
+	end := time.NewTimer(Timeout)
+	defer end.Stop()
+	under := 0
+	for more := true; ; {
+		if more && len(answers) == 0 && under < maxHeartbeats && t.heartbeats.begin(id, args.Term) {
+			under++
+			go t.exchangeHeartbeat(id, target, *args, answers)
+		}
+		select {
+		case a := <-answers:
+			if under--; a.err == nil || under == 0 {
+				*resp = a.resp
+				return a.err
+			}
+			more = false
+		case <-tick.C:
+			if err := t.checkMaySend(args.Term); err != nil {
+				return err
+			}
+			if t.heartbeats.silence(id) < LeaseOf(t.o.Patience())-least {
+				return nil
+			}
+			more = true
+		case <-end.C:
+			return errNoAnswer
+		case <-t.done:
+			return raft.ErrTransportShutdown
+		}
+	}
+}
+
+// heartbeatResult is the response to one heartbeat, or its error.
+type heartbeatResult struct {
+	resp raft.AppendEntriesResponse
+	err  error
+}
+
+// exchangeHeartbeat sends one heartbeat that heartbeats.begin has registered, and delivers its result.
+func (t *Transport) exchangeHeartbeat(id raft.ServerID, target raft.ServerAddress, args raft.AppendEntriesRequest, answers chan<- heartbeatResult) {
+	var a heartbeatResult
+	sent := time.Now()
+	if a.err = t.exchange(&t.heartbeats.links, id, target, &args, &a.resp); a.err == nil {
+		t.recordReply(id, &args, &a.resp, sent)
+	}
+	t.heartbeats.end(id, sent, a.err)
+	answers <- a
+}

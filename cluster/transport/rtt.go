@@ -1,0 +1,83 @@
+package transport
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// minPipelineRTT is the round-trip time from which appends are pipelined. Below it, one at a time is
+	// faster, because the entries that arrive meanwhile share the next append and its sync.
+	minPipelineRTT = 2 * time.Millisecond
+	// rttWindow is the length of a measurement window. A sample counts in its own window and the next.
+	rttWindow = 5 * time.Second
+)
+
+// rttTracker holds the minimum recent round-trip time to each peer. The minimum reflects the network rather
+// than the peer's disk.
+type rttTracker struct {
+	mu    sync.Mutex // guards peers
+	peers map[raft.ServerID]*peerRTT
+}
+
+// peerRTT holds the minimum round-trip time in the current window and in the previous one.
+type peerRTT struct {
+	since       time.Time
+	now, before time.Duration
+}
+
+// record adds a round trip that ended at now.
+func (d *rttTracker) record(peer raft.ServerID, took time.Duration, now time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	one := d.peers[peer]
+	switch {
+	case one == nil:
+		if d.peers == nil {
+			d.peers = map[raft.ServerID]*peerRTT{}
+		}
+		d.peers[peer] = &peerRTT{since: now, now: took, before: took}
+	case now.Sub(one.since) > rttWindow:
+		one.since, one.now, one.before = now, took, one.now
+	default:
+		one.now = min(one.now, took)
+	}
+}
+
+// minRTT returns the minimum recent round-trip time to the peer, or 0 if there is no sample.
+func (d *rttTracker) minRTT(peer raft.ServerID) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if one := d.peers[peer]; one != nil {
+		return min(one.now, one.before)
+	}
+	return 0
+}
+
+// tooNearToPipeline reports whether a follower's round-trip time has fallen below half of minPipelineRTT.
+func (t *Transport) tooNearToPipeline(peer raft.ServerID) bool {
+	d := t.rtts.minRTT(peer)
+	return d > 0 && d < minPipelineRTT/2
+}
+
+// RoundTrip returns the minimum time for a majority of the voters to respond to this node, excluding disk
+// latency. It returns 0 if that is unknown.
+func (t *Transport) RoundTrip(voters []raft.ServerID) time.Duration {
+	var all []time.Duration
+	for _, v := range voters {
+		if v == t.o.Lease.self {
+			continue
+		}
+		if d := t.rtts.minRTT(v); d > 0 {
+			all = append(all, d)
+		}
+	}
+	slices.Sort(all)
+	if needed := len(voters) / 2; needed > 0 && len(all) >= needed {
+		return all[needed-1]
+	}
+	return 0
+}

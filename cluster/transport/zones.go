@@ -1,0 +1,232 @@
+package transport
+
+import (
+	"bufio"
+	"encoding/binary"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// minCompressRTT is the round-trip time from which appends are compressed. That costs about 50 µs per 10
+	// KB at both ends together, 5% of this latency. A slow link reaches it when it is busy.
+	minCompressRTT = time.Millisecond
+	// minOmitBytes is the smallest entry whose data is omitted when a neighbor has it.
+	minOmitBytes = 4 << 10
+	// maxCarrierLag is how many entries a zone's carrier may be behind before it is replaced.
+	maxCarrierLag = maxEntries
+	// fallbackPeriod is how long all followers in a zone get complete entries after one of them failed to get
+	// the data from its neighbor.
+	fallbackPeriod = 10 * time.Second
+	// maxRetainedBuffer is the largest buffer that a connection keeps for its next frame.
+	maxRetainedBuffer = 1 << 20
+)
+
+// paths holds what a transport knows about the network paths to other members.
+type paths struct {
+	rtts    rttTracker
+	windows sendWindows
+	remote  remoteZones // used as the leader
+	cache   entryCache  // used as a follower
+}
+
+// remoteZones is a leader's state for followers in other zones. One follower per zone, the carrier, receives
+// the data of entries, and its neighbors in that zone fetch the data from it.
+type remoteZones struct {
+	mu            sync.Mutex // guards the rest
+	peers         map[raft.ServerID]*remoteFollower
+	carriers      map[string]raft.ServerID // by zone
+	fallbackUntil map[string]time.Time     // by zone: until when all followers get complete entries
+}
+
+// remoteFollower is a follower in another zone.
+type remoteFollower struct {
+	zone        string
+	sent        uint64 // the last entry sent
+	lastOmitted uint64 // the last entry of an append from which data was omitted
+}
+
+// chooseSource records that the entries first to last are being sent to a follower, and returns the neighbor
+// from which it should fetch their data, or "" if the leader sends it. carries is true if this follower is the
+// zone's carrier. well reports whether a follower is responsive.
+func (a *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last uint64, well func(raft.ServerID) bool) (neighbour raft.ServerID, carries bool) {
+	now := time.Now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.peers == nil {
+		a.peers, a.carriers, a.fallbackUntil = map[raft.ServerID]*remoteFollower{}, map[string]raft.ServerID{}, map[string]time.Time{}
+	}
+	p := a.peers[peer]
+	if p == nil {
+		p = &remoteFollower{}
+		a.peers[peer] = p
+	}
+	if first <= p.lastOmitted { // a retry, so it did not get the omitted data
+		p.lastOmitted = 0
+		a.fallbackUntil[zone] = now.Add(fallbackPeriod)
+	}
+	p.zone, p.sent = zone, last
+	if now.Before(a.fallbackUntil[zone]) || !a.hasNeighborLocked(peer, zone, well) {
+		return "", false
+	}
+	carrier := a.carriers[zone]
+	if c := a.peers[carrier]; carrier == peer || c == nil || c.zone != zone || c.sent+maxCarrierLag < last || !well(carrier) {
+		a.carriers[zone] = peer
+		return "", true
+	}
+	return carrier, false
+}
+
+// hasNeighborLocked reports whether another follower in the zone is responsive.
+func (a *remoteZones) hasNeighborLocked(peer raft.ServerID, zone string, well func(raft.ServerID) bool) bool {
+	for id, other := range a.peers {
+		if id != peer && other.zone == zone && well(id) {
+			return true
+		}
+	}
+	return false
+}
+
+// recordOmitted records that data was omitted from an append that ends at last.
+func (a *remoteZones) recordOmitted(peer raft.ServerID, last uint64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.peers[peer].lastOmitted = last
+}
+
+// startFallback sends complete entries to a zone for fallbackPeriod, because one of its followers had to
+// request data from this node.
+func (a *remoteZones) startFallback(zone string, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if zone != "" && a.fallbackUntil != nil {
+		a.fallbackUntil[zone] = now.Add(fallbackPeriod)
+	}
+}
+
+// frameEncoder builds the extended frames for a connection to one follower.
+type frameEncoder struct {
+	t           *Transport
+	peer        raft.ServerID
+	buf, packed []byte
+}
+
+// encode returns an append as an extended frame, valid until the next call. It returns nil if a plain frame
+// should be used: within a zone, or if nothing would be saved.
+func (f *frameEncoder) encode(r *raft.AppendEntriesRequest) []byte {
+	zone := f.t.zoneOf(string(f.peer))
+	if zone == "" || len(r.Entries) == 0 {
+		return nil
+	}
+	last := r.Entries[len(r.Entries)-1].Index
+	neighbour, carries := f.t.remote.chooseSource(f.peer, zone, r.Entries[0].Index, last, f.t.isResponsive)
+	absent := 0
+	for _, e := range r.Entries {
+		if neighbour != "" && len(e.Data) >= minOmitBytes {
+			absent++
+		}
+	}
+	var form byte
+	switch {
+	case carries:
+		form = formCarrier
+	case absent > 0:
+		form = formOmitted
+		f.t.remote.recordOmitted(f.peer, last)
+	}
+	far, _ := f.t.Distance(f.peer, f.t.o.Patience())
+	if form == 0 && far < minCompressRTT {
+		return nil
+	}
+	f.encodeUncompressed(r, form, neighbour, absent)
+	if far >= minCompressRTT && f.compress(form) {
+		return f.packed
+	}
+	return f.buf
+}
+
+// encodeUncompressed builds the uncompressed frame in f.buf.
+func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int) {
+	if cap(f.buf) > maxRetainedBuffer {
+		f.buf = nil
+	}
+	b := append(f.buf[:0], 0, 0, 0, 0, form)
+	if absent > 0 {
+		b = appendUvarints(appendString(b, []byte(neighbour)), uint64(absent))
+		for i, e := range r.Entries {
+			if len(e.Data) >= minOmitBytes {
+				b = appendUvarints(b, uint64(i), xxhash.Sum64(e.Data))
+			}
+		}
+	}
+	b = appendRequestFields(b, r)
+	for _, e := range r.Entries {
+		if absent == 0 || len(e.Data) < minOmitBytes {
+			b = append(b, e.Data...)
+		}
+	}
+	f.buf = finishExtendedFrame(b)
+}
+
+// compress builds the compressed form of f.buf in f.packed, and reports whether it saves enough.
+func (f *frameEncoder) compress(form byte) (ok bool) {
+	if cap(f.packed) > maxRetainedBuffer {
+		f.packed = nil
+	}
+	body := f.buf[5:]
+	b := append(f.packed[:0], 0, 0, 0, 0, form|formCompressed)
+	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
+	if f.packed, ok = f.t.o.Zones.Packer().Pack(b, body); ok {
+		f.packed = finishExtendedFrame(f.packed)
+	}
+	return ok
+}
+
+// finishExtendedFrame fills in a frame's length and marks it as extended.
+func finishExtendedFrame(b []byte) []byte {
+	finishFrame(b, 0)
+	b[0] |= extendedBit >> 24
+	return b
+}
+
+// connect returns an idle append connection to the peer from the pool, or dials a new one.
+func (t *Transport) connect(by *linkPool, target raft.ServerAddress, within time.Duration) (*link, error) {
+	if l := by.get(target); l != nil {
+		return l, nil
+	}
+	conn, err := t.o.Stream.DialAppends(target, within)
+	if err != nil {
+		return nil, err
+	}
+	return t.newLink(conn, target), nil
+}
+
+// newLink wraps a connection for appends to a peer, whose address is its Raft ID.
+func (t *Transport) newLink(conn net.Conn, target raft.ServerAddress) *link {
+	return &link{Conn: conn, out: bufio.NewWriterSize(conn, sendBuffer), encoder: frameEncoder{t: t, peer: raft.ServerID(target)}}
+}
+
+// classifyTraffic makes the traffic metric count the next writes as heartbeats or as appends.
+func (l *link) classifyTraffic(beats bool) {
+	if c, ok := l.Conn.(interface{ Beats(yes bool) }); ok {
+		c.Beats(beats)
+	}
+}
+
+// zoneOf returns the peer's zone if it differs from this node's, and "" otherwise.
+func (t *Transport) zoneOf(peer string) string {
+	if t.o.Zones == nil {
+		return ""
+	}
+	return t.o.Zones.Zone(peer)
+}
+
+// isResponsive reports whether a follower has acknowledged a heartbeat within half the heartbeat timeout.
+func (t *Transport) isResponsive(peer raft.ServerID) bool {
+	_, ok := t.Distance(peer, t.o.Patience()/2)
+	return ok
+}

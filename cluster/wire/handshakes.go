@@ -1,0 +1,152 @@
+package wire
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+)
+
+const (
+	// maxHandshakes limits the connections that have not completed their handshake, separately for members'
+	// addresses and for all others. maxHandshakesPerHost limits those from one unknown address.
+	maxHandshakes        = 256
+	maxHandshakesPerHost = 32
+	// maxKnownAddresses limits how many members' source addresses are remembered.
+	maxKnownAddresses = 4096
+)
+
+// handshakeLimiter limits the connections that are being authenticated. Idle connections cannot block others:
+// when no slot is free, it evicts the oldest connection of the busiest address instead of rejecting the new
+// one.
+type handshakeLimiter struct {
+	mu    sync.Mutex // guards the rest
+	known map[string]bool
+	// The pending handshakes from unknown addresses and from members' addresses, oldest first.
+	fromUnknown, fromKnown []*pendingConn
+	// joins counts the join requests in progress, by address.
+	joins map[string]int
+}
+
+// pendingConn is a connection that is being authenticated.
+type pendingConn struct {
+	conn    net.Conn
+	from    string
+	evicted bool // it was evicted to make room for another
+}
+
+// add registers a new connection. out is the connection that the caller must close to make room, or nil.
+func (d *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
+	v = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	list, most := &d.fromUnknown, maxHandshakesPerHost
+	if d.known[v.from] {
+		list, most = &d.fromKnown, maxHandshakes
+	}
+	busiest, count := countByAddress(*list, v.from)
+	switch {
+	case count[v.from] >= most:
+		busiest = v.from
+	case len(*list) < maxHandshakes:
+		*list = append(*list, v)
+		return v, nil
+	}
+	i := slices.IndexFunc(*list, func(x *pendingConn) bool { return x.from == busiest })
+	out = (*list)[i]
+	out.evicted = true
+	*list = append(slices.Delete(*list, i, i+1), v)
+	return v, out
+}
+
+// remove unregisters a connection that has been accepted or rejected, and reports whether it had been evicted.
+func (d *handshakeLimiter) remove(v *pendingConn) (gone bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	same := func(x *pendingConn) bool { return x == v }
+	d.fromUnknown = slices.DeleteFunc(d.fromUnknown, same)
+	d.fromKnown = slices.DeleteFunc(d.fromKnown, same)
+	return v.evicted
+}
+
+// beginJoin takes a slot for a join request from the address. It returns false if none is free.
+func (d *handshakeLimiter) beginJoin(from string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := 0
+	for _, n := range d.joins {
+		all += n
+	}
+	if all >= maxJoins || d.joins[from] >= maxJoinsPerHost {
+		return false
+	}
+	if d.joins == nil {
+		d.joins = map[string]int{}
+	}
+	d.joins[from]++
+	return true
+}
+
+// endJoin releases a slot taken by beginJoin.
+func (d *handshakeLimiter) endJoin(from string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.joins[from]--; d.joins[from] == 0 {
+		delete(d.joins, from)
+	}
+}
+
+// countByAddress counts the connections per address, and returns the address with the most. first is the
+// default.
+func countByAddress(list []*pendingConn, first string) (busiest string, count map[string]int) {
+	count, busiest = map[string]int{}, first
+	for _, v := range list {
+		if count[v.from]++; count[v.from] > count[busiest] {
+			busiest = v.from
+		}
+	}
+	return busiest, count
+}
+
+// addKnownAddress records that a member has connected from the address.
+func (d *handshakeLimiter) addKnownAddress(a net.Addr) {
+	from := sourceKey(a)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.known) >= maxKnownAddresses {
+		clear(d.known)
+	}
+	if d.known == nil {
+		d.known = map[string]bool{}
+	}
+	d.known[from] = true
+}
+
+// addMembers records the members' IP addresses as known. A member configured by host name becomes known when
+// it connects.
+func (d *handshakeLimiter) addMembers(members map[string]string) {
+	for _, address := range members {
+		if host, err := netip.ParseAddrPort(address); err == nil {
+			d.addKnownAddress(net.TCPAddrFromAddrPort(host))
+		}
+	}
+}
+
+// sourceKey returns the key under which a source address is limited: the IPv4 address, or the IPv6 /64, which
+// typically belongs to one customer.
+func sourceKey(a net.Addr) string {
+	host, _, err := net.SplitHostPort(a.String())
+	if err != nil {
+		return a.String()
+	}
+	ip, err := netip.ParseAddr(host)
+	if err != nil {
+		return host
+	}
+	if ip = ip.Unmap().WithZone(""); ip.Is6() && !ip.IsLoopback() {
+		if net, err := ip.Prefix(64); err == nil {
+			return net.String()
+		}
+	}
+	return ip.String()
+}
