@@ -17,7 +17,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// allFlags are those of bench peers --all.
+// allFlags are the flags of "bench peers --all".
 type allFlags struct {
 	All   bool   `help:"Every cell of docs/internals/measurements.md, for three nodes, with a verdict. The cells say their own sizes and times. It takes some 40 minutes."`
 	Older string `help:"With --all: another build of the program, which does every cell in turn with --binary." type:"existingfile"`
@@ -25,17 +25,17 @@ type allFlags struct {
 }
 
 const (
-	// ours and older are the clusters of --binary and --older.
+	// ours and older are the subject names of the clusters that run --binary and --older.
 	ours  = "quorumta-3"
 	older = "older"
-	// equalShare is what all are offered at equal load, of what Postfix accepts at most.
+	// equalShare is the rate offered in the equal-load cell, as a fraction of Postfix's maximum.
 	equalShare = 0.7
 )
 
-// fullLoad is the cell in which all peers are measured.
+// fullLoad returns the cell (workload) in which all other MTAs are measured.
 func fullLoad() work.Cell { return work.Cell{Size: 10_000, Sessions: 50, PerConnection: 100} }
 
-// otherCells are those in which the two fastest peers are measured.
+// otherCells returns the remaining workloads, in which only Postfix and chasquid are compared.
 func otherCells() (cells []work.Cell) {
 	for _, sessions := range []int{1, 10, 200, 1000} {
 		for _, carry := range []int{1, 100} {
@@ -48,7 +48,7 @@ func otherCells() (cells []work.Cell) {
 	return cells
 }
 
-// runAll does each cell once in every round, and prints where three nodes stand.
+// runAll measures every cell once per round and prints how a three-node cluster compares.
 func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
 	kept, err := readKept(c.Kept)
 	if err != nil {
@@ -79,7 +79,8 @@ func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
 	}, plans...), site.Verdict())
 }
 
-// allMeasured fails where three nodes lack a round of a cell, for the table would look whole without it.
+// checkAllMeasured returns an error if the three-node cluster lacks a round of any cell, because the table
+// would not reveal the gap.
 func allMeasured(plans []work.Plan, results []work.Result) error {
 	var errs []error
 	for _, p := range plans {
@@ -92,7 +93,7 @@ func allMeasured(plans []work.Plan, results []work.Result) error {
 	return errors.Join(errs...)
 }
 
-// readKept reads the results of an earlier run; "" has none.
+// readEarlierResults reads the JSON report of an earlier run. An empty path yields no results.
 func readKept(path string) ([]work.Result, error) {
 	if path == "" {
 		return nil, nil
@@ -111,7 +112,7 @@ func readKept(path string) ([]work.Result, error) {
 	return r.Results, nil
 }
 
-// allPlans installs the peers, and returns the plans of all cells.
+// allPlans installs the other MTAs and returns the plans for all cells.
 func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Site) ([]work.Plan, error) {
 	others := c.install(ctx, rooms)
 	if !slices.ContainsFunc(others, func(k subject.Kind) bool { return k.Name == "postfix" }) {
@@ -132,7 +133,7 @@ func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Sit
 		return nil, err
 	}
 	everything := c.short(c.builds(site.Configure), "everything on")
-	everything.Warm *= 3 // each session of Postfix first starts a policy service in Python
+	everything.Warm *= 3 // each Postfix session first starts a Python policy service
 	if err := throughSite(&everything, site); err != nil {
 		return nil, err
 	}
@@ -141,7 +142,7 @@ func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Sit
 	return []work.Plan{full, rest, equal, logins, everything}, err
 }
 
-// loginPlan is the cell of bench submit.
+// loginPlan returns the plan for the "bench submit" workload.
 func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission.Site) (work.Plan, error) {
 	postfix, err := peers.InstallSubmission(ctx, rooms, site)
 	p := c.short(append(c.builds(site.Configure), postfix), "rules and logins")
@@ -149,7 +150,8 @@ func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission
 	return p, err
 }
 
-// short is a plan of one cell, the full load with something, in times that let all end within an hour.
+// shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
+// to finish within an hour.
 func (c *peersCmd) short(kinds []subject.Kind, with string) work.Plan {
 	p, cell := c.plan(), fullLoad()
 	cell.With = with
@@ -158,7 +160,7 @@ func (c *peersCmd) short(kinds []subject.Kind, with string) work.Plan {
 	return p
 }
 
-// builds are the clusters of --binary and --older. site completes their configurations; nil: nothing does.
+// builds returns the clusters for --binary and --older. If site is not nil, it edits their configurations.
 func (c *peersCmd) builds(site func([]byte) []byte) []subject.Kind {
 	o := c.options(3)
 	if site != nil {

@@ -18,7 +18,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// backlogCmd is bench backlog.
+// backlogCmd implements "bench backlog".
 type backlogCmd struct {
 	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Count    int64         `help:"Messages, half to each host." default:"200000"`
@@ -29,8 +29,8 @@ type backlogCmd struct {
 	Share    float64       `help:"New mail for a third host while the rest drains, as a share of what relays at most." default:"0.25"`
 }
 
-// Run queues mail for a host that refuses and for one that is silent, restarts
-// a node, lets both hosts come back, and waits until all is delivered.
+// Run queues mail for a host that refuses connections and one that never responds, restarts a node, brings
+// both hosts back, and waits until all mail is delivered.
 func (c *backlogCmd) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "backlog-")
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 	return c.drain(ctx, t, beside, silent, dir)
 }
 
-// listen runs a next hop until ctx ends.
+// startSink starts an SMTP sink that runs until ctx is done.
 func listen(ctx context.Context, running *sync.WaitGroup, m sink.Mode) (*sink.Sink, error) {
 	s, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: m})
 	if err == nil {
@@ -86,7 +86,7 @@ func listen(ctx context.Context, running *sync.WaitGroup, m sink.Mode) (*sink.Si
 	return s, err
 }
 
-// fill queues the messages and compares the first rate with the last.
+// fill queues the messages and prints the acceptance rates at the start and at the end.
 func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 	var mu sync.Mutex
 	var times []time.Time
@@ -121,7 +121,7 @@ func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 	return nil
 }
 
-// report prints what the nodes hold.
+// printUsage prints the memory and disk usage of each node.
 func (c *backlogCmd) report(t *trial.Trial, dir, when string) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, n := range t.Cluster.Nodes {
@@ -134,7 +134,7 @@ func (c *backlogCmd) report(t *trial.Trial, dir, when string) error {
 	return w.Flush()
 }
 
-// restart kills a node and says how soon it is ready again.
+// restart kills and restarts a node, and prints how long it took to become ready.
 func restart(ctx context.Context, n *proc.Node) error {
 	n.Kill()
 	started := time.Now()
@@ -148,7 +148,7 @@ func restart(ctx context.Context, n *proc.Node) error {
 	return nil
 }
 
-// drain lets the hosts come back and waits for all mail.
+// drain brings both hosts back and waits until all mail is delivered.
 func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *other, silent *sink.Sink, dir string) error {
 	if err := errors.Join(t.Sink.SetMode(sink.Mode{}), silent.SetMode(sink.Mode{})); err != nil {
 		return err

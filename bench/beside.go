@@ -11,23 +11,22 @@ import (
 	"quorumta/bench/trial"
 )
 
-// liveDomain is where new mail goes that has nothing to do with the backlog.
+// liveDomain receives new mail that is unrelated to the backlog.
 const liveDomain = "live.example"
 
-// other is a next hop beside those of the backlog, and what a relay with an
-// empty queue did for it.
+// liveTraffic sends new mail to a healthy next hop, to compare its rate with and without a backlog.
 type other struct {
 	trial    *trial.Trial
 	hop      *sink.Sink
 	sessions int
 	size     int
-	// relays is what reaches the hop at most, and offered what is sent while a
-	// backlog drains, messages a second.
+	// relays is the maximum relay rate, and offered the rate sent while a backlog drains, in messages per
+	// second.
 	relays, offered float64
 }
 
-// relayAlone measures what reaches the hop through an empty queue, as fast as
-// it goes and at a share of that.
+// relayAlone measures the relay rate with an empty queue, first at full speed and then at the given fraction
+// of it.
 func (o *other) relayAlone(ctx context.Context, d time.Duration, share float64) error {
 	fast, _, err := o.run(ctx, d, 0)
 	if err != nil {
@@ -43,7 +42,7 @@ func (o *other) relayAlone(ctx context.Context, d time.Duration, share float64) 
 	return o.trial.WaitEmpty(ctx)
 }
 
-// run sends for a time, and gives the rate at which mail reached the hop.
+// run sends mail for the duration d and returns the rate at which it reached the next hop.
 func (o *other) run(ctx context.Context, d time.Duration, rate float64) (float64, load.Report, error) {
 	before, began := o.hop.Stats().Recipients, time.Now()
 	r, err := o.trial.Load(ctx, load.Options{
@@ -52,8 +51,8 @@ func (o *other) run(ctx context.Context, d time.Duration, rate float64) (float64
 	return float64(o.hop.Stats().Recipients-before) / time.Since(began).Seconds(), r, err
 }
 
-// measureBeside measures how a backlog drains alone, and then beside new mail; drained
-// tells how much of it has arrived.
+// measureDrain measures how fast a backlog drains, first alone and then alongside new mail. drained returns
+// the number of backlog messages delivered so far.
 func (o *other) measureBeside(ctx context.Context, d time.Duration, drained func() int64) error {
 	const underWay = 1000
 	for drained() < underWay {

@@ -12,18 +12,18 @@ import (
 	"quorumta/bench/work"
 )
 
-// nameserver is where the site's DNS listens when Postfix asks it: resolv.conf knows no port. The DNS of
-// chasquid has the address before it.
+// nameserver is the address of the test DNS server when Postfix uses it; resolv.conf cannot specify a port.
+// The DNS server for chasquid has the preceding address.
 const nameserver = "127.0.0.79:53"
 
-// throughSite has a plan's clients and next hop be those of the site.
+// useSite configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
 func throughSite(p *work.Plan, site *checked.Site) (err error) {
 	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
 	p.Hop.TLS, err = site.Hop()
 	return err
 }
 
-// checkedCmd is bench checked.
+// checkedCmd implements "bench checked".
 type checkedCmd struct {
 	clusterFlags
 	gridFlags
@@ -31,8 +31,8 @@ type checkedCmd struct {
 	Alone bool   `help:"Measure clusters alone. Postfix beside them needs root."`
 }
 
-// Run measures clusters and Postfix that do the same for each message, and fails where one has
-// let a message pass without that.
+// Run measures clusters and Postfix with the same checks on every message. It fails if any message was relayed
+// unchecked.
 func (c *checkedCmd) Run(ctx context.Context) error {
 	dir, remove, err := workDir(c.Dir)
 	if err != nil {

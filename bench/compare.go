@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// gridFlags say which cells are worked, and how long.
+// gridFlags select the cells (workloads) to measure and their duration.
 type gridFlags struct {
 	Sizes    []int         `help:"Bytes of a message." default:"10000"`
 	Sessions []int         `help:"Connections used at once." default:"50"`
@@ -29,7 +29,7 @@ type gridFlags struct {
 	Out      string        `help:"JSON and plots go here, NAME.json and NAME-….svg." placeholder:"docs/internals/performance/NAME" type:"path"`
 }
 
-// plan is the grid with all its cells.
+// plan returns a plan with one cell for each combination of the flags.
 func (f gridFlags) plan() work.Plan {
 	p := work.Plan{
 		Dir: f.Dir, Rounds: f.Rounds, Options: work.Options{For: f.For, Warm: f.Warm, Drain: f.Drain},
@@ -45,12 +45,12 @@ func (f gridFlags) plan() work.Plan {
 	return p
 }
 
-// compare carries a plan out, prints and writes.
+// compare runs a plan, prints the results relative to bases, and writes the report.
 func (f gridFlags) compare(ctx context.Context, p work.Plan, bases ...string) error {
 	return f.compareAs(ctx, func(r work.Report) error { return work.Print(os.Stdout, r.Medians, bases...) }, p)
 }
 
-// compareAs is compare with a table of one's own, and for several plans.
+// compareWithTable runs several plans, prints the results with table, and writes the report and plots.
 func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error, plans ...work.Plan) error {
 	dir, remove, err := workDir(f.Dir)
 	if err != nil {
@@ -78,8 +78,8 @@ func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error,
 	return errors.Join(err, drawComparison(f.Out, report))
 }
 
-// workDir makes a folder for data below dir, "" for the place of temporary
-// files, that other users' processes can enter.
+// makeWorkDir creates a directory under dir that other users' processes can enter. An empty dir means the
+// system's temporary directory.
 func workDir(dir string) (made string, remove func(), err error) {
 	if dir != "" {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -93,7 +93,7 @@ func workDir(dir string) (made string, remove func(), err error) {
 	return made, func() { _ = os.RemoveAll(made) }, os.Chmod(made, 0o755)
 }
 
-// writeOut writes out.json; "" is nowhere.
+// writeReport writes v as JSON to out+".json". It does nothing if out is empty.
 func writeOut(out string, v any) error {
 	if out == "" {
 		return nil
@@ -111,7 +111,7 @@ func writeOut(out string, v any) error {
 	return nil
 }
 
-// clusterFlags say which clusters are measured.
+// clusterFlags select the clusters to measure.
 type clusterFlags struct {
 	Binary string   `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes  []int    `help:"Nodes of each cluster." default:"3"`
@@ -119,7 +119,7 @@ type clusterFlags struct {
 	Env    []string `help:"NAME=VALUE for the nodes; may be given again." sep:"none"`
 }
 
-// kinds are the clusters.
+// kinds returns one subject for each cluster size.
 func (f clusterFlags) kinds() []subject.Kind {
 	var out []subject.Kind
 	for _, n := range f.Nodes {
@@ -128,13 +128,14 @@ func (f clusterFlags) kinds() []subject.Kind {
 	return out
 }
 
-// optionsFor are the options of a cluster whose configurations a site completes, before --config does.
+// optionsFor returns cluster options whose configuration is edited first by site and then by --config.
 func (f clusterFlags) optionsFor(nodes int, site func([]byte) []byte) subject.QuorumtaOptions {
 	o := f.options(nodes)
 	o.Edit = func(_ string, config []byte) []byte { return subject.Configure(site(config), f.Config...) }
 	return o
 }
 
+// options returns the options for a cluster of the given size, with --config applied.
 func (f clusterFlags) options(nodes int) subject.QuorumtaOptions {
 	o := subject.QuorumtaOptions{Binary: f.Binary, Nodes: nodes, Env: f.Env}
 	if len(f.Config) > 0 {

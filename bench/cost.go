@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// costCmd is bench cost.
+// costCmd implements "bench cost".
 type costCmd struct {
 	clusterFlags
 	gridFlags
@@ -23,7 +23,7 @@ type costCmd struct {
 	NoSyncs bool          `help:"Do not count syncs, in a second run under strace."`
 }
 
-// costReport is what cost and scale leave behind.
+// costReport is the JSON output of "bench cost" and "bench scale".
 type costReport struct {
 	Command string        `json:"command"`
 	Started time.Time     `json:"started"`
@@ -40,6 +40,7 @@ func (c *costCmd) Run(ctx context.Context) error {
 	return errors.Join(err, printCosts(report.Reports), writeOut(c.Out, report), c.drawCosts(report.Reports))
 }
 
+// measure runs every combination of round, cell and cluster size and collects the costs.
 func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	report := costReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
 	dir, remove, err := workDir(c.Dir)
@@ -65,6 +66,7 @@ func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	return report, nil
 }
 
+// printCosts prints a table of the costs per node.
 func printCosts(reports []cost.Report) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "cell\tround\tcluster\tnode\t"+cost.Header+"\t")
@@ -76,7 +78,7 @@ func printCosts(reports []cost.Report) error {
 	return w.Flush()
 }
 
-// drawCosts draws what all nodes together spend.
+// drawCosts plots CPU time and bytes written, summed over all nodes.
 func (c *costCmd) drawCosts(reports []cost.Report) error {
 	var rs []work.Result
 	for _, r := range reports {
@@ -89,7 +91,7 @@ func (c *costCmd) drawCosts(reports []cost.Report) error {
 	)
 }
 
-// scaleCmd is bench scale.
+// scaleCmd implements "bench scale".
 type scaleCmd struct {
 	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes  []int         `help:"Nodes of each cluster; the number of replicas is 3, or 1 of one node." default:"1,3,5,7,9"`
@@ -101,7 +103,7 @@ type scaleCmd struct {
 	Out    string        `help:"JSON and a plot go here, NAME.json and NAME-….svg." type:"path"`
 }
 
-// Run measures clusters of growing size at one load.
+// Run measures clusters of increasing size under the same load.
 func (c *scaleCmd) Run(ctx context.Context) error {
 	all := costCmd{
 		clusterFlags: clusterFlags{Binary: c.Binary, Nodes: c.Nodes},

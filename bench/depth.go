@@ -17,7 +17,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// depthCmd is bench depth.
+// depthCmd implements "bench depth".
 type depthCmd struct {
 	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int           `help:"Nodes of the cluster." default:"3"`
@@ -34,7 +34,7 @@ type depthCmd struct {
 	Out      string        `help:"JSON and plots go here, NAME.json and NAME-….svg." type:"path"`
 }
 
-// depthReport is what it leaves behind.
+// depthReport is the JSON output of "bench depth".
 type depthReport struct {
 	Command string       `json:"command"`
 	Started time.Time    `json:"started"`
@@ -42,7 +42,7 @@ type depthReport struct {
 	depth.Report
 }
 
-// Run fills and measures.
+// Run fills the queue to each level and measures the throughput of new mail.
 func (c *depthCmd) Run(ctx context.Context) error {
 	dir, remove, err := workDir(c.Dir)
 	if err != nil {
@@ -80,7 +80,7 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	}))
 }
 
-// recoveryCmd is bench recovery.
+// recoveryCmd implements "bench recovery".
 type recoveryCmd struct {
 	clusterFlags
 	Peer     []string      `help:"A server to be compared with; may be given again." enum:"postfix,exim,exim-queue,opensmtpd,haraka,chasquid"`
@@ -94,7 +94,7 @@ type recoveryCmd struct {
 	Out      string        `help:"JSON goes to NAME.json." type:"path"`
 }
 
-// recoveryReport is what it leaves behind.
+// recoveryReport is the JSON output of "bench recovery".
 type recoveryReport struct {
 	Command    string           `json:"command"`
 	Started    time.Time        `json:"started"`
@@ -134,7 +134,7 @@ func (c *recoveryCmd) Run(ctx context.Context) error {
 	return errors.Join(w.Flush(), writeOut(c.Out, report))
 }
 
-// kinds are clusters that try again soon, and peers.
+// kinds returns the subjects: clusters with a short retry interval, and the selected other MTAs.
 func (c *recoveryCmd) kinds(ctx context.Context) ([]subject.Kind, error) {
 	var out []subject.Kind
 	for _, n := range c.Nodes {

@@ -13,12 +13,12 @@ import (
 	"quorumta/bench/work"
 )
 
-// drawing is something of package plot.
+// drawing is a chart from package plot.
 type drawing interface {
 	WriteSVG(w io.Writer) error
 }
 
-// draw writes out-NAME.svg; with out "" it does nothing.
+// draw writes a chart to out-NAME.svg. It does nothing if out is empty.
 func draw(out, name string, d drawing) error {
 	if out == "" {
 		return nil
@@ -30,7 +30,7 @@ func draw(out, name string, d drawing) error {
 	return errors.Join(d.WriteSVG(f), f.Close())
 }
 
-// drawComparison draws the medians as bars, and each cell's latencies.
+// drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
 func drawComparison(out string, r work.Report) error {
 	return errors.Join(
 		draw(out, "rate", bars(r.Medians, "Messages relayed a second", "messages/s", func(r work.Result) float64 {
@@ -46,7 +46,7 @@ func drawComparison(out string, r work.Report) error {
 	)
 }
 
-// bars are one figure of medians: cells are groups, subjects bars.
+// barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
 func bars(medians []work.Result, title, unit string, of func(work.Result) float64) plot.Bars {
 	b := plot.Bars{Title: title, YLabel: unit}
 	for _, m := range medians {
@@ -67,8 +67,8 @@ func bars(medians []work.Result, title, unit string, of func(work.Result) float6
 	return b
 }
 
-// drawLatencies draws for the first cell what share of final dots waited
-// longer than so long, all rounds together.
+// drawLatencies plots, for the first cell and over all rounds, the percentage of messages whose end-of-data
+// latency exceeded each value.
 func drawLatencies(out string, rs []work.Result) error {
 	l := plot.Lines{
 		Title:  "Final dot to its answer, " + rs[0].Cell.String(),
@@ -93,7 +93,7 @@ func drawLatencies(out string, rs []work.Result) error {
 	return draw(out, "latency", l)
 }
 
-// longer is what share, in hundredths, exceeds each bound.
+// tailPercentages returns, for each histogram bound, the percentage of samples above it.
 func longer(counts map[float64]int64) []plot.Point {
 	var total int64
 	for _, n := range counts {
@@ -110,5 +110,5 @@ func longer(counts map[float64]int64) []plot.Point {
 	return points
 }
 
-// sortedKeys are a map's keys, ascending.
+// sortedKeys returns the keys of m in ascending order.
 func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

@@ -12,7 +12,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// farCmd is bench far.
+// farCmd implements "bench far".
 type farCmd struct {
 	clusterFlags
 	gridFlags
@@ -20,7 +20,7 @@ type farCmd struct {
 	Share  float64         `help:"After full speed, offer this share of what was relayed at the shortest delay, 0.7 say; 0: do not." default:"0"`
 }
 
-// Run measures clusters whose nodes are far from each other, end to end.
+// Run measures end-to-end relaying with added latency between the nodes.
 func (c *farCmd) Run(ctx context.Context) (err error) {
 	if len(c.Nodes) != 1 || len(c.Delays) == 0 {
 		return errors.New("say one number of nodes, and at least one delay: --nodes 3 --delays 0,20ms")

@@ -15,7 +15,7 @@ import (
 	"quorumta/bench/faults/summary"
 )
 
-// faultsCmd is bench faults.
+// faultsCmd implements "bench faults".
 type faultsCmd struct {
 	Binary  string        `help:"The program: go build -o quorumta ./cmd/quorumta." type:"existingfile"`
 	Old     string        `help:"An older program, from which nodes are upgraded." type:"existingfile"`
@@ -33,7 +33,7 @@ type faultsCmd struct {
 	JSON string `help:"Write the report here." type:"path" name:"json"`
 }
 
-// faultsBed are the flags about the cluster and its load.
+// faultsClusterFlags configure the cluster under test and its load.
 type faultsBed struct {
 	Nodes int           `help:"Nodes of the cluster: 3, with --month 5."`
 	For   time.Duration `help:"Load in each round: 15s, with --month 2m."`
@@ -41,13 +41,13 @@ type faultsBed struct {
 	Plain bool          `help:"No namespaces and no file systems, and no faults that need them."`
 }
 
-// faultsReport is what --json writes.
+// faultsReport is the output of --json.
 type faultsReport struct {
 	faults.Report
 	Summary []summary.Row `json:"summary"`
 }
 
-// Run tries the faults and fails where the promise was broken.
+// Run injects the selected faults and fails if a delivery guarantee was violated.
 func (c *faultsCmd) Run(ctx context.Context) error {
 	if c.List {
 		return c.list()
@@ -74,6 +74,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 	return err
 }
 
+// report prints the results, adds a summary if rounds were repeated, and writes the JSON file.
 func (c *faultsCmd) report(w io.Writer, report faults.Report) error {
 	rows := summary.Of(report)
 	err := report.Print(w)
@@ -83,6 +84,7 @@ func (c *faultsCmd) report(w io.Writer, report faults.Report) error {
 	return errors.Join(err, writeJSON(c.JSON, faultsReport{report, rows}))
 }
 
+// list prints the name and description of each fault.
 func (c *faultsCmd) list() error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, name := range faults.Names() {
@@ -91,7 +93,7 @@ func (c *faultsCmd) list() error {
 	return w.Flush()
 }
 
-// table merges reports.
+// table merges earlier JSON reports into a Markdown table.
 func (c *faultsCmd) table(w io.Writer) error {
 	if len(c.Reports) == 0 {
 		return errors.New("name the reports that --json wrote")
@@ -111,7 +113,7 @@ func (c *faultsCmd) table(w io.Writer) error {
 	return summary.Markdown(w, reports...)
 }
 
-// writeJSON writes a report to a file; "" is none.
+// writeJSON writes a report to a file. It does nothing if path is empty.
 func writeJSON(path string, report any) error {
 	if path == "" {
 		return nil

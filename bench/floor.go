@@ -7,13 +7,13 @@ import (
 	"quorumta/bench/subject"
 )
 
-// floorCmd is bench floor.
+// floorCmd implements "bench floor".
 type floorCmd struct {
 	gridFlags
 	Held bool `help:"Nothing leaves: only acceptance is measured."`
 }
 
-// Run measures the floor.
+// Run measures the minimal baseline relay of package floor.
 func (c *floorCmd) Run(ctx context.Context) error {
 	p := c.plan()
 	p.Held = c.Held
@@ -21,7 +21,7 @@ func (c *floorCmd) Run(ctx context.Context) error {
 	return c.compare(ctx, p)
 }
 
-// floorNodeCmd is one process of the floor.
+// floorNodeCmd runs one process of the baseline relay.
 type floorNodeCmd struct {
 	SMTP   string   `required:"" name:"smtp"`
 	Link   string   `required:""`

@@ -7,7 +7,7 @@ import (
 	"quorumta/bench/history"
 )
 
-// historyCmd is bench history.
+// historyCmd implements "bench history".
 type historyCmd struct {
 	File     string        `arg:"" help:"The backup that is written."`
 	Messages int           `help:"Messages that have ended." default:"1000000"`
@@ -15,7 +15,7 @@ type historyCmd struct {
 	For      time.Duration `help:"How long ago the first was accepted." default:"72h"`
 }
 
-// Run writes the backup of a cluster that has relayed so much.
+// Run writes a backup that contains the history of the requested number of relayed messages.
 func (c *historyCmd) Run(ctx context.Context) error {
 	now := time.Now()
 	return history.Write(ctx, c.File, history.Options{Messages: c.Messages, Shards: c.Shards, From: now.Add(-c.For), Until: now})

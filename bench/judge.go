@@ -13,7 +13,7 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// verdictCmd is bench verdict.
+// verdictCmd implements "bench verdict".
 type verdictCmd struct {
 	Load   []string `help:"What load wrote." required:"" type:"existingfile"`
 	Sink   []string `help:"What the sinks wrote." required:"" type:"existingfile"`
@@ -21,7 +21,7 @@ type verdictCmd struct {
 	JSON   bool     `help:"Print the verdict as JSON."`
 }
 
-// Run reads, judges and prints; it fails if the verdict does.
+// Run compares the load and sink records, prints the verdict, and returns an error if it is negative.
 func (c *verdictCmd) Run() error {
 	j, err := newJudge(c.Events)
 	if err != nil {
@@ -40,7 +40,7 @@ func (c *verdictCmd) Run() error {
 	return printVerdict(j.Verdict(), c.JSON)
 }
 
-// runCmd is bench run.
+// runCmd implements "bench run".
 type runCmd struct {
 	loadFlags
 	sinkFlags
@@ -48,8 +48,7 @@ type runCmd struct {
 	Events string        `help:"A file, or a pipe, with what quorumta events prints; read at the end." type:"path"`
 }
 
-// Run makes load, waits until what was acknowledged has arrived or nothing
-// arrives any more, and judges.
+// Run generates load, waits until all acknowledged mail has arrived or progress stops, and prints the verdict.
 func (c *runCmd) Run(ctx context.Context) error {
 	s, stop, err := c.start(ctx)
 	if err != nil {
@@ -83,8 +82,8 @@ func (c *runCmd) Run(ctx context.Context) error {
 	return printVerdict(j.Verdict(), c.JSON)
 }
 
-// settle waits until the sink has seen so many recipients, or nothing new for
-// some time.
+// waitForRecipients waits until the sink has seen the given number of recipients, or nothing new for
+// idleTimeout.
 func settle(ctx context.Context, s *sink.Sink, recipients int64, patience time.Duration) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -106,7 +105,7 @@ func settle(ctx context.Context, s *sink.Sink, recipients int64, patience time.D
 	}
 }
 
-// newJudge makes a judge that knows the events of a file; "" is none.
+// newJudge returns a Judge that knows the in-doubt recipients in the events file, if one is named.
 func newJudge(events string) (*verdict.Judge, error) {
 	var d verdict.Doubts
 	if events == "" {
@@ -119,6 +118,7 @@ func newJudge(events string) (*verdict.Judge, error) {
 	return verdict.NewJudge(d), err
 }
 
+// readFile opens path and passes it to read.
 func readFile(path string, read func(io.Reader) error) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -131,6 +131,7 @@ func readFile(path string, read func(io.Reader) error) error {
 	return nil
 }
 
+// printVerdict prints v and returns errVerdict if it is negative.
 func printVerdict(v verdict.Verdict, asJSON bool) error {
 	print := v.Print
 	if asJSON {

@@ -41,13 +41,13 @@ func (f loadFlags) options(record func(load.Record)) load.Options {
 	}
 }
 
-// loadCmd is bench load.
+// loadCmd implements "bench load".
 type loadCmd struct {
 	loadFlags
 	Out string `help:"Write what became of each message here, as JSON lines." type:"path"`
 }
 
-// Run makes load until it is done or interrupted.
+// Run generates load until it is finished or interrupted.
 func (c *loadCmd) Run(ctx context.Context) error {
 	out := lines{}
 	if c.Out != "" {
@@ -63,6 +63,7 @@ func (c *loadCmd) Run(ctx context.Context) error {
 	return errors.Join(c.print(os.Stdout, report), out.close())
 }
 
+// print writes the report as JSON or as a table, depending on --json.
 func (f loadFlags) print(w io.Writer, r load.Report) error {
 	if f.JSON {
 		return printJSON(w, r)
@@ -70,6 +71,7 @@ func (f loadFlags) print(w io.Writer, r load.Report) error {
 	return printReport(w, r)
 }
 
+// printReport writes a table with one row per target and a total.
 func printReport(w io.Writer, r load.Report) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "target\tacknowledged\t4xx\t5xx\tunknown\trefused\tbroken\tp50 ms\tp95\tp99\tmax\tlongest gap s\t")
@@ -93,14 +95,15 @@ func printReport(w io.Writer, r load.Report) error {
 	return err
 }
 
-// lines is a file of JSON lines; without create it swallows them.
+// jsonLinesFile writes one JSON value per line. Until create is called, it discards them.
 type lines struct {
 	f   *os.File
 	b   *bufio.Writer
 	e   *json.Encoder
-	err error // the first
+	err error // the first write error
 }
 
+// create opens the output file.
 func (l *lines) create(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -111,12 +114,14 @@ func (l *lines) create(path string) error {
 	return nil
 }
 
+// add appends v as one line. Errors are reported by close.
 func (l *lines) add(v any) {
 	if l.e != nil && l.err == nil {
 		l.err = l.e.Encode(v)
 	}
 }
 
+// close flushes and closes the file, and returns any write error.
 func (l *lines) close() error {
 	if l.f == nil {
 		return nil

@@ -1,14 +1,13 @@
-// Command bench measures a mail relay from outside: it makes load, swallows
-// what comes out at the other end, and passes a verdict on the two.
+// Command bench measures a mail relay from the outside: it generates load, receives the relayed mail, and
+// compares the two.
 //
 //	go run ./bench sink --listen 127.0.0.1:2525 --control 127.0.0.1:2580 --out sink.jsonl
 //	go run ./bench load --targets 127.0.0.1:8001,127.0.0.1:8002 --for 60s --out load.jsonl
 //	quorumta events --config n1/quorumta.yaml > events.jsonl
 //	go run ./bench verdict --load load.jsonl --sink sink.jsonl --events events.jsonl
 //
-// or all three in one: bench run. The other commands start what they measure
-// themselves, from a built program, on loopback, and clean up; they print a
-// table, and with --out write it as JSON and draw it:
+// "bench run" combines these steps. The other commands start the servers that they measure from a built
+// binary, and clean up afterward. They print a table, and with --out also write JSON and plots:
 //
 //	go build -o quorumta ./cmd/quorumta && go build -o bench.bin ./bench
 //	./bench.bin relay --binary ./quorumta --nodes 1,3 --floor --out docs/internals/performance/relay
@@ -17,7 +16,7 @@
 //	./bench.bin submit --binary ./quorumta --nodes 1,3
 //	./bench.bin checked --binary ./quorumta
 //
-// Peers and control groups want root; figures worth keeping, a quiet machine.
+// Other MTAs and cgroups require root. Reliable results require an otherwise idle machine.
 package main
 
 import (
@@ -58,7 +57,7 @@ type cli struct {
 	helpers
 }
 
-// figures are the commands that measure speed and cost.
+// performanceCommands measure speed and cost.
 type figures struct {
 	Memory   memoryCmd   `cmd:"" help:"What a large message and idle connections cost in memory."`
 	Backlog  backlogCmd  `cmd:"" help:"Queue mail for hosts that refuse or are silent, then drain."`
@@ -78,8 +77,7 @@ type figures struct {
 	searches
 }
 
-// searches are the commands that measure how long people wait for what they look for, and make what
-// they look in.
+// searchCommands measure the response time of queries and generate the data for them.
 type searches struct {
 	History historyCmd `cmd:"" help:"Write the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"How soon searches answer beside a large history and new mail."`
@@ -90,13 +88,13 @@ type searches struct {
 	Foretold replay.Foretold  `cmd:"" help:"Whether changes of the configuration do what their forecasts say."`
 }
 
-// helpers are processes that other commands start.
+// helperCommands are hidden commands that other commands run as subprocesses.
 type helpers struct {
 	FloorNode floorNodeCmd `cmd:"" hidden:""`
 	Lines     netns.Lines  `cmd:"" hidden:""`
 }
 
-// errVerdict: the relay broke its promise; the verdict has said how.
+// errVerdict means that the relay violated a delivery guarantee. The printed verdict has the details.
 var errVerdict = errors.New("the verdict is: fail")
 
 func main() {

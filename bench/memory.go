@@ -17,7 +17,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// memoryCmd is bench memory.
+// memoryCmd implements "bench memory".
 type memoryCmd struct {
 	Binary string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Warm   int64  `help:"Bytes of warm-up traffic, in messages of 100 KB." default:"1000000000"`
@@ -26,7 +26,7 @@ type memoryCmd struct {
 	TLS    bool   `help:"The idle connections are in TLS." name:"tls"`
 }
 
-// megabyte is a million bytes, as everywhere in our figures.
+// megabyte is decimal, as in all published results.
 const megabyte = 1_000_000
 
 // Run measures what a large message and idle connections cost.
@@ -72,7 +72,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	return w.Flush()
 }
 
-// send runs a load to its end and waits until all of it is delivered.
+// send runs a load to completion and waits until all of it is delivered.
 func (c *memoryCmd) send(ctx context.Context, t *trial.Trial, o load.Options) error {
 	r, err := t.Load(ctx, o)
 	if err != nil {
@@ -86,7 +86,7 @@ func (c *memoryCmd) send(ctx context.Context, t *trial.Trial, o load.Options) er
 	return t.WaitEmpty(waiting)
 }
 
-// memory is each node's peak so far.
+// peakMemory returns each node's peak memory usage so far.
 func memory(t *trial.Trial) ([]int64, error) {
 	var peaks []int64
 	for _, n := range t.Cluster.Nodes {
@@ -99,7 +99,7 @@ func memory(t *trial.Trial) ([]int64, error) {
 	return peaks, nil
 }
 
-// allow lets a node have the idle connections, and a hundred others.
+// raiseConnectionLimits edits a configuration to allow the idle connections plus 100 more.
 func (c *memoryCmd) allow(_ string, config []byte) []byte {
 	most := fmt.Sprint(c.Idle + 100)
 	return limited.ReplaceAll(config, []byte("${1}"+most+"${2}"+most))
@@ -107,8 +107,7 @@ func (c *memoryCmd) allow(_ string, config []byte) []byte {
 
 var limited = regexp.MustCompile(`(connections: )\d+(, per_client: )\d+`)
 
-// idle opens the connections, each greeted, and tells what they added to the
-// node's memory and what it has then.
+// measureIdle opens the idle connections and returns the memory that they added and the node's total.
 func (c *memoryCmd) idle(ctx context.Context, t *trial.Trial) (added, with int64, err error) {
 	n := t.Cluster.Nodes[0]
 	before, _, err := n.Memory()
@@ -126,7 +125,7 @@ func (c *memoryCmd) idle(ctx context.Context, t *trial.Trial) (added, with int64
 	return with - before, with, err
 }
 
-// greet connects and says EHLO, in TLS where that is wanted.
+// greet connects and sends EHLO, and repeats it after STARTTLS if --tls is set.
 func (c *memoryCmd) greet(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", address)
@@ -140,7 +139,7 @@ func (c *memoryCmd) greet(ctx context.Context, address string) (net.Conn, error)
 	}
 	if err == nil && c.TLS {
 		if err = exchange(conn, "STARTTLS\r\n", "220"); err == nil {
-			// Whom it speaks to does not matter: the certificate is the node's own.
+			// The node's certificate is self-signed, and its identity is irrelevant here.
 			conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13})
 			err = exchange(conn, "EHLO idle.example\r\n", "250")
 		}
@@ -151,8 +150,8 @@ func (c *memoryCmd) greet(ctx context.Context, address string) (net.Conn, error)
 	return conn, nil
 }
 
-// exchange sends a command and wants a reply that begins so; all of it comes at
-// once.
+// exchange sends a command and checks that the reply starts with want. It assumes that the reply arrives in
+// one read.
 func exchange(conn net.Conn, command, want string) error {
 	if _, err := io.WriteString(conn, command); err != nil {
 		return err

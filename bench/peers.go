@@ -18,7 +18,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// peersCmd is bench peers.
+// peersCmd implements "bench peers".
 type peersCmd struct {
 	clusterFlags
 	gridFlags
@@ -31,7 +31,8 @@ type peersCmd struct {
 	Held    bool     `help:"The next hop refuses: only acceptance is measured."`
 }
 
-// Run installs, proves, measures in turn, and compares with Postfix.
+// Run installs the other MTAs, traces their syncs, measures all subjects in turn, and compares them with
+// Postfix.
 func (c *peersCmd) Run(ctx context.Context) error {
 	if !c.All && (c.Older != "" || c.Kept != "") {
 		return errors.New("--older and --kept need --all")
@@ -58,7 +59,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	return c.compare(ctx, p, "postfix", "floor")
 }
 
-// install sets the peers up, and returns those with which that has worked.
+// install sets up the selected MTAs and returns those that were installed successfully.
 func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.Kind) {
 	if len(c.Peer) == 0 {
 		c.Peer = peers.Names()
@@ -75,7 +76,8 @@ func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.K
 	return kinds
 }
 
-// roomsDir is where peers are installed: dir, or with "" the user's cache.
+// installDir returns the directory in which other MTAs are installed: dir, or by default one in the user's
+// cache.
 func roomsDir(dir string) (string, error) {
 	if dir != "" {
 		return dir, nil
@@ -87,7 +89,8 @@ func roomsDir(dir string) (string, error) {
 	return filepath.Join(cache, "quorumta-bench"), nil
 }
 
-// prove sends each subject one message, prints what it syncs, and notes it.
+// traceDurability counts the syncs that each subject performs for one message, prints them, and records them
+// in Kind.Durable.
 func (c *peersCmd) prove(ctx context.Context, kinds []subject.Kind) error {
 	if c.NoTrace {
 		return nil
@@ -113,8 +116,7 @@ func (c *peersCmd) prove(ctx context.Context, kinds []subject.Kind) error {
 	return errors.Join(w.Flush(), ctx.Err())
 }
 
-// syncsOf traces one message through a subject, after another that warmed it
-// up.
+// traceSyncs counts a subject's syncs for one message, after sending a warm-up message.
 func syncsOf(ctx context.Context, k subject.Kind, dir string) (s measure.Syncs, err error) {
 	hop, err := work.NewHop(sink.Mode{})
 	if err != nil {
@@ -142,7 +144,7 @@ func syncsOf(ctx context.Context, k subject.Kind, dir string) (s measure.Syncs, 
 		if _, got := hop.Wait(ctx, before, 1, 20*time.Second, 20*time.Second); got != 1 {
 			return errors.New("one message was not delivered")
 		}
-		settled := time.NewTimer(500 * time.Millisecond) // it notes that it has delivered
+		settled := time.NewTimer(500 * time.Millisecond) // let the subject record the delivery
 		defer settled.Stop()
 		select {
 		case <-settled.C:

@@ -7,7 +7,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// relayCmd is bench relay.
+// relayCmd implements "bench relay".
 type relayCmd struct {
 	clusterFlags
 	gridFlags
@@ -21,14 +21,14 @@ func (c *relayCmd) Run(ctx context.Context) error {
 	return c.compareFloor(ctx, p, c.Floor)
 }
 
-// acceptCmd is bench accept.
+// acceptCmd implements "bench accept".
 type acceptCmd struct {
 	clusterFlags
 	gridFlags
 	Floor bool `help:"Measure the floor too, and give shares of it."`
 }
 
-// Run measures how fast clusters accept while nothing leaves them.
+// Run measures how fast clusters accept mail while none is delivered.
 func (c *acceptCmd) Run(ctx context.Context) error {
 	p := c.plan()
 	p.Kinds = c.kinds()
@@ -36,7 +36,7 @@ func (c *acceptCmd) Run(ctx context.Context) error {
 	return c.compareFloor(ctx, p, c.Floor)
 }
 
-// compareFloor carries a plan out, with the floor where it is wanted.
+// compareFloor runs a plan and, if with is true, adds the baseline relay for comparison.
 func (f gridFlags) compareFloor(ctx context.Context, p work.Plan, with bool) error {
 	if !with {
 		return f.compare(ctx, p)

@@ -14,7 +14,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// searchCmd is bench search.
+// searchCmd implements "bench search".
 type searchCmd struct {
 	Binary   string  `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int     `help:"Nodes of the cluster." default:"3"`
@@ -28,7 +28,7 @@ type searchCmd struct {
 	Running  string  `help:"Folder of a cluster that runs already, as init wrote it: searches are made there, and nothing else." type:"existingdir"`
 }
 
-// Run makes a history and searches in it.
+// Run builds a message history and measures searches in it.
 func (c *searchCmd) Run(ctx context.Context) error {
 	if c.Running != "" {
 		nodes, err := proc.Running(c.Binary, c.Running)
@@ -75,7 +75,7 @@ func (c *searchCmd) Run(ctx context.Context) error {
 	})
 }
 
-// search measures searches once the nodes have their indexes; then send sends mail beside.
+// search waits for the nodes' indexes, calls send to start background load, and measures the searches.
 func (c *searchCmd) search(ctx context.Context, nodes []*proc.Node, send func()) error {
 	began := time.Now()
 	if err := lookup.Ready(ctx, nodes); err != nil {

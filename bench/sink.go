@@ -32,13 +32,13 @@ func (f sinkFlags) options() sink.Options {
 	}}
 }
 
-// sinkCmd is bench sink.
+// sinkCmd implements "bench sink".
 type sinkCmd struct {
 	sinkFlags
 	Out string `help:"Write what was seen here at the end, as JSON lines." type:"path"`
 }
 
-// Run takes mail until it is interrupted.
+// Run accepts mail until it is interrupted.
 func (c *sinkCmd) Run(ctx context.Context) error {
 	s, stop, err := c.start(ctx)
 	if err != nil {
@@ -88,6 +88,7 @@ func (f sinkFlags) start(ctx context.Context) (s *sink.Sink, stop func() error, 
 	return s, stop, nil
 }
 
+// writeSink writes the sink's records to a file.
 func writeSink(path string, s *sink.Sink) error {
 	f, err := os.Create(path)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"quorumta/bench/submission"
 )
 
-// submitCmd is bench submit.
+// submitCmd implements "bench submit".
 type submitCmd struct {
 	clusterFlags
 	gridFlags
@@ -18,7 +18,7 @@ type submitCmd struct {
 	Alone bool   `help:"Measure clusters alone. Postfix beside them needs root."`
 }
 
-// Run measures clusters and Postfix that do the same for their clients.
+// Run measures clusters and Postfix with the same TLS, authentication and policy setup.
 func (c *submitCmd) Run(ctx context.Context) error {
 	dir, remove, err := workDir(c.Dir)
 	if err != nil {

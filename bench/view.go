@@ -23,7 +23,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// viewCmd is bench view.
+// viewCmd implements "bench view".
 type viewCmd struct {
 	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int           `help:"Nodes of the cluster." default:"3"`
@@ -35,10 +35,10 @@ type viewCmd struct {
 	Dir      string        `help:"Data goes below this." type:"path"`
 }
 
-// viewPorts is how far a node's view is from its port for mail.
+// webPortOffset is added to a node's SMTP port to get its web UI port.
 const viewPorts = 500
 
-// Run opens pages beside load.
+// Run measures web UI response times under load.
 func (c *viewCmd) Run(ctx context.Context) error {
 	dir, remove, err := workDir(c.Dir)
 	if err != nil {
@@ -49,7 +49,7 @@ func (c *viewCmd) Run(ctx context.Context) error {
 	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
 		found := named.FindSubmatch(config)
 		if found == nil {
-			return config // the link will be missing
+			return config // "quorumta view" will fail later
 		}
 		host, port, _ := net.SplitHostPort(string(found[1]))
 		n, _ := strconv.Atoi(port)
@@ -86,7 +86,8 @@ func (c *viewCmd) Run(ctx context.Context) error {
 	return nil
 }
 
-// open opens each page in turn, at each node, as a browser does that has been there before.
+// measurePages logs in at each node, requests each page repeatedly from the nodes in turn, and prints the
+// response times.
 func (c *viewCmd) open(ctx context.Context, nodes []*proc.Node) error {
 	var browsers []*http.Client
 	var at []string
@@ -124,7 +125,7 @@ func (c *viewCmd) open(ctx context.Context, nodes []*proc.Node) error {
 			if strings.Contains(text, "Counting queued mail") {
 				lacking++
 			}
-			time.Sleep(50 * time.Millisecond) // people do not read faster
+			time.Sleep(50 * time.Millisecond) // pause like a human user
 		}
 		slices.Sort(took)
 		ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
@@ -133,7 +134,7 @@ func (c *viewCmd) open(ctx context.Context, nodes []*proc.Node) error {
 	return w.Flush()
 }
 
-// get reads a page.
+// get fetches a page and returns its body. Any status but 200 is an error.
 func get(ctx context.Context, b *http.Client, at string) (string, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {

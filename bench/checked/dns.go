@@ -8,7 +8,8 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// records are the texts of the site's names.
+// txtRecords returns the SPF, DMARC and DKIM records by name, given the DKIM records of the relay and the
+// author.
 func records(relay, author string) map[string]string {
 	return map[string]string{
 		authorDomain + ".":                                   "v=spf1 include:_spf." + authorDomain + " -all",
@@ -19,7 +20,7 @@ func records(relay, author string) map[string]string {
 	}
 }
 
-// startDNS answers by UDP and TCP, from memory: as fast as a resolver that has the answers.
+// startDNS serves the TXT records from memory over UDP and TCP, as fast as a resolver with a warm cache.
 func (s *Site) startDNS(address string, texts map[string]string) error {
 	conn, l, err := testenv.BothPorts(address)
 	if err != nil {
@@ -27,13 +28,13 @@ func (s *Site) startDNS(address string, texts map[string]string) error {
 	}
 	s.close = append(s.close, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()
-	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(reply(q, texts)) }) // who does not hear it asks again
+	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(reply(q, texts)) }) // the client retries a lost response
 	go func() { _ = (&dns.Server{PacketConn: conn, Handler: answer}).ActivateAndServe() }()               // until Close
 	go func() { _ = (&dns.Server{Listener: l, Handler: answer}).ActivateAndServe() }()
 	return nil
 }
 
-// reply knows those texts, and that there is nothing else.
+// dnsResponse responds to q from texts, with NXDOMAIN for unknown names.
 func reply(q *dns.Msg, texts map[string]string) *dns.Msg {
 	const remembered = 3600
 	m := new(dns.Msg).SetReply(q)

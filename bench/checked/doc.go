@@ -1,4 +1,6 @@
-// Package checked is what a site asks of a relay that looks at all of its mail. That is what
-// package submission asks, and SPF, DKIM, DMARC, a milter, a signature, and TLS to the next hop.
-// It says so to quorumta and to Postfix, and has the DNS and the milter that both ask.
+// Package checked sets up the full-policy benchmark: the setup of package submission plus SPF, DKIM, DMARC, a
+// milter, DKIM signing and TLS to the next hop.
+//
+// It provides the QuorumTA configuration, and runs the DNS server and milter that both QuorumTA and Postfix
+// use.
 package checked

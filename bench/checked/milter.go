@@ -9,17 +9,16 @@ import (
 	"strconv"
 )
 
-// The milter sees all of a message, answers at its end alone, and adds a field: the least that
-// one which changes messages can do. The protocol is that of libmilter's version 6.
+// The milter receives the whole message, replies only at its end, and adds one header: the minimum for a
+// milter that modifies messages. It speaks libmilter protocol version 6.
 const (
 	milterVersion = 6
 	addsFields    = 1
-	// quiet are the bits that say that no command but the last gets an answer: for fields, and
-	// from connecting to the body.
+	// noReplyFlags tell the MTA to expect no reply to headers or to the commands from connect to body.
 	quiet = 1<<7 | 0xff<<12
 )
 
-// startMilter serves until Close.
+// startMilter starts the milter, which runs until Close.
 func (s *Site) startMilter() error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,14 +34,14 @@ func (s *Site) startMilter() error {
 			}
 			go func() {
 				defer c.Close()
-				_ = look(c) // the relay says what went wrong
+				_ = look(c) // the relay logs the failure
 			}()
 		}
 	}()
 	return nil
 }
 
-// look is a connection of a relay.
+// serveMilter handles one milter connection from a relay.
 func look(c net.Conn) error {
 	r := bufio.NewReaderSize(c, 64<<10)
 	size := 0
@@ -78,7 +77,8 @@ func look(c net.Conn) error {
 	}
 }
 
-// negotiate says what it does, and what it can do without.
+// negotiate reads the MTA's n-byte option offer and replies with the milter's version, actions and protocol
+// flags.
 func negotiate(c net.Conn, r io.Reader, n int) error {
 	offer := make([]byte, n)
 	if _, err := io.ReadFull(r, offer); err != nil {

@@ -7,24 +7,24 @@ import (
 	"sync"
 )
 
-// milterField is what the milter adds.
+// milterField is the header that the milter adds.
 const milterField = "X-Bench-Milter"
 
-// wanted is what a message bears that was looked at and signed.
+// requiredMarks returns the strings that appear in the header of a checked and signed message.
 func (s *Site) wanted() []string {
 	return []string{"d=" + s.Domain, "dkim=pass", "dmarc=pass", "spf=pass", milterField + ":"}
 }
 
-// seen is what arrived at the next hop.
+// arrivals summarizes the messages that reached the next hop.
 type seen struct {
 	mu sync.Mutex
-	// all counts the messages, and without those that lack a trace of something, by that.
+	// all counts the messages. without counts those that lack a required string, by string.
 	all     int
 	without map[string]int
 	example string
 }
 
-// Look looks at the header of a message that has arrived, as sink.Options.Header.
+// Look records which required strings a delivered message's header lacks. It is meant for sink.Options.Header.
 func (s *Site) Look(head []byte) {
 	var lacks []string
 	for _, mark := range s.wanted() {
@@ -44,8 +44,7 @@ func (s *Site) Look(head []byte) {
 	}
 }
 
-// Verdict is an error where messages arrived that were not looked at, or not signed: their
-// relay has not done the work.
+// Verdict returns an error if any message arrived unchecked or unsigned.
 func (s *Site) Verdict() error {
 	s.seen.mu.Lock()
 	defer s.seen.mu.Unlock()

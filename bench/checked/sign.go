@@ -13,16 +13,16 @@ import (
 	"github.com/emersion/go-msgauth/dkim"
 )
 
-// bits is how long keys of RSA are.
+// rsaBits is the size of the DKIM keys.
 const bits = 2048
 
-// author signs what the clients send, as their own site does.
+// author holds the DKIM key with which the clients' domain signs its mail.
 type author struct {
 	key    *rsa.PrivateKey
 	public string
 }
 
-// authorDomain is in From and in the envelope of what load sends.
+// authorDomain is the domain of the From header and envelope sender of generated mail.
 const (
 	authorDomain   = "bench.example"
 	authorSelector = "load"
@@ -36,7 +36,7 @@ func newAuthor() (*author, error) {
 	return &author{key, record(key)}, nil
 }
 
-// Sign vouches for messages with this From and body, as load.Options.Sign.
+// Sign returns a DKIM-Signature header for the given From header and body. It is meant for load.Options.Sign.
 func (s *Site) Sign(from, body string) (string, error) {
 	signer, err := dkim.NewSigner(&dkim.SignOptions{
 		Domain: authorDomain, Selector: authorSelector, Signer: s.author.key, Hash: crypto.SHA256, HeaderKeys: []string{"From"},
@@ -54,7 +54,7 @@ func (s *Site) Sign(from, body string) (string, error) {
 	return signer.Signature(), nil
 }
 
-// writeKey makes the key of the relay, and returns its record.
+// writeKey generates the relay's DKIM key, writes it to path, and returns its DNS record.
 func writeKey(path string) (string, error) {
 	key, err := rsa.GenerateKey(rand.Reader, bits)
 	if err != nil {
@@ -64,11 +64,11 @@ func writeKey(path string) (string, error) {
 	return record(key), os.WriteFile(path, text, 0o600)
 }
 
-// record is what the DNS says of a key.
+// dkimRecord returns the TXT record that publishes key.
 func record(key *rsa.PrivateKey) string {
 	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
 	if err != nil {
-		return "" // that of RSA can be written
+		return "" // cannot happen for an RSA key
 	}
 	return "v=DKIM1; k=rsa; p=" + base64.StdEncoding.EncodeToString(public)
 }

@@ -16,48 +16,45 @@ import (
 	"quorumta/bench/work"
 )
 
-// Options says what is measured.
+// Options configures Measure.
 type Options struct {
-	// Cluster is what runs, Dir where.
+	// Cluster describes the cluster, and Dir is where it runs.
 	Cluster subject.QuorumtaOptions
 	Dir     string
 	Cell    work.Cell
 	Work    work.Options
-	// Idle is how long the cluster is watched doing nothing; 0: not at all.
+	// Idle is how long to measure the idle cluster; 0 skips that.
 	Idle time.Duration
-	// NoSyncs leaves out a second run, under strace, in which syncs are
-	// counted.
+	// NoSyncs skips the second run, which counts syncs under strace.
 	NoSyncs bool
 }
 
-// Node is what one node spends.
+// Node is the resource usage of one node.
 type Node struct {
 	Name string `json:"name"`
-	// For each message that the cluster accepted: milliseconds of processor
-	// time; bytes written to disk, by the bytes of the message; syncs; bytes
-	// sent to other nodes, by the bytes of the message; allocations and the
-	// bytes of them.
+	// CPU (milliseconds), Syncs, Allocations and Allocated (bytes) are per accepted message. Written (to disk)
+	// and Sent (to other nodes) are bytes per accepted byte.
 	CPU         float64 `json:"cpu_ms"`
 	Written     float64 `json:"written_per_byte"`
 	Syncs       float64 `json:"syncs"`
 	Sent        float64 `json:"sent_per_byte"`
 	Allocations float64 `json:"allocations"`
 	Allocated   float64 `json:"allocated_bytes"`
-	// Idle is processor time of an idle second, milliseconds.
+	// Idle is the CPU time per idle second, in milliseconds.
 	Idle float64 `json:"idle_cpu_ms_per_s"`
-	// Memory is anonymous memory at the end, bytes.
+	// Memory is the anonymous memory at the end of the run, in bytes.
 	Memory int64 `json:"memory"`
 }
 
-// Report is all nodes, and what they did.
+// Report holds the usage of each node, the total, and the workload's result.
 type Report struct {
 	Nodes  []Node      `json:"nodes"`
 	Sum    Node        `json:"sum"`
 	Result work.Result `json:"result"`
 }
 
-// Measure runs a cluster and measures it; a second one under strace, whose
-// figures but for syncs are forgotten.
+// Measure runs a cluster and measures its resource usage. Unless NoSyncs is set, it runs a second cluster
+// under strace, only to count syncs.
 func Measure(ctx context.Context, o Options) (Report, error) {
 	report, err := once(ctx, o, false)
 	if err != nil || o.NoSyncs {
@@ -75,7 +72,7 @@ func Measure(ctx context.Context, o Options) (Report, error) {
 	return report, nil
 }
 
-// add makes the sum.
+// computeSum sets Sum to the total of all nodes.
 func (r *Report) add() {
 	r.Sum = Node{Name: "all"}
 	for _, n := range r.Nodes {
@@ -90,7 +87,7 @@ func (r *Report) add() {
 	}
 }
 
-// once is one cluster's life.
+// measureCluster starts a cluster, measures it and stops it. If traced is true, the nodes run under strace.
 func once(ctx context.Context, o Options, traced bool) (report Report, err error) {
 	hop, err := work.NewHop(sink.Mode{})
 	if err != nil {
@@ -142,22 +139,24 @@ func once(ctx context.Context, o Options, traced bool) (report Report, err error
 	return report, nil
 }
 
+// traceFile returns the path of a node's strace output.
 func traceFile(dir, node string) string { return filepath.Join(dir, node+".strace") }
 
-// bench reads what work.Run does not.
+// sampler reads the counters that work.Run does not.
 type bench struct {
 	c      *subject.Cluster
 	dir    string
 	traced bool
 }
 
-// reading is one look at all nodes.
+// reading is one sample of the counters of all nodes.
 type reading struct {
 	pages   []measure.Page
 	traffic measure.Traffic
 	syncs   []int
 }
 
+// read samples the metrics, sync counts and network traffic of all nodes.
 func (b bench) read(ctx context.Context) (r reading, err error) {
 	var addresses []string
 	for _, n := range b.c.Nodes {
@@ -179,12 +178,11 @@ func (b bench) read(ctx context.Context) (r reading, err error) {
 	return r, err
 }
 
-// allocations is the counter that tells whether a page's figures of the Go
-// runtime are fresh: they are read anew every so often only, and every node
-// allocates all the time.
+// allocations is the counter that shows whether the Go runtime metrics are fresh. They are updated only
+// periodically, and every node allocates constantly.
 const allocations = "go_memory_allocations_total"
 
-// freshPage reads a page when its figures of the Go runtime have just changed.
+// freshPage returns a node's metrics page right after its Go runtime metrics have been updated.
 func freshPage(ctx context.Context, address string) (measure.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -204,8 +202,7 @@ func freshPage(ctx context.Context, address string) (measure.Page, error) {
 	return nil, err
 }
 
-// countSyncs counts the calls in a trace; one that was interrupted stands on
-// two lines.
+// countSyncs counts the sync calls in strace output, where an interrupted call takes two lines.
 func countSyncs(path string) (int, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -220,7 +217,7 @@ func countSyncs(path string) (int, error) {
 	return n, nil
 }
 
-// nodes are the differences, by message.
+// nodeCosts returns each node's usage between two readings, per message.
 func (b bench) nodes(r work.Result, c work.Cell, before, after reading) []Node {
 	messages := float64(max(1, r.Accepted))
 	sent := after.traffic.Since(before.traffic)
@@ -238,7 +235,7 @@ func (b bench) nodes(r work.Result, c work.Cell, before, after reading) []Node {
 	return out
 }
 
-// idle watches the cluster do nothing.
+// measureIdle measures the CPU usage of the idle cluster for d and stores it in nodes.
 func idle(ctx context.Context, c *subject.Cluster, d time.Duration, nodes []Node) error {
 	var before []time.Duration
 	for _, g := range c.Groups() {
@@ -263,7 +260,7 @@ func idle(ctx context.Context, c *subject.Cluster, d time.Duration, nodes []Node
 	return nil
 }
 
-// Lines are the rows of a table: each node, then the sum.
+// Lines returns tab-separated table rows: one per node, then the sum.
 func (r Report) Lines() []string {
 	var out []string
 	for _, n := range append(r.Nodes[:len(r.Nodes):len(r.Nodes)], r.Sum) {

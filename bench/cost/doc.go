@@ -1,4 +1,3 @@
-// Package cost says what a cluster spends on a message, node by node:
-// processor time, bytes written, syncs, bytes sent between nodes, allocations;
-// and what it spends when nothing happens.
+// Package cost measures each node's resource usage per message (CPU time, bytes written, syncs, traffic
+// between nodes, allocations) and when idle.
 package cost

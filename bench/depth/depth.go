@@ -15,20 +15,18 @@ import (
 	"quorumta/bench/work"
 )
 
-// Options says what is measured.
+// Options configures Measure.
 type Options struct {
-	// Cluster is what runs, Dir where.
+	// Cluster describes the cluster, and Dir is where it runs.
 	Cluster subject.QuorumtaOptions
 	Dir     string
-	// Levels are the numbers of queued messages, ascending; they are of Size
-	// bytes. Those up to Sent are reached in one cluster, each from the one
-	// before, by sending over Sessions; each other in a cluster of its own,
-	// that is restored from a backup with so many.
+	// Levels are the queue sizes to measure, in ascending order. Queued messages have Size bytes. Levels up to
+	// Sent are reached in one cluster by sending mail over Sessions connections. Each larger level gets its
+	// own cluster, restored from a generated backup.
 	Levels []int64
 	Sent   int64
-	// Deferred: what is restored has been tried and waits for hours, with a
-	// history. Otherwise it is due, like what is sent, to a site that is dead,
-	// and looked at again and again.
+	// Deferred makes restored messages have a failed attempt and a retry time hours away. Otherwise they are
+	// due for a dead destination, like sent messages, and are scanned repeatedly.
 	Deferred bool
 	Size     int
 	Sessions int
@@ -38,41 +36,39 @@ type Options struct {
 	Say  func(string)
 }
 
-// Way is how messages came into the queue.
+// Way is how the queue was filled.
 type Way string
 
-// The ways.
+// Values of Way.
 const (
 	Sent     Way = "sent"     // by SMTP
 	Restored Way = "restored" // from a backup
 )
 
-// Level is how a cluster works beside so many queued messages.
+// Level is the performance of a cluster at one queue size.
 type Level struct {
 	Queued int64 `json:"queued"`
-	// Way is how they came, Filled the rate at which the last of them did.
+	// Way is how the queue was filled, and Filled the rate of the last fill.
 	Way    Way         `json:"way,omitempty"`
 	Filled float64     `json:"filled_per_s,omitempty"`
 	Result work.Result `json:"result"`
-	// Count and List are what "queue count" and "queue list --limit 100" take,
-	// seconds.
+	// Count and List are the durations of "queue count" and "queue list --limit 100", in seconds.
 	Count float64 `json:"count_s"`
 	List  float64 `json:"list_s"`
-	// Memory is the largest node's anonymous memory, and Disk the largest
-	// node's files, bytes.
+	// Memory and Disk are the largest anonymous memory and disk usage of any node, in bytes.
 	Memory int64 `json:"memory"`
 	Disk   int64 `json:"disk"`
 }
 
-// Report is all levels, the first of them an empty queue.
+// Report holds all levels. The first is an empty queue.
 type Report struct {
 	Levels []Level `json:"levels"`
 }
 
-// deadDomain is where the queued mail is to go, and nobody listens.
+// deadDomain is the destination of the queued mail. Nothing listens there.
 const deadDomain = "dead.example"
 
-// ground is where clusters are measured one after the other.
+// testbed holds the state shared by the clusters of one Measure call.
 type ground struct {
 	Options
 	hop  *work.Hop
@@ -105,8 +101,8 @@ func Measure(ctx context.Context, o Options) (report Report, err error) {
 	return report, g.restore(ctx, o.Levels[few:], &report)
 }
 
-// cluster makes a cluster in a folder of its own, for which the dead domain is
-// at an address; nothing runs yet.
+// newCluster configures a cluster in its own directory and routes deadDomain to the address dead. It does not
+// start the cluster.
 func (g ground) cluster(name, dead string) (c *subject.Cluster, dir string, err error) {
 	dir = filepath.Join(g.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -123,7 +119,7 @@ func (g ground) cluster(name, dead string) (c *subject.Cluster, dir string, err 
 	return c, dir, err
 }
 
-// send measures the levels that are reached by sending.
+// measureSentLevels measures the levels that are reached by sending mail.
 func (g ground) send(ctx context.Context, levels []int64, report *Report) (err error) {
 	c, dir, err := g.cluster("sent", g.dead)
 	if err != nil {
@@ -151,7 +147,7 @@ func (g ground) send(ctx context.Context, levels []int64, report *Report) (err e
 	return nil
 }
 
-// fill queues so many messages more.
+// fill queues count more messages and returns the acceptance rate.
 func (g ground) fill(ctx context.Context, c *subject.Cluster, count int64) (rate float64, err error) {
 	r, err := g.submit(ctx, c, count)
 	if err == nil && r.Acknowledged != count {
@@ -160,7 +156,7 @@ func (g ground) fill(ctx context.Context, c *subject.Cluster, count int64) (rate
 	return r.Rate, err
 }
 
-// submit sends so many messages, over connections that carry many.
+// submit sends count messages for deadDomain over long-lived connections.
 func (g ground) submit(ctx context.Context, c *subject.Cluster, count int64) (r load.Report, err error) {
 	l, err := load.New(load.Options{Targets: c.Addresses(), Sessions: g.Sessions, Count: count, Size: g.Size,
 		Domains: []string{deadDomain}, PerConnection: 10_000, ConnectTimeout: 10 * time.Second, DotTimeout: 5 * time.Minute})
@@ -170,7 +166,8 @@ func (g ground) submit(ctx context.Context, c *subject.Cluster, count int64) (r 
 	return l.Run(ctx), nil
 }
 
-// look measures beside what is queued.
+// measureLevel measures new mail, resource usage and query times at the current queue size, and stores the
+// results in l.
 func (g ground) look(ctx context.Context, c *subject.Cluster, dir string, l *Level) (err error) {
 	l.Result, err = work.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, g.hop, g.Cell, g.Work)
 	if err != nil {
@@ -195,12 +192,11 @@ func (g ground) look(ctx context.Context, c *subject.Cluster, dir string, l *Lev
 	return err
 }
 
-// answering is how long every shard may take until it can be asked at its
-// leader.
+// queryTimeout is how long to wait until every shard's leader responds to queries.
 const answering = 30 * time.Second
 
-// countAll is what a "queue count" takes that knows all shards, which must
-// have so many messages at least.
+// timeQueueCount returns the duration of a "queue count" that reaches all shards and finds at least queued
+// messages, retrying until queryTimeout.
 func countAll(ctx context.Context, c *subject.Cluster, queued int64) (seconds float64, err error) {
 	deadline := time.Now().Add(answering)
 	for {
@@ -215,6 +211,7 @@ func countAll(ctx context.Context, c *subject.Cluster, queued int64) (seconds fl
 	}
 }
 
+// timed calls f and returns its duration in seconds.
 func timed(f func() error) (seconds float64, err error) {
 	started := time.Now()
 	err = f()

@@ -1,4 +1,3 @@
-// Package depth measures relays that hold a queue: whether new mail is taken
-// and relayed as fast beside a million queued messages as beside none, and how
-// soon a relay that was killed with a full queue is at work again.
+// Package depth measures relays with large queues: the throughput of new mail at each queue size, and the time
+// to recover after being killed with a full queue.
 package depth

@@ -12,39 +12,37 @@ import (
 	"quorumta/bench/work"
 )
 
-// Recovery is how a relay that was killed with a full queue comes back; times
-// are seconds after it was started again.
+// Recovery describes the restart of a relay that was killed with a full queue. Times are seconds since the
+// restart.
 type Recovery struct {
 	Subject string `json:"subject"`
 	Round   int    `json:"round"`
 	Queued  int64  `json:"queued"`
-	// Accepted is when a client that tried all the time had a message taken,
-	// Ready when the relay called itself ready, First when the first queued
-	// message arrived, All when the last did.
+	// Accepted is when the relay first accepted a new message, and Ready when it reported ready. First and All
+	// are when the first and last queued messages arrived.
 	Accepted float64 `json:"accepted_s"`
 	Ready    float64 `json:"ready_s"`
 	First    float64 `json:"first_s"`
 	All      float64 `json:"all_s"`
-	// Delivered counts the queued messages that arrived in the time given;
-	// Copies those that did twice.
+	// Delivered counts the queued messages that arrived in time. Copies counts duplicates.
 	Delivered int64 `json:"delivered"`
 	Copies    int64 `json:"second_copies"`
 }
 
-// RecoveryOptions says what is measured.
+// RecoveryOptions configures Recover.
 type RecoveryOptions struct {
 	// Dir is where the subject runs.
 	Dir string
-	// Queued messages of Size bytes come over Sessions.
+	// The queue is filled with Queued messages of Size bytes over Sessions connections.
 	Queued   int64
 	Size     int
 	Sessions int
-	// Drain is how long they may take to arrive after the restart.
+	// Drain is how long delivery may take after the restart.
 	Drain time.Duration
 }
 
-// Recover fills a subject while its next hop refuses, kills it, lets the hop
-// come back, and starts it again.
+// Recover fills a subject's queue while its next hop refuses connections, kills the subject, restores the next
+// hop, and measures the restart.
 func Recover(ctx context.Context, k subject.Kind, o RecoveryOptions) (r Recovery, err error) {
 	r = Recovery{Subject: k.Name, Queued: o.Queued, Accepted: -1, First: -1, All: -1}
 	hop, err := work.NewHop(sink.Mode{Action: sink.Refuse})
@@ -73,6 +71,7 @@ func Recover(ctx context.Context, k subject.Kind, o RecoveryOptions) (r Recovery
 	return r, o.restart(ctx, s, hop, &r)
 }
 
+// fill sends o.Queued messages to s and fails unless all are acknowledged.
 func (o RecoveryOptions) fill(ctx context.Context, s subject.Subject) error {
 	l, err := load.New(load.Options{Targets: s.Addresses(), Sessions: o.Sessions, Count: o.Queued, Size: o.Size,
 		ConnectTimeout: 10 * time.Second, DotTimeout: 5 * time.Minute})
@@ -85,7 +84,7 @@ func (o RecoveryOptions) fill(ctx context.Context, s subject.Subject) error {
 	return nil
 }
 
-// restart starts the subject, with a client that tries to send all the while.
+// restart starts the subject while a client keeps trying to send, and records the recovery times in r.
 func (o RecoveryOptions) restart(ctx context.Context, s subject.Subject, hop *work.Hop, r *Recovery) error {
 	began := time.Now()
 	accepted := make(chan float64, 1)
@@ -120,8 +119,7 @@ func (o RecoveryOptions) restart(ctx context.Context, s subject.Subject, hop *wo
 	return ctx.Err()
 }
 
-// probe sends one message again and again until it is taken, and says when
-// that was; negative: not before ctx ended.
+// probe retries one message until it is accepted and returns the seconds since began, or -1 if ctx ends first.
 func (o RecoveryOptions) probe(ctx context.Context, addresses []string, began time.Time) float64 {
 	for ctx.Err() == nil {
 		l, err := load.New(load.Options{Targets: addresses, Sessions: 1, Count: 1, Size: o.Size, From: "probe@bench.example"})

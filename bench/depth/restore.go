@@ -16,10 +16,10 @@ import (
 	"quorumta/bench/work"
 )
 
-// originals is how many messages at most a long queue is made of copies of.
+// maxOriginals is the maximum number of real messages from which a large queue is copied.
 const originals = 4000
 
-// restore measures the levels that are reached by restoring a backup.
+// measureRestoredLevels measures the levels that are reached by restoring a backup.
 func (g ground) restore(ctx context.Context, levels []int64, report *Report) error {
 	if len(levels) == 0 {
 		return nil
@@ -38,8 +38,8 @@ func (g ground) restore(ctx context.Context, levels []int64, report *Report) err
 	return nil
 }
 
-// seed queues a few messages in a cluster, or most of them where the cluster is
-// short of breath, and writes its backup.
+// writeSeedBackup queues count messages in a temporary cluster and writes its backup to file. An overloaded
+// cluster may reject up to half of them.
 func (g ground) seed(ctx context.Context, count int64, file string) (err error) {
 	address := g.dead
 	if g.Deferred {
@@ -73,8 +73,8 @@ func (g ground) seed(ctx context.Context, count int64, file string) (err error) 
 	return err
 }
 
-// late adds to what edit does that mail is tried again after hours, not
-// minutes: none is to become due while a cluster is measured.
+// withSlowRetries wraps edit to retry after hours instead of minutes, so that no mail becomes due during a
+// measurement.
 func late(edit func(string, []byte) []byte) func(string, []byte) []byte {
 	return func(node string, config []byte) []byte {
 		if edit != nil {
@@ -84,11 +84,11 @@ func late(edit func(string, []byte) []byte) func(string, []byte) []byte {
 	}
 }
 
-// resting is how long all messages may take to have been tried.
+// firstAttemptTimeout is how long to wait until every message has been tried.
 const resting = 2 * time.Minute
 
-// holds waits until the queue has so many messages, least to most, none in
-// flight, and all put off where they are to be.
+// waitForQueueSize waits until the queue has between least and most messages, none of them in flight, and all
+// deferred if Deferred is set.
 func (g ground) holds(ctx context.Context, c *subject.Cluster, least, most int64, patience time.Duration) error {
 	deadline := time.Now().Add(patience)
 	for {
@@ -111,15 +111,14 @@ func (g ground) holds(ctx context.Context, c *subject.Cluster, least, most int64
 }
 
 const (
-	// calm is what a node may use of a processor when it has settled: Raft's
-	// heartbeats are 0.045. patience is how long that is waited for.
+	// idleCPU is the fraction of a core below which a node counts as idle; Raft heartbeats use 0.045.
+	// idleTimeout limits the wait for that.
 	calm     = 0.07
 	patience = time.Minute
 )
 
-// settle waits until the nodes have merged what was restored: a queue that
-// fills by itself is merged as it grows. Where all of it is due, they go on
-// trying, and are measured as they are.
+// waitUntilIdle waits until the nodes have compacted the restored data, as they would have done while a real
+// queue grew. If all mail is due the nodes may never become idle, and are then measured as they are.
 func (g ground) settle(ctx context.Context, c *subject.Cluster) error {
 	began := time.Now()
 	before, err := used(c)
@@ -140,7 +139,7 @@ func (g ground) settle(ctx context.Context, c *subject.Cluster) error {
 	return err
 }
 
-// used is the processor time of all nodes.
+// totalCPU returns the CPU time used by all nodes.
 func used(c *subject.Cluster) (sum time.Duration, err error) {
 	for _, n := range c.Nodes {
 		t, err := n.CPU()
@@ -152,7 +151,8 @@ func used(c *subject.Cluster) (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// restored measures a cluster that begins with so many copies.
+// measureRestored restores a cluster with l.Queued copies of the messages in the backup small, and measures
+// it.
 func (g ground) restored(ctx context.Context, small string, l *Level) (err error) {
 	began := time.Now()
 	many := filepath.Join(g.dir, "copies")
@@ -169,7 +169,7 @@ func (g ground) restored(ctx context.Context, small string, l *Level) (err error
 	if err := g.give(ctx, c, many); err != nil {
 		return err
 	}
-	if err := os.Remove(many); err != nil { // it may be half of what the disk has
+	if err := os.Remove(many); err != nil { // it may occupy half of the disk
 		return err
 	}
 	if err := c.Start(ctx); err != nil {
@@ -190,7 +190,7 @@ func (g ground) restored(ctx context.Context, small string, l *Level) (err error
 	return g.look(ctx, c, dir, l)
 }
 
-// give restores the backup on each node, on all at once.
+// restoreOnAllNodes restores a backup on all nodes concurrently.
 func (g ground) give(ctx context.Context, c *subject.Cluster, file string) error {
 	began := time.Now()
 	if info, err := os.Stat(file); err == nil {

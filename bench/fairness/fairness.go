@@ -1,6 +1,5 @@
-// Package fairness measures whether mail keeps other mail from going: a dead and
-// a slow site beside many healthy ones, and a mailing of many recipients beside
-// single messages.
+// Package fairness measures whether some mail starves other mail: a dead and a slow destination among many
+// healthy ones, and a bulk mailing alongside single messages.
 package fairness
 
 import (
@@ -22,8 +21,8 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Command is bench fairness. Sites are MX records of a zone of its own, at port
-// 25 of loopback addresses: it wants root.
+// Command implements "bench fairness". Destinations are MX records in a private zone that point to port 25 on
+// loopback addresses, so it requires root.
 type Command struct {
 	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int           `help:"Nodes." default:"3"`
@@ -37,25 +36,25 @@ type Command struct {
 	Address  string        `help:"The first of three addresses whose port 25 is used." default:"127.77.0.1"`
 }
 
-// Report is what was seen.
+// Report holds the results.
 type Report struct {
-	// Alone and Beside are healthy messages a second, without and with the dead
-	// and the slow site.
+	// Alone and Beside are the messages per second to healthy destinations, without and with mail for the dead
+	// and slow ones.
 	Alone, Beside float64
-	// Quiet and Busy are the longest delays of single messages, without and
-	// beside the mailing, from 250 to the next hop; Mailed counts the mailing's
-	// recipients that had been delivered when the last single message was.
+	// Quiet and Busy are the longest times from 250 to delivery of a single message, without and with the
+	// mailing. Mailed counts the mailing's recipients that had been delivered when the last single message
+	// arrived.
 	Quiet, Busy time.Duration
 	Mailed      int64
 }
 
-// The verdict: what may be lost, and how much later a single message may be.
+// The acceptable loss of throughput, and the acceptable extra delay of a single message.
 const (
 	mayLose  = 0.1
 	mayDelay = time.Second
 )
 
-// OK reports whether both are kept.
+// OK reports whether throughput loss and extra delay are both within their limits.
 func (r Report) OK() bool { return r.Beside >= r.Alone*(1-mayLose) && r.Busy <= r.Quiet+mayDelay }
 
 // Print writes a table and the verdict.
@@ -69,7 +68,7 @@ func (r Report) Print(w io.Writer) error {
 	return t.Flush()
 }
 
-// Run measures, prints, and fails where mail was kept from going.
+// Run measures, prints the report, and fails if mail was starved.
 func (c *Command) Run(ctx context.Context) error {
 	r, err := c.measure(ctx)
 	if err != nil {
@@ -84,9 +83,10 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
-// zone is where the sites stand.
+// zone is the DNS zone of the destinations.
 const zone = "fair.example"
 
+// measure starts a cluster and the sinks, and runs both scenarios.
 func (c *Command) measure(ctx context.Context) (r Report, err error) {
 	dir, err := os.MkdirTemp("", "fairness-")
 	if err != nil {
@@ -120,7 +120,7 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 	return r, errors.Join(c.sick(ctx, t, &r), c.mailing(ctx, t, &r))
 }
 
-// address is the n-th address, with the port of SMTP.
+// address returns the nth address after --address, with port 25.
 func (c *Command) address(n int) string {
 	i := strings.LastIndexByte(c.Address, '.')
 	var last int
@@ -128,11 +128,11 @@ func (c *Command) address(n int) string {
 	return fmt.Sprintf("%s.%d:25", c.Address[:i], last+n)
 }
 
-// host is the n-th address alone.
+// host returns the nth address without its port.
 func (c *Command) host(n int) string { return strings.TrimSuffix(c.address(n), ":25") }
 
-// records are the zone: each healthy site has an exchanger of its own name, and
-// all have the sink's address. Nobody is at the dead one's.
+// zoneFile returns the DNS zone. Each healthy destination has its own MX name, and all resolve to the sink.
+// Nothing listens at the dead destination's address.
 func (c *Command) records() []byte {
 	b := []byte("$ORIGIN " + zone + ".\n$TTL 3600\n@ IN SOA ns hostmaster 1 3600 600 86400 60\n@ IN NS ns\nns IN A " + c.host(0) + "\n")
 	add := func(name string, address int) {
@@ -147,7 +147,7 @@ func (c *Command) records() []byte {
 	return b
 }
 
-// healthy are the domains of the healthy sites.
+// healthyDomains returns the domains of the healthy destinations.
 func (c *Command) healthy() []string {
 	var all []string
 	for i := range c.Sites {
@@ -156,9 +156,10 @@ func (c *Command) healthy() []string {
 	return all
 }
 
-// sick measures the healthy sites, alone and beside the sick ones.
+// measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
+// slow ones.
 func (c *Command) sick(ctx context.Context, t *trial.Trial, r *Report) (err error) {
-	if _, err = c.rate(ctx, t, c.Messages/10); err != nil { // all names are known then
+	if _, err = c.rate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
 		return err
 	}
 	if r.Alone, err = c.rate(ctx, t, c.Messages); err != nil {
@@ -172,8 +173,8 @@ func (c *Command) sick(ctx context.Context, t *trial.Trial, r *Report) (err erro
 	return err
 }
 
-// rate is how many messages a second get through to healthy sites, from the first
-// that is sent to the last that arrives.
+// rate sends count messages to healthy destinations and returns messages per second, from first submission to
+// last delivery.
 func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float64, error) {
 	before, began := t.Sink.Stats().Messages, time.Now()
 	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthy()}); err != nil {
@@ -187,7 +188,7 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float6
 	return float64(count) / time.Since(began).Seconds(), err
 }
 
-// mailing measures single messages, alone and beside the mailing.
+// measureWithMailing measures the delay of single messages, without and with a bulk mailing.
 func (c *Command) mailing(ctx context.Context, t *trial.Trial, r *Report) (err error) {
 	if r.Quiet, err = c.singles(ctx, t); err != nil {
 		return err
@@ -206,7 +207,7 @@ func (c *Command) mailing(ctx context.Context, t *trial.Trial, r *Report) (err e
 	return err
 }
 
-// singles sends single messages, ten a second, and is their longest delay.
+// maxSingleDelay sends single messages at 10 per second and returns their longest delivery delay.
 func (c *Command) singles(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	var mu sync.Mutex
 	sent := map[string]time.Time{}

@@ -12,7 +12,7 @@ import (
 	"quorumta/bench/netns"
 )
 
-// Command is bench zones.
+// Command implements "bench zones".
 type Command struct {
 	What    string        `arg:"" help:"dies: the node of one zone of two is killed, and starts again; cut: it is cut off from the others, and not from its clients; rough: nothing but bad lines, which lose 1 % of the packets, delay them by up to 30 ms more, and carry 10 Mbit/s." enum:"dies,cut,rough"`
 	Binary  string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
@@ -28,8 +28,8 @@ type Command struct {
 	JSON    string        `help:"Write the report here." type:"path" name:"json"`
 }
 
-// Run runs it, prints, and fails where mail was lost or copied, replicas
-// differ, or an election had no cause.
+// Run runs the scenario and prints the report. It fails if mail was lost or duplicated, replicas differ, or an
+// election is unexplained.
 func (c *Command) Run(ctx context.Context) error {
 	dir := c.Dir
 	if dir == "" {
@@ -62,6 +62,7 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
+// options translates the flags into Options.
 func (c *Command) options(dir string) Options {
 	o := Options{
 		Binary: c.Binary, Dir: filepath.Clean(dir), Lines: netns.Shape{Delay: c.Delay, Ordered: true},

@@ -1,4 +1,3 @@
-// Package far has clusters whose nodes are far from each other: each node is on
-// a host of its own (package netns), and what they send each other takes its
-// time. Clients and next hops are beside the first node.
+// Package far benchmarks clusters over a simulated WAN. Each node runs in its own network namespace (package
+// netns) with added latency between nodes. Clients and next hops have no added latency.
 package far

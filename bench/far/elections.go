@@ -12,21 +12,21 @@ import (
 	"quorumta/bench/proc"
 )
 
-// Election is a shard's new term, as a node saw it.
+// Election is a change of a shard's term, as observed from one node.
 type Election struct {
 	// Shard is 0 for the control group.
 	Shard int    `json:"shard"`
 	Term  uint64 `json:"term"`
 	From  string `json:"from"`
 	To    string `json:"to"`
-	// Seconds is when it was seen, after the fault; Cause is what explains it, "" for nothing.
+	// Seconds is the time since the fault. Cause explains the election, and is empty if nothing does.
 	Seconds float64 `json:"seconds"`
 	Cause   string  `json:"cause,omitempty"`
 
 	at time.Time
 }
 
-// String is a line of the report.
+// String formats the election as a line of the report.
 func (e Election) String() string {
 	cause := e.Cause
 	if cause == "" {
@@ -35,7 +35,7 @@ func (e Election) String() string {
 	return fmt.Sprintf("%7.1f s  shard %d: %s, then %s (term %d): %s", e.Seconds, e.Shard, e.From, e.To, e.Term, cause)
 }
 
-// watcher asks a node again and again who leads.
+// watcher polls a node for shard leaders and records elections.
 type watcher struct {
 	stop  context.CancelFunc
 	ended chan struct{}
@@ -43,10 +43,10 @@ type watcher struct {
 	seen  []Election
 }
 
-// looking is how often a node is asked: each time is a process of its own.
+// pollInterval is the time between polls. Each poll starts a process.
 const looking = 500 * time.Millisecond
 
-// watch begins to ask.
+// watch starts polling n for elections.
 func watch(ctx context.Context, n *proc.Node) *watcher {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &watcher{stop: cancel, ended: make(chan struct{}), last: map[int]proc.Shard{}}
@@ -62,15 +62,15 @@ func watch(ctx context.Context, n *proc.Node) *watcher {
 	return w
 }
 
-// end ends it; it may be called again.
+// end stops polling and returns w. It is idempotent.
 func (w *watcher) end() *watcher {
 	w.stop()
 	<-w.ended
 	return w
 }
 
-// look compares with what was seen before. A shard without a leader counts when
-// it has one.
+// observe records an election for each shard whose term has increased. Shards without a leader are skipped
+// until they have one.
 func (w *watcher) look(shards []proc.Shard, now time.Time) {
 	for _, s := range shards {
 		if s.Leader == "" {
@@ -84,8 +84,8 @@ func (w *watcher) look(shards []proc.Shard, now time.Time) {
 	}
 }
 
-// since are the elections with their causes: a zone that is gone is followed,
-// and leads are moved to where they belong.
+// elections returns the observed elections, with a cause for those that replaced the failed victim or followed
+// a leadership transfer.
 func (w *watcher) since(struck, healed time.Time, gone bool, victim string, moves []move) []Election {
 	for i := range w.seen {
 		e := &w.seen[i]
@@ -102,17 +102,17 @@ func (w *watcher) since(struck, healed time.Time, gone bool, victim string, move
 	return w.seen
 }
 
-// moving is how long after a move its new term is seen at most.
+// transferWindow is the longest time between a leadership transfer and the observation of its new term.
 const moving = 5 * time.Second
 
-// move is a line of a node's log: it has handed a lead over.
+// move is a leadership transfer, parsed from a node's log.
 type move struct {
 	Time  time.Time `json:"time"`
 	Shard int       `json:"shard"`
 	To    string    `json:"to"`
 }
 
-// movesOf reads the logs of all nodes.
+// readMoves returns the leadership transfers in the logs of all nodes.
 func movesOf(c *proc.Cluster) ([]move, error) {
 	var all []move
 	for _, n := range c.Nodes {

@@ -12,10 +12,10 @@ import (
 	"quorumta/bench/subject"
 )
 
-// Site is where clusters are far from themselves: hosts for their nodes.
+// Site is a set of network namespaces, one for each node of a cluster.
 type Site struct{ lab *netns.Lab }
 
-// NewSite makes hosts for so many nodes.
+// NewSite creates namespaces for the given number of nodes.
 func NewSite(ctx context.Context, nodes int) (*Site, error) {
 	if err := netns.Available(); err != nil {
 		return nil, err
@@ -31,13 +31,13 @@ func NewSite(ctx context.Context, nodes int) (*Site, error) {
 	return &Site{lab}, err
 }
 
-// Close takes the hosts away.
+// Close removes the namespaces.
 func (s *Site) Close() error { return s.lab.Close() }
 
-// Hop is where a next hop can listen, host:port, with a port that is free.
+// Hop returns a listen address for the next hop, with port 0.
 func (s *Site) Hop() string { return netip.AddrPortFrom(s.lab.Gateway, 0).String() }
 
-// hosts are the addresses of the hosts.
+// hosts returns the IP addresses of the namespaces.
 func (s *Site) hosts() []string {
 	var all []string
 	for _, h := range s.lab.Hosts {
@@ -46,7 +46,7 @@ func (s *Site) hosts() []string {
 	return all
 }
 
-// launch starts a node on its host.
+// launch starts a node's process in its namespace.
 func (s *Site) launch(node string, cmd *exec.Cmd) error {
 	for _, h := range s.lab.Hosts {
 		if h.Name == node {
@@ -56,8 +56,8 @@ func (s *Site) launch(node string, cmd *exec.Cmd) error {
 	return fmt.Errorf("there is no host for %s", node)
 }
 
-// Kind is a cluster on the site whose nodes have such lines between them. One
-// runs at a time.
+// Kind returns a subject for a cluster on the site, with the given link properties between its nodes. Only one
+// may run at a time.
 func (s *Site) Kind(name string, lines netns.Shape, o subject.QuorumtaOptions) subject.Kind {
 	o.Hosts, o.Trust, o.Launch = s.hosts(), s.lab.Network.String(), s.launch
 	edit := o.Edit
@@ -75,15 +75,15 @@ func (s *Site) Kind(name string, lines netns.Shape, o subject.QuorumtaOptions) s
 		}}
 }
 
-// cluster is one whose nodes are far from each other.
+// cluster is a subject.Cluster with shaped links between its nodes.
 type cluster struct {
 	*subject.Cluster
 	site    *Site
 	lines   netns.Shape
-	shorten func() error // the lines; nil while they are not long
+	shorten func() error // unshape removes the shaping; nil while there is none
 }
 
-// Start implements subject.Subject. The lines are long from the beginning.
+// Start implements subject.Subject. It shapes the links before starting the nodes.
 func (c *cluster) Start(ctx context.Context) (err error) {
 	if c.shorten, err = c.site.lab.Shape(ctx, c.lines); err != nil {
 		return err
@@ -101,5 +101,5 @@ func (c *cluster) Stop() error {
 	return err
 }
 
-// Addresses implements subject.Subject: clients are beside the first node.
+// Addresses implements subject.Subject. Clients use only the first node.
 func (c *cluster) Addresses() []string { return c.Cluster.Addresses()[:1] }

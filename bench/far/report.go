@@ -14,33 +14,32 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// Report is what became of the zones and their mail.
+// Report is the result of a zone failure scenario.
 type Report struct {
 	Rate   float64 `json:"rate"`
 	Phases []Phase `json:"phases"`
-	// Takeover is from the fault to the first delivery by another zone of mail
-	// that the first one had, seconds; negative if there was none.
+	// Takeover is the seconds from the fault until another zone first delivered mail of the failed zone. It is
+	// negative if that did not happen.
 	Takeover float64 `json:"takeover_s"`
-	// Drained is how long after the load all mail was delivered, seconds.
+	// Drained is the seconds from the end of the load until all mail was delivered.
 	Drained   float64         `json:"drained_s"`
 	Elections []Election      `json:"elections"`
 	Verdict   verdict.Verdict `json:"verdict"`
-	// Differences counts replicas that are not as the others of their shard.
+	// Differences counts replicas that differ from the others of their shard.
 	Differences int `json:"differences"`
 
 	began, struck, healed, equal, ended time.Time
 }
 
-// Phase is what some clients had before, during or after the fault.
+// Phase is the experience of one client group before, during or after the fault.
 type Phase struct {
 	Clients string  `json:"clients"`
 	Name    string  `json:"phase"`
 	Seconds float64 `json:"seconds"`
-	// Acknowledged and Refused (4yz) count messages, Other what else became of
-	// them. The times are from final dot to answer, milliseconds; Gap is the
-	// longest time without a 250, seconds. Of those refused only they count whose
-	// dot was sent a while after the phase began: what was under way when a zone
-	// was cut off is refused when nobody knows of it after submit_wait.
+	// Acknowledged, Refused (4xx) and Other count messages by outcome. Latencies run from the end of DATA to
+	// the reply, in milliseconds. Gap is the longest time without a 250, in seconds. Refusal latencies exclude
+	// messages sent early in the phase, because a message in progress at a partition is refused only after
+	// submit_wait.
 	Acknowledged int64   `json:"acknowledged"`
 	Refused      int64   `json:"refused"`
 	Other        int64   `json:"other"`
@@ -49,18 +48,18 @@ type Phase struct {
 	RefusedP50   float64 `json:"refused_p50_ms"`
 	RefusedMax   float64 `json:"refused_max_ms"`
 	Gap          float64 `json:"longest_gap_s"`
-	// Replies are those with which messages were refused, and how often.
+	// Replies counts the refusals by reply.
 	Replies map[string]int `json:"replies,omitempty"`
 }
 
-// group are clients who know the same nodes.
+// clientGroup is a set of clients that use the same nodes.
 type group struct {
 	Name    string
 	targets []string
-	records []load.Record // by one goroutine at a time, and read after the load
+	records []load.Record // written by one goroutine at a time, read after the load
 }
 
-// acknowledged are the records of what was.
+// acknowledged returns the records of acknowledged messages, by ID.
 func acknowledged(groups []group) map[string]load.Record {
 	all := map[string]load.Record{}
 	for _, g := range groups {
@@ -73,7 +72,7 @@ func acknowledged(groups []group) map[string]load.Record {
 	return all
 }
 
-// measure sorts what became of messages by when it was known.
+// computePhases fills r.Phases by assigning each record to the phase in which its outcome became known.
 func (r *Report) measure(groups []group) {
 	for _, g := range groups {
 		for _, p := range []struct {
@@ -87,9 +86,10 @@ func (r *Report) measure(groups []group) {
 	}
 }
 
-// settled is when a zone that was cut off must know it.
+// partitionDetected is the time after which a partitioned zone must have noticed the partition.
 const settled = 5 * time.Second
 
+// summarizePhase summarizes the records of g whose outcome falls between from and to.
 func phase(g group, name string, from, to time.Time) Phase {
 	p := Phase{Clients: g.Name, Name: name, Seconds: to.Sub(from).Seconds(), Replies: map[string]int{}}
 	var took, refused []float64
@@ -124,7 +124,7 @@ func phase(g group, name string, from, to time.Time) Phase {
 	return p
 }
 
-// of is the value that so many of a hundred do not exceed; 0 of none.
+// percentile returns the given percentile of values, or 0 if there are none. It sorts values.
 func of(values []float64, hundredths int) float64 {
 	if len(values) == 0 {
 		return 0
@@ -133,7 +133,7 @@ func of(values []float64, hundredths int) float64 {
 	return values[min(len(values)-1, len(values)*hundredths/100)]
 }
 
-// judge compares what was acknowledged with what arrived, and the replicas.
+// judge compares the replicas with each other, and the acknowledged mail with the delivered mail.
 func (r *Report) judge(ctx context.Context, t *trial.Trial) (err error) {
 	asking, cancel := context.WithTimeout(ctx, askWithin)
 	defer cancel()
@@ -144,7 +144,7 @@ func (r *Report) judge(ctx context.Context, t *trial.Trial) (err error) {
 	return err
 }
 
-// Groundless counts elections that no fault caused.
+// Groundless returns the number of elections without a known cause.
 func (r Report) Groundless() int {
 	n := 0
 	for _, e := range r.Elections {
@@ -155,7 +155,7 @@ func (r Report) Groundless() int {
 	return n
 }
 
-// OK reports whether the promise was kept and nobody elected without need.
+// OK reports whether the delivery guarantees held, the replicas agree, and every election has a cause.
 func (r Report) OK() bool { return r.Verdict.OK() && r.Differences == 0 && r.Groundless() == 0 }
 
 // Print writes tables and the verdict.

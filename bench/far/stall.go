@@ -10,18 +10,18 @@ import (
 	"quorumta/bench/proc"
 )
 
-// stall is a line of a node's log: a write to its disk has taken a second. Where the disk is
-// memory the node itself got no processor for so long.
+// stall is a log record of a disk write that took a second. On a RAM disk, it means that the node got no CPU
+// for that long.
 type stall struct {
 	Time time.Time `json:"time"`
 	Node string    `json:"node"`
 	Slow bool      `json:"slow"`
 }
 
-// stalled is how long after a stall the new term is seen at most that it has caused.
+// stallWindow is the longest time between a stall and the observation of an election that it caused.
 const stalled = 5 * time.Second
 
-// stallsOf reads the logs of all nodes.
+// readStalls returns the stalls in the logs of all nodes.
 func stallsOf(c *proc.Cluster) ([]stall, error) {
 	var all []stall
 	for _, n := range c.Nodes {
@@ -39,7 +39,7 @@ func stallsOf(c *proc.Cluster) ([]stall, error) {
 	return all, nil
 }
 
-// explain gives a cause to elections whose leader had stood still.
+// attributeToStalls sets the cause of unexplained elections whose previous leader had just stalled.
 func explain(elections []Election, stalls []stall) {
 	for i := range elections {
 		e := &elections[i]

@@ -11,9 +11,8 @@ import (
 	"quorumta/bench/work"
 )
 
-// Print writes a table of medians, whose subjects have these delays between
-// their nodes, each way: the nearest first, the others with their share of its
-// relay rate.
+// Print writes a table of medians, sorted by one-way delay within each cell. Relay rates are also shown
+// relative to the shortest delay. delays maps subject names to their delay.
 func Print(w io.Writer, medians []work.Result, delays map[string]time.Duration) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "cell\teach way\trounds\taccept/s\trelay/s\tof nearest\tdot p50 ms\tround trips\tp99\tround trips\tCPU ms\tundelivered\tcopies\trefused\t")
@@ -36,7 +35,7 @@ func Print(w io.Writer, medians []work.Result, delays map[string]time.Duration) 
 	return t.Flush()
 }
 
-// trips is a time in milliseconds as round trips.
+// formatRoundTrips formats a latency in milliseconds as a multiple of the round-trip time.
 func trips(ms float64, trip time.Duration) string {
 	if trip == 0 {
 		return "–"

@@ -9,10 +9,10 @@ import (
 	"quorumta/bench/trial"
 )
 
-// catchingUp is how often a node that is back is asked for.
+// statusInterval is the time between polls of the cluster status.
 const catchingUp = 250 * time.Millisecond
 
-// joinWitness has the third zone's node join as a witness, and returns when it votes in every shard.
+// joinWitness adds the third zone's node as a witness and waits until it votes in every shard.
 func (z *Zones) joinWitness(ctx context.Context) error {
 	name, host := z.site.lab.Hosts[2].Name, z.site.hosts()[2]
 	n, err := z.trial.Cluster.Join(ctx, name, host, "--witness")
@@ -28,15 +28,15 @@ func (z *Zones) joinWitness(ctx context.Context) error {
 		}
 		var s proc.Status
 		if err := z.trial.Cluster.Nodes[0].Query(ctx, &s, "cluster", "status"); err != nil {
-			return false, nil // it is asked again
+			return false, nil // retry
 		}
 		votes, _ := s.Votes(name)
 		return votes == len(s.Shards), nil
 	})
 }
 
-// caughtUp waits until the first zone has applied what was committed when it came back. Load flows
-// meanwhile.
+// waitCaughtUp waits until the first zone has applied everything that was committed when it returned. The load
+// continues meanwhile.
 func (z *Zones) caughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainWithin)
 	defer cancel()
@@ -45,7 +45,7 @@ func (z *Zones) caughtUp(ctx context.Context) error {
 	return trial.Wait(ctx, "the first zone to catch up", catchingUp, func() (bool, error) {
 		var now proc.Status
 		if err := nodes[1].Query(ctx, &now, "cluster", "status"); err != nil {
-			return false, nil // it is asked again
+			return false, nil // retry
 		}
 		if then.Shards == nil {
 			then = now

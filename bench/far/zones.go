@@ -20,38 +20,38 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Options says what happens to a cluster of three zones, a node in each: the
-// first two take mail, the third has a vote.
+// Options describes a scenario on a cluster of three zones with one node each. Clients use the first two; the
+// third provides a vote.
 type Options struct {
-	// Binary is the program; Dir gets configurations, data and logs.
+	// Binary is the quorumta binary. Dir receives configurations, data and logs.
 	Binary, Dir string
-	// Config are settings for each node, as subject.Configure has them, and
-	// Node those of each node alone.
+	// Config holds settings for all nodes, in the syntax of subject.Configure. Node holds additional settings
+	// by node name.
 	Config []string
 	Node   map[string][]string
-	// Lines are between all nodes.
+	// Lines describes the links between all nodes.
 	Lines netns.Shape
-	// Strike is done to the first zone; nil: nothing but Lines.
+	// Strike injects a fault into the first zone. If it is nil, only Lines applies.
 	Strike func(z *Zones) (heal func(context.Context) error, err error)
-	// Apart has clients beside each zone who know no other.
+	// Apart gives each zone its own clients, which use no other zone.
 	Apart bool
-	// Witness: the third node is one.
+	// Witness makes the third node a witness.
 	Witness bool
-	// Rate is the load, messages a second; 0 is Share of what is accepted at
-	// most. Size is a message's bytes, Clients how many send at once.
+	// Rate is the load in messages per second; 0 means the fraction Share of the maximum. Size is the message
+	// size in bytes, and Clients the number of concurrent sessions.
 	Rate, Share   float64
 	Size, Clients int
-	// For is how long the fault lasts. Load flows a while before and after it.
+	// For is the duration of the fault. The load also runs before and after it.
 	For time.Duration
 	Say func(string)
 }
 
 const (
-	// steady is how long load flows before a fault, and after it.
+	// steady is how long the load runs before and after the fault.
 	steady = 15 * time.Second
-	// probing is how long a cluster's maximum is measured.
+	// probing is how long the maximum rate is measured.
 	probing = 10 * time.Second
-	// startWithin, drainWithin and askWithin bound what stands beside the load.
+	// Timeouts for starting the cluster, draining the queue and the final queries.
 	startWithin = 2 * time.Minute
 	drainWithin = 5 * time.Minute
 	askWithin   = 5 * time.Minute
@@ -61,10 +61,10 @@ const (
 type Zones struct {
 	site    *Site
 	trial   *trial.Trial
-	shorten func() error // the lines
+	shorten func() error // unshape removes the link shaping
 }
 
-// Run does it.
+// Run starts a three-zone cluster, runs the scenario and returns its report.
 func Run(ctx context.Context, o Options) (r Report, err error) {
 	site, err := NewSite(ctx, 3)
 	if err != nil {
@@ -90,7 +90,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 			for from, to := range map[string]string{"F 2h 15m": "F 2h 1s", "free_disk: 5GB": "free_disk: 100MB", "per_client: 50,": "per_client: 4000,"} {
 				config = bytes.Replace(config, []byte(from), []byte(to), 1)
 			}
-			if o.Witness && node == site.lab.Hosts[2].Name { // the rest is as the others have it
+			if o.Witness && node == site.lab.Hosts[2].Name { // a joining node inherits the other settings
 				return subject.Configure(config, o.Node[node]...)
 			}
 			config = subject.Configure(config, fmt.Sprintf("dns: {servers: [\"%s:53\"]}", site.lab.Gateway))
@@ -111,8 +111,8 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	return o.run(ctx, z)
 }
 
-// hop is how the next hop behaves: mail is under way to it when a fault strikes, and where none
-// does it is no bottleneck.
+// sinkMode returns the next hop's behavior: slow enough for deliveries to be in flight during a fault, or
+// without delay if there is no fault.
 func (o Options) hop() sink.Mode {
 	if o.Strike == nil {
 		return sink.Mode{}
@@ -120,7 +120,7 @@ func (o Options) hop() sink.Mode {
 	return sink.Mode{Delay: sink.Duration(100 * time.Millisecond)}
 }
 
-// run makes load, strikes, heals, and judges.
+// run generates load, injects and heals the fault, and evaluates the results.
 func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	if o.Rate == 0 {
 		if o.Rate, err = o.share(ctx, z.trial); err != nil {
@@ -179,13 +179,13 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	explain(r.Elections, stalls)
 	r.measure(groups)
 	r.Takeover = f.Takeover(z.trial.Sink, acknowledged(groups))
-	if err := z.shorten(); err != nil { // the questions are ours
+	if err := z.shorten(); err != nil { // the final queries need not be slow
 		return r, err
 	}
 	return r, r.judge(ctx, z.trial)
 }
 
-// strike has the fault last.
+// injectFault injects the fault, waits for o.For and heals it. Without a fault it only waits.
 func (o Options) strike(ctx context.Context, z *Zones) error {
 	if o.Strike == nil {
 		return proc.Sleep(ctx, o.For)
@@ -201,7 +201,7 @@ func (o Options) strike(ctx context.Context, z *Zones) error {
 	return err
 }
 
-// share is the rate that is the wanted share of the maximum.
+// calibrateRate measures the maximum rate and returns the fraction o.Share of it.
 func (o Options) share(ctx context.Context, t *trial.Trial) (float64, error) {
 	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTP()[:2], Sessions: o.Clients, Size: o.Size, Duration: probing, ConnectTimeout: probing})
 	if err != nil {
@@ -213,7 +213,7 @@ func (o Options) share(ctx context.Context, t *trial.Trial) (float64, error) {
 	return r.Rate * o.Share, t.WaitEmpty(draining)
 }
 
-// clients begins the load. What it returns waits for its end.
+// startClients starts the load. The returned function waits for it to end.
 func (o Options) clients(ctx context.Context, t *trial.Trial) (wait func() []group, err error) {
 	smtp := t.Cluster.SMTP()
 	groups := []group{{Name: "both zones", targets: smtp[:2]}}
@@ -241,7 +241,7 @@ func (o Options) clients(ctx context.Context, t *trial.Trial) (wait func() []gro
 	}, nil
 }
 
-// Kill ends the first zone's node, which starts again when that is healed.
+// Kill kills the first zone's node. heal restarts it.
 func (z *Zones) Kill() (heal func(context.Context) error, err error) {
 	n := z.trial.Cluster.Nodes[0]
 	n.Kill()
@@ -253,7 +253,7 @@ func (z *Zones) Kill() (heal func(context.Context) error, err error) {
 	}, nil
 }
 
-// Cut cuts the first zone off from the others, and not from its clients.
+// Cut partitions the first zone from the others, but not from its clients.
 func (z *Zones) Cut() (heal func(context.Context) error, err error) {
 	lab := z.site.lab
 	return lab.Heal, lab.Cut(context.Background(), netns.Between(lab.Hosts[0], lab.Hosts[1:]...)...)

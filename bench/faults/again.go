@@ -16,23 +16,22 @@ import (
 	"quorumta/bench/load"
 )
 
-// The clients that lose their answers, and how many messages they have together at least.
+// The number of clients that miss replies, and the minimum number of messages that they send in total.
 const (
 	forgetful = 16
 	repeated  = 1000
-	// afterKill is how long a cluster does without the node, and then has it back.
+	// afterKill is how long a killed node stays down.
 	afterKill = 2 * time.Second
 )
 
-// onceAt finds where the listener that init writes can say whose messages are taken once.
+// dedupAnchor matches the place in the generated listener where deduplication can be enabled.
 var onceAt = regexp.MustCompile(`extensions: \{DSN: "?(\w+)"?\}`)
 
-// once has a node take messages once that are submitted again.
+// enableDeduplication edits a configuration so that resubmitted messages are deduplicated.
 func once(config []byte) []byte { return onceAt.ReplaceAll(config, []byte("$0, once: $1")) }
 
-// submitAgain kills two leaders, one after the other, while clients lose the answers to their
-// dots. Each submits its message to another node then, until it is taken, and once more after
-// that. It fails where a message has two ids; two copies are for the round's judge.
+// submitAgain kills two leaders in turn while clients miss the reply to DATA and resubmit to other nodes. It
+// fails if a message gets two queue IDs. Duplicate deliveries are detected by round.judge.
 func submitAgain(ctx context.Context, r *round) error {
 	var next atomic.Int64
 	var struck atomic.Bool
@@ -63,7 +62,7 @@ func submitAgain(ctx context.Context, r *round) error {
 	return err
 }
 
-// killForAWhile kills a leader and starts it again.
+// killAndRestartLeader kills a leader and restarts it after afterKill.
 func (r *round) killForAWhile(ctx context.Context) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -81,7 +80,8 @@ func (r *round) killForAWhile(ctx context.Context) error {
 	return v.WaitReady(ctx)
 }
 
-// submitTwice is one message of a client that does not hear the first answer.
+// submitRepeatedly submits a message and ignores the reply, then resubmits it to the nodes in turn until it
+// has been acknowledged twice. Both must return the same queue ID.
 func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) error {
 	text := fmt.Sprintf("X-Bench-ID: %s\r\nMessage-ID: <%s@bench.example>\r\nSubject: again\r\n\r\n%s\r\n",
 		id, id, strings.Repeat("hello\r\n", random.IntN(2000)))
@@ -108,11 +108,10 @@ func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) e
 	}
 }
 
-// hopeful gets the messages.
+// resubmitRecipient is the recipient of resubmitted messages.
 const hopeful = "again@sink.example"
 
-// submit submits a message, waits for so long for the answer to its dot, and returns the id that
-// this tells.
+// submit sends a message, waits up to wait for the final reply, and returns the queue ID in it.
 func submit(ctx context.Context, node, text string, wait time.Duration) (id string, err error) {
 	dialer := net.Dialer{Timeout: patience}
 	nc, err := dialer.DialContext(ctx, "tcp", node)

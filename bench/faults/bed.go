@@ -22,43 +22,42 @@ import (
 	"quorumta/bench/trial"
 )
 
-// bed is a cluster and what it stands on.
+// testbed is a cluster together with its network namespaces, disks and resolver.
 type bed struct {
 	o   Options
 	dir string
-	lab *netns.Lab // nil on a plain bed
-	// members are in the order of trial's nodes; former ones have left.
+	lab *netns.Lab // nil without namespaces
+	// members are in the order of the trial's nodes. former members have left.
 	members []*member
 	former  []*member
-	names   *inject.Names // nil on a plain bed
+	names   *inject.Names // nil without namespaces
 	trial   *trial.Trial
-	// doubts is how many recipients were in doubt before this round.
+	// doubts is the number of recipients in doubt before this round.
 	doubts int64
 	// logRead is how many bytes of each node's log earlier rounds have read.
 	logRead map[string]int64
 }
 
-// member is a node with its host and its disk, nil on a plain bed.
+// member is a node with its namespace and disk, which are nil on a plain testbed.
 type member struct {
-	*proc.Node // nil until it was written
+	*proc.Node // nil until the node is configured
 	name       string
 	host       *netns.Host
 	disk       *inject.Disk
 }
 
 const (
-	// diskSize is an image's; it takes room only where it was written.
+	// diskSize is the size of a sparse disk image.
 	diskSize = 8 << 30
-	// hopTakes is how long the next hop takes for a message, so that mail is
-	// under way when a fault strikes.
+	// hopDelay is the next hop's time per message, so that deliveries are in flight when a fault occurs.
 	hopTakes = 100 * time.Millisecond
-	// logKeep makes a node that was away need a snapshot soon.
+	// logKeep is small so that a node that was down soon needs a snapshot.
 	logKeep = "16MB"
-	// startWithin bounds the start of a bed.
+	// startWithin is the timeout for starting a testbed.
 	startWithin = 45 * time.Second
 )
 
-// makeBed starts a cluster in dir. What a failure leaves is taken away.
+// newTestbed starts a cluster in dir. It cleans up if that fails.
 func makeBed(ctx context.Context, o Options, dir string) (*bed, error) {
 	b := &bed{o: o, dir: dir, logRead: map[string]int64{}}
 	starting, cancel := context.WithTimeout(ctx, startWithin)
@@ -69,6 +68,7 @@ func makeBed(ctx context.Context, o Options, dir string) (*bed, error) {
 	return b, nil
 }
 
+// start creates the namespaces and disks, if available, and starts the cluster.
 func (b *bed) start(ctx context.Context) error {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		return err
@@ -99,17 +99,18 @@ func (b *bed) start(ctx context.Context) error {
 	return nil
 }
 
-// furnish gives a member a disk, if there are any.
+// createDisk gives a member its own disk image, if disk images are available.
 func (b *bed) furnish(ctx context.Context, m *member) (err error) {
 	if means(disks).missing(b.o.Plain) != nil {
 		return nil
 	}
-	name := fmt.Sprintf("disk-%s-%d", m.name, len(b.former)) // a lost member's name may be taken again
+	name := fmt.Sprintf("disk-%s-%d", m.name, len(b.former)) // a lost member's name may be reused
 	m.disk, err = inject.NewDisk(ctx, filepath.Join(b.dir, name+".img"), filepath.Join(b.dir, name), diskSize)
 	return err
 }
 
-// lay makes a host for each node, and a resolver that finds the next hop.
+// createNetwork creates a namespace for each node and a resolver for the next hop's name, and adds them to the
+// options.
 func (b *bed) lay(ctx context.Context, to *trial.Options) error {
 	var names []string
 	for _, m := range b.members {
@@ -132,7 +133,7 @@ func (b *bed) lay(ctx context.Context, to *trial.Options) error {
 	return nil
 }
 
-// member is the member of that name.
+// member returns the member with the given name, or nil.
 func (b *bed) member(name string) *member {
 	for _, m := range b.members {
 		if m.name == name {
@@ -142,8 +143,8 @@ func (b *bed) member(name string) *member {
 	return nil
 }
 
-// configure makes a node quick to try again and to end, and has it use the
-// bed.
+// configure edits a node's configuration to use the testbed's disk and resolver, and to retry and shut down
+// quickly.
 func (b *bed) configure(node string, config []byte) []byte {
 	m := b.member(node)
 	config = proc.KeepLog(config, logKeep)
@@ -156,7 +157,7 @@ func (b *bed) configure(node string, config []byte) []byte {
 	if !b.o.Month {
 		config = bytes.Replace(config, []byte("F 2h 15m"), []byte("F 2h 1s"), 1)
 	}
-	if b.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // an older init leaves it at three
+	if b.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // older versions of init leave the default of 3
 		config = bytes.Replace(config, []byte("\ncluster:\n"), []byte("\ncluster:\n  replicas: 5\n"), 1)
 	}
 	if b.o.once {
@@ -165,7 +166,7 @@ func (b *bed) configure(node string, config []byte) []byte {
 	if m.disk != nil {
 		config = bytes.Replace(config, []byte("data: data"), []byte("data: "+filepath.Join(m.disk.Dir, "data")), 1)
 	}
-	add := func(key, value string) { // unless a node that joins has it from another
+	add := func(key, value string) { // unless a joining node has inherited the key
 		if !bytes.Contains(config, []byte("\n"+key+":")) {
 			config = fmt.Appendf(config, "%s: %s\n", key, value)
 		}
@@ -177,8 +178,8 @@ func (b *bed) configure(node string, config []byte) []byte {
 	return config
 }
 
-// close takes everything away. A disk that hangs is let go first: nobody who
-// waits for it can be killed.
+// close tears down the testbed. It thaws the disks first, because a process blocked on a frozen disk cannot be
+// killed.
 func (b *bed) close() error {
 	var errs []error
 	all := append(b.former, b.members...)
@@ -204,16 +205,16 @@ func (b *bed) close() error {
 	return errors.Join(errs...)
 }
 
-// tempPrefix begins the names of temporary folders: prefix, process id, "-".
+// tempPrefix starts the names of temporary directories. The process ID and "-" follow it.
 const tempPrefix = "quorumta-faults-"
 
-// sweep takes away what runs that were killed have left.
+// sweep removes the disks, namespaces and directories left by killed runs.
 func sweep() error {
 	err := inject.SweepDisks(filepath.Join(os.TempDir(), tempPrefix), func(path string) bool { return !abandoned(path) })
 	if means(namespaces).missing(false) == nil {
 		err = errors.Join(err, netns.Sweep())
 	}
-	left, _ := filepath.Glob(filepath.Join(os.TempDir(), tempPrefix+"*")) // the pattern is a good one
+	left, _ := filepath.Glob(filepath.Join(os.TempDir(), tempPrefix+"*")) // the pattern is valid
 	for _, dir := range left {
 		if abandoned(dir) {
 			err = errors.Join(err, os.RemoveAll(dir))
@@ -222,8 +223,7 @@ func sweep() error {
 	return err
 }
 
-// abandoned reports whether a path is a temporary folder's, or below it, whose
-// process is gone.
+// abandoned reports whether path is in a temporary directory whose process has exited.
 func abandoned(path string) bool {
 	digits, _, _ := strings.Cut(strings.TrimPrefix(path, filepath.Join(os.TempDir(), tempPrefix)), "-")
 	pid, err := strconv.Atoi(digits)

@@ -1,15 +1,11 @@
-// Package faults runs a cluster of real processes under load and does to it,
-// one after the other and in a random sequence that a seed repeats, what kills
-// real clusters.
+// Package faults injects faults into a cluster of real processes under load, one at a time, in a random order
+// that a seed reproduces.
 //
-// A bed is the cluster with what it stands on: a network namespace and a file
-// system for each node, a resolver, a next hop. A round is one fault: load
-// flows, the fault strikes, holds and is taken back, all mail is delivered,
-// and what was acknowledged is compared with what arrived, with the cluster's
-// in-doubt list, and every replica with the others. The bed goes on from round
-// to round, so that a fault meets what the ones before it have left; after a
-// round that the cluster did not recover from the next one gets a new bed.
+// A testbed is the cluster with a network namespace and file system for each node, a resolver and a next hop.
+// A round tests one fault: load starts, the fault is injected, held and reverted, and the queue drains. The
+// acknowledged mail is then compared with the delivered mail and the cluster's in-doubt list, and the replicas
+// with each other. Rounds share a testbed, so each fault meets the state left by earlier ones. If the cluster
+// does not recover, the next round gets a new testbed.
 //
-// Where a machine lacks what a fault needs, the fault is left out, and the
-// report says for want of what.
+// A fault that the machine cannot support is skipped, and the report gives the reason.
 package faults

@@ -15,9 +15,10 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Machines that move, or are lost for good. The steps are those of docs/high-availability.md.
+// This file has the faults in which machines move or are lost permanently. The steps follow
+// docs/high-availability.md.
 
-// memberMoves stops a node and starts it at another address, of which the others are not told.
+// memberMoves stops a node and restarts it at a new address without notifying the others.
 func memberMoves(ctx context.Context, r *round) error {
 	m := r.some(1)[0]
 	r.victim = append(r.victim, m.Name)
@@ -49,7 +50,7 @@ func memberMoves(ctx context.Context, r *round) error {
 	return r.wait(ctx, r.o.hold()/2)
 }
 
-// memberReplaced has a leader die for good, and a new machine join under its name.
+// memberReplaced destroys a leader and joins a new machine under its name.
 func memberReplaced(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -67,7 +68,7 @@ func memberReplaced(ctx context.Context, r *round) error {
 	return r.waitVoter(ctx, v.name)
 }
 
-// lose kills a member and takes its data away. Its folder, with the log, gets another name.
+// destroy kills a member and deletes its data. It keeps the log by renaming the member's directory.
 func (b *bed) lose(m *member) error {
 	m.Kill()
 	b.trial.Cluster.Forget(m.Node)
@@ -85,7 +86,7 @@ func (b *bed) lose(m *member) error {
 	return os.Rename(folder, kept)
 }
 
-// gather has the next hop refuse connections for a while, so that mail waits and none is under way.
+// buildBacklog makes the next hop refuse connections and waits, so that mail is queued and none is in flight.
 func (r *round) gather(ctx context.Context) error {
 	if err := r.sink(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
@@ -93,7 +94,7 @@ func (r *round) gather(ctx context.Context) error {
 	return r.wait(ctx, r.o.hold()/2)
 }
 
-// release lets go what was restored or recovered, to a next hop that is back.
+// release brings the next hop back and releases the restored or recovered mail.
 func (r *round) release(ctx context.Context) error {
 	var c proc.Count
 	if err := r.trial.Cluster.Query(ctx, &c, "queue", "count"); err != nil {
@@ -106,8 +107,8 @@ func (r *round) release(ctx context.Context) error {
 	return r.administer(ctx, "queue", "release", "--restored")
 }
 
-// restore makes a backup of waiting mail, loses all data, and founds a new cluster from the backup.
-// The clients end before it: a backup does not have what comes later.
+// restore backs up queued mail, deletes all data, and bootstraps a new cluster from the backup. The load stops
+// first, because later mail would not be in the backup.
 func restore(ctx context.Context, r *round) error {
 	if err := r.gather(ctx); err != nil {
 		return err
@@ -147,9 +148,8 @@ func restore(ctx context.Context, r *round) error {
 	return r.release(ctx)
 }
 
-// recoverFromOne loses all nodes but the first, which becomes a cluster of its own, and has new
-// ones join. A minority goes first: from then on the survivor is part of every majority, and has all
-// that is acknowledged.
+// recoverFromOne destroys all nodes but the first, recovers the cluster from it, and joins new nodes. A
+// minority is destroyed first, so that the survivor is in every later quorum and has all acknowledged mail.
 func recoverFromOne(ctx context.Context, r *round) error {
 	if err := r.gather(ctx); err != nil {
 		return err

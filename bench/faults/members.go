@@ -16,8 +16,7 @@ import (
 	"quorumta/bench/sink"
 )
 
-// memberJoins has a new node join, which gets replicas and leads, and has it
-// leave again.
+// memberJoins joins a new node, waits until it votes, and removes it again.
 func memberJoins(ctx context.Context, r *round) error {
 	m, err := r.join(ctx)
 	if err != nil {
@@ -33,18 +32,19 @@ func memberJoins(ctx context.Context, r *round) error {
 	return r.leave(ctx, m)
 }
 
-// join makes a new member and waits until it is ready.
+// join adds a new member and waits until it is ready.
 func (b *bed) join(ctx context.Context) (*member, error) {
 	return b.joinAs(ctx, "n"+strconv.Itoa(len(b.members)+len(b.former)+1))
 }
 
-// newHost gives a member a host that nobody has had.
+// newHost gives a member a new network namespace.
 func (b *bed) newHost(ctx context.Context, m *member) (err error) {
 	m.host, err = b.lab.Add(ctx, "h"+strconv.Itoa(len(b.lab.Hosts)+1))
 	return err
 }
 
-// joinAs is join under a name, which may be that of a member whose machine is lost.
+// joinAs adds a member with the given name, which may be that of a destroyed member, and waits until it is
+// ready.
 func (b *bed) joinAs(ctx context.Context, name string) (*member, error) {
 	m := &member{name: name}
 	b.members = append(b.members, m)
@@ -68,7 +68,7 @@ func (b *bed) joinAs(ctx context.Context, name string) (*member, error) {
 	return m, m.WaitReady(ctx)
 }
 
-// leave has a member go, and ends it when the cluster has forgotten it.
+// leave removes a member from the cluster and then stops it.
 func (b *bed) leave(ctx context.Context, m *member) error {
 	if err := b.trial.Cluster.Remove(ctx, m.Node); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (b *bed) leave(ctx context.Context, m *member) error {
 	return nil
 }
 
-// waitVoter waits until a node votes in a shard, and in no shard does not.
+// waitVoter waits until a node has replicas and all of them are voters.
 func (r *round) waitVoter(ctx context.Context, name string) error {
 	for {
 		var s proc.Status
@@ -93,21 +93,18 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 	}
 }
 
-// What a node misses that is to need a snapshot: more than a shard's log grows
-// by until it is cut, 256 MiB, and more than is left of it then, which the bed's
-// configuration makes little.
+// To need a snapshot, a node must miss more than a shard's log grows between compactions (256 MiB) plus the
+// retained tail, which the testbed keeps small.
 const (
 	missedSize  = 20_000_000
 	missedCount = 16 // for each shard
-	// missedWithin is what a machine gets for that.
+	// missedWithin is the timeout for sending these messages.
 	missedWithin = time.Minute
-	// lagTries is how often: where the disks are slow a node has some of it go to
-	// other shards.
+	// lagTries is the number of attempts. With slow disks, some of the mail goes to other shards.
 	lagTries = 3
 )
 
-// nodeLags keeps a node down until a shard's log has been cut, so that it needs
-// a snapshot.
+// nodeLags keeps a node down until a shard's log has been compacted, so that it needs a snapshot.
 func nodeLags(ctx context.Context, r *round) (err error) {
 	v, err := r.follower(ctx)
 	if err != nil {
@@ -116,7 +113,7 @@ func nodeLags(ctx context.Context, r *round) (err error) {
 	if err := r.strike(ctx, func() error { v.Kill(); return nil }, v); err != nil {
 		return err
 	}
-	// What is not delivered stays in the state: a small one is sent whole.
+	// Keep the mail queued, because a small state is sent whole.
 	if err := r.sink(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}); err != nil {
 		return err
 	}
@@ -133,13 +130,13 @@ func nodeLags(ctx context.Context, r *round) (err error) {
 			r.note = fmt.Sprintf("%s was sent %d snapshots", v.Name, sent)
 			return nil
 		}
-		v.Kill() // what it missed was spread over several shards: once more
+		v.Kill() // the missed mail was spread over several shards; try again
 	}
 	return fmt.Errorf("%s needed no snapshot", v.Name)
 }
 
-// catchUp starts a node, waits until it has what was committed, and returns how
-// many snapshots it was sent.
+// catchUp starts a node, waits until it has applied all committed entries, and returns the number of snapshots
+// sent to it.
 func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 	var then proc.Status
 	if err := r.trial.Cluster.Query(ctx, &then, "cluster", "status"); err != nil {
@@ -170,7 +167,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 	return after - before, err
 }
 
-// miss has large messages accepted until the logs of some shards were cut.
+// forceLogCompaction sends enough large messages to one node to make its shards compact their logs.
 func (r *round) miss(ctx context.Context) error {
 	author, shards, err := r.leaderOfFew(ctx)
 	if err != nil {
@@ -189,8 +186,8 @@ func (r *round) miss(ctx context.Context) error {
 	return nil
 }
 
-// leaderOfFew is the member that leads the fewest shards of those that lead any,
-// and how many: what it takes goes to these.
+// leaderOfFewestShards returns the running leader with the fewest shards, and their number. Mail that it
+// accepts goes to these shards.
 func (r *round) leaderOfFew(ctx context.Context) (*member, int, error) {
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
@@ -212,8 +209,7 @@ func (r *round) leaderOfFew(ctx context.Context) (*member, int, error) {
 	return least, leads[least.Name], nil
 }
 
-// diskWiped takes a node's data. It must not start without them until the
-// cluster has taken it back.
+// diskWiped deletes a leader's data, checks that the node refuses to start, and rejoins it.
 func diskWiped(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -239,8 +235,7 @@ func diskWiped(ctx context.Context, r *round) error {
 	return r.rejoin(ctx, v)
 }
 
-// comesUp reports whether a node that was started becomes ready; one that does
-// not within the time that faults hold is ended.
+// becomesReady reports whether a started node becomes ready within the hold time, and kills it if not.
 func (r *round) comesUp(ctx context.Context, m *member) bool {
 	within, cancel := context.WithTimeout(ctx, r.o.hold())
 	defer cancel()
@@ -251,7 +246,7 @@ func (r *round) comesUp(ctx context.Context, m *member) bool {
 	return false
 }
 
-// rejoin has the cluster take back a node whose data are gone.
+// rejoin readmits a node that has lost its data and waits until it votes.
 func (r *round) rejoin(ctx context.Context, m *member) error {
 	if err := r.trial.Cluster.Rejoin(ctx, m.Node); err != nil {
 		return err
@@ -259,8 +254,8 @@ func (r *round) rejoin(ctx context.Context, m *member) error {
 	return r.waitVoter(ctx, m.Name)
 }
 
-// diskDamaged flips a bit in one of a node's files while it is down. It is
-// either serves what is whole, or stops, and then it joins again.
+// diskDamaged kills a leader, flips a bit in one of its files and restarts it. If the node or a replica then
+// stops, the node is wiped and rejoined.
 func diskDamaged(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -279,7 +274,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 		return err
 	}
 	if r.comesUp(ctx, v) {
-		// What is damaged may be found only when it is read.
+		// Corruption may be detected only when the data is read.
 		if err := r.hold(ctx); err != nil {
 			return err
 		}
@@ -300,7 +295,8 @@ func diskDamaged(ctx context.Context, r *round) error {
 	return r.rejoin(ctx, v)
 }
 
-// stopped says what of a node has stopped: itself, replicas, or "" for nothing.
+// describeStopped names the stopped part of a node (the node itself or a replica), or returns "" if all is
+// running.
 func (r *round) stopped(ctx context.Context, m *member) (string, error) {
 	if !m.Running() {
 		return "the node", nil
@@ -309,7 +305,7 @@ func (r *round) stopped(ctx context.Context, m *member) (string, error) {
 	if err := m.Query(ctx, &s, "cluster", "status"); err != nil && m.Running() {
 		return "", err
 	}
-	if !m.Running() { // just now
+	if !m.Running() { // it exited during the query
 		return "the node", nil
 	}
 	for _, shard := range s.Shards {
@@ -320,7 +316,7 @@ func (r *round) stopped(ctx context.Context, m *member) (string, error) {
 	return "", nil
 }
 
-// flip flips a bit of one of the files below dir and returns its name.
+// flipRandomBit flips one bit in a random file under dir and returns a description of the location.
 func (r *round) flip(dir string) (string, error) {
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -349,7 +345,7 @@ func (r *round) flip(dir string) (string, error) {
 	return fmt.Sprintf("%s at %d of %d", name, at, len(text)), errors.Join(err, os.WriteFile(path, text, 0o600))
 }
 
-// data is a member's data directory.
+// dataDir returns a member's data directory.
 func (b *bed) data(m *member) string {
 	if m.disk != nil {
 		return filepath.Join(m.disk.Dir, "data")

@@ -14,27 +14,27 @@ import (
 	"strings"
 )
 
-// A month is what administrators do and meet in one, within an hour. One cluster goes through all
-// of it. It sends to a smart host, by the retry rules that init writes. Beyond the promise, no node
-// may answer 4yz while there is a majority, a trouble has to raise its alarm, and nothing else may
-// raise one.
+// The month scenario runs a month's worth of maintenance and failures on one cluster within an hour. The
+// cluster relays to a smarthost with the retry rules that init generates. In addition to the delivery
+// guarantees, no node may reply 4xx while there is a quorum, each failure must raise its alert, and no other
+// alert may fire.
 
-// outage is the name of the round in which the smart host is away for long.
+// outage is the name of the round with a long smarthost outage.
 const outage = "smart-host-away"
 
-// expectation is what a round of a month has to show.
+// expectation lists the alerts and refusals expected in a round of the month scenario.
 type expectation struct {
-	// alarms are those that are true in the round. If there are any, one has to be raised.
+	// alarms are the legitimate alerts. If there are any, at least one must fire.
 	alarms []string
-	// excused are alarms that need not come, and are no fault of the program under test.
+	// excused are alerts that may fire through no fault of the binary under test.
 	excused []string
-	// noMajority: for a while there is none, and 4yz is the right reply.
+	// noMajority means that quorum is lost for a time, so 4xx replies are correct.
 	noMajority bool
 }
 
-// expectations are by fault. All others are planned work: no alarm, no 4yz.
+// expectations is keyed by fault name. Other faults are planned work and allow no alert and no 4xx.
 var expectations = map[string]expectation{
-	"upgraded":        {excused: []string{"QuorumtaNodeDown"}}, // the older program misses a node that is restarted
+	"upgraded":        {excused: []string{"QuorumtaNodeDown"}}, // the older version reports a restarting node as down
 	"kill-leader":     {alarms: []string{"QuorumtaNodeDown"}},
 	"member-replaced": {alarms: []string{"QuorumtaNodeDown"}},
 	"disk-full":       {alarms: []string{"QuorumtaDiskFull", "QuorumtaDiskNearlyFull", "QuorumtaDiskFills", "QuorumtaReplicaBehind"}},
@@ -44,8 +44,8 @@ var expectations = map[string]expectation{
 	"recovered":       {alarms: []string{"QuorumtaNodeDown", "QuorumtaShardWithoutLeader", "QuorumtaUnsettled"}, noMajority: true},
 }
 
-// month is the sequence of a month: the upgrade first, the losses of the cluster last, and the rest
-// between them as the seed says.
+// monthSequence returns the faults of the month scenario: the upgrade first, the disaster recoveries last, and
+// the rest shuffled by the seed.
 func (o Options) month() []fault {
 	names := []string{
 		"member-joins", "kill-leader", "member-replaced", "member-moves", "rolling-restart", "ca-exchanged", "config-pushed",
@@ -65,8 +65,8 @@ func (o Options) month() []fault {
 	return sequence
 }
 
-// size is that of the messages, in bytes; 0 is the load's default. A month has small ones: all
-// replicas of a long queue share one disk here.
+// messageSize returns the message size in bytes, or 0 for the default. The month scenario uses small messages
+// because all replicas of a long queue share one disk.
 func (o Options) size() int {
 	if o.Month {
 		return 2000
@@ -74,7 +74,7 @@ func (o Options) size() int {
 	return 0
 }
 
-// unmet lists what a round has not shown.
+// unmet returns a description of each expectation that the result violates.
 func (e expectation) unmet(r Result) (unmet []string) {
 	if r.Problem != "" {
 		return nil // the logs were not read
@@ -94,17 +94,17 @@ func (e expectation) unmet(r Result) (unmet []string) {
 		unmet = append(unmet, fmt.Sprintf("%d messages were refused though there was a majority", r.Transient))
 	}
 	for _, reply := range slices.Sorted(maps.Keys(r.Refusals)) {
-		if !strings.Contains(reply, ": 421 ") { // a node that stops ends its sessions so
+		if !strings.Contains(reply, ": 421 ") { // a node that shuts down closes sessions with 421
 			unmet = append(unmet, fmt.Sprintf("%d times %s", r.Refusals[reply], reply))
 		}
 	}
 	return unmet
 }
 
-// alarmLine finds the name of an alarm that begins, and names the next step, in a line of a log.
+// alarmLine matches the log line of a firing alert that includes a remedy, and captures the alert's name.
 var alarmLine = regexp.MustCompile(`"alarm: .*\balarm"?[=:]"?(Quorumta\w+)"?[ ,]"?do"?[=:]"[^"]`)
 
-// newAlarms are the names of the alarms that nodes have logged since the last call, sorted.
+// newAlarms returns the sorted names of the alerts logged since the last call.
 func (b *bed) newAlarms() ([]string, error) {
 	names := map[string]bool{}
 	for _, m := range slices.Concat(b.former, b.members) {
@@ -117,8 +117,8 @@ func (b *bed) newAlarms() ([]string, error) {
 	return slices.Sorted(maps.Keys(names)), nil
 }
 
-// readAlarms adds the alarms of a log from an offset on, and returns the length of the whole lines
-// that it has read.
+// readAlarms adds to names the alerts logged after offset from, and returns the number of bytes in the
+// complete lines read.
 func readAlarms(path string, from int64, names map[string]bool) (read int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"quorumta/bench/netns"
 )
 
-// cut cuts ways that a leader's host and the others lead to, and heals them.
+// partitionLeader blocks the network paths that ways selects for a random leader, waits for the hold time, and
+// heals them.
 func cut(ctx context.Context, r *round, ways func(victim *netns.Host, others []*netns.Host) []netns.Way) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -21,24 +22,29 @@ func cut(ctx context.Context, r *round, ways func(victim *netns.Host, others []*
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
 
+// cutOff partitions a leader from all other nodes.
 func cutOff(ctx context.Context, r *round) error {
 	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.Between(v, others...) })
 }
 
+// cutInbound drops the packets from other nodes to a leader.
 func cutDeaf(ctx context.Context, r *round) error {
 	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.To(v, others...) })
 }
 
+// cutOutbound drops the packets from a leader to other nodes.
 func cutMute(ctx context.Context, r *round) error {
 	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.From(v, others...) })
 }
 
+// cutOne partitions a leader from one other node.
 func cutOne(ctx context.Context, r *round) error {
 	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way {
 		return netns.Between(v, others[r.random.IntN(len(others))])
 	})
 }
 
+// cutAll partitions every node from every other.
 func cutAll(ctx context.Context, r *round) error {
 	var ways []netns.Way
 	for _, h := range r.lab.Hosts {
@@ -51,8 +57,7 @@ func cutAll(ctx context.Context, r *round) error {
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
 
-// cutFlapping cuts one leader off again and again, for times around those that
-// its peers wait.
+// cutFlapping repeatedly partitions one leader for periods close to the heartbeat timeout.
 func cutFlapping(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -68,7 +73,7 @@ func cutFlapping(ctx context.Context, r *round) error {
 	return errors.Join(err, ctx.Err())
 }
 
-// shape makes the lines between all nodes bad.
+// degradeLinks applies s to the links between all nodes for the hold time.
 func shape(ctx context.Context, r *round, s netns.Shape) error {
 	stop, err := r.lab.Shape(ctx, s)
 	if err != nil {
@@ -77,14 +82,17 @@ func shape(ctx context.Context, r *round, s netns.Shape) error {
 	return errors.Join(r.hold(ctx), stop())
 }
 
+// delayPackets delays packets between nodes by 50 to 60 ms.
 func delay(ctx context.Context, r *round) error {
 	return shape(ctx, r, netns.Shape{Delay: 50 * time.Millisecond, Jitter: 10 * time.Millisecond})
 }
 
+// reorderPackets delays packets between nodes by 1 to 30 ms, which reorders them.
 func reorder(ctx context.Context, r *round) error {
 	return shape(ctx, r, netns.Shape{Delay: time.Millisecond, Jitter: 29 * time.Millisecond})
 }
 
+// dropPackets drops 10% of the packets between nodes.
 func loss(ctx context.Context, r *round) error {
 	return shape(ctx, r, netns.Shape{Loss: 0.1})
 }

@@ -9,43 +9,42 @@ import (
 	"time"
 )
 
-// Options says what is tried. Zero means a default only where it is said.
+// Options configures Run. Zero values have defaults only where noted.
 type Options struct {
-	// Binary is the program.
+	// Binary is the quorumta binary.
 	Binary string
-	// Old is an older program, which is upgraded; "" leaves that fault out.
+	// Old is an older binary to upgrade from. If it is empty, that fault is skipped.
 	Old string
-	// Dir gets configurations and logs, and is kept; "" means a temporary one.
+	// Dir receives configurations and logs, and is kept. The default is a temporary directory.
 	Dir string
-	// Month tries what administrators do and meet in a month, on one cluster, and asks more of
-	// it than the promise: see month.go. Faults chooses among its rounds.
+	// Month runs the scenario described in month.go. Faults then selects among its rounds.
 	Month bool
-	// Nodes is how many; 0 means 3, in a month 5.
+	// Nodes is the cluster size. The default is 3, or 5 with Month.
 	Nodes int
-	// Faults are the names of those to try; nil means all, in a sequence that
-	// Seed decides.
+	// Faults names the faults to inject. The default is all, shuffled by Seed.
 	Faults []string
-	// Repeat is how often the sequence is gone through; 0 means once.
+	// Repeat is the number of passes through the sequence. The default is 1.
 	Repeat int
-	// Seed decides the sequence, and what is drawn within a round.
+	// Seed determines the order of faults and the random choices within a round.
 	Seed uint64
-	// For is how long load flows in a round: a fifth before the fault, and a
-	// quarter after it. 0 means 15 s, in a month 2 min. Some faults take longer by their nature.
+	// For is the duration of the load in a round, of which a fifth precedes the fault and a quarter follows
+	// it. The default is 15 s, or 2 min with Month. Some faults take longer.
 	For time.Duration
-	// Rate is the load in messages a second; 0 means 50, in a month 150.
+	// Rate is the load in messages per second. The default is 50, or 150 with Month.
 	Rate float64
-	// Away is how long the smart host of a month is away; 0 means 10 min.
+	// Away is the length of the smarthost outage with Month. The default is 10 min.
 	Away time.Duration
-	// Plain does without namespaces, file systems and resolver, and so
-	// without the faults that need them: everything is on loopback.
+	// Plain runs everything on loopback, without namespaces, disk images or a resolver, and skips the faults
+	// that need them.
 	Plain bool
 
-	// once: the nodes take messages once that clients submit again.
+	// deduplicate enables deduplication of resubmitted messages.
 	once bool
-	// first is the program with which nodes begin; "" means Binary.
+	// initialBinary is the binary that the nodes start with. The default is Binary.
 	first string
 }
 
+// withDefaults returns o with defaults in place of zero values.
 func (o Options) filled() Options {
 	usual := Options{Nodes: 3, For: usualRound, Rate: 50}
 	if o.Month {
@@ -56,11 +55,12 @@ func (o Options) filled() Options {
 	return o
 }
 
+// before, after and hold return how long the load runs before, after and during the fault.
 func (o Options) before() time.Duration { return o.For / 5 }
 func (o Options) after() time.Duration  { return o.For / 4 }
 func (o Options) hold() time.Duration   { return o.For - o.before() - o.after() }
 
-// sequence is the faults to try in their order.
+// sequence returns the faults to inject, in order.
 func (o Options) sequence() ([]fault, error) {
 	all := table()
 	if o.Month {

@@ -16,9 +16,9 @@ import (
 	"quorumta/bench/sink"
 )
 
-// What administrators do while mail flows.
+// This file has the planned operations that administrators perform under load.
 
-// administer has the first node that runs carry out a command.
+// runCommand runs a quorumta command on the first running node.
 func (r *round) administer(ctx context.Context, args ...string) error {
 	for _, m := range r.members {
 		if m.Running() {
@@ -31,7 +31,7 @@ func (r *round) administer(ctx context.Context, args ...string) error {
 	return errors.New("no node runs")
 }
 
-// pushConfiguration has all nodes run another configuration, and the old one again.
+// pushConfiguration pushes a changed configuration to the cluster, and then the original.
 func pushConfiguration(ctx context.Context, r *round) error {
 	text, err := os.ReadFile(r.members[0].Config)
 	if err != nil {
@@ -53,12 +53,12 @@ func pushConfiguration(ctx context.Context, r *round) error {
 	return r.administer(ctx, "cluster", "config", "push", file)
 }
 
-// exchangeAuthority gives the cluster a new CA, and all nodes certificates of it.
+// rotateCA replaces the cluster's CA and all node certificates.
 func exchangeAuthority(ctx context.Context, r *round) error {
 	return r.administer(ctx, "cluster", "certificate", "exchange")
 }
 
-// backUp writes a backup, and reads it over.
+// backUp writes a backup and verifies it.
 func backUp(ctx context.Context, r *round) error {
 	file := filepath.Join(r.dir, "backup")
 	if err := r.administer(ctx, "cluster", "backup", file); err != nil {
@@ -71,7 +71,7 @@ func backUp(ctx context.Context, r *round) error {
 	return os.Remove(file)
 }
 
-// upgrade starts one node after the other with the new program, and lets that write what only it knows.
+// upgrade restarts each node with the new binary and then finalizes the upgrade.
 func upgrade(ctx context.Context, r *round) error {
 	r.trial.Cluster.Use(r.o.Binary)
 	if err := rollingRestart(ctx, r); err != nil {
@@ -80,16 +80,17 @@ func upgrade(ctx context.Context, r *round) error {
 	return r.administer(ctx, "cluster", "upgrade", "finish")
 }
 
-// backWithin is how soon new mail goes to a next hop that is back, whatever waits for it.
+// backWithin is the maximum delay of new mail after the next hop returns, regardless of the backlog.
 const backWithin = 5 * time.Second
 
-// watchedFor is how long after the return new mail is held to that.
+// watchedFor is how long backWithin is enforced after the next hop returns.
 const watchedFor = 10 * time.Second
 
-// remoteAway has the next hop refuse connections, and come back to what has waited.
+// remoteAway simulates a next-hop outage for the hold time.
 func remoteAway(ctx context.Context, r *round) error { return r.hopAway(ctx, r.o.hold()) }
 
-// hopAway has the next hop refuse connections for so long.
+// nextHopOutage makes the next hop refuse connections for away, then checks that new mail is delivered within
+// backWithin.
 func (r *round) hopAway(ctx context.Context, away time.Duration) error {
 	if err := r.sink(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
@@ -119,8 +120,8 @@ func (r *round) hopAway(ctx context.Context, away time.Duration) error {
 	return nil
 }
 
-// delaysOfNew are the times from acceptance to delivery of the messages that were accepted within
-// watchedFor after a moment, ascending. What has not arrived counts with the time that it has waited.
+// deliveryDelays returns the sorted delays from acceptance to delivery of the messages accepted within
+// watchedFor after since. Undelivered messages count with their age.
 func (r *round) delaysOfNew(since time.Time) []time.Duration {
 	r.mu.Lock()
 	accepted := map[string]time.Time{}

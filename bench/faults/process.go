@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// kill ends the victims and lets the others do without them.
+// kill kills the victims and waits for the hold time.
 func kill(ctx context.Context, r *round, victims ...*member) error {
 	err := r.strike(ctx, func() error {
 		for _, v := range victims {
@@ -18,8 +18,8 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	if err != nil {
 		return err
 	}
-	// The gap grows with the shards that lose their leader. The round before may have left
-	// one node with all.
+	// The gap grows with the number of shards that lose their leader. The previous round may have left all of
+	// them on one node.
 	if led := len(r.fault.Shards); led > len(victims) {
 		r.note = fmt.Sprintf("%d shards lost their leader", led)
 	}
@@ -46,11 +46,11 @@ func killMajority(ctx context.Context, r *round) error {
 	return kill(ctx, r, r.some(r.majority())...)
 }
 
-// killAll starts all nodes again at once: nothing serves meanwhile.
+// killAll kills all nodes and restarts them immediately, since nothing serves clients meanwhile.
 func killAll(ctx context.Context, r *round) error {
 	err := r.strike(ctx, func() error {
 		for _, m := range r.members {
-			_ = m.Signal(syscall.SIGKILL) // all before the first is waited for
+			_ = m.Signal(syscall.SIGKILL) // signal all before waiting for any
 		}
 		r.trial.Cluster.Kill()
 		return nil
@@ -66,6 +66,7 @@ func killAll(ctx context.Context, r *round) error {
 	return r.hold(ctx)
 }
 
+// pauseLeader suspends a leader with SIGSTOP for the hold time.
 func pauseLeader(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -81,8 +82,8 @@ func pauseLeader(ctx context.Context, r *round) error {
 	return held
 }
 
-// pauseOften pauses for around the lease, so that a leader wakes up now before
-// and now after another was elected.
+// pauseOften repeatedly suspends a leader for about one lease period, so that it resumes sometimes before and
+// sometimes after a new election.
 func pauseOften(ctx context.Context, r *round) error {
 	for until := time.Now().Add(r.o.hold()); time.Now().Before(until); {
 		v, err := r.leader(ctx)
@@ -104,12 +105,12 @@ func pauseOften(ctx context.Context, r *round) error {
 	return nil
 }
 
-// between draws a time.
+// randomDuration returns a random duration in [least, most).
 func (r *round) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(r.random.Int64N(int64(most-least)))
 }
 
-// rollingRestart ends and starts one node after the other.
+// rollingRestart stops and starts each node in turn.
 func rollingRestart(ctx context.Context, r *round) error {
 	for _, m := range r.members {
 		r.victim = append(r.victim, m.Name)

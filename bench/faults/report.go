@@ -12,64 +12,63 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// Result is what came of one fault.
+// Result is the outcome of one round.
 type Result struct {
 	Fault string `json:"fault"`
-	// Skipped says what the machine lacks; the rest is then empty.
+	// Skipped is the reason why the fault could not run. The other fields are then empty.
 	Skipped string `json:"skipped,omitempty"`
-	// Victim names the nodes that were struck.
+	// Victim names the affected nodes.
 	Victim string `json:"victim,omitempty"`
-	// Note says what was drawn, where that matters.
+	// Note gives details, such as relevant random choices.
 	Note string `json:"note,omitempty"`
-	// Outcome counts what became of the messages.
+	// Outcome counts the messages by outcome.
 	Outcome
-	// Differences counts replicas whose state is not that of the others.
+	// Differences counts replicas whose state differs from the others.
 	Differences int `json:"differences"`
-	// Gap is the longest time without a 250, Takeover from the fault to the
-	// first delivery by another node of mail that a victim's shard had, both
-	// in seconds; Takeover is negative where none was seen.
+	// Gap is the longest time without a 250. Takeover is the time from the fault until another node first
+	// delivered mail from a victim's shard, or negative if none did. Both are in seconds.
 	Gap      float64 `json:"gap_s"`
 	Takeover float64 `json:"takeover_s"`
-	// Restarted are the nodes that had ended and were started again.
+	// Restarted lists the nodes that had exited and were restarted.
 	Restarted []string `json:"restarted,omitempty"`
-	// Problem says why the cluster did not recover, or could not be asked.
+	// Problem explains why the cluster did not recover or could not be queried.
 	Problem string `json:"problem,omitempty"`
-	// Refusals are the 4yz that single nodes gave, and how often: the text behind the reply.
+	// Refusals counts 4xx replies by node, stage and reply.
 	Refusals map[string]int `json:"refusals,omitempty"`
-	// Alarms are the names of those that began in the round.
+	// Alarms names the alerts that fired during the round.
 	Alarms []string `json:"alarms,omitempty"`
-	// Unmet is what a month demands beyond the promise, and the round did not give.
+	// Unmet lists the violated expectations of the month scenario.
 	Unmet []string `json:"unmet,omitempty"`
-	// Examples name some of the messages concerned.
+	// Examples names some of the affected messages.
 	Examples []string `json:"examples,omitempty"`
 	Took     float64  `json:"took_s"`
 }
 
-// Outcome counts messages, second copies and doubts by recipient; each has one.
+// Outcome counts messages, duplicates and in-doubt recipients. Each message has one recipient.
 type Outcome struct {
 	Acknowledged int64 `json:"acknowledged"`
 	Lost         int64 `json:"lost"`
-	// Transient and Permanent are messages that every node refused, or one
-	// for good; Unknown those whose client got no answer to its dot.
+	// Transient counts messages that every node deferred, Permanent those that a node rejected, and Unknown
+	// those without a final reply.
 	Transient int64 `json:"refused_4xx"`
 	Permanent int64 `json:"refused_5xx"`
 	Unknown   int64 `json:"unknown"`
-	// TurnedAway counts the times that a client turned to the next node.
+	// TurnedAway counts how often a client moved on to the next node.
 	TurnedAway int64 `json:"turned_away"`
-	// Unexpected arrived though they were refused.
+	// Unexpected counts messages that were delivered despite being refused.
 	Unexpected   int64 `json:"unexpected"`
 	SecondCopies int64 `json:"second_copies"`
 	OutsideDoubt int64 `json:"second_copies_outside_doubt"`
 	InDoubt      int64 `json:"in_doubt"`
 }
 
-// OK reports whether the promise was kept.
+// OK reports whether the cluster recovered and met all guarantees and expectations.
 func (r Result) OK() bool {
 	return r.Problem == "" && len(r.Unmet) == 0 && r.Lost == 0 && r.Permanent == 0 && r.Unexpected == 0 && r.OutsideDoubt == 0 && r.Differences == 0
 }
 
-// loaded takes the reports of both sorts of clients. The gap is that of the impatient ones:
-// the others wait where a fault has caught them.
+// addLoadReports adds the reports of both kinds of client. The gap comes from the short-timeout clients, since
+// the others block on a failed node.
 func (r *Result) loaded(hasty, patient load.Report) {
 	r.Gap = hasty.LongestGap.Seconds
 	for _, l := range []load.Report{hasty, patient} {
@@ -91,7 +90,7 @@ func (r *Result) loaded(hasty, patient load.Report) {
 	}
 }
 
-// refused counts a 4yz by who gave it, when, and what it said.
+// countRefusal counts a 4xx reply by node, stage and text.
 func (r *Result) refused(by load.Refusal) {
 	if r.Refusals == nil {
 		r.Refusals = map[string]int{}
@@ -99,12 +98,13 @@ func (r *Result) refused(by load.Refusal) {
 	r.Refusals[fmt.Sprintf("%s %s: %d %s", by.Target, by.Stage, by.Code, by.Text)]++
 }
 
+// addVerdict copies the verdict's counts and examples into r.
 func (r *Result) judged(v verdict.Verdict) {
 	r.Lost, r.Unexpected, r.SecondCopies, r.OutsideDoubt = v.Lost, v.Unexpected, v.SecondCopies, v.OutsideDoubt
 	r.Examples = append(r.Examples, v.Examples...)
 }
 
-// line is the result for one who looks on.
+// line formats the result as one line of progress output.
 func (r Result) line() string {
 	if r.Skipped != "" {
 		return fmt.Sprintf("%s: left out: %s", r.Fault, r.Skipped)
@@ -123,7 +123,7 @@ func (r Result) line() string {
 	return text
 }
 
-// Report is all results, in the order in which the faults struck.
+// Report holds the results of all rounds, in order.
 type Report struct {
 	Seed    uint64   `json:"seed"`
 	Nodes   int      `json:"nodes"`
@@ -132,12 +132,12 @@ type Report struct {
 	Results []Result `json:"results"`
 }
 
-// OK reports whether the promise was kept in every round.
+// OK reports whether every round passed.
 func (r Report) OK() bool {
 	return !slices.ContainsFunc(r.Results, func(f Result) bool { return !f.OK() })
 }
 
-// Print writes a table, sorted by name, and what is wrong.
+// Print writes a table sorted by fault name, followed by the failures.
 func (r Report) Print(w io.Writer) error {
 	sorted := slices.Clone(r.Results)
 	slices.SortStableFunc(sorted, func(a, b Result) int { return cmp.Compare(a.Fault, b.Fault) })
@@ -167,7 +167,7 @@ func (r Report) Print(w io.Writer) error {
 	return err
 }
 
-// seconds is a time, or a dash for one that was not seen.
+// formatSeconds formats a time in seconds, or a dash if it is negative.
 func seconds(s float64) string {
 	if s < 0 {
 		return "-"

@@ -16,29 +16,29 @@ import (
 	"quorumta/bench/takeover"
 )
 
-// The load: clients that wait for a second and turn to the next node, and some that hear a
-// node out, whatever it says in the end: what is refused then must not arrive.
+// The load has two kinds of client. Most time out after a second and try the next node. Patient clients wait
+// for the final reply, which checks that refused mail is never delivered.
 const (
 	clients  = 32
 	patience = time.Second
 	patients = 8
-	// hearsOut is longer than a node asks after a message of which nobody knows, which is
-	// submit_wait and a few seconds.
+	// longTimeout exceeds the time that a node spends on a commit with unknown outcome: submit_wait plus a few
+	// seconds.
 	hearsOut = 45 * time.Second
 	// patientShare is the part of the load that they make.
 	patientShare = 0.2
 )
 
-// A round of the usual length is bounded; one that moves much takes longer.
+// The default length of a round, and the timeouts for ordinary and data-heavy rounds.
 const (
 	usualRound  = 15 * time.Second
 	roundWithin = time.Minute
 	largeWithin = 3 * time.Minute
-	// askWithin bounds the questions after it.
+	// queryTimeout limits the queries after a round.
 	askWithin = 10 * time.Minute
 )
 
-// round is one fault on a bed.
+// round is the injection of one fault on a testbed.
 type round struct {
 	*bed
 	random *rand.Rand
@@ -47,15 +47,15 @@ type round struct {
 	mu      sync.Mutex // guards records
 	records []load.Record
 
-	// What follows belongs to the round's goroutine.
+	// The remaining fields belong to the round's goroutine.
 	fault  takeover.Fault
 	victim []string
-	note   string // what a reader of the result should know
-	// endLoad ends the clients and waits for them. It may be called again.
+	note   string // becomes Result.Note
+	// endLoad stops the clients and waits for them. It is idempotent.
 	endLoad func()
 }
 
-// try does one round.
+// runRound injects one fault under load and evaluates the outcome.
 func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 	within := roundWithin
 	if f.ownBed() || b.o.Month {
@@ -63,7 +63,7 @@ func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 	}
 	within += max(0, b.o.For-usualRound)
 	if f.name == outage {
-		within += 2 * b.o.Away // it is away, and then gets what has waited
+		within += 2 * b.o.Away // the outage, and then draining the backlog
 	}
 	recovering, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -71,8 +71,7 @@ func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 	result := Result{Fault: f.name, Takeover: -1}
 	err := r.run(recovering, f, &result)
 	if err == nil {
-		// The history of the whole bed may take long to read: that is not the
-		// cluster's recovery.
+		// Reading the whole history may be slow, and does not count as recovery time.
 		asking, done := context.WithTimeout(ctx, askWithin)
 		defer done()
 		err = r.judge(asking, &result)
@@ -86,7 +85,7 @@ func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 	return result
 }
 
-// run makes load, strikes, and waits until all is running and delivered.
+// run starts the load, injects the fault, and waits until all nodes are running and all mail is delivered.
 func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
@@ -115,8 +114,7 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	return r.trial.WaitEmpty(ctx)
 }
 
-// load begins both sorts of clients. What it returns waits for their reports, the impatient
-// ones' first.
+// startLoad starts both kinds of client. The returned function waits for their reports.
 func (r *round) load(ctx context.Context) (ended func() (hasty, patient load.Report), err error) {
 	hasty, err := r.trial.NewLoad(load.Options{
 		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: patience, CommandTimeout: patience, DotTimeout: patience,
@@ -143,14 +141,15 @@ func (r *round) load(ctx context.Context) (ended func() (hasty, patient load.Rep
 	}, nil
 }
 
+// record stores the outcome of one message. It is safe for concurrent use.
 func (r *round) record(rec load.Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.records = append(r.records, rec)
 }
 
-// revive starts the nodes that do not run and waits for them. One whose disk has hung for long
-// ends only when the disk is back, which may be a moment after it was seen to run.
+// restartStopped starts the nodes that are not running and waits until all are ready. A node with a long-hung
+// disk exits only when the disk returns, possibly just after it was seen running.
 func (r *round) revive(ctx context.Context, result *Result) error {
 	start := func(m *member) error {
 		result.Restarted = append(result.Restarted, m.Name)
@@ -178,11 +177,10 @@ func (r *round) revive(ctx context.Context, result *Result) error {
 	return nil
 }
 
-// judge compares what was delivered with what was acknowledged, and the replicas
-// with each other.
+// judge compares the replicas with each other and the delivered with the acknowledged mail, and checks the
+// logs.
 func (r *round) judge(ctx context.Context, result *Result) error {
-	// A replica that has not caught up yet tells an incomplete history: those
-	// that are compared have.
+	// Compare replicas first: that waits for them to catch up, so their history is complete.
 	differences, err := r.trial.Differences(ctx)
 	if err != nil {
 		return err
@@ -192,7 +190,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	records := r.records
 	r.mu.Unlock()
 	var flags []string
-	if r.o.Month { // whose history grows long, and whose clocks are right
+	if r.o.Month { // its history is long, and its clocks are never shifted
 		flags, r.doubts = []string{"--since", r.began.Format(time.DateTime)}, 0
 	}
 	v, err := r.trial.JudgeOf(ctx, records, flags...)
@@ -226,22 +224,21 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	return err
 }
 
-// forbidden are words that no node logs, whatever strikes it.
+// forbidden lists strings that no node may log, whatever the fault.
 var forbidden = []string{"panic", "goroutine ", "the replicas of a shard differ"}
 
-// backlog is how long the next hop defers half of the mail before a fault, so
-// that there is mail due, and mail in flight, when it strikes.
+// backlog is how long the next hop defers half of the mail before a fault, so that both due and in-flight mail
+// exist.
 const backlog = time.Second
 
-// strike does the act to the victims; the shards that they lead are those that
-// are taken over.
+// injectFault builds up a small backlog, records the time and the shards that the victims lead, and calls act.
 func (r *round) strike(ctx context.Context, act func() error, victims ...*member) error {
 	var nodes []*proc.Node
 	for _, v := range victims {
 		nodes = append(nodes, v.Node)
 		r.victim = append(r.victim, v.Name)
 	}
-	if !r.o.Month { // whose retry rules would have such mail wait for a quarter of an hour
+	if !r.o.Month { // its retry rules would delay deferred mail by 15 minutes
 		if err := r.sink(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Percent: 50, Delay: sink.Duration(hopTakes)}); err != nil {
 			return err
 		}
@@ -258,7 +255,7 @@ func (r *round) strike(ctx context.Context, act func() error, victims ...*member
 	return errors.Join(err, r.sink(sink.Mode{Delay: sink.Duration(hopTakes)}))
 }
 
-// leader draws a member among those that lead a shard.
+// pickLeader returns a random member that leads a shard.
 func (r *round) leader(ctx context.Context) (*member, error) {
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
@@ -279,7 +276,7 @@ func (r *round) leader(ctx context.Context) (*member, error) {
 	return leaders[r.random.IntN(len(leaders))], nil
 }
 
-// follower draws a member and hands its leads to another one.
+// pickFollower picks a random member and transfers its shard leaderships to another.
 func (r *round) follower(ctx context.Context) (*member, error) {
 	i := r.random.IntN(len(r.members))
 	m, heir := r.members[i], r.members[(i+1)%len(r.members)]
@@ -298,7 +295,7 @@ func (r *round) follower(ctx context.Context) (*member, error) {
 	return m, nil
 }
 
-// some draws n members.
+// pickMembers returns n distinct random members.
 func (r *round) some(n int) []*member {
 	var drawn []*member
 	for _, i := range r.random.Perm(len(r.members))[:n] {
@@ -307,21 +304,22 @@ func (r *round) some(n int) []*member {
 	return drawn
 }
 
-// majority is how many nodes make one.
+// majority returns the quorum size.
 func (r *round) majority() int { return len(r.members)/2 + 1 }
 
-// hold lets the fault last.
+// hold waits for the duration of a fault.
 func (r *round) hold(ctx context.Context) error { return r.wait(ctx, r.o.hold()) }
 
+// wait sleeps for d and returns ctx.Err().
 func (r *round) wait(ctx context.Context, d time.Duration) error {
 	sleep(ctx, d)
 	return ctx.Err()
 }
 
-// sink sets how the next hop behaves.
+// setSinkMode sets the behavior of the next hop.
 func (r *round) sink(m sink.Mode) error { return r.trial.Sink.SetMode(m) }
 
-// sleep waits and reports whether ctx is still good.
+// sleep waits for d and reports whether it did so before ctx was done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -9,9 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Run tries the faults one after the other and reports on each; say is told
-// what happens. What it made is taken away in any case. The error is one of
-// the machine's, or of ctx; what the cluster did wrong is in the report.
+// Run injects the faults in turn, passes progress lines to logLine, and always cleans up. The error reports a
+// failure of the test environment or of ctx. Failures of the cluster are in the report.
 func Run(ctx context.Context, o Options, say func(string)) (report Report, err error) {
 	o = o.filled()
 	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, For: o.For.Seconds()}
@@ -48,16 +47,16 @@ func Run(ctx context.Context, o Options, say func(string)) (report Report, err e
 	return report, ctx.Err()
 }
 
-// series is a sequence of rounds on one bed, or more.
+// series runs a sequence of rounds and replaces the testbed when needed.
 type series struct {
 	o    Options
 	dir  string
 	say  func(string)
-	bed  *bed // nil: the next round makes one
+	bed  *bed // nil if the next round must create one
 	beds int
 }
 
-// try does one round. Its error means that no bed can be made.
+// runRound runs or skips one round. It returns an error only if a testbed cannot be created or removed.
 func (s *series) try(ctx context.Context, f fault, random *rand.Rand) (Result, error) {
 	if err := f.needs.missing(s.o.Plain); err != nil {
 		return Result{Fault: f.name, Skipped: err.Error()}, nil
@@ -95,7 +94,7 @@ func (s *series) try(ctx context.Context, f fault, random *rand.Rand) (Result, e
 	return result, s.end()
 }
 
-// end takes the bed away.
+// closeTestbed tears down the current testbed, if any.
 func (s *series) end() error {
 	if s.bed == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 	"quorumta/bench/inject"
 )
 
-// trouble does something to a leader's disk and undoes it.
+// withDiskFault applies do to a leader's disk, waits for the hold time, and applies undo.
 func trouble(ctx context.Context, r *round, do, undo func(*inject.Disk) error) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -23,24 +23,27 @@ func trouble(ctx context.Context, r *round, do, undo func(*inject.Disk) error) e
 	return errors.Join(err, undo(v.disk))
 }
 
+// diskFull fills a leader's disk completely.
 func diskFull(ctx context.Context, r *round) error {
 	return trouble(ctx, r, func(d *inject.Disk) error { return d.Fill(0) }, (*inject.Disk).Empty)
 }
 
-// diskLow leaves half of the floor.
+// diskLow fills a leader's disk to half of the configured minimum free space.
 func diskLow(ctx context.Context, r *round) error {
 	return trouble(ctx, r, func(d *inject.Disk) error { return d.Fill(50_000_000) }, (*inject.Disk).Empty)
 }
 
+// diskHangs freezes a leader's file system.
 func diskHangs(ctx context.Context, r *round) error {
 	return trouble(ctx, r, (*inject.Disk).Freeze, (*inject.Disk).Thaw)
 }
 
+// diskSlow throttles a leader's disk to 20 writes per second.
 func diskSlow(ctx context.Context, r *round) error {
 	return trouble(ctx, r, func(d *inject.Disk) error { return d.Slow(20) }, (*inject.Disk).Quick)
 }
 
-// diskFails: a node whose disk does not sync must end by itself.
+// diskFails makes a leader's disk fail and checks that the node exits by itself.
 func diskFails(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -69,7 +72,7 @@ func diskFails(ctx context.Context, r *round) error {
 	return nil
 }
 
-// powerCut ends the victims with what they had not synced.
+// powerCut kills the victims and discards their unsynced writes.
 func powerCut(ctx context.Context, r *round, victims ...*member) error {
 	err := r.strike(ctx, func() error {
 		var errs []error
@@ -90,6 +93,7 @@ func powerCut(ctx context.Context, r *round, victims ...*member) error {
 	return err
 }
 
+// powerOne cuts the power to one leader.
 func powerOne(ctx context.Context, r *round) error {
 	v, err := r.leader(ctx)
 	if err != nil {
@@ -98,8 +102,10 @@ func powerOne(ctx context.Context, r *round) error {
 	return powerCut(ctx, r, v)
 }
 
+// powerMajority cuts the power to a majority of nodes.
 func powerMajority(ctx context.Context, r *round) error {
 	return powerCut(ctx, r, r.some(r.majority())...)
 }
 
+// powerAll cuts the power to all nodes.
 func powerAll(ctx context.Context, r *round) error { return powerCut(ctx, r, r.members...) }

@@ -8,44 +8,43 @@ import (
 	"quorumta/bench/netns"
 )
 
-// fault is something that strikes a cluster.
+// fault is a failure or operation that a round applies to a cluster.
 type fault struct {
 	name string
-	// about says what happens, for a reader.
+	// about describes the fault for the report.
 	about string
 	needs means
-	// strike does it, holds it for a while, and takes it back; nodes that it
-	// leaves dead are started again by the round.
+	// strike injects the fault, holds it and reverts it. The round restarts any nodes that it leaves down.
 	strike func(ctx context.Context, r *round) error
-	// large: a lot is moved, which takes its time, and on a bed of its own: a
-	// shard keeps its log for minutes after it has sent a snapshot.
+	// large marks a slow, data-heavy fault. It needs its own testbed, because a shard retains its log for
+	// minutes after sending a snapshot.
 	large bool
-	// again: clients submit again, on a bed of its own whose nodes notice that.
+	// again marks a fault in which clients resubmit. It needs its own testbed with deduplication.
 	again bool
-	// old: nodes begin with the old program, on a bed of their own.
+	// old marks a fault that needs its own testbed, started with the older binary.
 	old bool
-	// founds: the cluster is another one afterwards, on a bed of its own.
+	// replacesCluster marks a fault that bootstraps a new cluster. It needs its own testbed.
 	founds bool
-	// expect is what a month demands of the round.
+	// expect holds the expectations of the month scenario.
 	expect expectation
 }
 
-// ownBed reports whether the fault has a bed to itself.
+// needsOwnTestbed reports whether the fault cannot share a testbed with others.
 func (f fault) ownBed() bool { return f.large || f.again || f.old || f.founds }
 
-// means are what a fault needs of the bed.
+// requirement is a capability that a fault needs from the machine.
 type means int
 
 const (
 	nothing    means = iota
-	namespaces       // hosts, and a resolver
-	disks            // file systems
-	throttle         // and that they can be slowed
-	clocks           // a process's clock can be moved
+	namespaces       // network namespaces and a resolver
+	disks            // disk images
+	throttle         // disk images that can be throttled
+	clocks           // shifting a process's clock
 )
 
-// missing says why a need is not met, nil where it is. A plain bed has neither
-// hosts nor disks.
+// missing returns why the requirement is not met, or nil if it is. A plain testbed has no namespaces or disk
+// images.
 func (n means) missing(plain bool) error {
 	if plain && (n == namespaces || n == disks || n == throttle) {
 		return errors.New("the bed is a plain one")
@@ -63,7 +62,7 @@ func (n means) missing(plain bool) error {
 	return nil
 }
 
-// table are all faults.
+// allFaults returns the definitions of all faults.
 func table() []fault {
 	return []fault{
 		{name: "kill-leader", about: "SIGKILL to a node that leads a shard", strike: killLeader},
@@ -114,7 +113,7 @@ func table() []fault {
 	}
 }
 
-// Names are the faults' names.
+// Names returns the names of all faults.
 func Names() []string { return namesOf(table()) }
 
 func namesOf(faults []fault) (names []string) {
@@ -124,7 +123,7 @@ func namesOf(faults []fault) (names []string) {
 	return names
 }
 
-// About says what happens in a fault; "" if there is none of that name.
+// About returns the description of the named fault, or "" if there is none.
 func About(name string) string {
 	for _, f := range table() {
 		if f.name == name {

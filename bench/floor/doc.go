@@ -1,6 +1,6 @@
-// Package floor is the least that a relay with our promise can do: SMTP in,
-// the content to the logs of three processes, 250 when two of the three have
-// synced it, SMTP out. It has no Raft, no queue, no policy and no memory of
-// what it took: what it costs nobody can do without, and every figure of the
-// relay is given as a share of it.
+// Package floor is the baseline for benchmarks: a minimal relay that appends each message to the logs of three
+// processes, replies 250 when two have synced it, and forwards it.
+//
+// It has no Raft, queue, policy or history, so its cost is a lower bound for any relay with the same
+// durability.
 package floor

@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// journal is a file that content is appended to; what waits is written and
-// synced together.
+// journal is an append-only file with group commit.
 type journal struct {
 	file *os.File
 	wake chan struct{}
@@ -19,15 +18,16 @@ type journal struct {
 	waiting []entry
 }
 
-// entry is content in pieces and what to call when it is on disk.
+// entry is data to append, with a callback to run once it is synced.
 type entry struct {
 	pieces [2][]byte
 	synced func()
 }
 
-// journalSize is where the file begins anew: the floor reads nothing back.
+// journalSize is the size at which writing wraps around. The file is never read.
 const journalSize = 1 << 30
 
+// openJournal creates or truncates the journal file.
 func openJournal(path string) (*journal, error) {
 	f, err := os.Create(path)
 	if err != nil {
@@ -36,6 +36,7 @@ func openJournal(path string) (*journal, error) {
 	return &journal{file: f, wake: make(chan struct{}, 1)}, nil
 }
 
+// append queues e for the next batch without blocking.
 func (j *journal) append(e entry) {
 	j.mu.Lock()
 	j.waiting = append(j.waiting, e)
@@ -46,6 +47,7 @@ func (j *journal) append(e entry) {
 	}
 }
 
+// run writes and syncs batches of entries until ctx is done.
 func (j *journal) run(ctx context.Context) error {
 	defer j.file.Close()
 	var batch []entry

@@ -14,11 +14,11 @@ import (
 	"quorumta/bench/subject"
 )
 
-// Command is the name of the hidden command of this program that runs a Node.
+// Command is the hidden bench subcommand that runs a Node.
 const Command = "floor-node"
 
-// Kind is the floor as a subject: three processes of this program. Held means
-// that nothing leaves it.
+// Kind returns the baseline relay as a subject, made of three bench processes. If held is true, it delivers
+// nothing.
 func Kind(held bool) subject.Kind {
 	return subject.Kind{Name: "floor", Durable: "synced on 2 of 3", New: func(p subject.Place) (subject.Subject, error) {
 		f := &floor{place: p, held: held}
@@ -37,7 +37,7 @@ func Kind(held bool) subject.Kind {
 
 const members = 3
 
-// floor is the three processes.
+// floor implements subject.Subject for the three processes.
 type floor struct {
 	place       subject.Place
 	held        bool
@@ -46,6 +46,7 @@ type floor struct {
 	cmds        []*exec.Cmd
 }
 
+// Start implements subject.Subject.
 func (f *floor) Start(ctx context.Context) error {
 	program, err := os.Executable()
 	if err != nil {

@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// link carries content to one other process. On the wire each message is four
-// bytes of length and as many of envelope and content; the answers are eight
-// bytes, the number of messages of this connection that are synced.
+// link replicates messages to one other process. On the wire, each message is a 4-byte length followed by its
+// envelope and content. Each acknowledgment is the 8-byte count of this connection's synced messages.
 type link struct {
 	address string
 	wake    chan struct{}
 
 	mu      sync.Mutex
 	waiting []*message // not yet sent
-	sent    []*message // not yet answered
-	done    uint64     // answered
+	sent    []*message // not yet acknowledged
+	done    uint64     // number acknowledged
 }
 
 func newLink(address string) *link { return &link{address: address, wake: make(chan struct{}, 1)} }
 
+// send queues m for replication without blocking.
 func (l *link) send(m *message) {
 	l.mu.Lock()
 	l.waiting = append(l.waiting, m)
@@ -36,8 +36,8 @@ func (l *link) send(m *message) {
 	}
 }
 
-// run connects, however long the other takes to start, and carries until ctx
-// ends. A connection that breaks ends the floor: it is no relay.
+// run connects, waiting for the peer to start, and sends queued messages until ctx is done. It does not
+// reconnect: a broken connection stops the node.
 func (l *link) run(ctx context.Context) error {
 	nc, err := dial(ctx, l.address)
 	if err != nil {
@@ -75,7 +75,7 @@ func (l *link) run(ctx context.Context) error {
 	}
 }
 
-// readReplies tells messages that they are synced there.
+// readAcks reads acknowledgments and marks the corresponding messages as synced.
 func (l *link) readReplies(r io.Reader) {
 	var b [8]byte
 	for {
@@ -94,7 +94,8 @@ func (l *link) readReplies(r io.Reader) {
 	}
 }
 
-// follow appends what another process sends, and says how far it is synced.
+// follow appends the messages received from another process to the journal and acknowledges them once they are
+// synced.
 func follow(ctx context.Context, nc net.Conn, log *journal) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
@@ -138,7 +139,7 @@ func follow(ctx context.Context, nc net.Conn, log *journal) {
 	}
 }
 
-// dial connects to a process that may still have to start.
+// dial connects to address, retrying until it succeeds or ctx is done.
 func dial(ctx context.Context, address string) (net.Conn, error) {
 	var d net.Dialer
 	for {
@@ -154,7 +155,7 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 }
 
-// ignoreAfter is err, or ctx's end, which made it.
+// preferContextError returns ctx.Err() if ctx is done, since that caused err. Otherwise it returns err.
 func ignoreAfter(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()

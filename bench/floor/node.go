@@ -10,33 +10,32 @@ import (
 
 // Node is one of the three processes.
 type Node struct {
-	// SMTP is where mail is taken, Link where the others send their content,
-	// Others are their links, all host:port.
+	// SMTP and Link are the listen addresses for mail and replication. Others are the Link addresses of the
+	// other nodes.
 	SMTP, Link string
 	Others     []string
-	// Log is the file that content is appended to.
+	// Log is the path of the journal.
 	Log string
-	// Hop is where mail leaves to; "" means that it is forgotten.
+	// Hop is the next hop. If it is empty, mail is discarded.
 	Hop string
 }
 
-// message is one on its way: the envelope's commands and the content with its
-// final dot, as they came.
+// message holds the envelope commands and the content, including the final dot, exactly as received.
 type message struct {
 	envelope []byte
 	content  []byte
 	synced   atomic.Int32
-	majority chan struct{} // closed when two logs have it
+	majority chan struct{} // closed when two journals have synced it
 }
 
-// sync counts one log that has it.
+// markSynced records that one more journal has synced the message.
 func (m *message) sync() {
 	if m.synced.Add(1) == 2 {
 		close(m.majority)
 	}
 }
 
-// Run serves until ctx ends or something fails.
+// Run serves until ctx is done or an error occurs.
 func (n Node) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -81,8 +80,7 @@ func (n Node) Run(ctx context.Context) error {
 	return nil
 }
 
-// accept serves every connection until the listener is closed, and waits for
-// all.
+// accept calls serve in a goroutine for each connection until the listener is closed, and waits for them.
 func accept(l net.Listener, serve func(net.Conn)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()

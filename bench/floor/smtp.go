@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// server takes mail. It understands what a client sends that behaves.
+// server is a minimal SMTP server for well-behaved clients.
 type server struct {
 	log   *journal
 	links []*link
@@ -17,14 +17,15 @@ type server struct {
 }
 
 const (
-	// outside is how many messages may wait for the next hop; then clients do.
+	// maxPending is the number of messages that may wait for the next hop before clients block.
 	outside = 1000
-	// deliverers is how many connections to the next hop there are.
+	// deliverers is the number of connections to the next hop.
 	deliverers = 20
-	// idle is how long a client may be silent.
+	// idleTimeout is the I/O timeout of SMTP connections.
 	idle = 5 * time.Minute
 )
 
+// serve runs one SMTP session.
 func (s *server) serve(ctx context.Context, nc net.Conn) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
@@ -68,7 +69,7 @@ func (s *server) serve(ctx context.Context, nc net.Conn) {
 	}
 }
 
-// take reads a message, has it logged, and returns when two logs have it.
+// acceptMessage reads a message, waits until two journals have synced it, and queues it for delivery.
 func (s *server) take(ctx context.Context, r *bufio.Reader, envelope []byte) error {
 	content, err := readContent(r)
 	if err != nil {
@@ -92,8 +93,8 @@ func (s *server) take(ctx context.Context, r *bufio.Reader, envelope []byte) err
 	return nil
 }
 
-// readContent reads up to the final dot, and keeps it and every stuffed one:
-// the content leaves as it came.
+// readContent reads through the final dot. It keeps that dot and all dot-stuffing, so that the content can be
+// forwarded unchanged.
 func readContent(r *bufio.Reader) ([]byte, error) {
 	end := []byte("\r\n.\r\n")
 	content := make([]byte, 0, 12<<10)
@@ -111,7 +112,7 @@ func readContent(r *bufio.Reader) ([]byte, error) {
 			return content[:3], err
 		}
 		if i < 0 {
-			_, _ = r.Discard(len(chunk)) // it is there
+			_, _ = r.Discard(len(chunk)) // already buffered
 			continue
 		}
 		whole := from + i + len(end)
@@ -120,8 +121,7 @@ func readContent(r *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// deliver carries messages to the next hop over one connection, one after the
-// other.
+// deliver forwards messages to the next hop in sequence over one connection.
 func deliver(ctx context.Context, hop string, in <-chan *message) error {
 	var nc net.Conn
 	var r *bufio.Reader
@@ -162,7 +162,7 @@ func deliver(ctx context.Context, hop string, in <-chan *message) error {
 	}
 }
 
-// exchange sends text and reads as many replies, which must be these.
+// exchange sends text and checks that the replies have the given codes.
 func exchange(nc net.Conn, r *bufio.Reader, text []byte, codes ...string) error {
 	if err := nc.SetDeadline(time.Now().Add(idle)); err != nil {
 		return err

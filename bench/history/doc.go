@@ -1,4 +1,6 @@
-// Package history writes backups of clusters that have relayed millions of messages, in minutes:
-// what is looked for in a long history is not relayed first. The program's own code folds the
-// messages, so that a restored cluster has them as if it had relayed them.
+// Package history quickly generates backups that contain the history of millions of relayed messages, for
+// search benchmarks.
+//
+// The events are applied by the production state machine, so a restored cluster looks as if it had relayed the
+// messages.
 package history

@@ -8,20 +8,20 @@ import (
 	"quorumta/queue/event"
 )
 
-// messages are those of a shard. The n-th is always the same.
+// messages generates the messages of one shard deterministically.
 type messages struct {
 	Options
 	shard uint16
 	count int
 }
 
-// at is when the n-th is accepted.
+// acceptedAt returns the acceptance time of the nth message.
 func (m *messages) at(n int) time.Time {
 	between := float64(m.Until.Sub(m.From)) / float64(m.count+1)
 	return m.From.Add(time.Duration(float64(n+1) * between)).Truncate(time.Millisecond).UTC()
 }
 
-// senders, and what they write about. The numbers of a subject say which message it is.
+// senders lists local parts and subject formats. The numbers in a subject identify the message.
 var senders = []struct{ local, subject string }{
 	{"billing", "Invoice %d for order %d"},
 	{"orders", "Your order %d has been shipped"},
@@ -33,21 +33,22 @@ var senders = []struct{ local, subject string }{
 	{"billing", "Reminder: invoice %d is overdue"},
 }
 
-// one is what a message is about.
+// messageInfo holds the searchable attributes of a generated message.
 type one struct {
-	number  int // in the cluster
+	number  int // unique in the cluster
 	id      mail.MessageID
 	from    mail.Address
 	to      mail.Address
 	subject string
 }
 
+// info returns the attributes of the nth message.
 func (m *messages) one(n int) one {
 	number := n*m.Shards + int(m.shard) - 1
-	mixed := uint32(number) * 2654435761 // so that neighbours have little in common
+	mixed := uint32(number) * 2654435761 // hash, so that consecutive messages differ
 	s := senders[mixed>>16%uint32(len(senders))]
 	domain := fmt.Sprintf("d%d.example", mixed%5000)
-	if mixed>>8%2 == 0 { // half of all mail goes to a few
+	if mixed>>8%2 == 0 { // half of all mail goes to five domains
 		domain = fmt.Sprintf("mail%d.example", mixed%5)
 	}
 	o := one{
@@ -63,18 +64,18 @@ func (m *messages) one(n int) one {
 	return o
 }
 
-// inputs are what rules were shown of it: its size, its author, and fields of its header.
+// inputs returns the recorded policy inputs of the message: size, author and headers.
 func (o *one) inputs() string {
 	return fmt.Sprintf("authors=From: %s%%0D%%0A&h:precedence=&h:subject=:%s&h:x-campaign=:c%d&size=%d", o.from, o.subject, o.number%97, 2000+o.number%997*300)
 }
 
-// One in so many is put off once, or refused.
+// One message in this many is deferred once, or rejected.
 const (
 	deferred = 50
 	refused  = 100
 )
 
-// life is all that happens to the n-th.
+// events returns all events of the nth message, from acceptance to completion.
 func (m *messages) life(n int) []event.Group {
 	o, at := m.one(n), m.at(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)

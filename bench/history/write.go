@@ -17,19 +17,19 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// Options says what a history is like.
+// Options describes the history to generate.
 type Options struct {
-	// Messages is how many there are, Shards how many shards they are divided among.
+	// Messages is the total number of messages, divided among Shards shards.
 	Messages, Shards int
-	// They were accepted between From and Until, evenly.
+	// Acceptance times are spread evenly between From and Until.
 	From, Until time.Time
 }
 
-// cluster is the id of the one that the backup is of, which has never been.
+// cluster is the made-up cluster ID of the backup.
 const cluster = "history"
 
-// Write writes a backup to a file, which must not exist. A shard at a time it has a second file
-// beside it.
+// Write writes a backup to path, which must not exist. It stages one shard at a time in a temporary file next
+// to it.
 func Write(ctx context.Context, path string, o Options) (err error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -47,7 +47,8 @@ func Write(ctx context.Context, path string, o Options) (err error) {
 	return errors.Join(err, buffered.Flush())
 }
 
-// add folds a shard into a file and puts that into the backup, which has to know its length before.
+// addShard stages a shard's stream in the file path and adds it to the backup, which needs its length in
+// advance.
 func (o Options) add(ctx context.Context, to *backup.Writer, path string, shard uint16) (err error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
@@ -79,14 +80,14 @@ func (s source) WriteTo(w io.Writer) (int64, error) {
 	return io.Copy(w, s.file)
 }
 
-// fold writes the state of a shard in which all messages have ended.
+// writeShard writes the state stream of a shard whose messages have all completed.
 func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
 	count := o.Messages / o.Shards
 	if int(shard) <= o.Messages%o.Shards {
 		count++
 	}
-	// The row about the shard comes first, and says on which days messages have ended: a few are
-	// enough to know it.
+	// The shard row comes first and lists the days with completed messages. One message per day is enough to
+	// compute it.
 	last := messages{Options: o, shard: shard, count: count}
 	brief := &past{write: func(_, _ []byte) error { return nil }}
 	for n := range count {
@@ -112,11 +113,11 @@ func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
 	return err
 }
 
-// past is a shard that forgets what has ended once it is written.
+// streamingState is a shard state that writes out the rows of completed messages instead of storing them.
 type past struct {
 	memory.Rows
 	write func(key, value []byte) error
-	// err is why it could not be written.
+	// err is the first write error.
 	err    error
 	folder state.Folder
 }
@@ -133,7 +134,7 @@ func (p *past) Set(key, value []byte) {
 	}
 }
 
-// live folds the life of the n-th message.
+// applyEvents applies the events of the nth message to a state.
 func (m *messages) live(n int, into *past) error {
 	for _, group := range m.life(n) {
 		for _, result := range into.folder.Fold(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// ClocksAvailable says what is missing, nil for nothing.
+// ClocksAvailable returns an error if SetClock cannot work on this machine.
 func ClocksAvailable() error {
 	if runtime.GOARCH != "amd64" || os.Geteuid() != 0 {
 		return errors.New("a process's clock is moved on amd64, by root")
@@ -22,10 +22,9 @@ func ClocksAvailable() error {
 	return nil
 }
 
-// SetClock moves the wall clock that one process sees by so many seconds,
-// against the machine's: 0 puts it right. Its monotonic clock goes on. It
-// serves programs that read the clock through the vDSO, as Go's do: the
-// process's own copy of that gets other code.
+// SetClock shifts the wall clock of one process by offset, in whole seconds, from the machine's. An offset of
+// 0 restores it, and the monotonic clock is unaffected. It patches the process's copy of the vDSO, so it works
+// for programs that read the clock there, as Go programs do.
 func SetClock(pid int, offset time.Duration) error {
 	from, to, err := vdso(pid)
 	if err != nil {
@@ -54,7 +53,7 @@ func SetClock(pid int, offset time.Duration) error {
 	return nil
 }
 
-// vdso finds where the process has it.
+// findVDSO returns the address range of a process's vDSO.
 func vdso(pid int) (from, to int64, err error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/maps")
 	if err != nil {
@@ -70,7 +69,7 @@ func vdso(pid int) (from, to int64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// clockGettime finds the function in the vDSO, which is an ELF image.
+// findClockGettime returns the offset and size of clock_gettime in the vDSO's ELF image.
 func clockGettime(image []byte) (at, size uint64, err error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
@@ -88,8 +87,8 @@ func clockGettime(image []byte) (at, size uint64, err error) {
 	return 0, 0, errors.New("the vDSO has no __vdso_clock_gettime")
 }
 
-// skewed is the machine code of a clock_gettime that asks the kernel and adds
-// seconds to CLOCK_REALTIME (0) and CLOCK_REALTIME_COARSE (5):
+// skewedClockCode returns machine code for a clock_gettime that calls the kernel and adds seconds to
+// CLOCK_REALTIME (0) and CLOCK_REALTIME_COARSE (5):
 //
 //	b8 e4 00 00 00   mov  eax, 228       SYS_clock_gettime
 //	0f 05            syscall             edi: clock, rsi: result

@@ -15,18 +15,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is a file system of its own, in an image that is mounted over a loop
-// device.
+// Disk is an ext4 image mounted through a loop device.
 type Disk struct {
-	// Dir is where it is mounted.
+	// Dir is the mount point.
 	Dir string
 
 	image  string
 	frozen bool
-	slowed string // the device whose writes are counted, "major:minor"
+	slowed string // "major:minor" of the device while it is throttled
 }
 
-// DisksAvailable says what is missing, nil for nothing.
+// DisksAvailable returns an error if NewDisk cannot work on this machine.
 func DisksAvailable() error {
 	if os.Geteuid() != 0 {
 		return errors.New("mounting needs root")
@@ -42,7 +41,7 @@ func DisksAvailable() error {
 	return nil
 }
 
-// NewDisk makes a file system of size bytes in the file image and mounts it.
+// NewDisk creates a file system of size bytes in the file image and mounts it at dir.
 func NewDisk(ctx context.Context, image, dir string, size int64) (*Disk, error) {
 	f, err := os.OpenFile(image, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err == nil {
@@ -61,18 +60,17 @@ func NewDisk(ctx context.Context, image, dir string, size int64) (*Disk, error) 
 	return d, d.mount(ctx)
 }
 
-// mount mounts the image over a loop device of its own. mount(8) would take
-// that of a former time up again, with the file system that failed, where a
-// mount namespace that somebody made meanwhile keeps it.
+// mount mounts the image through a new loop device. On its own, mount(8) would reuse the old device, with its
+// failed file system, if another mount namespace still held it.
 func (d *Disk) mount(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, "losetup", "--find", "--show", d.image).Output()
 	if err != nil {
 		return fmt.Errorf("losetup: %w", err)
 	}
 	device := string(bytes.TrimSpace(out))
-	// Files that are removed give their room in the image back.
+	// With discard, deleted files free their space in the image.
 	err = run(ctx, "mount", "-o", "discard", device, d.Dir)
-	// The device goes with its last user.
+	// The device is released when its last user closes it.
 	return errors.Join(err, run(ctx, "losetup", "--detach", device))
 }
 
@@ -82,26 +80,25 @@ const (
 	ioctlThaw     = 0xc0045878
 	ioctlShutdown = 0x8004587d
 
-	// withoutLog: what the journal holds back is lost too.
+	// withoutLog also discards the unflushed journal.
 	withoutLog = 2
 )
 
-// Fail makes every write and sync fail from now on. What was not synced is
-// lost: followed by the death of the process it is a power cut.
+// Fail makes all further writes and syncs fail and discards unsynced data. Together with killing the process,
+// this simulates a power failure.
 func (d *Disk) Fail() error {
 	flags := uint32(withoutLog)
 	return d.ioctl("fail", ioctlShutdown, uintptr(unsafe.Pointer(&flags)))
 }
 
-// Freeze makes writes and syncs hang until Thaw. A process that waits for one
-// does not even die.
+// Freeze makes writes and syncs block until Thaw. A blocked process cannot be killed.
 func (d *Disk) Freeze() error {
 	err := d.ioctl("freeze", ioctlFreeze, 0)
 	d.frozen = err == nil
 	return err
 }
 
-// Thaw ends a Freeze.
+// Thaw undoes Freeze.
 func (d *Disk) Thaw() error {
 	if !d.frozen {
 		return nil
@@ -110,6 +107,7 @@ func (d *Disk) Thaw() error {
 	return d.ioctl("thaw", ioctlThaw, 0)
 }
 
+// ioctl issues a request on the mount point. what names the operation in errors.
 func (d *Disk) ioctl(what string, request, argument uintptr) error {
 	f, err := os.Open(d.Dir)
 	if err != nil {
@@ -122,11 +120,10 @@ func (d *Disk) ioctl(what string, request, argument uintptr) error {
 	return nil
 }
 
-// throttle is where writes a second of a device are limited: "major:minor n",
-// 0 for no limit.
+// throttle is the cgroup file that limits write IOPS. It takes "major:minor n", where 0 means unlimited.
 const throttle = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device"
 
-// ThrottleAvailable says what is missing for Slow, nil for nothing.
+// ThrottleAvailable returns an error if Slow cannot work on this machine.
 func ThrottleAvailable() error {
 	if _, err := os.Stat(throttle); err != nil {
 		return errors.New("the kernel has no blkio throttling in cgroup v1")
@@ -134,7 +131,7 @@ func ThrottleAvailable() error {
 	return nil
 }
 
-// Slow lets the disk do so many writes a second, until Quick.
+// Slow limits the disk to the given number of writes per second, until Quick.
 func (d *Disk) Slow(writes int) error {
 	var s unix.Stat_t
 	if err := unix.Stat(d.Dir, &s); err != nil {
@@ -144,7 +141,7 @@ func (d *Disk) Slow(writes int) error {
 	return os.WriteFile(throttle, fmt.Appendf(nil, "%s %d", d.slowed, writes), 0)
 }
 
-// Quick ends a Slow.
+// Quick removes the limit set by Slow.
 func (d *Disk) Quick() error {
 	if d.slowed == "" {
 		return nil
@@ -156,7 +153,7 @@ func (d *Disk) Quick() error {
 
 const fillName = "fill"
 
-// Fill takes all room but so many bytes, until Empty.
+// Fill allocates all free space except leave bytes, until Empty.
 func (d *Disk) Fill(leave int64) error {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &s); err != nil {
@@ -171,7 +168,7 @@ func (d *Disk) Fill(leave int64) error {
 	if err != nil {
 		return err
 	}
-	// Room that goes to the file system's own records is found in halves.
+	// Metadata needs space too, so retry with half the size until nothing fits.
 	size := info.Size()
 	for want := int64(s.Bavail)*s.Bsize - leave; want >= 4096; want /= 2 {
 		err := unix.Fallocate(int(f.Fd()), 0, size, want)
@@ -187,7 +184,7 @@ func (d *Disk) Fill(leave int64) error {
 	return nil
 }
 
-// Empty ends a Fill.
+// Empty frees the space taken by Fill.
 func (d *Disk) Empty() error {
 	if err := os.Remove(filepath.Join(d.Dir, fillName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -195,8 +192,7 @@ func (d *Disk) Empty() error {
 	return nil
 }
 
-// Remount takes the file system away and brings back what is on the disk, as
-// a machine that comes up again does. Nobody may use it.
+// Remount unmounts and mounts the file system, as a reboot would. It must not be in use.
 func (d *Disk) Remount(ctx context.Context) error {
 	if err := d.unmount(ctx); err != nil {
 		return err
@@ -204,11 +200,11 @@ func (d *Disk) Remount(ctx context.Context) error {
 	return d.mount(ctx)
 }
 
-// unmount waits until the last process that used it is quite gone.
+// unmount unmounts the file system, retrying while an exiting process still uses it.
 func (d *Disk) unmount(ctx context.Context) error {
 	for {
 		err := unix.Unmount(d.Dir, unix.UMOUNT_NOFOLLOW)
-		if err == nil || errors.Is(err, unix.EINVAL) { // EINVAL: is no mount
+		if err == nil || errors.Is(err, unix.EINVAL) { // EINVAL: not mounted
 			return nil
 		}
 		if !errors.Is(err, unix.EBUSY) || !pause(ctx, 20*time.Millisecond) {
@@ -217,7 +213,7 @@ func (d *Disk) unmount(ctx context.Context) error {
 	}
 }
 
-// Close undoes everything and takes the file system away. Nobody may use it.
+// Close undoes all faults, unmounts the file system and deletes the image. It must not be in use.
 func (d *Disk) Close() error {
 	err := errors.Join(d.Thaw(), d.Quick())
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -228,8 +224,7 @@ func (d *Disk) Close() error {
 	return errors.Join(err, os.Remove(d.image))
 }
 
-// SweepDisks thaws and takes away what is mounted below folders that begin
-// with prefix and are not kept.
+// SweepDisks thaws and unmounts every mount point that starts with prefix, unless keep returns true for it.
 func SweepDisks(prefix string, keep func(path string) bool) error {
 	text, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
@@ -248,6 +243,7 @@ func SweepDisks(prefix string, keep func(path string) bool) error {
 	return errors.Join(errs...)
 }
 
+// run runs a command and includes its output in the error.
 func run(ctx context.Context, name string, args ...string) error {
 	if out, err := exec.CommandContext(ctx, name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", name, err, bytes.TrimSpace(out))
@@ -255,7 +251,7 @@ func run(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-// pause waits and reports whether ctx is still good.
+// pause waits for d and reports whether it did so before ctx was done.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -1,6 +1,5 @@
-// Package inject does to one node what the world does to machines: disks that
-// fill up, fail, hang, crawl or lose power, clocks that jump, names that do
-// not resolve.
+// Package inject injects faults into one node: disks that fill up, fail, hang, slow down or lose power, clock
+// jumps, and DNS outages.
 //
-// Every injector undoes what it did, and all of it at Close.
+// Each fault can be undone, and Close undoes all faults of an injector.
 package inject

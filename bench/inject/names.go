@@ -9,8 +9,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Names is a resolver for which every domain's mail, and every host, is at one
-// address. Its answers may be remembered for a second.
+// Names is a DNS server that resolves every MX and host name to one address, with a TTL of one second.
 type Names struct {
 	host   netip.Addr
 	gone   atomic.Bool
@@ -18,7 +17,7 @@ type Names struct {
 	served chan error
 }
 
-// ServeNames answers at address, host:port, until Close.
+// ServeNames starts a DNS server on address that resolves all names to host, until Close.
 func ServeNames(address string, host netip.Addr) (*Names, error) {
 	conn, err := net.ListenPacket("udp", address)
 	if err != nil {
@@ -33,20 +32,20 @@ func ServeNames(address string, host netip.Addr) (*Names, error) {
 	return n, nil
 }
 
-// Lose has it answer nothing, as a resolver that is out of reach; Find ends
-// that.
+// Lose makes the server ignore queries, as if it were unreachable, until Find.
 func (n *Names) Lose() { n.gone.Store(true) }
 
-// Find ends a Lose.
+// Find makes the server respond again after Lose.
 func (n *Names) Find() { n.gone.Store(false) }
 
-// Close ends it.
+// Close stops the server.
 func (n *Names) Close() error {
 	err := n.server.Shutdown()
 	<-n.served
 	return err
 }
 
+// serveDNS responds to MX and A queries, unless Lose is in effect.
 func (n *Names) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	if n.gone.Load() || len(q.Question) != 1 {
 		return
@@ -61,5 +60,5 @@ func (n *Names) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	case dns.TypeA:
 		m.Answer = append(m.Answer, &dns.A{Hdr: h, A: n.host.AsSlice()})
 	}
-	_ = w.WriteMsg(m) // who asked asks again
+	_ = w.WriteMsg(m) // the client retries a lost response
 }

@@ -17,9 +17,8 @@ import (
 	"quorumta/bench/trial"
 )
 
-// aliases is a file of aliases that is written anew, and the node told to read it,
-// several times. How long it takes is the longest time from that word until mail
-// goes by the new file.
+// aliasReloadScenario repeatedly rewrites a large alias file and sends SIGHUP. It measures the longest time
+// until mail is routed by the new file.
 func aliases(lines, reloads int) work {
 	return work{
 		name: "aliases in a file that is read again", size: lines,
@@ -54,11 +53,10 @@ func aliases(lines, reloads int) work {
 
 func (b *bed) aliasFile() string { return filepath.Join(b.dir, "aliases") }
 
-// reader is who has the messages beside once the file of a round is read.
+// aliasTarget returns the address to which the given round's alias file redirects the background mail.
 func reader(round int) string { return fmt.Sprintf("reader%d@%s", round, besideDomain) }
 
-// writeAliases puts a new file in the place of the last one. Each of its lines is
-// another than in the rounds before.
+// writeAliases atomically replaces the alias file. Every line differs from earlier rounds.
 func (b *bed) writeAliases(lines, round int) error {
 	next := b.aliasFile() + ".next"
 	f, err := os.Create(next)
@@ -66,7 +64,7 @@ func (b *bed) writeAliases(lines, round int) error {
 		return err
 	}
 	w := bufio.NewWriter(f)
-	fmt.Fprintf(w, "r0: %s\n", reader(round)) // r0 is to whom the load writes
+	fmt.Fprintf(w, "r0: %s\n", reader(round)) // r0 is the recipient of the load
 	for i := 1; i < lines; i++ {
 		fmt.Fprintf(w, "person%d: person%d.%d@members.example\n", i, i, round)
 	}
@@ -76,7 +74,7 @@ func (b *bed) writeAliases(lines, round int) error {
 	return os.Rename(next, b.aliasFile())
 }
 
-// wentTo waits until a message beside has reached somebody.
+// waitForRecipient waits until a background message has reached recipient.
 func (b *bed) wentTo(ctx context.Context, recipient string) error {
 	return trial.Wait(ctx, "mail for "+recipient, 20*time.Millisecond, func() (there bool, err error) {
 		err = b.beside.Each(func(seen sink.Seen) error {

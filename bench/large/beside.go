@@ -13,29 +13,28 @@ import (
 	"quorumta/bench/trial"
 )
 
-// singles are messages that come one by one while the node has other work. They go
-// to a host of their own.
+// backgroundLoad sends single messages to their own next hop while the node handles a large workload.
 type singles struct {
 	hop    *sink.Sink
-	before int64 // messages that hop had already
+	before int64 // the hop's message count at the start
 	end    context.CancelFunc
 	done   chan load.Report
 
 	mu   sync.Mutex
-	sent map[string]bool // those that the node has taken
+	sent map[string]bool // IDs of the acknowledged messages
 }
 
 const (
-	// besideDomain is where they go.
+	// besideDomain is the destination of background messages.
 	besideDomain = "beside.example"
-	// besideRate is how many there are a second.
+	// besideRate is the number of background messages per second.
 	besideRate = 4
-	// besideWait is how long the last of them may take.
+	// besideWait is how long to wait for the last of them.
 	besideWait = time.Minute
 )
 
-// begin sends them until finish. Each has a connection of its own, as those of
-// strangers do.
+// startBackgroundLoad sends background messages until finish is called. Each uses a new connection, as mail
+// from the Internet does.
 func begin(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*singles, error) {
 	s := &singles{hop: hop, before: hop.Stats().Messages, done: make(chan load.Report, 1), sent: map[string]bool{}}
 	l, err := load.New(load.Options{
@@ -56,7 +55,7 @@ func begin(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*singles, error
 	return s, nil
 }
 
-// finish waits until all have arrived, and tells how they fared.
+// finish stops the load, waits until all messages have arrived, and summarizes them.
 func (s *singles) finish(ctx context.Context) (Beside, error) {
 	s.end()
 	r := <-s.done
@@ -70,7 +69,7 @@ func (s *singles) finish(ctx context.Context) (Beside, error) {
 		return b, err
 	}
 	return b, s.hop.Each(func(seen sink.Seen) error {
-		if !s.sent[seen.ID] { // its client was not told, or it is none of ours
+		if !s.sent[seen.ID] { // unacknowledged, or from another load
 			return nil
 		}
 		due, err := due(r.Started, seen.ID)
@@ -79,8 +78,8 @@ func (s *singles) finish(ctx context.Context) (Beside, error) {
 	})
 }
 
-// due is when a client had the message, whenever the node let it in: the load
-// numbers its messages in the sequence of time.
+// scheduledTime returns when the load was due to send a message, regardless of when the node accepted it. It
+// derives this from the sequence number in id.
 func due(started time.Time, id string) (time.Time, error) {
 	n, err := strconv.Atoi(id[strings.LastIndexByte(id, '-')+1:])
 	if err != nil {

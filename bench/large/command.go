@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Command is bench large.
+// Command implements "bench large".
 type Command struct {
 	Binary   string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Lists    []int         `help:"Members of mailing lists, a message to each." default:"30000,100000"`
@@ -23,7 +23,7 @@ type Command struct {
 	JSON     string        `help:"Write the report here." type:"path" name:"json"`
 }
 
-// Run measures, prints, and fails where something took too long or too much.
+// Run measures, prints the report, and fails if a time or memory limit was exceeded.
 func (c *Command) Run(ctx context.Context) error {
 	r, err := c.measure(ctx)
 	if err != nil {
@@ -44,8 +44,7 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
-// measure makes a row of each case. One that fails does not keep the others from
-// being measured.
+// measure runs each scenario and returns one row for each. A failure is recorded in its row.
 func (c *Command) measure(ctx context.Context) (Report, error) {
 	var r Report
 	for _, one := range c.cases() {
@@ -62,7 +61,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	return r, nil
 }
 
-// cases are those that were asked for.
+// scenarios returns the scenarios selected by the flags.
 func (c *Command) cases() []work {
 	var all []work
 	for _, members := range c.Lists {

@@ -1,5 +1,3 @@
-// Package large measures work of many times the usual size, one case after the
-// other, each on a new node. It tells how long the work takes, how much memory
-// the node had at most, and how late single messages are that clients send all
-// the while.
+// Package large measures unusually large workloads, each on a new node: their duration, the node's peak
+// memory, and the delay of single messages sent meanwhile.
 package large

@@ -7,50 +7,48 @@ import (
 	"time"
 )
 
-// Row is what one case showed.
+// Row is the result of one scenario.
 type Row struct {
 	Name string `json:"name"`
-	// Size is how many there were of what Name says.
+	// Size is the number of the items that Name describes.
 	Size int `json:"size"`
-	// Took is how long it took until all was done, May how long it may; 0: no
-	// limit is set.
+	// Took is the scenario's duration, and May its limit, or 0 for none.
 	Took time.Duration `json:"took_ns"`
 	May  time.Duration `json:"may_take_ns,omitempty"`
-	// Memory is the most that the node had, bytes.
+	// Memory is the node's peak memory, in bytes.
 	Memory int64 `json:"memory"`
-	// Beside are the single messages of other clients.
+	// Beside summarizes the background messages.
 	Beside Beside `json:"beside"`
-	// Fault says why it was not done.
+	// Fault is the error if the scenario did not complete.
 	Fault string `json:"fault,omitempty"`
 }
 
-// Beside is how single messages fared.
+// Beside summarizes the background messages of a scenario.
 type Beside struct {
 	Sent int64 `json:"sent"`
-	// Refused counts those that the node did not take.
+	// Refused counts the messages that the node did not acknowledge.
 	Refused int64 `json:"refused"`
-	// Slowest is from the moment that the client had the message until the next
-	// hop had it.
+	// Slowest is the longest time from a message's scheduled submission to its delivery.
 	Slowest time.Duration `json:"slowest_ns"`
 }
 
-// What one node may need, and how late a single message may be.
+// Limits on a node's memory and on the delay of a background message.
 const (
 	mayUse   = 600 * megabyte
 	mayDelay = time.Second
 	megabyte = 1_000_000
 )
 
-// OK reports whether it was done within the limits.
+// OK reports whether the scenario completed within all limits.
 func (r Row) OK() bool {
 	return r.Fault == "" && (r.May == 0 || r.Took <= r.May) && r.Memory <= mayUse &&
 		r.Beside.Sent > 0 && r.Beside.Refused == 0 && r.Beside.Slowest <= mayDelay
 }
 
-// Report has a row for each case.
+// Report has one row per scenario.
 type Report []Row
 
-// OK reports whether all rows are.
+// OK reports whether there are rows and all of them are OK.
 func (r Report) OK() bool {
 	for _, row := range r {
 		if !row.OK() {
@@ -60,7 +58,7 @@ func (r Report) OK() bool {
 	return len(r) > 0
 }
 
-// Print writes a table, and what was not done.
+// Print writes a table, followed by the errors.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "CASE\tSIZE\tTOOK\tMAY TAKE\tMEMORY\tMESSAGES BESIDE\tREFUSED\tSLOWEST\tGOOD")

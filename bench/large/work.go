@@ -17,35 +17,33 @@ import (
 	"quorumta/bench/trial"
 )
 
-// work is one case.
+// scenario is one large workload.
 type work struct {
-	// name and size are those of its row, may is how long it may take.
+	// name and size label its row. may is its time limit.
 	name string
 	size int
 	may  time.Duration
-	// prepare writes what the node reads, and adds to its configuration. Nil:
-	// there is nothing.
+	// prepare, if not nil, writes the input files and edits the node's configuration.
 	prepare func(b *bed, config []byte) ([]byte, error)
-	// settle waits until the node has begun with it, before there are other
-	// messages. Nil: it has.
+	// settle, if not nil, waits until the node is ready. It runs before the background load starts.
 	settle func(ctx context.Context, b *bed) error
-	// do does the work and is how long it took.
+	// do runs the workload and returns its duration.
 	do func(ctx context.Context, b *bed) (time.Duration, error)
 }
 
-// bed is where a case runs.
+// testbed is the environment of one scenario.
 type bed struct {
 	*trial.Trial
-	// dir is for its files, beside is the next hop of the messages beside.
+	// dir holds the scenario's files. beside is the next hop of the background messages.
 	dir    string
 	beside *sink.Sink
-	// hops are next hops of the case's own; they serve until sinking ends.
+	// hops are the scenario's own next hops. They run until sinking is done.
 	hops    []*sink.Sink
 	sinking context.Context
 	running *sync.WaitGroup
 }
 
-// listen opens one more next hop.
+// listen starts another next hop.
 func (b *bed) listen(address string, m sink.Mode) (*sink.Sink, error) {
 	s, err := sink.Listen(sink.Options{Listen: address, Mode: m})
 	if err == nil {
@@ -54,7 +52,7 @@ func (b *bed) listen(address string, m sink.Mode) (*sink.Sink, error) {
 	return s, err
 }
 
-// row does one case on a new node.
+// runScenario runs one scenario on a new node.
 func (c *Command) row(ctx context.Context, w work) (row Row, err error) {
 	row = Row{Name: w.name, Size: w.size, May: w.may}
 	dir, err := os.MkdirTemp("", "large-")
@@ -87,7 +85,7 @@ func (c *Command) row(ctx context.Context, w work) (row Row, err error) {
 	return row, b.measure(ctx, w, c.Wait, &row)
 }
 
-// measure does the work beside single messages.
+// measure runs the scenario under background load and fills in row.
 func (b *bed) measure(ctx context.Context, w work, wait time.Duration, row *Row) error {
 	working, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -107,7 +105,7 @@ func (b *bed) measure(ctx context.Context, w work, wait time.Duration, row *Row)
 	return errors.Join(err, late, gone)
 }
 
-// arrived waits until the next hops have so many recipients, each once.
+// waitDelivered waits until the next hops have seen the given number of recipients, and fails on duplicates.
 func (b *bed) arrived(ctx context.Context, recipients int, hops ...*sink.Sink) error {
 	var got, copies int64
 	err := trial.Wait(ctx, "the mail to arrive", 20*time.Millisecond, func() (bool, error) {
@@ -128,7 +126,7 @@ func (b *bed) arrived(ctx context.Context, recipients int, hops ...*sink.Sink) e
 	return nil
 }
 
-// send has the node take messages, all of them.
+// send runs a load and fails unless every message is acknowledged.
 func (b *bed) send(ctx context.Context, o load.Options) error {
 	r, err := b.Load(ctx, o)
 	if err == nil && r.Acknowledged != o.Count {
@@ -137,8 +135,8 @@ func (b *bed) send(ctx context.Context, o load.Options) error {
 	return err
 }
 
-// list is a message to a mailing list. It may take a minute for 100,000 members,
-// and for others as much longer or shorter as they are more or fewer.
+// listScenario sends one message to a mailing list. Its time limit is one minute per 100,000 members, and at
+// least a second.
 func list(members int) work {
 	return work{
 		name: "members of a list", size: members, may: max(time.Second, time.Duration(members)*time.Minute/100_000),
@@ -162,7 +160,7 @@ func list(members int) work {
 	}
 }
 
-// messages are large ones that as many clients send at once.
+// largeMessagesScenario sends count messages of the given size concurrently.
 func messages(count, size int) work {
 	return work{
 		name: "messages of " + fmt.Sprintf("%.3g MB", float64(size)/megabyte), size: count,
@@ -178,15 +176,14 @@ func messages(count, size int) work {
 }
 
 const (
-	// zone has the domains that were away.
+	// zone is the DNS zone of the domains in the outage scenario.
 	zone = "away.example"
-	// mostHosts is how many addresses they share.
+	// maxHosts is the number of addresses that these domains share.
 	mostHosts = 50
 )
 
-// outage are domains, each with a mail host of its own name, whose hosts refuse all
-// connections while mail for them comes in, and then are back. What is measured is
-// the time from then on; each message is tried every ten seconds.
+// outageScenario queues mail for many domains, each with its own host name, while their hosts refuse
+// connections. It measures the time to deliver it once they return, with retries every 10 seconds.
 func outage(domains int) work {
 	return work{
 		name: "domains back after an outage", size: domains,

@@ -12,34 +12,35 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Incoming is how much came in under a limit, while a node died.
+// Incoming is the result of testing an inbound rate limit while a node is killed.
 type Incoming struct {
-	// Limit is how many messages an hour may come in, Killed which node died after half of them.
+	// Limit is the number of messages allowed per hour. Killed names the node that was killed after half of
+	// them.
 	Limit  int64
 	Killed string
-	// Taken are the messages that were taken, Refused those that were not. Unknown were cut off
-	// after the dot, and may have been counted.
+	// Taken and Refused count accepted and deferred messages. Unknown counts those without a final reply,
+	// which may have counted against the limit.
 	Taken, Refused, Unknown int64
 	Seconds                 float64
 }
 
-// mostAbove is by how much a limit for what comes in may be passed, and leastUsed how much of it
-// has to be usable: what the dead node was about to take is counted, and lost.
+// maxOvershoot is the fraction by which an inbound limit may be exceeded. minUsed is the fraction that must be
+// usable: messages in progress on the killed node are counted but lost.
 const mostAbove, leastUsed = 0.02, 0.95
 
-// OK reports whether the limit was kept, and used.
+// OK reports whether the limit was both enforced and nearly reached.
 func (r Incoming) OK() bool {
 	return float64(r.Taken) <= float64(r.Limit)*(1+mostAbove) && float64(r.Taken+r.Unknown) >= float64(r.Limit)*leastUsed
 }
 
-// Print writes a line.
+// Print writes the result on one line.
 func (r Incoming) Print(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%s killed half-way: %d of %d messages an hour were taken (%+.1f %%), %d unknown, %d refused, in %.1f s; kept within %.0f %%: %v\n",
 		r.Killed, r.Taken, r.Limit, 100*(float64(r.Taken)/float64(r.Limit)-1), r.Unknown, r.Refused, r.Seconds, 100*mostAbove, r.OK())
 	return err
 }
 
-// incoming measures once for each node that can die.
+// runIncoming tests the inbound limit once for each node that can be killed.
 func (c *Command) incoming(ctx context.Context) error {
 	kept := true
 	for i := range c.Nodes {
@@ -58,7 +59,8 @@ func (c *Command) incoming(ctx context.Context) error {
 	return nil
 }
 
-// dying has all nodes share a load that is twice what may come in, and kills one half-way.
+// measureWithKill offers twice the inbound limit to all nodes, and kills the given node when half of the limit
+// has been accepted.
 func (c *Command) dying(ctx context.Context, node int) (r Incoming, err error) {
 	r.Limit = c.Incoming
 	dir, err := os.MkdirTemp("", "limits-")

@@ -1,7 +1,7 @@
-// Package limits measures whether a limit that holds for a whole cluster does:
-// connections at once and messages in any minute at one next hop, while the
-// leads of all shards move every few seconds. With --incoming it measures one for what comes
-// in, while nodes die.
+// Package limits checks that cluster-wide limits on connections and messages per minute to a next hop hold
+// while shard leadership moves every few seconds.
+//
+// With --incoming it checks an inbound rate limit while a node is killed.
 package limits
 
 import (
@@ -20,7 +20,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Command is bench limits.
+// Command implements "bench limits".
 type Command struct {
 	Binary      string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes       int           `help:"Nodes." default:"3"`
@@ -32,24 +32,23 @@ type Command struct {
 	Incoming    int64         `help:"Measure in its place how many messages come in where so many may an hour, while a node is killed."`
 }
 
-// Report is what the next hop saw.
+// Report holds the limits and what the next hop observed.
 type Report struct {
 	Connections, PerMinute int
-	// Peak is the most connections at once; Minute the most messages in any
-	// minute, Mean those in the mean minute after the first.
+	// Peak is the maximum number of concurrent connections. Minute is the maximum number of messages in any
+	// minute, and Mean the average per minute after the first.
 	Peak   int64
 	Minute int
 	Mean   float64
-	// Moves counts the leads that were handed over, Delivered the messages.
+	// Moves counts leadership transfers, and Delivered messages.
 	Moves, Delivered int
 }
 
-// slack is by how much a limit may be exceeded, and missed.
+// slack is the tolerance above and below a limit.
 const slack = 0.05
 
-// OK reports whether both limits were kept, and the rate was used up. (A minute
-// is paced so that it never has more than the limit: what goes evenly is all but
-// three in a hundred, or a message for each node.)
+// OK reports whether both limits held and the rate was nearly reached. Pacing guarantees that no minute
+// exceeds the limit, which costs about 3% or one message per node.
 func (r Report) OK() bool {
 	return float64(r.Peak) <= float64(r.Connections)*(1+slack) &&
 		float64(r.Minute) <= float64(r.PerMinute)*(1+slack) &&
@@ -66,7 +65,7 @@ func (r Report) Print(w io.Writer) error {
 	return t.Flush()
 }
 
-// Run measures, prints, and fails where a limit was not kept.
+// Run measures, prints the report, and fails if a limit was exceeded or underused.
 func (c *Command) Run(ctx context.Context) error {
 	if c.Incoming > 0 {
 		return c.incoming(ctx)
@@ -84,6 +83,7 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
+// measure queues a backlog and transfers leadership repeatedly while the cluster delivers it.
 func (c *Command) measure(ctx context.Context) (Report, error) {
 	r := Report{Connections: c.Connections, PerMinute: c.PerMinute}
 	dir, err := os.MkdirTemp("", "limits-")
@@ -101,7 +101,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	}
 	defer t.Close()
 	whole := time.Minute + c.For
-	count := int64(float64(c.PerMinute)*whole.Minutes()*1.5) + 300 // there is always more
+	count := int64(float64(c.PerMinute)*whole.Minutes()*1.5) + 300 // more than can be delivered
 	if _, err := t.Load(ctx, load.Options{Sessions: 12, Count: count, Size: 2000}); err != nil {
 		return r, err
 	}
@@ -124,12 +124,13 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	return r, err
 }
 
-// edit adds the limit to a node's configuration.
+// addLimits adds the destination limits to a node's configuration.
 func (c *Command) edit(_ string, config []byte) []byte {
 	return fmt.Appendf(config, "\nsites:\n  - {name: all, connections: %d, messages_per_minute: %d}\n", c.Connections, c.PerMinute)
 }
 
-// move hands a lead to another node.
+// transferRandomLeader tries to transfer a random shard's leadership to a random node, and reports whether it
+// did.
 func (c *Command) move(ctx context.Context, t *trial.Trial) bool {
 	var s proc.Status
 	if t.Cluster.Query(ctx, &s, "cluster", "status") != nil || len(s.Shards) == 0 {
@@ -144,7 +145,7 @@ func (c *Command) move(ctx context.Context, t *trial.Trial) bool {
 	return err == nil
 }
 
-// judge counts messages by minutes.
+// computeRates sets Delivered, Minute and Mean from the delivery times. Mean covers only those after settled.
 func (r *Report) judge(times []time.Time, settled time.Time) {
 	slices.SortFunc(times, time.Time.Compare)
 	r.Delivered = len(times)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The stages a reply or an error can belong to.
+// The stages of an SMTP transaction.
 const (
 	stageConnect = "connect"
 	stageMail    = "mail"
@@ -20,14 +20,13 @@ const (
 	stageDot     = "dot"
 )
 
-// result is how far one transaction came.
+// result is the outcome of one transaction attempt.
 type result struct {
 	stage   string
 	code    int
 	text    string
 	refused []string
-	// sent is when the final dot had been handed to the system; zero if it
-	// was not.
+	// sent is when the final dot was written, or zero if it was not.
 	sent time.Time
 	// err is set when there was no reply at this stage.
 	err error
@@ -35,22 +34,21 @@ type result struct {
 
 var errBadReply = errors.New("not an SMTP reply")
 
-// conn is a connection on which EHLO has been said.
+// conn is an SMTP connection after EHLO.
 type conn struct {
 	nc         net.Conn
 	r          *bufio.Reader
 	w          []byte
 	pipelining bool
-	carried    int // messages
+	carried    int // transactions started
 }
 
-// dial connects and says EHLO. The connection is nil where that failed, and
-// the result then says how.
+// dial connects and sends EHLO. On failure it returns a nil connection and a result that describes the
+// failure.
 func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 	fail := func(err error) (*conn, result) { return nil, result{stage: stageConnect, err: err} }
 	deadline := time.Now().Add(o.ConnectTimeout)
-	// A run that ends lets the message at hand be finished, so its context
-	// does not cancel the dialling.
+	// A run that ends still finishes its current message, so ctx must not cancel the dial.
 	dctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 	defer cancel()
 	nc, err := o.Dial(dctx, address)
@@ -76,7 +74,7 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 	return c, result{}
 }
 
-// transact sends one message. Its err leaves the connection unusable.
+// transact sends one message. If the result has an err, the connection is unusable.
 func (c *conn) transact(o *Options, m message) result {
 	c.carried++
 	c.nc.SetDeadline(time.Now().Add(o.CommandTimeout))
@@ -99,9 +97,8 @@ func (c *conn) transact(o *Options, m message) result {
 	return r
 }
 
-// envelope sends MAIL, RCPT and DATA, in one go where the server can take it
-// (RFC 2920), and reads the replies. The result is the reply to DATA, or the
-// refusal before it that explains it.
+// sendEnvelope sends MAIL, RCPT and DATA, pipelined if possible (RFC 2920). It returns the reply to DATA, or
+// the earlier refusal that caused DATA to fail.
 func (c *conn) envelope(from string, to []string) result {
 	if c.pipelining {
 		c.w = append(append(append(c.w[:0], "MAIL FROM:<"...), from...), ">\r\n"...)
@@ -136,7 +133,7 @@ func (c *conn) envelope(from string, to []string) result {
 	}
 	r := c.command(stageData, "DATA", "", "")
 	if r.err == nil && (len(refused) == len(to) || (first.code/100 != 2 && r.code != 354)) {
-		// What made DATA fail says more than DATA's own reply.
+		// The earlier refusal is more informative than the reply to DATA.
 		r.stage, r.text = first.stage, first.text
 		if r.code != 354 {
 			r.code = first.code
@@ -158,8 +155,7 @@ func (c *conn) command(stage, verb, argument, end string) result {
 	return result{stage: stage, code: code, text: text, err: err}
 }
 
-// refuseData ends a DATA that was allowed although no recipient was (RFC 2920,
-// section 3.1: send a lone dot).
+// abortData sends a lone dot when the server accepted DATA but no recipient (RFC 2920, section 3.1).
 func (c *conn) refuseData(r result) result {
 	if _, err := c.nc.Write([]byte(".\r\n")); err != nil {
 		return result{stage: stageData, err: err}
@@ -171,7 +167,7 @@ func (c *conn) refuseData(r result) result {
 	return result{stage: stageRcpt, code: code, text: text, refused: r.refused, err: err}
 }
 
-// reset makes the connection ready for another message after a refusal.
+// reset sends RSET after the refusal r, unless it was a 421. It returns r or the I/O error.
 func (c *conn) reset(r result) result {
 	if r.code == 421 {
 		return r
@@ -185,12 +181,12 @@ func (c *conn) reset(r result) result {
 	return r
 }
 
-// reply reads a reply; text is that of its last line.
+// readReply reads a reply and returns its code and the text of its last line.
 func (c *conn) reply() (code int, text string, err error) {
 	return c.replyLines(func([]byte) {})
 }
 
-// extensions reads the reply to EHLO.
+// readEHLOReply reads the reply to EHLO and records whether it offers PIPELINING.
 func (c *conn) extensions() (code int, text string, err error) {
 	return c.replyLines(func(line []byte) {
 		if bytes.EqualFold(line, []byte("PIPELINING")) {
@@ -199,6 +195,7 @@ func (c *conn) extensions() (code int, text string, err error) {
 	})
 }
 
+// readReplyLines reads a reply and calls each with the text of every line.
 func (c *conn) replyLines(each func([]byte)) (code int, text string, err error) {
 	for {
 		line, err := c.r.ReadSlice('\n')
@@ -223,12 +220,12 @@ func (c *conn) replyLines(each func([]byte)) (code int, text string, err error) 
 	}
 }
 
+// close closes the connection, after QUIT if politely is true.
 func (c *conn) close(politely bool) {
 	if politely {
 		c.nc.SetDeadline(time.Now().Add(time.Second))
 		if _, err := c.nc.Write([]byte("QUIT\r\n")); err == nil {
-			// The answer is not needed, but a server that finds the
-			// connection reset counts an error.
+			// Wait for the reply, because a server counts a connection reset as an error.
 			c.reply()
 		}
 	}

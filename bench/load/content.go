@@ -9,21 +9,20 @@ import (
 	"time"
 )
 
-// content makes the messages. It is read-only after newContent.
+// content generates the messages. It is read-only once the run starts.
 type content struct {
 	size int
 	from string
-	// to are the recipients of message n at n modulo its length; records
-	// share them.
+	// Message n uses the recipients to[n%len(to)]. Records share these slices.
 	to [][]string
-	// text is random lines, longer than any message, so that neighbours do
-	// not compress against each other; message n starts at a line of its own.
+	// text is random lines, longer than any message. Each message starts at a different line, so that
+	// consecutive ones do not compress against each other.
 	text []byte
-	// signed are the bodies that there are where somebody signs; nil: all differ.
+	// signed holds the pre-signed bodies. It is nil without signing.
 	signed []signedBody
 }
 
-// signedBody is a body, without its last CRLF, and the fields that vouch for it.
+// signedBody is a body, without its final CRLF, and its signature headers.
 type signedBody struct {
 	fields string
 	body   []byte
@@ -32,21 +31,22 @@ type signedBody struct {
 const (
 	lineLength = 78 // with CRLF
 	spare      = 13_441
-	// bodies is how many there are where they are signed, and headRoom what is left of a
-	// message's size for its header.
+	// bodies is the number of distinct signed bodies. headRoom is the part of the message size reserved for
+	// the header.
 	bodies   = 100
 	headRoom = 1000
 )
 
-// message is one message, ready to be sent: no line of it begins with a dot.
+// message is ready to send as it is: no line starts with a dot.
 type message struct {
 	id   string
 	to   []string
 	head []byte
 	body []byte
-	tail string // ends the last line, and the content
+	tail string // ends the last line and adds the final dot
 }
 
+// newContent prepares the recipient lists and the random text.
 func newContent(o Options) *content {
 	c := &content{size: o.Size, from: o.From}
 	for n := range o.Domains {
@@ -73,7 +73,7 @@ func newContent(o Options) *content {
 	return c
 }
 
-// sign has somebody vouch for a few bodies.
+// sign pre-signs a fixed set of bodies with by.
 func (c *content) sign(by func(from, body string) (string, error)) error {
 	lines := max(1, (c.size-headRoom)/lineLength)
 	for n := range bodies {
@@ -87,7 +87,7 @@ func (c *content) sign(by func(from, body string) (string, error)) error {
 	return nil
 }
 
-// message makes message n of a run.
+// message returns message n of a run.
 func (c *content) message(run string, n int64) message {
 	m := message{id: run + "-" + strconv.FormatInt(n, 10), to: c.to[n%int64(len(c.to))]}
 	shown := m.to[:min(len(m.to), 10)]
@@ -110,8 +110,7 @@ func (c *content) message(run string, n int64) message {
 	return m
 }
 
-// writeTo sends the content and the final dot. An error means that the dot did
-// not go out.
+// writeTo sends the content and the final dot. An error means that the dot was not sent.
 func (m message) writeTo(nc net.Conn) (int64, error) {
 	b := net.Buffers{m.head, m.body, []byte(m.tail)}
 	return b.WriteTo(nc)

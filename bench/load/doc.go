@@ -1,10 +1,7 @@
-// Package load is an open-loop SMTP load generator. It sends numbered messages
-// over many sessions to all nodes of a relay, turns to the next node on a
-// refusal or a broken connection as a good client does, and records what became
-// of every message.
+// Package load is an open-loop SMTP load generator that sends numbered messages to all nodes of a relay and
+// records the outcome of each.
 //
-// A message counts as sent once its final dot has been handed to the system:
-// from then on it is never sent again under the same id, so that whatever the
-// sink sees twice was doubled by the relay. Until then it may be offered to
-// every target in turn.
+// Like a real client, it moves on to the next node after a refusal or a broken connection. Once a message's
+// final dot has been written, it is never sent again, so any duplicate at the sink was made by the relay.
+// Until then it may be offered to each target in turn.
 package load

@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// histogram counts latencies in microseconds, with 16 buckets for each power
-// of two: a value read from it is at most 6 % too high.
+// histogram counts latencies in microseconds, with 16 buckets per power of two. Quantiles are at most about 6%
+// too high.
 type histogram struct {
 	counts [16 * 40]int64
 	total  int64
 	max    time.Duration
 }
 
+// add records one latency.
 func (h *histogram) add(d time.Duration) {
 	us := uint64(max(d.Microseconds(), 0))
 	h.counts[min(bucket(us), len(h.counts)-1)]++
@@ -20,6 +21,7 @@ func (h *histogram) add(d time.Duration) {
 	h.max = max(h.max, d)
 }
 
+// bucketIndex returns the bucket for a latency in microseconds.
 func bucket(us uint64) int {
 	if us < 32 {
 		return int(us)
@@ -28,7 +30,7 @@ func bucket(us uint64) int {
 	return e*16 + int(us>>e)
 }
 
-// quantile is the value that a share q of what was added does not exceed.
+// quantile returns the q-quantile, for q between 0 and 1.
 func (h *histogram) quantile(q float64) time.Duration {
 	rank := int64(q * float64(h.total))
 	var seen int64
@@ -41,7 +43,7 @@ func (h *histogram) quantile(q float64) time.Duration {
 	return h.max
 }
 
-// upper is the first value beyond the bucket.
+// upperBound returns the exclusive upper bound of bucket i.
 func upper(i int) time.Duration {
 	if i < 32 {
 		return time.Duration(i+1) * time.Microsecond
@@ -50,14 +52,14 @@ func upper(i int) time.Duration {
 	return time.Duration(uint64(i-e*16+1)<<e) * time.Microsecond
 }
 
-// Bucket is how many latencies lay between its neighbour's bound and its own.
+// Bucket counts the latencies between the previous bucket's bound and its own.
 type Bucket struct {
-	// UpTo is the bound, milliseconds.
+	// UpTo is the upper bound, in milliseconds.
 	UpTo  float64 `json:"up_to_ms"`
 	Count int64   `json:"count"`
 }
 
-// buckets are those that are not empty, ascending.
+// buckets returns the non-empty buckets in ascending order.
 func (h *histogram) buckets() []Bucket {
 	var out []Bucket
 	for i, n := range h.counts {
@@ -68,7 +70,7 @@ func (h *histogram) buckets() []Bucket {
 	return out
 }
 
-// Latency sums up a histogram, in milliseconds.
+// Latency summarizes a histogram, in milliseconds.
 type Latency struct {
 	P50 float64 `json:"p50_ms"`
 	P95 float64 `json:"p95_ms"`
@@ -76,6 +78,7 @@ type Latency struct {
 	Max float64 `json:"max_ms"`
 }
 
+// latency returns the histogram's percentiles and maximum.
 func (h *histogram) latency() Latency {
 	ms := func(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 	return Latency{ms(h.quantile(0.50)), ms(h.quantile(0.95)), ms(h.quantile(0.99)), ms(h.max)}

@@ -20,15 +20,15 @@ type Load struct {
 	started time.Time    // set by Run before the first session
 }
 
-// target is a node and what sessions tell each other about it.
+// target is a node, with health state shared by the sessions.
 type target struct {
 	address string
-	// failed is when it was last found dead, Unix nanoseconds: a session that
-	// reconnects leaves its own node alone for a while after that.
+	// failed is the time of the last connection failure, in Unix nanoseconds. Sessions do not return to the
+	// node for deadFor after it.
 	failed atomic.Int64
 }
 
-// deadFor is how long a target that failed is not the first choice.
+// deadFor is how long sessions avoid returning to a failed target.
 const deadFor = 3 * time.Second
 
 // New prepares a run. It fails if there are no targets.
@@ -50,11 +50,11 @@ func New(o Options) (*Load, error) {
 	return l, nil
 }
 
-// ID is the run's random id, the first part of every message's.
+// ID returns the run's random ID, which prefixes every message ID.
 func (l *Load) ID() string { return l.run }
 
-// Run sends until Duration, Count or the context ends it, and returns when
-// every message that was begun has been recorded.
+// Run sends until Duration or Count is reached or ctx is done. It returns when every started message has been
+// recorded.
 func (l *Load) Run(ctx context.Context) Report {
 	if l.o.Duration > 0 {
 		var cancel context.CancelFunc
@@ -73,11 +73,10 @@ func (l *Load) Run(ctx context.Context) Report {
 	return l.tally.finish(time.Now())
 }
 
-// Report is the state of the run so far.
+// Report returns the results so far.
 func (l *Load) Report() Report { return l.tally.report(time.Now()) }
 
-// ticket hands out the next message's number when it is due; ok is false when
-// there is no more to send.
+// nextMessage waits until the next message is due and returns its number. ok is false when the run is over.
 func (l *Load) ticket(ctx context.Context) (n int64, ok bool) {
 	if ctx.Err() != nil {
 		return 0, false
@@ -93,7 +92,7 @@ func (l *Load) ticket(ctx context.Context) (n int64, ok bool) {
 	return n, sleep(ctx, time.Until(due))
 }
 
-// sleep waits for d and reports whether ctx is still good.
+// sleep waits for d and reports whether it did so before ctx was done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil

@@ -7,93 +7,94 @@ import (
 	"time"
 )
 
-// Options says what load is made. Zero means a default only where it is said.
+// Options configures a load. Zero values have defaults only where noted.
 type Options struct {
 	// Targets are the nodes, host:port. Sessions are spread over them evenly.
 	Targets []string
-	// Sessions is how many connections are used at once; 0 means 50.
+	// Sessions is the number of concurrent connections; 0 means 50.
 	Sessions int
-	// Rate is how many messages a second are due, over all sessions; 0 means
-	// as fast as the sessions go. A session that comes late sends at once, so
-	// a stall does not thin the load out.
+	// Rate is the total messages per second; 0 means as fast as possible. Overdue messages are sent
+	// immediately, so a stall does not reduce the load.
 	Rate float64
-	// Duration and Count end the run, whichever comes first; 0 means not at
-	// all. The end of the context ends it too; messages at hand are finished.
+	// The run ends at Duration or Count, whichever comes first; 0 means no limit. It also ends with the
+	// context. Messages in progress are finished.
 	Duration time.Duration
 	Count    int64
-	// Size is the bytes of a message with its header; 0 means 10 KB.
+	// Size is the message size in bytes, including the header; 0 means 10 KB.
 	Size int
-	// Recipients is how many each message has; 0 means 1.
+	// Recipients is the number of recipients per message; 0 means 1.
 	Recipients int
-	// Domains are the recipients' domains, in turn; nil means sink.example.
+	// Domains are the recipient domains, used in turn; nil means sink.example.
 	Domains []string
 	// From is the reverse-path; "" means load@bench.example.
 	From string
-	// PerConnection is how many messages a connection carries; 0 means 100.
+	// PerConnection is the number of messages per connection; 0 means 100.
 	PerConnection int
-	// ConnectTimeout bounds connect, greeting and EHLO together; 0 means 1 s.
+	// ConnectTimeout covers connect, greeting and EHLO together; 0 means 1 s.
 	ConnectTimeout time.Duration
-	// CommandTimeout bounds the replies up to 354; 0 means 10 s.
+	// CommandTimeout covers the replies up to 354; 0 means 10 s.
 	CommandTimeout time.Duration
-	// DotTimeout bounds the reply to the final dot; 0 means 60 s.
+	// DotTimeout covers the content and the reply to the final dot; 0 means 60 s.
 	DotTimeout time.Duration
-	// Record is called for every message when its fate is known, one call at
-	// a time, from the sessions' goroutines. Nil: nobody wants to know.
+	// Record, if not nil, is called with the outcome of each message. Calls come from the sessions'
+	// goroutines, one at a time.
 	Record func(Record)
-	// Sign gives the fields with which somebody vouches for messages that have this From and
-	// body; nil: nobody does. There are few bodies then, each signed once, before the run.
+	// Sign, if not nil, returns the signature headers for a From header and a body. The load then reuses a few
+	// bodies, each signed once before the run.
 	Sign func(from, body string) (fields string, err error)
-	// Dial makes the connections; nil means TCP.
+	// Dial opens the connections; nil means plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Class is what became of a message.
+// Class is the outcome of a message.
 type Class string
 
-// The classes.
+// Values of Class.
 const (
-	// Acknowledged: 2yz to the final dot.
+	// Acknowledged means a 2xx reply to the final dot.
 	Acknowledged Class = "acknowledged"
-	// Transient: 4yz to the final dot, or before it from every target.
+	// Transient means a 4xx reply to the final dot, or an earlier one and no target that would accept the
+	// message.
 	Transient Class = "4xx"
-	// Permanent: 5yz, at whatever stage.
+	// Permanent means a 5xx reply at any stage.
 	Permanent Class = "5xx"
-	// Unknown: the connection broke, or nothing came, after the final dot.
+	// Unknown means that the connection broke or timed out after the final dot.
 	Unknown Class = "unknown"
-	// Unsent: the run ended before any target took it.
+	// Unsent means that the run ended before any target responded.
 	Unsent Class = "unsent"
 )
 
-// Record is the fate of one message.
+// Record is the outcome of one message.
 type Record struct {
-	// ID is the run's id, "-", and the message's number: the X-Bench-ID field
-	// and, with "@bench.example", the Message-ID.
+	// ID is the run ID, "-" and the message number. It appears in the X-Bench-ID header and, with
+	// "@bench.example", in the Message-ID.
 	ID    string `json:"id"`
 	Class Class  `json:"class"`
-	// QueueID is the id in the reply to the final dot; "" if there is none.
+	// QueueID is the ID in the reply to the final dot, if any.
 	QueueID string `json:"queue_id,omitempty"`
-	// Target is the node that decided it; "" if none answered.
+	// Target is the node that determined the outcome, or "" if none responded.
 	Target string `json:"target,omitempty"`
-	// Stage is where the last reply belongs: connect, mail, rcpt, data, dot.
+	// Stage is the stage of the last reply: connect, mail, rcpt, data or dot.
 	Stage string `json:"stage,omitempty"`
 	// Code and Reply are the last reply; Reply is "" when acknowledged.
 	Code  int    `json:"code,omitempty"`
 	Reply string `json:"reply,omitempty"`
-	// To are the recipients, Refused those of them that were refused.
+	// To lists all recipients, and Refused those that were refused.
 	To      []string `json:"to"`
 	Refused []string `json:"refused,omitempty"`
-	// Sent is when the final dot had been handed over; zero if it was not.
+	// Sent is when the final dot was written, or zero if it was not.
 	Sent time.Time `json:"sent,omitzero"`
-	// At is when the fate was known.
+	// At is when the outcome became known.
 	At time.Time `json:"at"`
-	// TookMicros is from Sent to the reply, in microseconds.
+	// TookMicros is the time from Sent to the reply, in microseconds.
 	TookMicros int64 `json:"took_us,omitempty"`
-	// Tries counts the targets it was offered to.
+	// Tries counts the attempts, each at one target.
 	Tries int `json:"tries"`
 }
 
 var errNoTargets = errors.New("no targets: name the nodes' SMTP addresses, host:port")
 
+// withDefaults fills in the defaults. It fails if there are no targets.
 func (o Options) withDefaults() (Options, error) {
 	if len(o.Targets) == 0 {
 		return o, errNoTargets
@@ -121,6 +122,7 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
+// defaultTo returns instead if v is zero, and otherwise v.
 func defaultTo[T comparable](v, instead T) T {
 	var zero T
 	if v == zero {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Report sums a run up.
+// Report summarizes a run.
 type Report struct {
 	Run     string    `json:"run"`
 	Started time.Time `json:"started"`
@@ -14,54 +14,53 @@ type Report struct {
 	// Rate is acknowledged messages per second.
 	Rate float64 `json:"rate"`
 	Tally
-	// Histogram has the latencies that Latency sums up.
+	// Histogram is the distribution that Latency summarizes.
 	Histogram []Bucket `json:"histogram,omitempty"`
 	// Targets are in the order of Options.
 	Targets []TargetReport `json:"targets"`
-	// Refusals are the first of them, each with its time; the targets count
-	// them all.
+	// Refusals lists the first maxRefusals refusals. Targets has the full counts.
 	Refusals []Refusal `json:"refusals,omitempty"`
 }
 
-// Tally counts what became of messages.
+// Tally counts messages by outcome.
 type Tally struct {
 	Acknowledged int64 `json:"acknowledged"`
 	Transient    int64 `json:"4xx"`
 	Permanent    int64 `json:"5xx"`
 	Unknown      int64 `json:"unknown"`
 	Unsent       int64 `json:"unsent"`
-	// Recipients counts those of acknowledged messages.
+	// Recipients counts the accepted recipients of acknowledged messages.
 	Recipients int64 `json:"recipients"`
-	// Latency is from the final dot to 250.
+	// Latency is the time from the final dot to the 250.
 	Latency Latency `json:"latency"`
-	// LongestGap is the longest time without a 250 between the first and the
-	// end of the run; Gaps are those of more than a quarter of a second.
+	// LongestGap is the longest time without a 250, from the first one to the end of the run. Gaps lists those
+	// longer than 250 ms.
 	LongestGap Gap   `json:"longest_gap"`
 	Gaps       []Gap `json:"gaps,omitempty"`
 }
 
-// TargetReport is one target's share.
+// TargetReport holds the results for one target.
 type TargetReport struct {
 	Address string `json:"address"`
 	Tally
-	// Refused counts 4yz and 5yz that made a session turn away, Broken
-	// connections that failed or broke.
+	// Refused counts the 4xx and 5xx replies that made a session move on. Broken counts failed or broken
+	// connections.
 	Refused int64 `json:"refused"`
 	Broken  int64 `json:"broken"`
 }
 
-// Gap is a time without a 250.
+// Gap is a period without a 250.
 type Gap struct {
 	From    time.Time `json:"from,omitzero"`
 	Seconds float64   `json:"seconds"`
 }
 
-// Refusal is one time that a target did not take a message.
+// Refusal is one failed attempt at a target.
 type Refusal struct {
 	At     time.Time `json:"at"`
 	Target string    `json:"target"`
 	Stage  string    `json:"stage"`
-	// Code is 0 when there was no reply, and Text then the error.
+	// Code is 0 if there was no reply. Text is then the error.
 	Code int    `json:"code,omitempty"`
 	Text string `json:"text"`
 }
@@ -72,7 +71,7 @@ const (
 	maxRefusals = 10_000
 )
 
-// tally is written by all sessions.
+// tally accumulates the report. It is shared by all sessions.
 type tally struct {
 	mu       sync.Mutex // guards all below
 	sum      Report
@@ -81,10 +80,10 @@ type tally struct {
 	finished bool
 }
 
-// counter is what a tally needs beside the numbers.
+// counter holds the working state behind a Tally.
 type counter struct {
 	hist histogram
-	last time.Time // of the last 250, or the start
+	last time.Time // time of the last 250; zero before the first
 }
 
 func newTally(run string, targets []string) *tally {
@@ -95,13 +94,14 @@ func newTally(run string, targets []string) *tally {
 	return t
 }
 
+// start records the start time of the run.
 func (t *tally) start(at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sum.Started = at
 }
 
-// record counts a message and passes it on.
+// record counts a message and passes it to the callback, under the lock.
 func (t *tally) record(rec Record, to func(Record)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,10 +112,12 @@ func (t *tally) record(rec Record, to func(Record)) {
 	to(rec)
 }
 
+// indexLocked returns the index of the target with the given address, or -1.
 func (t *tally) indexLocked(address string) int {
 	return slices.IndexFunc(t.sum.Targets, func(r TargetReport) bool { return r.Address == address })
 }
 
+// count adds one message's outcome to y and c.
 func (y *Tally) count(c *counter, rec Record) {
 	switch rec.Class {
 	case Acknowledged:
@@ -135,7 +137,7 @@ func (y *Tally) count(c *counter, rec Record) {
 	}
 }
 
-// gap notes the time between two 250s; from is zero before the first.
+// recordGap records the time between two 250s. It does nothing if from is zero.
 func (y *Tally) gap(from, to time.Time) {
 	d := to.Sub(from)
 	if from.IsZero() {
@@ -150,6 +152,7 @@ func (y *Tally) gap(from, to time.Time) {
 	}
 }
 
+// recordRefusal records a failed attempt at the target address.
 func (t *tally) refuse(address string, r result) {
 	refusal := Refusal{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
 	if r.err != nil {
@@ -167,7 +170,7 @@ func (t *tally) refuse(address string, r result) {
 	}
 }
 
-// finish closes the gaps that are open at the end.
+// finish ends the run, records the final gaps and returns the report.
 func (t *tally) finish(at time.Time) Report {
 	t.mu.Lock()
 	if !t.finished {
@@ -182,6 +185,7 @@ func (t *tally) finish(at time.Time) Report {
 	return t.report(at)
 }
 
+// report returns a snapshot of the results, with rates and latencies computed.
 func (t *tally) report(now time.Time) Report {
 	t.mu.Lock()
 	defer t.mu.Unlock()

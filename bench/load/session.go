@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// session is one client: it has at most one connection. It belongs to one
-// goroutine.
+// session is one client with at most one connection. It belongs to one goroutine.
 type session struct {
 	load *Load
 	home int // index of the target it prefers
@@ -15,9 +14,10 @@ type session struct {
 	conn *conn
 }
 
-// allDown is how long a session waits when no target answered.
+// allDownPause is how long a session waits after no target has responded.
 const allDown = 100 * time.Millisecond
 
+// run sends messages until the run is over.
 func (s *session) run(ctx context.Context) {
 	defer s.hangUp(true)
 	for {
@@ -29,7 +29,7 @@ func (s *session) run(ctx context.Context) {
 	}
 }
 
-// send offers message n to one target after the other until its fate is known.
+// send offers message n to the targets in turn until its outcome is known, and records it.
 func (s *session) send(ctx context.Context, n int64) {
 	m := s.load.content.message(s.load.run, n)
 	rec := Record{ID: m.id, To: m.to}
@@ -44,7 +44,7 @@ func (s *session) send(ctx context.Context, n int64) {
 		if rec.Tries%len(s.load.targets) != 0 {
 			continue
 		}
-		// Everybody was asked. A 4yz is an answer; silence is not.
+		// Every target has been tried. Stop if any has replied, and otherwise retry.
 		if rec.Code != 0 {
 			rec.Class = Transient
 			if rec.Code/100 == 5 { // a greeting
@@ -64,7 +64,7 @@ func (s *session) send(ctx context.Context, n int64) {
 	s.load.tally.record(rec, s.load.o.Record)
 }
 
-// try does one transaction, over the connection at hand or a new one.
+// attempt runs one transaction, connecting first if necessary.
 func (s *session) try(ctx context.Context, t *target, m message) result {
 	if s.conn == nil {
 		c, r := dial(ctx, &s.load.o, t.address)
@@ -83,7 +83,7 @@ func (s *session) try(ctx context.Context, t *target, m message) result {
 	return r
 }
 
-// settle puts a result into the record and reports whether it is final.
+// applyResult updates rec with an attempt's result and reports whether the outcome is final.
 func (s *session) settle(rec *Record, t *target, r result) bool {
 	rec.Refused, rec.Sent = r.refused, r.sent
 	if r.err == nil {
@@ -104,7 +104,7 @@ func (s *session) settle(rec *Record, t *target, r result) bool {
 			return true
 		}
 		return false
-	case r.stage == stageConnect: // a 5yz greeting: this node is not for us
+	case r.stage == stageConnect: // a 5xx greeting: try another node
 		s.load.tally.refuse(t.address, r)
 		return false
 	case r.code/100 == 2 && r.stage == stageDot:
@@ -115,7 +115,8 @@ func (s *session) settle(rec *Record, t *target, r result) bool {
 	return true
 }
 
-// nextTarget turns to the target after t.
+// nextTarget disconnects and moves on to the next target. It marks t as failed after an I/O error or a refused
+// connection.
 func (s *session) nextTarget(t *target, r result) {
 	if r.err != nil || r.stage == stageConnect {
 		t.failed.Store(time.Now().UnixNano())
@@ -124,8 +125,8 @@ func (s *session) nextTarget(t *target, r result) {
 	s.at = (s.at + 1) % len(s.load.targets)
 }
 
-// goHome makes the next connection one to the session's own target, unless
-// that was found dead lately.
+// returnToPreferred directs the next connection to the session's preferred target, unless that failed
+// recently.
 func (s *session) goHome() {
 	home := s.load.targets[s.home]
 	if time.Since(time.Unix(0, home.failed.Load())) > deadFor {
@@ -133,6 +134,7 @@ func (s *session) goHome() {
 	}
 }
 
+// hangUp closes the connection, if any, after QUIT if politely is true.
 func (s *session) hangUp(politely bool) {
 	if s.conn == nil {
 		return
@@ -141,8 +143,8 @@ func (s *session) hangUp(politely bool) {
 	s.conn = nil
 }
 
-// queueID finds the id in the reply to the final dot, as Postfix, quorumta
-// ("queued as ID") and Exim ("id=ID") write it.
+// queueID extracts the queue ID from a final reply in the form of Postfix and QuorumTA ("queued as ID") or
+// Exim ("id=ID").
 func queueID(text string) string {
 	for _, mark := range []string{"queued as ", "id="} {
 		if _, after, ok := strings.Cut(text, mark); ok {

@@ -1,2 +1,2 @@
-// Package lookup measures how soon a cluster finds messages, by the command that people use.
+// Package lookup measures the response time of "quorumta search".
 package lookup

@@ -13,7 +13,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// sorts are what people look for, and within what time they are to see the first rows.
+// queries lists the kinds of search, each with the time limit for its first page.
 var sorts = []struct {
 	name   string
 	within time.Duration
@@ -32,18 +32,20 @@ var sorts = []struct {
 	{"failed", 2 * time.Second, func(_, _ Known) []string { return []string{"search", "is:failed"} }},
 }
 
-// day is the day of a message, as it is typed.
+// day returns the date of a message in search syntax.
 func day(k Known) string { return k.At.Local().Format(time.DateOnly) }
 
+// subjectTerm returns a search term for a phrase in the subject.
 func subject(words string) string { return `subject:"` + strings.ReplaceAll(words, `"`, "") + `"` }
 
-// first is the first word of a subject.
+// firstWord returns the first word of a subject.
 func first(subject string) string {
 	word, _, _ := strings.Cut(subject, " ")
 	return word
 }
 
-// unlike is a message whose subject begins with another word, if there is one.
+// withOtherSubject returns a message whose subject starts with a different word than k's, or k if there is
+// none.
 func unlike(k Known, known []Known) Known {
 	for _, other := range known {
 		if first(other.Subject) != first(k.Subject) {
@@ -53,11 +55,11 @@ func unlike(k Known, known []Known) Known {
 	return k
 }
 
-// errLate: people have to wait.
+// errLate means that a search exceeded its time limit.
 var errLate = errors.New("searches take longer than they may")
 
-// Measure makes each search in turn at each node, and prints how long the whole command took. It
-// fails where half of a sort's take longer than they may.
+// Measure runs each kind of search for each known message, on the nodes in turn, and prints the command's
+// duration. It fails if a median exceeds its limit.
 func Measure(ctx context.Context, nodes []*proc.Node, known []Known, to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tmay take\t")

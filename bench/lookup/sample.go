@@ -13,7 +13,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// Known is a message that can be looked for.
+// Known is a message in the history that searches can target.
 type Known struct {
 	ID      string    `json:"id"`
 	At      time.Time `json:"at"`
@@ -23,7 +23,7 @@ type Known struct {
 	HeaderID string `json:"-"`
 }
 
-// found is an answer of the command.
+// searchResult is the JSON output of "quorumta search".
 type found struct {
 	Messages []Known   `json:"messages"`
 	Missing  []string  `json:"missing"`
@@ -31,7 +31,7 @@ type found struct {
 	Since    time.Time `json:"since"`
 }
 
-// search searches at a node.
+// search runs a search on node n. It fails if the result is incomplete.
 func search(ctx context.Context, n *proc.Node, args ...string) (f found, err error) {
 	err = n.Query(ctx, &f, append([]string{"search"}, args...)...)
 	if err == nil && len(f.Missing) > 0 {
@@ -40,11 +40,11 @@ func search(ctx context.Context, n *proc.Node, args ...string) (f found, err err
 	return f, err
 }
 
-// nobody has got mail.
+// unusedAddress appears in no message.
 const nobody = "nobody@nowhere.example"
 
-// Ready waits until each node has been through all of its history: without its index it does not
-// get to the end in the time that a search has.
+// Ready waits until every node has indexed its history. It detects this by a search that covers the whole
+// history within one search's time limit.
 func Ready(ctx context.Context, nodes []*proc.Node) error {
 	for _, n := range nodes {
 		for {
@@ -63,7 +63,7 @@ func Ready(ctx context.Context, nodes []*proc.Node) error {
 	return nil
 }
 
-// Sample finds messages of times all over the history.
+// Sample returns count messages from random times across the history.
 func Sample(ctx context.Context, nodes []*proc.Node, count int) ([]Known, error) {
 	all, err := search(ctx, nodes[0], "--limit", "1")
 	if err != nil {
@@ -81,7 +81,7 @@ func Sample(ctx context.Context, nodes []*proc.Node, count int) ([]Known, error)
 			return nil, err
 		}
 		if len(f.Messages) == 0 {
-			continue // the history begins later on that day
+			continue // the history starts later that day
 		}
 		k := f.Messages[0]
 		if k.HeaderID, err = headerID(ctx, nodes, k.ID); err != nil {
@@ -92,7 +92,7 @@ func Sample(ctx context.Context, nodes []*proc.Node, count int) ([]Known, error)
 	return known, nil
 }
 
-// headerID is the Message-ID of a message, by the first node that is sure of its history.
+// headerID returns the Message-ID of a message, from the first node that can report its events.
 func headerID(ctx context.Context, nodes []*proc.Node, id string) (string, error) {
 	var lines []byte
 	err := errors.New("no node is there")

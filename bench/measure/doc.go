@@ -1,4 +1,3 @@
-// Package measure tells what processes use of the machine: processor time,
-// bytes written to disk, memory, syncs, and bytes sent to each other. It looks
-// from outside, through the kernel's accounts.
+// Package measure reads the resource usage of processes from the kernel: CPU time, disk writes, memory, syncs
+// and network traffic.
 package measure

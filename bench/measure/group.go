@@ -14,26 +14,24 @@ import (
 	"time"
 )
 
-// Group is a set of processes and all their descendants, accounted together.
-// It is a control group where the kernel lets us make one: then processes that
-// have ended count too, whoever waited for them. Else it is the living tree
-// below what was started, with what each has waited for.
+// Group accounts for a set of processes and their descendants. If possible it is a cgroup, which also counts
+// the CPU time of exited processes. Otherwise it is the live process tree, including the children that each
+// process has waited for.
 type Group struct {
 	name string
-	// dir is the control group; "" where there is none.
+	// dir is the cgroup directory, or "" if there is none.
 	dir string
-	// unified: dir is one of version 2, which knows how to kill itself.
+	// unified means cgroup v2, which supports cgroup.kill.
 	unified bool
 
 	mu   sync.Mutex
-	cmds []*exec.Cmd // what Wrap was given
+	cmds []*exec.Cmd // the commands passed to Wrap
 }
 
-// roots are where control groups with processor accounts are found: version 1,
-// then version 2.
+// roots are the mount points of cgroups with CPU accounting: v1 first, then v2.
 var roots = []string{"/sys/fs/cgroup/cpuacct", "/sys/fs/cgroup/cpu,cpuacct", "/sys/fs/cgroup"}
 
-// NewGroup makes an empty group; its name is for people.
+// NewGroup returns an empty group. The name is only a label.
 func NewGroup(name string) *Group {
 	g := &Group{name: name}
 	for _, root := range roots {
@@ -59,11 +57,10 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Name is what the group was called.
+// Name returns the group's label.
 func (g *Group) Name() string { return g.name }
 
-// Wrap changes a command that was not started yet so that it runs in the group
-// from its first instruction.
+// Wrap modifies a command that has not been started so that it joins the group before it executes.
 func (g *Group) Wrap(cmd *exec.Cmd) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -76,7 +73,7 @@ func (g *Group) Wrap(cmd *exec.Cmd) {
 	cmd.Path, cmd.Args = "/bin/sh", args
 }
 
-// PIDs are the group's living processes.
+// PIDs returns the group's live processes.
 func (g *Group) PIDs() []int {
 	if g.dir == "" {
 		return g.tree()
@@ -94,7 +91,7 @@ func (g *Group) PIDs() []int {
 	return pids
 }
 
-// tree are the living processes below what was started.
+// processTree returns the wrapped commands' live processes and all their descendants.
 func (g *Group) tree() []int {
 	g.mu.Lock()
 	var pids []int
@@ -122,11 +119,11 @@ func (g *Group) tree() []int {
 	return pids
 }
 
-// killPatience is how long processes may take to die of SIGKILL: one that is
-// in a sync of much on a slow disk takes a while.
+// killTimeout is how long processes may take to exit after SIGKILL. One that is in a large sync on a slow disk
+// takes a while.
 const killPatience = time.Minute
 
-// Kill ends every process of the group and returns when all are gone.
+// Kill kills every process in the group and waits until all have exited.
 func (g *Group) Kill() error {
 	deadline := time.Now().Add(killPatience)
 	for {
@@ -141,14 +138,14 @@ func (g *Group) Kill() error {
 			_ = os.WriteFile(filepath.Join(g.dir, "cgroup.kill"), []byte("1"), 0)
 		}
 		for _, pid := range pids {
-			// One that is gone already is what we want.
+			// The process may have exited already.
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// Close kills what is left and removes the group.
+// Close kills the remaining processes and removes the group.
 func (g *Group) Close() error {
 	err := g.Kill()
 	if g.dir == "" || err != nil {
@@ -156,7 +153,7 @@ func (g *Group) Close() error {
 	}
 	deadline := time.Now().Add(killPatience)
 	for {
-		// It is busy for a moment more after the last process has gone.
+		// The cgroup stays busy briefly after its last process exits.
 		err := os.Remove(g.dir)
 		if !errors.Is(err, syscall.EBUSY) || time.Now().After(deadline) {
 			return err

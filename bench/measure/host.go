@@ -8,17 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Host is the machine that a figure belongs to.
+// Host describes the machine on which a result was measured.
 type Host struct {
 	CPUs   int    `json:"cpus"`
 	Model  string `json:"model"`
 	Memory int64  `json:"memory"`
 	Kernel string `json:"kernel"`
-	// Load is the load average over the last minute: what others did here.
+	// Load is the one-minute load average, which reveals other activity.
 	Load string `json:"load"`
 }
 
-// ThisHost describes the machine we are on.
+// ThisHost describes the local machine.
 func ThisHost() Host {
 	h := Host{CPUs: runtime.NumCPU(), Memory: field("/proc/meminfo", "MemTotal") << 10}
 	var u unix.Utsname

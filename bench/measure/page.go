@@ -10,11 +10,10 @@ import (
 	"time"
 )
 
-// Page is a page of metrics in Prometheus' text form: the sum of each name's
-// values, whatever their labels.
+// Page maps each Prometheus metric name to the sum of its values over all labels.
 type Page map[string]float64
 
-// ReadPage asks host:port for its /metrics.
+// ReadPage fetches and parses /metrics from address.
 func ReadPage(ctx context.Context, address string) (Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -34,6 +33,7 @@ func ReadPage(ctx context.Context, address string) (Page, error) {
 	return parsePage(string(text)), nil
 }
 
+// parsePage parses the Prometheus text format.
 func parsePage(text string) Page {
 	p := Page{}
 	for line := range strings.Lines(text) {

@@ -16,20 +16,19 @@ import (
 	"time"
 )
 
-// Syncs are the system calls that put one message on stable storage.
+// Syncs counts the sync system calls made for one message.
 type Syncs struct {
-	// Before are those that had returned when the server answered its final
-	// dot, counted from the server's 354; All are those of the whole trace.
+	// Before counts the calls that returned between the server's 354 and its final reply. All counts those in
+	// the whole trace.
 	Before int `json:"before_250"`
 	All    int `json:"all"`
 }
 
-// syncCalls make a file's content durable.
+// syncCalls lists the system calls that flush file content.
 const syncCalls = "fsync,fdatasync,sync_file_range,syncfs,sync,msync"
 
-// TraceSyncs attaches strace to the groups' processes, calls send, which sends
-// one message, and says which syncs that took. It fails where strace is not
-// installed or may not attach.
+// TraceSyncs attaches strace to the groups' processes, calls send to send one message, and counts the syncs.
+// It fails if strace is missing or cannot attach.
 func TraceSyncs(ctx context.Context, groups []*Group, send func() error) (s Syncs, err error) {
 	file, err := os.CreateTemp("", "syncs-")
 	if err != nil {
@@ -64,7 +63,7 @@ func TraceSyncs(ctx context.Context, groups []*Group, send func() error) (s Sync
 	return readSyncs(file)
 }
 
-// waitTraced returns when every process is traced.
+// waitTraced waits until tracer has attached to every process.
 func waitTraced(ctx context.Context, tracer int, groups []*Group) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -80,6 +79,7 @@ func waitTraced(ctx context.Context, tracer int, groups []*Group) error {
 	}
 }
 
+// allTraced reports whether tracer is attached to every live process in groups.
 func allTraced(tracer int, groups []*Group) bool {
 	for _, g := range groups {
 		for _, pid := range g.PIDs() {
@@ -91,16 +91,15 @@ func allTraced(tracer int, groups []*Group) bool {
 	return true
 }
 
-// readSyncs reads what strace wrote. A call that another thread's interrupts
-// stands on two lines, "fsync(7 <unfinished ...>" and "<... fsync resumed>";
-// it is counted where it ends.
+// readSyncs counts the syncs in strace output. A call interrupted by another thread takes two lines, "fsync(7
+// <unfinished ...>" and "<... fsync resumed>", and is counted at the second.
 func readSyncs(r io.Reader) (Syncs, error) {
 	var s Syncs
-	var asked, answered bool // 354 was said, and the dot answered
+	var asked, answered bool // whether the 354 and the final 250 have been seen
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
-		_, line, _ := strings.Cut(lines.Text(), " ") // the thread
+		_, line, _ := strings.Cut(lines.Text(), " ") // skip the thread ID
 		call, rest, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "<... "), "(")
 		call, _, _ = strings.Cut(call, " ")
 		switch {

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// Traffic is what has been sent over connections so far: bytes by the process
-// that sent them and by connection.
+// Traffic holds the bytes sent so far, by process and connection.
 type Traffic map[flow]int64
 
 type flow struct {
@@ -18,9 +17,8 @@ type flow struct {
 	local, peer string
 }
 
-// ReadTraffic asks the kernel, through ss, for the connections of which one
-// end is one of these addresses, host:port. What was sent over a connection
-// that has been closed is not known any more: this is for those that stay.
+// ReadTraffic runs ss to read the byte counts of the connections with one end at any of the addresses. Closed
+// connections are not reported, so it suits only long-lived ones.
 func ReadTraffic(ctx context.Context, addresses []string) (Traffic, error) {
 	text, err := exec.CommandContext(ctx, "ss", "-tinpOH").Output()
 	if err != nil {
@@ -29,6 +27,7 @@ func ReadTraffic(ctx context.Context, addresses []string) (Traffic, error) {
 	return parseTraffic(string(text), addresses), nil
 }
 
+// parseTraffic parses ss output, keeping the connections with one end in addresses.
 func parseTraffic(text string, addresses []string) Traffic {
 	t := Traffic{}
 	for line := range strings.Lines(text) {
@@ -47,7 +46,7 @@ func parseTraffic(text string, addresses []string) Traffic {
 	return t
 }
 
-// Since is what each process has sent since an earlier reading.
+// Since returns the bytes that each process has sent since an earlier reading, by PID.
 func (t Traffic) Since(before Traffic) map[int]int64 {
 	sum := map[int]int64{}
 	for f, n := range t {

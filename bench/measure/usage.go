@@ -11,38 +11,36 @@ import (
 	"time"
 )
 
-// Usage is what a group has used up so far, and what it holds now.
+// Usage is a group's cumulative and current resource usage.
 type Usage struct {
-	// CPU is processor time, of the kernel on its behalf too.
+	// CPU is user plus system time.
 	CPU time.Duration
-	// Written is what was handed to block devices, bytes. Of a process that
-	// has ended it counts only what its parent in the group waited for.
+	// Written is the bytes written to block devices. An exited process counts only if its parent in the group
+	// waited for it.
 	Written int64
-	// Memory is the anonymous memory of the living processes, bytes, and
-	// Processes their number.
+	// Memory is the anonymous memory of the live processes in bytes, and Processes their number.
 	Memory    int64
 	Processes int
 }
 
-// Since is what was used between an earlier reading and this one; memory and
-// processes are those of now.
+// Since returns the usage since an earlier reading. Memory and Processes keep their current values.
 func (u Usage) Since(before Usage) Usage {
 	u.CPU -= before.CPU
 	u.Written -= before.Written
 	return u
 }
 
-// Plus is the sum of two groups' usage.
+// Plus returns the sum of u and v.
 func (u Usage) Plus(v Usage) Usage {
 	return Usage{CPU: u.CPU + v.CPU, Written: u.Written + v.Written, Memory: u.Memory + v.Memory,
 		Processes: u.Processes + v.Processes}
 }
 
-// Usage reads the group's accounts.
+// Usage returns the group's resource usage so far.
 func (g *Group) Usage() (Usage, error) {
 	var u Usage
 	for _, pid := range g.PIDs() {
-		// Processes end while we look: what cannot be read is gone.
+		// Processes may exit meanwhile, so read errors are ignored.
 		if s, err := readStat(pid); err == nil && g.dir == "" {
 			u.CPU += s.cpu
 		}
@@ -58,7 +56,7 @@ func (g *Group) Usage() (Usage, error) {
 	return u, err
 }
 
-// account is the control group's processor time.
+// cgroupCPU returns the CPU time used by the group's cgroup.
 func (g *Group) account() (time.Duration, error) {
 	if !g.unified {
 		text, err := os.ReadFile(filepath.Join(g.dir, "cpuacct.usage"))
@@ -81,8 +79,7 @@ func (g *Group) account() (time.Duration, error) {
 	return 0, fmt.Errorf("no usage_usec in the control group of %s", g.name)
 }
 
-// Self is what this program itself has used: the load and the sink that run in
-// it.
+// Self returns the CPU time of this process, which runs the load and the sink.
 func Self() time.Duration {
 	s, err := readStat(os.Getpid())
 	if err != nil {
@@ -91,8 +88,7 @@ func Self() time.Duration {
 	return s.cpu
 }
 
-// stat is what we want of /proc/PID/stat: the parent, and the processor time
-// with that of children waited for.
+// stat holds two values from /proc/PID/stat: the parent PID, and the CPU time including waited-for children.
 type stat struct {
 	parent int
 	cpu    time.Duration
@@ -103,12 +99,13 @@ const tick = 10 * time.Millisecond
 
 var errShortStat = errors.New("/proc/PID/stat is too short")
 
+// readStat parses /proc/PID/stat.
 func readStat(pid int) (stat, error) {
 	text, err := os.ReadFile(procFile(pid, "stat"))
 	if err != nil {
 		return stat{}, err
 	}
-	// The name in parentheses may hold anything: count from the last one.
+	// The command name may contain anything, so count fields from the last parenthesis.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	if len(fields) < 15 {
 		return stat{}, errShortStat
@@ -124,12 +121,13 @@ func readStat(pid int) (stat, error) {
 
 func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
-// ioField is a line of /proc/PID/io; 0 where it cannot be read.
+// ioField returns a value from /proc/PID/io, or 0 if it cannot be read.
 func ioField(pid int, name string) int64 { return field(procFile(pid, "io"), name) }
 
-// anonymous is a process's anonymous memory, bytes.
+// anonymousMemory returns a process's anonymous resident memory in bytes.
 func anonymous(pid int) int64 { return field(procFile(pid, "status"), "RssAnon") << 10 }
 
+// readField returns the number on the "name:" line of a /proc file, or 0 if it cannot be read.
 func field(path, name string) int64 {
 	text, err := os.ReadFile(path)
 	if err != nil {

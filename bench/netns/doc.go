@@ -1,11 +1,10 @@
-// Package netns makes the hosts of a laboratory on one machine: network
-// namespaces on a bridge of their own, and what goes wrong between them.
+// Package netns simulates hosts on one machine as network namespaces on a bridge, and injects network faults
+// between them.
 //
-// A host has one interface, eth0, with one address; the program that made the
-// laboratory stands on the bridge and is the gateway. Packets are dropped and
-// held back where they arrive, so that a way between two hosts can be cut in
-// one direction alone, and so that who sends learns nothing of it.
+// Each host has one interface, eth0, with one address. The calling process is on the bridge and acts as the
+// gateway. Packets are dropped or delayed at the receiver, so a path can be cut in one direction and the
+// sender gets no error.
 //
-// It needs root, iproute2 (ip), and iptables with the NFQUEUE target for what
-// goes wrong. All names bear the process's id: laboratories stand side by side.
+// The package requires root, iproute2, and iptables with the NFQUEUE target. All names include the process ID,
+// so several labs can coexist.
 package netns

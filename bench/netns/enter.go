@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Do calls f on a thread that is on the host: sockets that it opens and
-// processes that it starts belong there. f starts no goroutine that does so.
+// Do calls f on a thread in the host's namespace, so that the sockets and processes it creates belong to the
+// host. Goroutines started by f do not run there.
 func (h *Host) Do(f func() error) error {
 	if err := Within(runDir+h.space, f); err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
@@ -18,8 +18,7 @@ func (h *Host) Do(f func() error) error {
 	return nil
 }
 
-// Within is Do for the network namespace that a file stands for, like
-// /proc/PID/ns/net.
+// Within is like Host.Do for the network namespace in the file space, such as /proc/PID/ns/net.
 func Within(space string, f func() error) error {
 	there, err := os.Open(space)
 	if err != nil {
@@ -39,12 +38,12 @@ func Within(space string, f func() error) error {
 	}
 	err = f()
 	if back := unix.Setns(int(here.Fd()), unix.CLONE_NEWNET); back != nil {
-		// The thread is lost: while it is locked nobody else gets it.
+		// Leave the thread locked, so that no other goroutine runs in the wrong namespace.
 		return fmt.Errorf("leave it: %w", back)
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// Start starts a program on the host.
+// Start starts cmd on the host.
 func (h *Host) Start(cmd *exec.Cmd) error { return h.Do(cmd.Start) }

@@ -14,16 +14,16 @@ import (
 	"syscall"
 )
 
-// prefix begins every name that a laboratory gives: prefix, process id, "-" or
-// "v", host.
+// prefix starts every name in a lab. The process ID follows, then "-" and the host name, or "v" and the host
+// number.
 const prefix = "qf"
 
-// Lab is a bridge with hosts.
+// Lab is a bridge with attached hosts.
 type Lab struct {
 	Hosts []*Host
-	// Gateway is the bridge's address, where the program itself is reached.
+	// Gateway is the bridge's address, at which hosts reach the calling process.
 	Gateway netip.Addr
-	// Network is that of all addresses.
+	// Network contains all of the lab's addresses.
 	Network netip.Prefix
 
 	bridge string
@@ -34,11 +34,11 @@ type Host struct {
 	Name    string
 	Address netip.Addr
 
-	space string // the namespace
-	link  string // the cable's end at the bridge
+	space string // name of the namespace
+	link  string // the bridge's end of the veth pair
 }
 
-// Available says what is missing, nil for nothing.
+// Available returns an error if labs cannot be created on this machine.
 func Available() error {
 	if os.Geteuid() != 0 {
 		return errors.New("network namespaces need root")
@@ -51,8 +51,7 @@ func Available() error {
 	return nil
 }
 
-// New makes a bridge and a host for each name. What a failure leaves is taken
-// away.
+// New creates a bridge and one host per name. It cleans up if that fails.
 func New(ctx context.Context, names []string) (*Lab, error) {
 	network, err := freeNetwork()
 	if err != nil {
@@ -72,7 +71,7 @@ func New(ctx context.Context, names []string) (*Lab, error) {
 	return l, nil
 }
 
-// Add makes one more host.
+// Add creates another host.
 func (l *Lab) Add(ctx context.Context, name string) (*Host, error) {
 	n := len(l.Hosts) + 1
 	address := l.Gateway
@@ -95,13 +94,11 @@ func (l *Lab) Add(ctx context.Context, name string) (*Host, error) {
 	return h, nil
 }
 
-// Close takes hosts and bridge away. Processes that still run in a namespace
-// keep it, without its cable.
+// Close removes the hosts and the bridge. A namespace with running processes survives, disconnected.
 func (l *Lab) Close() error {
 	var errs []error
 	for _, h := range l.Hosts {
-		// A namespace takes its end of the cable away when it pleases; the
-		// name is to be free at once.
+		// The kernel removes a namespace's links lazily, but the name must be free at once.
 		if _, err := net.InterfaceByName(h.link); err == nil {
 			errs = append(errs, ip(context.Background(), "link del "+h.link+"\n"))
 		}
@@ -115,10 +112,10 @@ func (l *Lab) Close() error {
 	return errors.Join(errs...)
 }
 
-// runDir is where iproute2 keeps namespaces by name.
+// runDir is where iproute2 keeps named namespaces.
 const runDir = "/run/netns/"
 
-// Sweep takes away what processes that were killed have left.
+// Sweep removes the namespaces and bridges left by killed processes.
 func Sweep() error {
 	var errs []error
 	spaces, err := os.ReadDir(runDir)
@@ -135,14 +132,14 @@ func Sweep() error {
 		return err
 	}
 	for _, i := range links {
-		if abandoned(i.Name) && !strings.Contains(i.Name, "v") { // cables go with their hosts
+		if abandoned(i.Name) && !strings.Contains(i.Name, "v") { // veth pairs disappear with their namespaces
 			errs = append(errs, ip(context.Background(), "link del "+i.Name+"\n"))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// abandoned reports whether a name is a laboratory's whose process is gone.
+// abandoned reports whether name belongs to a lab whose process has exited.
 func abandoned(name string) bool {
 	rest, ok := strings.CutPrefix(name, prefix)
 	digits := strings.IndexFunc(rest, func(r rune) bool { return r < '0' || r > '9' })
@@ -153,8 +150,8 @@ func abandoned(name string) bool {
 	return ok && err == nil && syscall.Kill(pid, 0) == syscall.ESRCH
 }
 
-// freeNetwork is a network of 254 hosts in 10.128.0.0/9 that this machine has
-// no address in, sought from a place that depends on the process.
+// freeNetwork returns a /24 in 10.128.0.0/9 that overlaps no local network. The search starts at an offset
+// derived from the process ID.
 func freeNetwork() (netip.Prefix, error) {
 	taken, err := net.InterfaceAddrs()
 	if err != nil {
@@ -175,12 +172,12 @@ func freeNetwork() (netip.Prefix, error) {
 	return netip.Prefix{}, errors.New("no network is free in 10.128.0.0/9")
 }
 
-// ip gives commands to the program of that name, one a line.
+// ip runs ip(8) with a batch of commands, one per line.
 func ip(ctx context.Context, batch string, args ...string) error {
 	return feed(ctx, batch, "ip", append(args, "-batch", "-")...)
 }
 
-// feed runs a program with an input.
+// runWithInput runs a command with input on its standard input, and includes its output in the error.
 func feed(ctx context.Context, input, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin = strings.NewReader(input)

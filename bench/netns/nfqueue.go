@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What linux/netfilter/nfnetlink_queue.h calls NFNL_SUBSYS_QUEUE, NFQNL_MSG_*,
-// NFQA_* and NF_*.
+// Constants from linux/netfilter/nfnetlink_queue.h: NFNL_SUBSYS_QUEUE, NFQNL_MSG_*, NFQA_* and NF_*.
 const (
 	subsystem = 3 << 8
 
@@ -36,22 +35,20 @@ const (
 	verdictDrop, verdictAccept = 0, 1
 )
 
-// queueLength is how many packets may wait in the kernel.
+// queueLength is the number of packets that may wait in the kernel.
 const queueLength = 65536
 
-// headers are those of netlink (16 bytes) and of nfnetlink (4).
+// headerSize covers the netlink (16 bytes) and nfnetlink (4 bytes) headers.
 const headers = 20
 
-// queue is a netfilter queue of the namespace that it was opened in. One
-// goroutine uses it.
+// queue is a netfilter queue in the namespace where it was opened. It is not safe for concurrent use.
 type queue struct {
 	fd     int
 	number uint16
 }
 
-// openQueue binds a queue. Whole means that what the kernel has put together to
-// save work is one packet in the queue, of up to 64 KB; otherwise packets are as
-// they go over a cable.
+// openQueue binds a queue. If whole is true, GSO packets of up to 64 KB are queued unsegmented. Otherwise
+// packets have their size on the wire.
 func openQueue(number uint16, whole bool) (*queue, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -78,13 +75,13 @@ func openQueue(number uint16, whole bool) (*queue, error) {
 
 func (q *queue) close() { _ = unix.Close(q.fd) }
 
-// attribute is what a message is made of.
+// attribute is a netlink attribute.
 type attribute struct {
 	kind  uint16
 	value []byte
 }
 
-// configure sends a setting and waits for the kernel's word.
+// configure sends a setting and waits for the kernel's acknowledgment.
 func (q *queue) configure(setting ...attribute) error {
 	if err := q.send(msgConfig, unix.NLM_F_ACK, setting...); err != nil {
 		return err
@@ -103,10 +100,9 @@ func (q *queue) configure(setting ...attribute) error {
 	return nil
 }
 
-// send sends a message. Netlink's own numbers are in the machine's order,
-// netfilter's in the network's.
+// send sends a netlink message. Netlink fields use host byte order, and netfilter fields network byte order.
 func (q *queue) send(kind, flags uint16, attributes ...attribute) error {
-	b := make([]byte, 4, 64) // the length comes last
+	b := make([]byte, 4, 64) // the length is filled in last
 	b = binary.NativeEndian.AppendUint16(b, kind)
 	b = binary.NativeEndian.AppendUint16(b, unix.NLM_F_REQUEST|flags)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0) // sequence, port
@@ -122,13 +118,13 @@ func (q *queue) send(kind, flags uint16, attributes ...attribute) error {
 	return unix.Sendto(q.fd, b, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
 }
 
-// packets calls came with the id and the length of each packet that is there.
+// readPackets calls came with the ID and length of each pending packet, without blocking.
 func (q *queue) packets(came func(id uint32, size int)) {
 	b := make([]byte, 4096)
 	for {
 		n, _, err := unix.Recvfrom(q.fd, b, unix.MSG_DONTWAIT)
 		if err != nil {
-			return // there is none, or more came than there was room for
+			return // no more packets, or the socket buffer overflowed
 		}
 		for m := b[:n]; len(m) >= headers; {
 			length := int(binary.NativeEndian.Uint32(m))
@@ -145,7 +141,7 @@ func (q *queue) packets(came func(id uint32, size int)) {
 	}
 }
 
-// packetOf finds a packet's id and length among its attributes.
+// parsePacket extracts a packet's ID and length from its attributes.
 func packetOf(b []byte) (id uint32, size int, ok bool) {
 	for len(b) >= 4 {
 		length := int(binary.NativeEndian.Uint16(b))
@@ -163,8 +159,7 @@ func packetOf(b []byte) (id uint32, size int, ok bool) {
 	return id, size, ok
 }
 
-// verdict lets a packet go on, or drops it. One whose verdict does not reach
-// the kernel is lost, as packets may be.
+// verdict accepts or drops a packet. If the verdict cannot be sent, the packet is simply lost.
 func (q *queue) verdict(id uint32, accept bool) {
 	v := uint32(verdictDrop)
 	if accept {

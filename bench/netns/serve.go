@@ -16,13 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Command is the name of the hidden command of the program that calls Serve.
-// Lines have a process of their own: in one that makes load, packets would wait
-// for its goroutines and its garbage.
+// Command is the hidden bench subcommand that runs Lines.Run. Shaping has its own process, because in the load
+// generator packets would wait for other goroutines and the garbage collector.
 const Command = "lines"
 
-// serve starts the process that holds back the packets of queues. end has it
-// let go what it holds, and waits for it.
+// startShaper starts the process that delays the packets in queues. end makes it release all held packets and
+// waits for it to exit.
 func serve(s Shape, queues []*queue) (end func() error, err error) {
 	program, err := os.Executable()
 	if err != nil {
@@ -40,7 +39,7 @@ func serve(s Shape, queues []*queue) (end func() error, err error) {
 			return nil, err
 		}
 		f := os.NewFile(uintptr(fd), "queue")
-		defer f.Close() // the process has its own
+		defer f.Close() // the child has its own copy
 		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
 	}
 	cmd.Stderr = os.Stderr
@@ -55,14 +54,13 @@ func serve(s Shape, queues []*queue) (end func() error, err error) {
 	return func() error { return errors.Join(stdin.Close(), cmd.Wait()) }, nil
 }
 
-// Lines are what the hidden command is told.
+// Lines holds the arguments of the hidden command.
 type Lines struct {
 	Shape string   `required:""`
 	Queue []uint16 `required:""`
 }
 
-// Run holds packets back until its standard input ends; what is held then goes
-// at once.
+// Run delays packets until standard input is closed, and then releases those that it holds.
 func (l *Lines) Run() error {
 	var s Shape
 	if err := json.Unmarshal([]byte(l.Shape), &s); err != nil {
@@ -75,8 +73,8 @@ func (l *Lines) Run() error {
 	}()
 	debug.SetGCPercent(1000)
 	runtime.LockOSThread()
-	// Packets are on time also where others want all processors. Without the
-	// right to that they come late.
+	// Real-time priority keeps delays accurate when the CPUs are busy. Without the privilege, packets are
+	// late.
 	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_FIFO,
 		Flags: unix.SCHED_FLAG_RESET_ON_FORK, Priority: 10}, 0)
 	var lines []line
@@ -100,10 +98,10 @@ func (l *Lines) Run() error {
 	}
 }
 
-// idle is how long lines look at nothing but their packets.
+// maxWait is the longest time between checks for shutdown.
 const idle = 50 * time.Millisecond
 
-// wait returns when a packet is there or has arrived.
+// waitForPackets blocks until a new packet is queued, a held one is due, or maxWait has passed.
 func wait(lines []line) {
 	limit := idle
 	polled := make([]unix.PollFd, len(lines))
@@ -114,5 +112,5 @@ func wait(lines []line) {
 		}
 	}
 	until := unix.NsecToTimespec(int64(limit))
-	_, _ = unix.Ppoll(polled, &until, nil) // a signal may end it
+	_, _ = unix.Ppoll(polled, &until, nil) // a signal may interrupt it
 }

@@ -9,26 +9,24 @@ import (
 	"time"
 )
 
-// Shape is what a line does to packets.
+// Shape describes the delay, loss and bandwidth of a link.
 type Shape struct {
-	// Delay holds each back; Jitter is the most that is added at random to
-	// that, so that later ones overtake, unless the line is Ordered.
+	// Delay is added to every packet, plus a random time of up to Jitter. That reorders packets unless Ordered
+	// is set.
 	Delay, Jitter time.Duration
 	Ordered       bool
-	// Loss is the share that is dropped, 0 to 1.
+	// Loss is the fraction of packets dropped, from 0 to 1.
 	Loss float64
-	// Rate is how many bytes a second pass in each direction between two hosts;
-	// 0 is any number. What would wait longer than buffer for its turn is
-	// dropped.
+	// Rate is the bandwidth in each direction, in bytes per second; 0 means unlimited. Packets that would
+	// queue longer than buffer are dropped.
 	Rate float64
 }
 
-// buffer is how much a line of limited rate holds.
+// buffer is the maximum queueing delay of a rate-limited link.
 const buffer = 200 * time.Millisecond
 
-// Shape makes the ways between hosts such lines, those between all of them if
-// none is named, until stop is called, which has what is held back arrive at
-// once. Ways can be cut and healed meanwhile.
+// Shape applies s to the given paths, or to all if none is given. stop removes it and releases the held
+// packets. Paths can be cut and healed meanwhile.
 func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() error, err error) {
 	if len(ways) == 0 {
 		for _, h := range l.Hosts {
@@ -48,7 +46,7 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 		end, err = serve(s, queues)
 	}
 	for _, q := range queues {
-		q.close() // whoever serves it has its own
+		q.close() // the shaper process has its own copy
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make lines: %w", err)
@@ -70,29 +68,28 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 	return stop, nil
 }
 
-// queue is the number of the queue in which a way's packets wait at their
-// destination: the last byte of the address that they come from.
+// queue returns the path's netfilter queue number at its destination: the last byte of the source address.
 func (w Way) queue() uint16 {
 	from := w.From.Address.As4()
 	return uint16(from[3])
 }
 
-// shape adds or deletes the rule that has a way's packets queued. It stands in
-// a table of its own, before that of Cut and Heal.
+// changeQueueRule adds ("-A") or deletes ("-D") the rule that queues the path's packets. The rule is in the
+// mangle table, which precedes the filter table used by Cut and Heal.
 func (w Way) shape(ctx context.Context, act string) error {
 	return w.To.tables(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", act, w.From.Address, w.queue()))
 }
 
-// line is one direction between two hosts.
+// line shapes one direction between two hosts.
 type line struct {
 	Shape
 	queue
 	held held
-	free time.Time // when the line has sent all that it has taken
-	last time.Time // when the latest packet arrives
+	free time.Time // when all accepted packets will have been transmitted
+	last time.Time // arrival time of the latest packet
 }
 
-// read takes the packets that are there.
+// read takes the pending packets and either schedules or drops each.
 func (l *line) read() {
 	l.packets(func(id uint32, size int) {
 		if due, ok := l.take(size, time.Now()); ok {
@@ -103,7 +100,7 @@ func (l *line) read() {
 	})
 }
 
-// take says when a packet arrives, or that it is lost.
+// schedule returns the arrival time of a packet of the given size. ok is false if it is dropped.
 func (l *line) take(size int, now time.Time) (due time.Time, ok bool) {
 	if l.Loss > 0 && rand.Float64() < l.Loss {
 		return due, false
@@ -127,21 +124,20 @@ func (l *line) take(size int, now time.Time) (due time.Time, ok bool) {
 	return due, true
 }
 
-// release has those arrive whose time has come.
+// release accepts the held packets that are due.
 func (l *line) release(now time.Time) {
 	for len(l.held) > 0 && !now.Before(l.held[0].due) {
 		l.verdict(heap.Pop(&l.held).(packet).id, true)
 	}
 }
 
-// packet is one that is held back.
+// packet is a delayed packet.
 type packet struct {
 	id  uint32
 	due time.Time
 }
 
-// held are packets, the next one due first, and of those that are due together
-// the one that came first.
+// packetHeap orders packets by due time, and then by arrival.
 type held []packet
 
 func (h held) Len() int { return len(h) }

@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// Way is a direction between two hosts.
+// Way is a one-way path between two hosts.
 type Way struct{ From, To *Host }
 
-// Between are the ways between a host and others, in both directions.
+// Between returns the paths between h and others, in both directions.
 func Between(h *Host, others ...*Host) []Way {
 	return append(To(h, others...), From(h, others...)...)
 }
 
-// To are the ways from others to h: cut, h is deaf to them.
+// To returns the paths from others to h.
 func To(h *Host, others ...*Host) []Way {
 	var ways []Way
 	for _, o := range others {
@@ -24,7 +24,7 @@ func To(h *Host, others ...*Host) []Way {
 	return ways
 }
 
-// From are the ways from h to others: cut, h is mute.
+// From returns the paths from h to others.
 func From(h *Host, others ...*Host) []Way {
 	var ways []Way
 	for _, o := range others {
@@ -33,7 +33,7 @@ func From(h *Host, others ...*Host) []Way {
 	return ways
 }
 
-// Others are the hosts beside these.
+// Others returns all hosts except the given ones.
 func (l *Lab) Others(these ...*Host) []*Host {
 	var others []*Host
 	for _, h := range l.Hosts {
@@ -48,7 +48,7 @@ func (l *Lab) Others(these ...*Host) []*Host {
 	return others
 }
 
-// Cut drops what comes by these ways, beside those cut before.
+// Cut drops all packets on the given paths, in addition to earlier cuts.
 func (l *Lab) Cut(ctx context.Context, ways ...Way) error {
 	for _, h := range l.Hosts {
 		var rules strings.Builder
@@ -67,7 +67,7 @@ func (l *Lab) Cut(ctx context.Context, ways ...Way) error {
 	return nil
 }
 
-// Heal opens all ways, on every host.
+// Heal undoes all cuts on all hosts.
 func (l *Lab) Heal(ctx context.Context) error {
 	var errs []error
 	for _, h := range l.Hosts {
@@ -76,7 +76,7 @@ func (l *Lab) Heal(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// tables changes a table of the host's packet filter.
+// applyRules applies iptables rules to a table on the host.
 func (h *Host) tables(ctx context.Context, table, rules string) error {
 	err := feed(ctx, "*"+table+"\n"+rules+"COMMIT\n", "ip", "netns", "exec", h.space, "iptables-restore", "--noflush", "--wait", "5")
 	if err != nil {

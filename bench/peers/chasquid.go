@@ -20,20 +20,18 @@ import (
 	"quorumta/bench/subject"
 )
 
-// chasquidServer is chasquid with the DNS that it finds its next hop by: it
-// has no plain relay, so mail for the domain that it serves goes through a
-// catch-all alias to another, and by MX from there.
+// chasquidServer is chasquid with a stub DNS server. Since chasquid has no plain relay mode, a catch-all alias
+// forwards its local domain to another, whose MX is the next hop.
 type chasquidServer struct {
 	*subject.Daemon
-	hop  string // its IP address
+	hop  string // IP address of the next hop
 	stub *dns.Server
 }
 
-// stubAddress is where the DNS stub listens; config/chasquid-resolv.conf names
-// it.
+// stubAddress is the stub DNS server's address, as in config/chasquid-resolv.conf.
 const stubAddress = "127.0.0.78:53"
 
-// chasquid syncs nothing.
+// newChasquid configures a chasquid instance. It does not sync messages.
 func chasquid(r *room, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
@@ -54,6 +52,7 @@ func chasquid(r *room, p subject.Place) (subject.Subject, error) {
 	return &chasquidServer{Daemon: d, hop: s.HopHost}, nil
 }
 
+// Start starts the stub DNS server and then chasquid.
 func (c *chasquidServer) Start(ctx context.Context) error {
 	conn, err := net.ListenPacket("udp", stubAddress)
 	if err != nil {
@@ -64,6 +63,7 @@ func (c *chasquidServer) Start(ctx context.Context) error {
 	return c.Daemon.Start(ctx)
 }
 
+// Stop stops chasquid and the stub DNS server.
 func (c *chasquidServer) Stop() error {
 	err := c.Daemon.Stop()
 	if c.stub != nil {
@@ -73,7 +73,7 @@ func (c *chasquidServer) Stop() error {
 	return err
 }
 
-// serveDNS knows the next hop's domain and its host.
+// serveDNS resolves the next hop's domain and host name.
 func (c *chasquidServer) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	m := new(dns.Msg).SetReply(q)
 	name := q.Question[0].Name
@@ -86,11 +86,10 @@ func (c *chasquidServer) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	case name != "hop.example." && name != "mx.hop.example.":
 		m.Rcode = dns.RcodeNameError
 	}
-	_ = w.WriteMsg(m) // who does not hear it asks again
+	_ = w.WriteMsg(m) // the client retries a lost response
 }
 
-// writeCertificate makes a certificate that nobody trusts: the server does not
-// start without one.
+// writeCertificate writes a self-signed certificate, without which chasquid does not start.
 func writeCertificate(dir, host string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

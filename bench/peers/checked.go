@@ -9,9 +9,9 @@ import (
 	"quorumta/bench/subject"
 )
 
-// InstallChecked makes a Postfix ready to be measured that looks at its mail as a site asks for:
-// with Dovecot for its logins, pypolicyd-spf, OpenDKIM to verify and to sign, and OpenDMARC. All
-// are accounted together. The site's DNS has to listen on port 53.
+// InstallChecked installs Postfix with the site's checks: Dovecot for authentication, pypolicyd-spf, OpenDKIM
+// for verifying and signing, and OpenDMARC. Their resource usage is counted together. The site's DNS server
+// must listen on port 53.
 func InstallChecked(ctx context.Context, dir string, site *checked.Site) (subject.Kind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -25,7 +25,7 @@ func InstallChecked(ctx context.Context, dir string, site *checked.Site) (subjec
 	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return postfixThatChecks(r, p, site) }}, nil
 }
 
-// helpFirst starts those whom Postfix asks, and Postfix once they can be asked.
+// startWithHelpers is a script that starts the helper daemons, and Postfix once their sockets exist.
 const helpFirst = `dovecot -F -c "$0/dovecot.conf" &
 opendkim -f -x "$0/etc/opendkim-verify.conf" &
 opendkim -f -x "$0/etc/opendkim-sign.conf" &
@@ -35,6 +35,7 @@ for s in dovecot/postfix dkim-verify dkim-sign dmarc; do
 done
 exec postfix -c "$0/etc" start-fg`
 
+// newCheckedPostfix configures Postfix and its helper daemons for the site's checks.
 func postfixThatChecks(r *room, p subject.Place, site *checked.Site) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"quorumta/bench/subject"
 )
 
-// postfix syncs its queue file before 250.
+// newPostfix configures a Postfix instance. It syncs the queue file before 250.
 func postfix(r *room, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
@@ -20,19 +20,20 @@ func postfix(r *room, p subject.Place) (subject.Subject, error) {
 	return r.daemon("postfix", p.Dir, address, "postfix", "-c", filepath.Join(p.Dir, "etc"), "start-fg"), nil
 }
 
-// preparePostfix writes what one is configured by, and makes its folders.
+// preparePostfix writes the Postfix configuration and creates its directories.
 func preparePostfix(r *room, s settings) error {
 	return errors.Join(s.write("postfix-main.cf", "etc/main.cf"), s.write("postfix-master.cf", "etc/master.cf"),
 		r.prepare(`mkdir -p "$1/spool" "$1/log" && install -d -o postfix -g postfix "$1/data"`, s.Dir))
 }
 
-// exim delivers each message as soon as it is in.
+// newExim configures an Exim instance that delivers each message immediately.
 func exim(r *room, p subject.Place) (subject.Subject, error) { return anyExim(r, p, false) }
 
-// eximQueue only queues, which it does fastest; a runner every two seconds
-// delivers.
+// newQueueOnlyExim configures Exim with queue_only, in which it accepts fastest, and a queue runner every two
+// seconds.
 func eximQueue(r *room, p subject.Place) (subject.Subject, error) { return anyExim(r, p, true) }
 
+// configureExim configures an Exim instance, optionally with queue_only.
 func anyExim(r *room, p subject.Place, queueOnly bool) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
@@ -44,8 +45,7 @@ func anyExim(r *room, p subject.Place, queueOnly bool) (subject.Subject, error) 
 	if err != nil {
 		return nil, err
 	}
-	// The place that it was built for: what it runs as itself it believes
-	// there only.
+	// Exim trusts only its compiled-in configuration path when it re-executes itself.
 	r = r.bind(filepath.Join(p.Dir, "exim4.conf"), "/etc/exim4/exim4.conf")
 	every := "-q20s"
 	if queueOnly {
@@ -54,7 +54,7 @@ func anyExim(r *room, p subject.Place, queueOnly bool) (subject.Subject, error) 
 	return r.daemon("exim", p.Dir, address, "exim4", "-bdf", every), nil
 }
 
-// opensmtpd syncs nothing.
+// newOpenSMTPD configures an OpenSMTPD instance. It does not sync messages.
 func opensmtpd(r *room, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {

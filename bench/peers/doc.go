@@ -1,7 +1,7 @@
-// Package peers sets up other mail servers to do what a relay does: take all
-// mail from loopback, store it durably where they can, and hand it to one next
-// hop. Each is installed from its Debian package (Haraka from npm) into a room
-// of its own, a layer over the machine's files that only its processes see, so
-// that servers which exclude each other as packages can be measured in one run
-// and the machine stays as it was.
+// Package peers sets up other MTAs as relays for comparison: each accepts all mail from loopback, stores it
+// durably if it can, and forwards it to one next hop.
+//
+// Each is installed from its Debian package (Haraka from npm) into its own sandbox, a file system overlay that
+// only its processes see. Conflicting packages can thus be measured in one run, and the machine is left
+// unchanged.
 package peers

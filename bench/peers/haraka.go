@@ -13,9 +13,10 @@ import (
 //go:embed config/haraka.sh
 var harakaScript string
 
-// harakaPackage is the version that our figures belong to.
+// harakaPackage is the version used for the published results.
 const harakaPackage = "Haraka@3.3.4"
 
+// installHaraka installs Haraka from npm in a sandbox under dir.
 func installHaraka(ctx context.Context, dir string) (subject.Kind, error) {
 	dir = filepath.Join(dir, "haraka")
 	r, err := openRoom(ctx, dir, harakaScript, harakaPackage, filepath.Join(dir, "npm"))
@@ -26,7 +27,7 @@ func installHaraka(ctx context.Context, dir string) (subject.Kind, error) {
 	return subject.Kind{Name: "haraka", New: func(p subject.Place) (subject.Subject, error) { return haraka(r, modules, p) }}, nil
 }
 
-// haraka runs with two workers, and syncs its queue files.
+// newHaraka configures a Haraka instance with two workers. It syncs its queue files.
 func haraka(r *room, modules string, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
@@ -38,7 +39,7 @@ func haraka(r *room, modules string, p subject.Place) (subject.Subject, error) {
 		s.write("haraka-bench.js", "plugins/bench.js"),
 		os.MkdirAll(filepath.Join(p.Dir, "queue"), 0o755),
 	)
-	// It does not greet without its own.
+	// Haraka sends no greeting without its default connection.ini.
 	connection, missing := os.ReadFile(filepath.Join(modules, "Haraka", "config", "connection.ini"))
 	err = errors.Join(err, missing, os.WriteFile(filepath.Join(p.Dir, "config", "connection.ini"), connection, 0o644))
 	for name, text := range map[string]string{"plugins": "bench\n", "me": "haraka.test\n", "loglevel": "NOTICE\n", "host_list": ""} {

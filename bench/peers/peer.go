@@ -19,25 +19,25 @@ import (
 //go:embed config
 var config embed.FS
 
-// names are the peers, in the order of tables.
+// names lists the supported MTAs, in table order.
 var names = []string{"postfix", "exim", "exim-queue", "opensmtpd", "haraka", "chasquid"}
 
-// Names are the peers that there are.
+// Names returns the names of the supported MTAs.
 func Names() []string { return append([]string(nil), names...) }
 
-// settings are what configurations are written with.
+// settings is the data for the configuration templates.
 type settings struct {
 	Dir              string
 	Host, Port       string
 	HopHost, HopPort string
 	QueueOnly        bool
-	// Site asks for rules, TLS and logins; nil: all from loopback is taken.
+	// Site enables rules, TLS and authentication. If it is nil, all mail from loopback is accepted.
 	Site *submission.Site
-	// Checks asks for what a site that looks at its mail has beside that; nil: nothing.
+	// Checks, if not nil, also enables the checks of package checked.
 	Checks *checked.Site
 }
 
-// newSettings draws a port for a peer.
+// newSettings picks a free SMTP address and returns the settings for an MTA at p.
 func newSettings(p subject.Place) (s settings, address string, err error) {
 	address, err = subject.FreeAddress()
 	if err != nil {
@@ -51,7 +51,7 @@ func newSettings(p subject.Place) (s settings, address string, err error) {
 	return s, address, err
 }
 
-// write writes a configuration file from its template.
+// write renders the template from into the file to, relative to s.Dir.
 func (s settings) write(from, to string) error {
 	t, err := template.ParseFS(config, "config/"+from)
 	if err != nil {
@@ -68,8 +68,8 @@ func (s settings) write(from, to string) error {
 	return os.WriteFile(path, b.Bytes(), 0o644)
 }
 
-// Install makes a peer ready to be measured: its room is below dir, and kept
-// there for the next time.
+// Install installs the named MTA in a sandbox under dir, which later runs reuse, and returns it as a subject
+// kind.
 func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -92,7 +92,7 @@ func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 	return subject.Kind{}, fmt.Errorf("no peer is called %q: there are %v", name, names)
 }
 
-// debian is a peer that is a Debian package.
+// installDebian installs an MTA from a Debian package. setUp configures each instance.
 func debian(ctx context.Context, dir, name, packet string, setUp func(*room, subject.Place) (subject.Subject, error)) (subject.Kind, error) {
 	r, err := openRoom(ctx, filepath.Join(dir, packet), installScript, packet)
 	if err != nil {
@@ -101,7 +101,7 @@ func debian(ctx context.Context, dir, name, packet string, setUp func(*room, sub
 	return subject.Kind{Name: name, New: func(p subject.Place) (subject.Subject, error) { return setUp(r, p) }}, nil
 }
 
-// daemon is a peer that is one command in the foreground in its room.
+// daemon returns a subject that runs one foreground command in the sandbox.
 func (r *room) daemon(name, dir, address string, args ...string) *subject.Daemon {
 	return &subject.Daemon{Name: name, Dir: dir, Address: address,
 		Command: func() *exec.Cmd { return r.command(args...) }}

@@ -10,11 +10,11 @@ import (
 	"strings"
 )
 
-// room is a private view of the machine: /usr, /etc and /var are layers over
-// the machine's own, and /run is empty. What is installed there is kept in dir.
+// sandbox is a private mount namespace in which /usr, /etc and /var are overlays and /run is empty. Installed
+// files are kept in dir.
 type room struct {
 	dir string
-	// binds are folders or files that appear elsewhere in the room: what, where.
+	// binds lists bind mounts as pairs of source and target.
 	binds []string
 }
 
@@ -24,11 +24,11 @@ var roomScript string
 //go:embed config/install.sh
 var installScript string
 
-// installed marks a room whose packages are complete.
+// installed names the file that marks a complete installation.
 const installed = "installed"
 
-// openRoom opens the room dir and installs packages in it if that was not done
-// before. It wants root and Debian.
+// openSandbox opens the sandbox in dir and runs the install script for packages, unless that was done before.
+// It requires root and Debian.
 func openRoom(ctx context.Context, dir string, install string, packages ...string) (*room, error) {
 	for _, top := range []string{"/usr/", "/etc/", "/var/", "/run/"} {
 		if strings.HasPrefix(dir, top) {
@@ -63,18 +63,18 @@ func openRoom(ctx context.Context, dir string, install string, packages ...strin
 	return r, os.WriteFile(mark, nil, 0o644)
 }
 
-// bind makes what appear at where in the room.
+// bind returns a copy of the sandbox with what bind-mounted at where.
 func (r *room) bind(what, where string) *room {
 	return &room{dir: r.dir, binds: append(r.binds[:len(r.binds):len(r.binds)], what, where)}
 }
 
-// command is a command that runs in the room.
+// command returns a command that runs in the sandbox.
 func (r *room) command(args ...string) *exec.Cmd {
 	all := append([]string{"--mount", "--propagation", "private", "sh", "-c", roomScript, "room", r.dir}, r.binds...)
 	return exec.Command("unshare", append(append(all, "--"), args...)...)
 }
 
-// prepare runs a script in the room, with $1 … its arguments.
+// runScript runs a shell script with arguments in the sandbox.
 func (r *room) prepare(script string, args ...string) error {
 	out, err := r.command(append([]string{"sh", "-ec", script, "prepare"}, args...)...).CombinedOutput()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"quorumta/bench/submission"
 )
 
-// InstallSubmission makes a Postfix ready to be measured that does what a site asks for, with
-// Dovecot for its logins. Both are accounted together.
+// InstallSubmission installs Postfix with the site's rules and Dovecot for authentication. Their resource
+// usage is counted together.
 func InstallSubmission(ctx context.Context, dir string, site *submission.Site) (subject.Kind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -23,11 +23,12 @@ func InstallSubmission(ctx context.Context, dir string, site *submission.Site) (
 	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return postfixWithLogins(r, p, site) }}, nil
 }
 
-// logInFirst starts Dovecot, and Postfix once that can be asked.
+// startWithDovecot is a script that starts Dovecot, and Postfix once its socket exists.
 const logInFirst = `dovecot -F -c "$0/dovecot.conf" &
 until [ -S /run/dovecot/postfix ]; do sleep 0.05; done
 exec postfix -c "$0/etc" start-fg`
 
+// newSubmissionPostfix configures Postfix and Dovecot for the site.
 func postfixWithLogins(r *room, p subject.Place, site *submission.Site) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {

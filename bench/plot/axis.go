@@ -5,14 +5,13 @@ import (
 	"strconv"
 )
 
-// axis is a range of numbers along a side of the frame.
+// axis is the value range of one side of the frame.
 type axis struct {
 	from, to float64
 	log      bool
 }
 
-// newAxis spans the values; a linear one begins at zero, and both end at a
-// round number.
+// newAxis returns an axis that covers values and ends at a round number. A linear axis starts at zero.
 func newAxis(values []float64, log bool) axis {
 	low, high := math.Inf(1), 0.0
 	for _, v := range values {
@@ -35,7 +34,7 @@ func newAxis(values []float64, log bool) axis {
 	return axis{to: math.Ceil(high/step) * step}
 }
 
-// step is a round distance of ticks: about five to the end.
+// tickStep returns a round tick spacing that gives about five ticks up to high.
 func step(high float64) float64 {
 	raw := high / 5
 	unit := math.Pow(10, math.Floor(math.Log10(raw)))
@@ -47,7 +46,7 @@ func step(high float64) float64 {
 	return 10 * unit
 }
 
-// place is where a number lies, from 0 to 1.
+// position returns the position of v along the axis, from 0 to 1.
 func (a axis) place(v float64) float64 {
 	if a.log {
 		v = max(v, a.from)
@@ -56,6 +55,7 @@ func (a axis) place(v float64) float64 {
 	return (v - a.from) / (a.to - a.from)
 }
 
+// ticks returns the values to label.
 func (a axis) ticks() []float64 {
 	var out []float64
 	if a.log {
@@ -71,7 +71,7 @@ func (a axis) ticks() []float64 {
 	return out
 }
 
-// number writes a tick's label: 10k for 10,000.
+// formatNumber formats a label with an SI suffix, such as 10k for 10,000.
 func number(v float64) string {
 	for _, u := range []struct {
 		size float64

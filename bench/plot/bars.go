@@ -2,18 +2,17 @@ package plot
 
 import "io"
 
-// Bars are groups of bars: one group for each cell, in it one bar for each
-// subject.
+// Bars is a grouped bar chart.
 type Bars struct {
 	Title, YLabel string
 	LogY          bool
-	// Groups and Names label the groups and the bars of each; Values are by
-	// group, then by name. A negative value is not drawn: it was not measured.
+	// Groups labels the groups, and Names the bars in each. Values is indexed by group, then name. A negative
+	// value means "not measured" and is not drawn.
 	Groups, Names []string
 	Values        [][]float64
 }
 
-// WriteSVG draws.
+// WriteSVG renders the chart.
 func (b Bars) WriteSVG(w io.Writer) error {
 	var all []float64
 	for _, group := range b.Values {
@@ -43,7 +42,7 @@ func (b Bars) WriteSVG(w io.Writer) error {
 	return p.writeTo(w)
 }
 
-// short is a value above its bar.
+// formatBarValue rounds and formats the label above a bar.
 func short(v float64) string {
 	if v >= 100 {
 		return number(float64(int(v + 0.5)))

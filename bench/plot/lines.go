@@ -6,18 +6,17 @@ import (
 	"strings"
 )
 
-// Lines are series of points over a common axis.
+// Lines is a line chart.
 type Lines struct {
 	Title, XLabel, YLabel string
-	// LogX and LogY make an axis logarithmic; points at or below zero then
-	// stand at its beginning.
+	// LogX and LogY make an axis logarithmic. Values of zero or less are then drawn at its start.
 	LogX, LogY bool
 	Series     []Series
-	// Marks are places on the horizontal axis that have a name.
+	// Marks are labeled positions on the horizontal axis.
 	Marks []Mark
 }
 
-// Series is a line.
+// Series is one line of a chart.
 type Series struct {
 	Name   string
 	Points []Point
@@ -25,16 +24,16 @@ type Series struct {
 	Dots bool
 }
 
-// Point is a place in the drawing, in the units of its axes.
+// Point is a data point, in the units of the axes.
 type Point struct{ X, Y float64 }
 
-// Mark is a moment worth a line from top to bottom.
+// Mark is a labeled vertical line.
 type Mark struct {
 	X    float64
 	Text string
 }
 
-// WriteSVG draws.
+// WriteSVG renders the chart.
 func (l Lines) WriteSVG(w io.Writer) error {
 	var xs, ys []float64
 	var names []string

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// The paper, in pixels: the drawing's frame leaves room for the title above,
-// labels at the left and below, and the legend at the right.
+// The canvas size and margins, in pixels. The margins hold the title (top), the labels (left and bottom) and
+// the legend (right).
 const (
 	width, height = 860, 420
 	left, right   = 80, 210
@@ -17,14 +17,16 @@ const (
 	frameHeight   = height - top - bottom
 )
 
-// colours can be told apart also by those who see few, and in print.
+// colours are distinguishable with color blindness and in print.
 var colours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#8c564b", "#7f7f7f"}
 
+// colour returns the color of series i.
 func colour(i int) string { return colours[i%len(colours)] }
 
-// paper is a drawing under way.
+// canvas accumulates an SVG document.
 type paper struct{ b strings.Builder }
 
+// newCanvas starts a chart with its title, axis labels and frame.
 func newPaper(title, xLabel, yLabel string) *paper {
 	p := &paper{}
 	p.add(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`, width, height, width, height)
@@ -38,16 +40,18 @@ func newPaper(title, xLabel, yLabel string) *paper {
 	return p
 }
 
+// add appends one formatted line of SVG.
 func (p *paper) add(format string, args ...any) {
 	fmt.Fprintf(&p.b, format, args...)
 	p.b.WriteByte('\n')
 }
 
+// text draws text at (x, y). more holds extra SVG attributes.
 func (p *paper) text(x, y float64, anchor, fill, more, text string) {
 	p.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, more, html.EscapeString(text))
 }
 
-// grid draws a horizontal line and its label for each tick of the upright axis.
+// grid draws a labeled horizontal line for each tick of y.
 func (p *paper) grid(y axis) {
 	for _, t := range y.ticks() {
 		at := top + frameHeight*(1-y.place(t))
@@ -56,7 +60,7 @@ func (p *paper) grid(y axis) {
 	}
 }
 
-// legend names the series at the right of the frame.
+// legend draws the series names to the right of the frame.
 func (p *paper) legend(names []string) {
 	for i, name := range names {
 		y := float64(top + 10 + 20*i)
@@ -65,6 +69,7 @@ func (p *paper) legend(names []string) {
 	}
 }
 
+// writeTo completes the document and writes it to w.
 func (p *paper) writeTo(w io.Writer) error {
 	p.add(`</svg>`)
 	if _, err := io.WriteString(w, p.b.String()); err != nil {

@@ -1,5 +1,5 @@
-// Package proc runs a quorumta cluster of real processes on loopback and knows
-// it from outside only: its command line, its ports, its signals.
+// Package proc runs a QuorumTA cluster as real processes and controls it only from the outside, through the
+// command line, ports and signals.
 package proc
 
 import (
@@ -17,24 +17,23 @@ import (
 	"time"
 )
 
-// Options says what cluster is run.
+// Options configures a cluster.
 type Options struct {
-	// Binary is the program.
+	// Binary is the quorumta binary.
 	Binary string
-	// Dir gets the configurations and the data.
+	// Dir receives the configurations and data.
 	Dir string
-	// Nodes is how many.
+	// Nodes is the number of nodes.
 	Nodes int
-	// Hosts are the addresses of machines, one for each node, and Trust the
-	// network that may relay there; nil means that all nodes are on loopback.
+	// Hosts has one IP address per node, and Trust is the network allowed to relay. If Hosts is nil, all nodes
+	// use loopback.
 	Hosts []string
 	Trust string
-	// Launch starts the process of a node; nil means cmd.Start, on this host.
+	// Launch starts a node's process; nil means cmd.Start.
 	Launch func(node string, cmd *exec.Cmd) error
-	// Smarthost takes all mail, host:port; "" means MX lookups.
+	// Smarthost receives all mail, as host:port; "" means MX lookups.
 	Smarthost string
-	// Edit changes a node's configuration before the first start; nil: as init
-	// wrote it.
+	// Edit, if not nil, changes a node's generated configuration before its first start.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the processes' environment.
 	Env []string
@@ -45,15 +44,15 @@ type Cluster struct {
 	Nodes []*Node
 
 	o     Options
-	ports *claimed // on loopback
-	made  int      // nodes so far: none gets the ports of one that has left
+	ports *claimed // nil unless the nodes use loopback
+	made  int      // nodes created so far, so that ports are never reused
 }
 
-// hostPort is where nodes on hosts of their own speak to each other.
+// hostPort is the cluster port of nodes that have their own host.
 const hostPort = 7900
 
-// New writes a cluster with "init", on loopback on ports that are free now;
-// nothing runs yet.
+// New generates a cluster's configuration with "quorumta init", reserving free ports on loopback. It does not
+// start the nodes.
 func New(ctx context.Context, o Options) (*Cluster, error) {
 	c, args, err := plan(o)
 	if err != nil {
@@ -76,8 +75,8 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 	return c, nil
 }
 
-// Running are the nodes of a cluster that init wrote below a folder, and that somebody else runs.
-// They can be asked, and nothing else.
+// Running returns the nodes that init generated under dir, for a cluster that another process runs. They
+// support only commands and queries.
 func Running(binary, dir string) (nodes []*Node, err error) {
 	configs, err := filepath.Glob(filepath.Join(dir, "*", "quorumta.yaml"))
 	for _, config := range configs {
@@ -89,7 +88,7 @@ func Running(binary, dir string) (nodes []*Node, err error) {
 	return nodes, err
 }
 
-// plan says where the nodes will be, and tells init.
+// plan assigns the nodes' addresses and returns the matching arguments for init.
 func plan(o Options) (c *Cluster, args []string, err error) {
 	c = &Cluster{o: o}
 	if o.Hosts != nil {
@@ -109,7 +108,7 @@ func plan(o Options) (c *Cluster, args []string, err error) {
 	return c, []string{"--nodes", strconv.Itoa(o.Nodes), "--port", strconv.Itoa(c.ports.base)}, nil
 }
 
-// add makes a node on a host of its own, or with "" on loopback.
+// add appends a node on the given host, or on loopback if host is "".
 func (c *Cluster) add(name, host string) *Node {
 	n := &Node{
 		Name: name, Config: filepath.Join(c.o.Dir, name, "quorumta.yaml"),
@@ -128,6 +127,7 @@ func (c *Cluster) add(name, host string) *Node {
 	return n
 }
 
+// setHost sets the node's addresses to the standard ports on host.
 func (n *Node) setHost(host string) {
 	n.Cluster = net.JoinHostPort(host, strconv.Itoa(hostPort))
 	n.SMTP = net.JoinHostPort(host, "25")
@@ -135,8 +135,7 @@ func (n *Node) setHost(host string) {
 	n.Metrics = net.JoinHostPort(host, "9125")
 }
 
-// Move writes another host into the configuration of a node that has a host of its own, and
-// does not run.
+// Move changes the host address in the configuration of a stopped node that has its own host.
 func (n *Node) Move(host string) error {
 	old, _, err := net.SplitHostPort(n.Cluster)
 	if err != nil {
@@ -150,7 +149,7 @@ func (n *Node) Move(host string) error {
 	return os.WriteFile(n.Config, bytes.ReplaceAll(text, []byte(old+":"), []byte(host+":")), 0o644)
 }
 
-// Use has all nodes run another program from their next start on, and those that join later.
+// Use makes all nodes, including future ones, run binary from their next start.
 func (c *Cluster) Use(binary string) {
 	c.o.Binary = binary
 	for _, n := range c.Nodes {
@@ -158,15 +157,16 @@ func (c *Cluster) Use(binary string) {
 	}
 }
 
-// Anew writes another cluster like this one into dir, on these hosts; nil means on loopback.
+// Anew generates a new cluster with the same options and size in dir, on the given hosts or, if nil, on
+// loopback.
 func (c *Cluster) Anew(ctx context.Context, dir string, hosts []string) (*Cluster, error) {
 	o := c.o
 	o.Dir, o.Hosts, o.Nodes = dir, hosts, len(c.Nodes)
 	return New(ctx, o)
 }
 
-// Join has the running cluster admit one more node, on a host of its own or
-// with "" on loopback; flags are for init. It is not started.
+// Join admits a new node to the running cluster, on the given host or, if "", on loopback. flags are passed to
+// init. The node is not started.
 func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) (*Node, error) {
 	var token []byte
 	var member *Node
@@ -196,8 +196,7 @@ func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) 
 	return n, nil
 }
 
-// Remove has a node leave and ends it when the cluster has forgotten it. The
-// node's own end is awaited, for it goes by itself.
+// Remove removes a node from the cluster, stops it, and waits for it to exit.
 func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
 	asked := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.Running() })
 	if asked < 0 {
@@ -206,7 +205,7 @@ func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
 	if out, err := c.Nodes[asked].Command(ctx, "cluster", "remove", leaving.Name); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
-	_ = leaving.Stop(ctx) // its status says that it was removed
+	_ = leaving.Stop(ctx) // its exit status reports the removal
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -214,8 +213,8 @@ func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
 	return nil
 }
 
-// Rejoin has the running cluster take back a node whose data are gone, and
-// starts it. It is ready before its replicas have caught up.
+// Rejoin readmits a node that has lost its data, starts it and waits until it is ready. Its replicas may still
+// be catching up.
 func (c *Cluster) Rejoin(ctx context.Context, n *Node) error {
 	if out, err := n.Command(ctx, "cluster", "join"); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
@@ -226,12 +225,12 @@ func (c *Cluster) Rejoin(ctx context.Context, n *Node) error {
 	return n.WaitReady(ctx)
 }
 
-// Forget leaves a node that does not run out from now on.
+// Forget drops a stopped node from c.Nodes.
 func (c *Cluster) Forget(n *Node) {
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *Node) bool { return other == n })
 }
 
-// Restore gives every node what a backup has, before the first start.
+// Restore restores a backup on every node. It must precede the first start.
 func (c *Cluster) Restore(ctx context.Context, file string) error {
 	failed := make(chan error, len(c.Nodes))
 	for _, n := range c.Nodes {
@@ -262,15 +261,14 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return nil
 }
 
-// Kill ends every process at once, as a power cut of all machines would but
-// for what the kernel still writes.
+// Kill kills every node. Unlike a power failure, this loses no writes that the kernel has buffered.
 func (c *Cluster) Kill() {
 	for _, n := range c.Nodes {
 		n.Kill()
 	}
 }
 
-// Stop asks every node to end and waits; what is left when ctx ends is killed.
+// Stop sends SIGTERM to every node and waits. It kills those still running when ctx is done.
 func (c *Cluster) Stop(ctx context.Context) error {
 	var errs []error
 	for _, n := range c.Nodes {
@@ -285,7 +283,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// SMTP are the addresses that take mail.
+// SMTP returns the nodes' SMTP addresses.
 func (c *Cluster) SMTP() []string {
 	var out []string
 	for _, n := range c.Nodes {
@@ -294,25 +292,23 @@ func (c *Cluster) SMTP() []string {
 	return out
 }
 
-// How long a node is waited for that may be paused or out of reach, while
-// there are others to be asked: longer where it reads the whole history, which after an
-// hour under load has a million messages.
+// Timeouts for a command on one node, which may be paused or unreachable, before the next is tried. Reading
+// the history takes longer: an hour of load produces a million messages.
 const (
 	patience        = 10 * time.Second
 	historyPatience = 10 * time.Minute
 )
 
-// QueryEvery is how often a query is repeated by who waits for its answer to change. Each starts the
-// program, which takes some 40 ms of a processor from the nodes.
+// QueryEvery is the interval for polling with a command. Each poll starts a process, which takes about 40 ms
+// of CPU time from the nodes.
 const QueryEvery = 400 * time.Millisecond
 
-// Query runs a command that asks the first node that answers and decodes its
-// JSON into out.
+// Query runs a command on the first node that responds and decodes its JSON output into out.
 func (c *Cluster) Query(ctx context.Context, out any, args ...string) error {
 	return c.each(ctx, patience, func(ctx context.Context, n *Node) error { return n.Query(ctx, out, args...) })
 }
 
-// Events are the lines of "events" with these flags, as they stand.
+// Events returns the raw output of "quorumta events" with the given flags.
 func (c *Cluster) Events(ctx context.Context, flags ...string) (lines []byte, err error) {
 	err = c.each(ctx, historyPatience, func(ctx context.Context, n *Node) (err error) {
 		lines, err = n.Command(ctx, append([]string{"events"}, flags...)...)
@@ -321,8 +317,8 @@ func (c *Cluster) Events(ctx context.Context, flags ...string) (lines []byte, er
 	return lines, err
 }
 
-// Digest compares the replicas of every shard, and their whole states. The
-// command fails where they differ: its words count, not its status.
+// Digest runs a deep comparison of every shard's replicas. The command fails if they differ, so its output is
+// used regardless of the exit status.
 func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 	err = c.each(ctx, historyPatience, func(ctx context.Context, n *Node) error {
 		text, err := n.Command(ctx, "cluster", "digest", "--deep", "--json")
@@ -334,7 +330,7 @@ func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 	return d, err
 }
 
-// each asks one running node after the other until one answers.
+// tryEachNode calls a function for each running node in turn, with a timeout, until one call succeeds.
 func (c *Cluster) each(ctx context.Context, patience time.Duration, ask func(context.Context, *Node) error) error {
 	last := errors.New("none runs")
 	for _, n := range c.Nodes {
@@ -360,8 +356,7 @@ func (n *Node) Query(ctx context.Context, out any, args ...string) error {
 	return json.Unmarshal(text, out)
 }
 
-// Command runs a command of the program against this node and returns what it
-// printed, also where it fails.
+// Command runs a quorumta command against this node and returns its standard output, even if it fails.
 func (n *Node) Command(ctx context.Context, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, n.binary, append(args, "--config", n.Config)...)
 	var stderr bytes.Buffer
@@ -374,8 +369,8 @@ func (n *Node) Command(ctx context.Context, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// edit changes what init wrote. A host has a loopback of its own, where nobody
-// else asks for metrics.
+// editConfig adapts the configuration that init generated and applies o.Edit. On a separate host, the metrics
+// listener moves off loopback so that it can be reached.
 func (n *Node) edit(o Options) error {
 	text, err := os.ReadFile(n.Config)
 	if err != nil {
@@ -384,7 +379,7 @@ func (n *Node) edit(o Options) error {
 	if o.Hosts != nil {
 		text = bytes.Replace(text, []byte("127.0.0.1:9125"), []byte(n.Metrics), 1)
 	}
-	if o.Smarthost == "" { // the mail hosts of a trial are on this machine
+	if o.Smarthost == "" { // the test's mail hosts have private addresses
 		text = bytes.Replace(text, []byte(", ignore_target_hosts: [private]"), nil, 1)
 	}
 	if o.Edit != nil {
@@ -393,8 +388,7 @@ func (n *Node) edit(o Options) error {
 	return os.WriteFile(n.Config, text, 0o644)
 }
 
-// KeepLog has a node keep so much of each shard's log, a size as
-// cluster.log_keep has it, unless the member that it joins has said how much.
+// KeepLog sets cluster.log_keep to size, unless the configuration has inherited a value.
 func KeepLog(config []byte, size string) []byte {
 	if size == "" || bytes.Contains(config, []byte("\n  log_keep:")) {
 		return config
@@ -402,4 +396,5 @@ func KeepLog(config []byte, size string) []byte {
 	return bytes.Replace(config, []byte("\ncluster:\n"), []byte("\ncluster:\n  log_keep: "+size+"\n"), 1)
 }
 
+// loopbackAddress returns 127.0.0.1 with the given port.
 func address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

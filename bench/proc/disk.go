@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Written is how many bytes the process has sent to its disk so far.
+// Written returns the bytes that the process has written to disk so far.
 func (n *Node) Written() (int64, error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(n.PID()) + "/io")
 	if err != nil {
@@ -24,12 +24,12 @@ func (n *Node) Written() (int64, error) {
 	return 0, errors.New("no write_bytes in /proc/PID/io")
 }
 
-// DiskUse is the bytes of all files below a folder.
+// DiskUse returns the total size of the files under dir.
 func DiskUse(dir string) int64 {
 	var sum int64
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return nil // files come and go while we walk
+			return nil // files may disappear during the walk
 		}
 		if info, err := d.Info(); err == nil {
 			sum += info.Size()
@@ -39,7 +39,7 @@ func DiskUse(dir string) int64 {
 	return sum
 }
 
-// Logged counts the lines of the logs of all its runs that hold a text.
+// Logged counts the occurrences of text in the node's log, over all its runs.
 func (n *Node) Logged(text string) (int, error) {
 	lines, err := os.ReadFile(n.LogFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -48,8 +48,7 @@ func (n *Node) Logged(text string) (int, error) {
 	return bytes.Count(lines, []byte(text)), err
 }
 
-// Snapshots counts the snapshots that a node has fetched from others in all its
-// runs, as their logs tell.
+// Snapshots counts the snapshots that a node has fetched, according to the logs of all nodes.
 func (c *Cluster) Snapshots(node string) (int, error) {
 	count := 0
 	for _, n := range c.Nodes {

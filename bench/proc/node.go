@@ -18,11 +18,11 @@ import (
 type Node struct {
 	Name    string
 	Config  string
-	Cluster string // between nodes
+	Cluster string // address for traffic between nodes
 	SMTP    string
 	Admin   string
 	Metrics string
-	// LogFile gets the standard error of all its runs.
+	// LogFile receives the output of all the node's runs.
 	LogFile string
 
 	binary string
@@ -32,18 +32,18 @@ type Node struct {
 
 	mu   sync.Mutex
 	cmd  *exec.Cmd
-	done chan struct{} // closed when cmd has ended
-	err  error         // how it ended
+	done chan struct{} // closed when cmd has exited
+	err  error         // result of cmd.Wait
 }
 
-// Use has the node run another program from its next start on.
+// Use makes the node run binary from its next start.
 func (n *Node) Use(binary string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.binary = binary
 }
 
-// Start starts the process; it must not run.
+// Start starts the process. It fails if the node is already running.
 func (n *Node) Start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +57,7 @@ func (n *Node) Start() error {
 	cmd := exec.Command(n.binary, "serve", "--config", n.Config)
 	cmd.Stderr, cmd.Stdout = log, log
 	cmd.Env = append(os.Environ(), n.env...)
-	// A cluster does not outlive the program that measures it.
+	// Nodes must not outlive the benchmark.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	start := cmd.Start
 	if n.launch != nil {
@@ -80,7 +80,7 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Running reports whether the process lives, stopped or not.
+// Running reports whether the process exists, even if it is suspended.
 func (n *Node) Running() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -99,7 +99,7 @@ func (n *Node) runningLocked() bool {
 	}
 }
 
-// PID is the process's id; 0 if it does not run.
+// PID returns the process ID, or 0 if the node is not running.
 func (n *Node) PID() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -109,9 +109,9 @@ func (n *Node) PID() int {
 	return n.cmd.Process.Pid
 }
 
-// Kill ends the process with SIGKILL and returns when it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
-	// One that cannot be signalled is about to be gone.
+	// If the signal fails, the process is already exiting.
 	_ = n.Signal(syscall.SIGKILL)
 	<-n.ended()
 }
@@ -126,7 +126,7 @@ func (n *Node) Signal(s os.Signal) error {
 	return n.cmd.Process.Signal(s)
 }
 
-// Stop sends SIGTERM and returns how the process ended: nil for status 0.
+// Stop sends SIGTERM, waits for the process, and returns an error unless it exits with status 0.
 func (n *Node) Stop(ctx context.Context) error {
 	n.signalTerm()
 	return n.wait(ctx)
@@ -134,6 +134,7 @@ func (n *Node) Stop(ctx context.Context) error {
 
 func (n *Node) signalTerm() { _ = n.Signal(syscall.SIGTERM) }
 
+// wait waits for the process to exit and returns its exit error.
 func (n *Node) wait(ctx context.Context) error {
 	select {
 	case <-n.ended():
@@ -145,6 +146,7 @@ func (n *Node) wait(ctx context.Context) error {
 	}
 }
 
+// exited returns a channel that is closed once the process is not running.
 func (n *Node) ended() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -156,7 +158,7 @@ func (n *Node) ended() <-chan struct{} {
 	return n.done
 }
 
-// WaitReady returns when /readyz says yes, or when the process or ctx ends.
+// WaitReady waits until /readyz succeeds. It fails if the process exits or ctx is done.
 func (n *Node) WaitReady(ctx context.Context) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -174,6 +176,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	}
 }
 
+// ready reports whether /readyz returns 200.
 func (n *Node) ready(ctx context.Context) bool {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Metrics+"/readyz", nil)
 	if err != nil {
@@ -187,7 +190,7 @@ func (n *Node) ready(ctx context.Context) bool {
 	return res.StatusCode == http.StatusOK
 }
 
-// Memory is the process's resident memory now and at its peak, bytes.
+// Memory returns the process's current and peak resident memory, in bytes.
 func (n *Node) Memory() (now, peak int64, err error) {
 	pid := n.PID()
 	if pid == 0 {
@@ -211,13 +214,13 @@ func (n *Node) Memory() (now, peak int64, err error) {
 	return now, peak, nil
 }
 
-// CPU is the processor time the process has used so far.
+// CPU returns the CPU time that the process has used so far.
 func (n *Node) CPU() (time.Duration, error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(n.PID()) + "/stat")
 	if err != nil {
 		return 0, err
 	}
-	// The name in parentheses may hold anything: count from the last one.
+	// The command name may contain anything, so count fields from the last parenthesis.
 	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	if len(fields) < 13 {
 		return 0, errors.New("/proc/PID/stat is too short")
@@ -228,6 +231,7 @@ func (n *Node) CPU() (time.Duration, error) {
 	return time.Duration(user+system) * tick, nil
 }
 
+// parseKilobytes converts a /proc value such as "12 kB" to bytes.
 func kilobytes(s string) int64 {
 	k, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(s), " kB"), 10, 64)
 	return k << 10

@@ -9,25 +9,24 @@ import (
 	"strconv"
 )
 
-// A node listens at its number behind the base of its cluster, and at the same behind the next
-// hundreds: at four of them by what init writes, at others by what a demo adds. No node listens at
-// a base. apart is how far one is from the next, so that most nodes have ports, with those that
-// join later.
+// Node i of a cluster listens at base+i, and at the same offset in the following blocks of 100 ports: four
+// blocks for the listeners that init generates, and more for a demo. No node uses the base itself. Bases are
+// baseSpacing apart, which allows maxNodes nodes, including those that join later.
 const (
 	hundreds = 8
 	apart    = 20
 	most     = apart - 1
 )
 
-// claimed are ports of loopback that no other cluster gets, in this process or another. It does
-// not help to look which ones are free: nodes are killed, and started again. The claim is a socket
-// at the base. It ends with Cluster.Close, or with the process.
+// portRange is a range of loopback ports reserved against other clusters in any process. Checking for free
+// ports is not enough, because nodes are killed and restarted. The reservation is a socket on the base port,
+// held until Cluster.Close or process exit.
 type claimed struct {
 	base int
 	held net.Listener
 }
 
-// claim finds ports below the range that the kernel gives to clients.
+// reservePorts reserves a free port range below the kernel's ephemeral ports.
 func claim(nodes int) (*claimed, error) {
 	if nodes > most {
 		return nil, fmt.Errorf("%d nodes are too many for loopback, which has ports for %d", nodes, most)
@@ -46,7 +45,7 @@ func claim(nodes int) (*claimed, error) {
 	return nil, errors.New("no free range of ports between 10000 and 30000 on 127.0.0.1")
 }
 
-// Close kills what still runs, and leaves the ports to other clusters: loopback has room for 125.
+// Close kills any running nodes and releases the ports. Loopback has ranges for 125 clusters.
 func (c *Cluster) Close() {
 	c.Kill()
 	if c.ports != nil {
@@ -54,7 +53,7 @@ func (c *Cluster) Close() {
 	}
 }
 
-// free reports whether nobody listens behind a base.
+// portsFree reports whether all node ports of the range at base are unused.
 func free(base int) bool {
 	for hundred := range hundreds {
 		for i := 1; i <= most; i++ {
@@ -68,11 +67,11 @@ func free(base int) bool {
 	return true
 }
 
-// mailPort is where a node takes mail, by what init writes.
+// mailPort captures the SMTP port in a generated configuration.
 var mailPort = regexp.MustCompile(`name: mx, address: "127\.0\.0\.1:(\d+)"`)
 
-// Spare is an address of a node on loopback that nothing listens at, for what Options.Edit adds to
-// its configuration. No other node gets it.
+// Spare returns an unused loopback address reserved for the node with this configuration, for a listener that
+// Options.Edit adds.
 func Spare(config []byte) string {
 	port := 0
 	if found := mailPort.FindSubmatch(config); found != nil {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Sleep waits, or fails with the context.
+// Sleep waits for d, or returns ctx.Err() if ctx is done first.
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -2,7 +2,7 @@ package proc
 
 import "fmt"
 
-// Status is what "cluster status --json" says.
+// Status is the output of "cluster status --json".
 type Status struct {
 	Nodes []struct {
 		Name    string `json:"name"`
@@ -11,11 +11,12 @@ type Status struct {
 		Leads   []int  `json:"leads"`
 	} `json:"nodes"`
 	Shards []Shard `json:"shards"`
-	// Control is the group that keeps the cluster's map.
+	// Control is the Raft group that stores the cluster map.
 	Control Shard `json:"control"`
 }
 
-// EvenlyLed reports whether every shard has a leader, and none of so many nodes leads more than its share.
+// EvenlyLed reports whether every shard has a leader and no node leads more than its share, given the number
+// of nodes.
 func (s Status) EvenlyLed(nodes int) bool {
 	leads, most := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
 	for _, shard := range s.Shards {
@@ -26,30 +27,29 @@ func (s Status) EvenlyLed(nodes int) bool {
 	return len(s.Shards) > 0
 }
 
-// Shard is a shard as the asked node knows it.
+// Shard is a shard's status as seen by the queried node.
 type Shard struct {
 	ID      int    `json:"id"`
 	Leader  string `json:"leader"`
 	Term    uint64 `json:"term"`
 	Commit  uint64 `json:"commit"`
 	Applied uint64 `json:"applied"`
-	// Queued is how many messages are open.
+	// Queued is the number of queued messages.
 	Queued   int `json:"queued"`
 	Replicas []struct {
 		Node    string `json:"node"`
 		Applied uint64 `json:"applied"`
 		Voter   bool   `json:"voter"`
 	} `json:"replicas"`
-	// Wanted are the nodes that are to have the replicas.
+	// Wanted lists the nodes that should have replicas.
 	Wanted []string `json:"wanted"`
-	// Stopped says why the asked node's replica stopped; "" if it did not.
+	// Stopped is the reason why the queried node's replica stopped, if it did.
 	Stopped string `json:"stopped"`
 }
 
-// Missing says what the shards lack of so many members, each of which is to
-// have a replica of every shard, up to the number of replicas; "" for nothing:
-// every shard has a leader and as many voters as it may have, and nobody that
-// comes or goes.
+// Missing describes the first way in which the cluster is not yet stable, or returns "". Stable means that it
+// has the given number of members, all alive, and that every shard has a leader, min(members, replicas) voters
+// and no membership change in progress.
 func (s Status) Missing(members, replicas int) string {
 	if len(s.Nodes) != members {
 		return fmt.Sprintf("%d members, not %d", len(s.Nodes), members)
@@ -70,6 +70,7 @@ func (s Status) Missing(members, replicas int) string {
 	return ""
 }
 
+// missing describes why the shard is not stable with the given number of replicas, or returns "".
 func (s Shard) missing(replicas int) string {
 	voters := 0
 	for _, r := range s.Replicas {
@@ -88,8 +89,8 @@ func (s Shard) missing(replicas int) string {
 	return ""
 }
 
-// Behind says what a node's replicas have not applied yet of what was committed
-// then; "" for nothing.
+// Behind describes a replica on node that has not applied everything committed in then. It returns "" if there
+// is none.
 func (s Status) Behind(then Status, node string) string {
 	committed := map[int]uint64{}
 	for _, shard := range then.Shards {
@@ -105,8 +106,7 @@ func (s Status) Behind(then Status, node string) string {
 	return ""
 }
 
-// Votes is in how many shards a node votes, and in how many it has a replica
-// that does not yet.
+// Votes counts the node's voting and non-voting replicas.
 func (s Status) Votes(node string) (votes, waits int) {
 	for _, shard := range s.Shards {
 		for _, r := range shard.Replicas {
@@ -122,23 +122,23 @@ func (s Status) Votes(node string) (votes, waits int) {
 	return votes, waits
 }
 
-// Count is what "queue count --json" says.
+// Count is the output of "queue count --json".
 type Count struct {
 	Total    int `json:"total"`
 	Due      int `json:"due"`
 	Deferred int `json:"deferred"`
 	Held     int `json:"held"`
 	InFlight int `json:"in_flight"`
-	// Stale names shards that could not be asked at their leader.
+	// Stale lists the shards whose leader could not be queried.
 	Stale []int `json:"stale"`
 }
 
-// Digest is what "cluster digest --json" says.
+// Digest is the output of "cluster digest --json".
 type Digest struct {
 	Shards []ShardDigest `json:"shards"`
 }
 
-// ShardDigest are a shard's replicas at one place of its log.
+// ShardDigest holds the digests of a shard's replicas at one log index.
 type ShardDigest struct {
 	ID       int `json:"id"`
 	Replicas []struct {
@@ -146,12 +146,12 @@ type ShardDigest struct {
 		Applied uint64 `json:"applied"`
 		Chain   string `json:"chain"`
 		SHA256  string `json:"sha256"`
-		// Error says why a replica did not answer.
+		// Error explains why a replica did not respond.
 		Error string `json:"error"`
 	} `json:"replicas"`
 }
 
-// Unanswered are the replicas that said nothing.
+// Unanswered describes the replicas that did not respond.
 func (d Digest) Unanswered() []string {
 	var out []string
 	for _, s := range d.Shards {
@@ -164,8 +164,7 @@ func (d Digest) Unanswered() []string {
 	return out
 }
 
-// Differences counts the replicas that answered and are not as the first of
-// their shard.
+// Differences counts the responding replicas that differ from the first responding replica of their shard.
 func (d Digest) Differences() int {
 	n := 0
 	for _, s := range d.Shards {

@@ -1,4 +1,5 @@
-// Package refusals measures what it costs to keep a flood of refusals, and how soon one of them is found.
+// Package refusals measures the cost of recording a flood of SMTP rejections, and the time to find one of
+// them.
 package refusals
 
 import (
@@ -22,7 +23,7 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Command is bench refusals.
+// Command implements "bench refusals".
 type Command struct {
 	Binary string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes  int           `help:"Nodes." default:"3"`
@@ -31,14 +32,14 @@ type Command struct {
 	For    time.Duration `help:"Length of each half of a round." default:"1500ms"`
 }
 
-// The verdict: what the refusals may take of the disks and of the relay rate, and how long a search may.
+// Limits on the disk usage of the rejections, the loss of relay throughput, and the search time.
 const (
 	mostBytes = 100_000_000
 	mayLose   = 0.03
 	mayTake   = time.Second
 )
 
-// Run measures, prints, and fails where a bound is not kept.
+// Run measures, prints the results, and fails if a limit is exceeded.
 func (c *Command) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "refusals-")
 	if err != nil {
@@ -77,8 +78,8 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
-// refuse has recipients refused, on a connection for each ten. next gives their senders, until it says
-// that there are no more.
+// sendRejected sends recipients that the node rejects, ten per connection. next supplies each sender and
+// whether more follow.
 func refuse(ctx context.Context, node string, next func() (from string, more bool)) error {
 	for more := true; more && ctx.Err() == nil; {
 		conn, err := textproto.Dial("tcp", node)
@@ -109,7 +110,8 @@ func refuse(ctx context.Context, node string, next func() (from string, more boo
 	return nil
 }
 
-// flood has so many refused by all nodes, with a pause between two; 0: as fast as they do it.
+// flood provokes about count rejections across all nodes, one per pause. A pause of 0 means as fast as
+// possible.
 func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration) error {
 	var all errgroup.Group
 	var done atomic.Int64
@@ -126,9 +128,9 @@ func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration
 	return all.Wait()
 }
 
-// search is how long the command takes that finds the partner's refusal.
+// timeSearch returns the median duration of five searches for the partner's rejection.
 func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
-	time.Sleep(2 * time.Second) // until all is in files
+	time.Sleep(2 * time.Second) // let the nodes flush the rejections to disk
 	var times []time.Duration
 	for i := range 5 {
 		var found struct{ Refused struct{ Refusals []struct{} } }
@@ -144,8 +146,8 @@ func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	return times[len(times)/2], nil
 }
 
-// relay is the share of the relay rate that is left beside a flood, and the standard error of that. The
-// rate swings by a tenth within seconds, so one load goes on through many short rounds.
+// measureRelayShare returns the fraction of the relay rate that remains during a flood, and its standard
+// error. The rate varies by 10% within seconds, so one continuous load is sampled in many short rounds.
 func (c *Command) relay(ctx context.Context, t *trial.Trial) (share, doubt float64, err error) {
 	sending, enough := context.WithCancel(ctx)
 	sent := make(chan error, 1)
@@ -153,7 +155,7 @@ func (c *Command) relay(ctx context.Context, t *trial.Trial) (share, doubt float
 		_, err := t.Load(sending, load.Options{})
 		sent <- err
 	}()
-	time.Sleep(2 * time.Second) // until it flows
+	time.Sleep(2 * time.Second) // let the load reach a steady state
 	var without, lost, squares float64
 	for round := 0; round < c.Rounds && err == nil; round++ {
 		var rates [2]float64 // without and with
@@ -171,7 +173,7 @@ func (c *Command) relay(ctx context.Context, t *trial.Trial) (share, doubt float
 	return 1 - lost/without, math.Sqrt((squares-lost*lost/n)*n/max(n-1, 1)) / without, errors.Join(err, <-sent)
 }
 
-// rate is how many messages a second are relayed during half a round.
+// rate returns the messages relayed per second over c.For, with or without a flood.
 func (c *Command) rate(ctx context.Context, t *trial.Trial, flooded bool) (float64, error) {
 	beside, stop := context.WithCancel(ctx)
 	var flooding errgroup.Group
@@ -185,15 +187,16 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, flooded bool) (float
 	return rate, errors.Join(flooding.Wait(), ctx.Err())
 }
 
+// totalCPU returns the CPU time used by all nodes.
 func processorTime(t *trial.Trial) (all time.Duration) {
 	for _, n := range t.Cluster.Nodes {
-		used, _ := n.CPU() // a node that is gone fails the flood
+		used, _ := n.CPU() // a dead node makes the flood fail anyway
 		all += used
 	}
 	return all
 }
 
-// sizeOf is what the refusals and their counts take on all disks.
+// diskUsage returns the size of the recorded rejections and statistics on all nodes.
 func sizeOf(t *trial.Trial) (size int64) {
 	for _, n := range t.Cluster.Nodes {
 		for _, folder := range []string{"refused", "stats"} {

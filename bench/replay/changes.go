@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// rules are the rows of a configuration that say what becomes of mail, by the keys that they are under.
+// rules holds the mail-handling entries of a configuration, by key.
 type rules map[string][]string
 
-// firstRules are those that are changed.
+// baseRules returns the configuration from which changes are made.
 func firstRules(hops []string) rules {
 	return rules{
 		"limits":   {"message: 50MB", "recipients: 1000", "connections: 4000", "per_client: 4000"},
@@ -34,7 +34,7 @@ func firstRules(hops []string) rules {
 	}
 }
 
-// String is the keys as a file has them.
+// String formats the rules as YAML.
 func (r rules) String() string {
 	text := "limits: {" + strings.Join(r["limits"], ", ") + "}\n"
 	for _, key := range []string{"lookups", "rates", "rewrites", "routers", "policy", "  connect", "  rcpt", "  content"} {
@@ -47,10 +47,11 @@ func (r rules) String() string {
 	return text
 }
 
-// edit puts a row before the others of a key or, with a name, in the place of that one.
+// edit prepends row to the entries of key, or replaces the entry that contains instead.
 type edit struct{ key, instead, row string }
 
-// edits are one of each kind, with values that are drawn. n tells the names of rates apart, which go on counting.
+// edits returns one edit of each kind, with random values. n makes rate limit names unique, since their
+// counters persist.
 func edits(random *rand.Rand, n int, hops []string) []edit {
 	domain, sender, hop := one(random, domains), one(random, senders), one(random, hops)
 	do, size := one(random, []string{"reject", "defer", "hold", "discard"}), 2000+random.IntN(6000)
@@ -79,7 +80,7 @@ func edits(random *rand.Rand, n int, hops []string) []edit {
 	}
 }
 
-// changed are the rules with one to three edits, and what these are.
+// withRandomEdits returns a copy of r with one to three random edits, and a description of them.
 func (r rules) changed(random *rand.Rand, n int, hops []string) (rules, string) {
 	all, out := edits(random, n, hops), maps.Clone(r)
 	var what []string

@@ -18,8 +18,9 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Foretold is bench foretold: the same mail is sent under a configuration and under changes of it, and what
-// clients are told and next hops get is compared with the forecast of each change.
+// Foretold implements "bench foretold", which checks the accuracy of impact previews. It sends the same mail
+// under a base configuration and under changes to it, and compares replies and deliveries with each change's
+// preview.
 type Foretold struct {
 	Binary   string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int    `help:"Nodes." default:"3"`
@@ -28,11 +29,10 @@ type Foretold struct {
 	Seed     uint64 `help:"Draws mail and changes." default:"1"`
 }
 
-// Score counts decisions: those that were foretold to change, that were listed as unknown, and that came out
-// otherwise than foretold.
+// Score counts all decisions, those predicted to change, those listed as unknown, and those predicted wrongly.
 type Score struct{ Decisions, Changed, Unknown, Wrong int }
 
-// Run measures, prints, and fails where a decision is not as foretold.
+// Run measures, prints the score, and fails if any prediction was wrong.
 func (c *Foretold) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "foretold-")
 	if err != nil {
@@ -50,19 +50,19 @@ func (c *Foretold) Run(ctx context.Context) error {
 	return nil
 }
 
-// bed is a cluster between clients and next hops.
+// testbed is a cluster with its test mail and next hops.
 type bed struct {
 	*trial.Trial
 	hops *hops
 	mail []letter
-	// first is the configuration that is changed; until is when the last mail was sent under it.
+	// first is the base configuration. until is when the last mail was sent under it.
 	first rules
 	until time.Time
-	// config is the first node's file, as it was before a push.
+	// config is the first node's configuration before any push.
 	config []byte
 }
 
-// Measure does that with a cluster below a folder, and says what each change has come to.
+// Measure runs a cluster in dir, writes the score of each change to out, and returns the total.
 func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all Score, err error) {
 	random := rand.New(rand.NewPCG(c.Seed, 0))
 	b := &bed{mail: letters(random, c.Messages)}
@@ -82,7 +82,7 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 		return all, err
 	}
 	before, err := b.send(ctx)
-	b.until = time.Now().Truncate(time.Second).Add(time.Second) // commands name whole seconds
+	b.until = time.Now().Truncate(time.Second).Add(time.Second) // commands accept only whole seconds
 	time.Sleep(time.Until(b.until))
 	for n := 0; n < c.Changes && err == nil; n++ {
 		var s Score
@@ -94,7 +94,7 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 	return all, err
 }
 
-// upgraded waits until a new cluster records all that its program knows.
+// waitForNewestFormat waits until every node uses the newest format version.
 func (b *bed) upgraded(ctx context.Context) error {
 	return trial.Wait(ctx, "the newest level", 100*time.Millisecond, func() (bool, error) {
 		for _, n := range b.Cluster.Nodes {
@@ -107,7 +107,7 @@ func (b *bed) upgraded(ctx context.Context) error {
 	})
 }
 
-// written is a file with the first node's configuration, and other rules.
+// writeConfig writes the first node's configuration with the rules r to a file and returns its path.
 func (b *bed) written(r rules) (string, error) {
 	node := b.Cluster.Nodes[0]
 	path := filepath.Join(filepath.Dir(node.Config), "new.yaml")
@@ -120,7 +120,8 @@ func (b *bed) written(r rules) (string, error) {
 	return path, os.WriteFile(path, withRules(b.config, r.String()), 0o600)
 }
 
-// try has a change foretold, pushes it, sends the mail again, and returns to the first configuration.
+// tryChange previews a change, pushes it, resends the mail, restores the base configuration, and scores the
+// preview.
 func (b *bed) try(ctx context.Context, changed rules, before outcomes, out io.Writer) (s Score, err error) {
 	node := b.Cluster.Nodes[0]
 	path, err := b.written(changed)
@@ -154,7 +155,7 @@ func (b *bed) try(ctx context.Context, changed rules, before outcomes, out io.Wr
 	return score(before, after, foretold, out), err
 }
 
-// decision is a line of cluster config diff --details.
+// decision is a line of "cluster config diff --details".
 type decision struct {
 	Recipient, Unknown string
 	Before, After      *fate
@@ -167,7 +168,7 @@ type fate struct {
 	To         []struct{ Address, Via string }
 }
 
-// outcome is a fate as clients and next hops see it.
+// outcome formats a prediction in the form of outcomes.summary.
 func (f *fate) outcome() string {
 	seen := []string{map[string]string{"accept": "2", "hold": "2", "discard": "2", "defer": "4", "reject": "5"}[f.Do]}
 	for _, to := range f.To {
@@ -179,7 +180,7 @@ func (f *fate) outcome() string {
 	return strings.Join(seen, "; ")
 }
 
-// score compares what happened with what was foretold, and prints what differs.
+// score compares the observed outcomes with the predictions and prints the differences.
 func score(before, after outcomes, foretold map[string]decision, out io.Writer) (s Score) {
 	for mark := range before {
 		was, is := before.of(mark), after.of(mark)
@@ -202,7 +203,8 @@ func score(before, after outcomes, foretold map[string]decision, out io.Writer) 
 	return s
 }
 
-// send sends the mail, one message after the other, and waits until all is delivered that can be.
+// send sends all test mail in sequence, waits until everything but held mail is delivered, and returns the
+// outcomes.
 func (b *bed) send(ctx context.Context) (outcomes, error) {
 	seen := outcomes{}
 	nodes := b.Cluster.SMTP()

@@ -16,7 +16,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// What mail is drawn from.
+// The values from which test mail is generated.
 var (
 	senders  = []string{"erp@corp.example", "news@corp.example", "ann@corp.example", "bob@old.example", "shop@partner.example", "x@spam.example"}
 	domains  = []string{"bank.example", "campus.example", "corp.example", "old.example", "else.example", "closed.example"}
@@ -24,25 +24,28 @@ var (
 	files    = []string{"", "", "report.pdf", "setup.exe", "list.xlsm"}
 )
 
-// addedField is the one that rules add.
+// addedField is the header that rules add.
 const addedField = "X-Checked: yes"
 
-// letter is a message, and who sends it.
+// testMessage is a generated message and its client.
 type letter struct {
-	client   byte // the end of its address on loopback
+	client   byte // last byte of the client's loopback address
 	from     string
 	to       []string
 	content  string
 	announce bool
 }
 
-// mark is in the address of each recipient, whatever rules make of that.
+// mark matches the unique token in each recipient address, which survives rewriting.
 var mark = regexp.MustCompile(`r\d+x\d`)
 
+// markOf returns the recipient token in address, or "".
 func markOf(address string) string { return mark.FindString(address) }
 
+// pick returns a random element of a slice.
 func one[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
 
+// generateMessages returns n random messages.
 func letters(random *rand.Rand, n int) (all []letter) {
 	for i := range n {
 		l := letter{client: byte(1 + random.IntN(6)), from: one(random, senders), announce: random.IntN(2) == 0}
@@ -60,18 +63,20 @@ func letters(random *rand.Rand, n int) (all []letter) {
 	return all
 }
 
-// outcomes are what became of recipients, by their marks: the first digit of the reply, and each arrival.
+// outcomes maps each recipient token to the first digit of its reply and its deliveries.
 type outcomes map[string][]string
 
+// summary returns a recipient's outcomes as one sorted string.
 func (o outcomes) of(mark string) string {
 	return strings.Join(slices.Sorted(slices.Values(o[mark])), "; ")
 }
 
+// formatArrival describes one delivery for comparison.
 func arrival(hop, from, to string, added bool) string {
 	return fmt.Sprintf("at %s from %s to %s, with a field: %t", hop, from, to, added)
 }
 
-// send sends it to a node, and notes what each recipient is told in the end.
+// send submits the message to node and records each recipient's final reply class in seen.
 func (l *letter) send(node string, seen outcomes) error {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, l.client)}}
 	conn, err := d.Dial("tcp", node)
@@ -115,7 +120,7 @@ func (l *letter) send(node string, seen outcomes) error {
 	return err
 }
 
-// hops are next hops that note what they get.
+// hops is a set of next hops that record their deliveries.
 type hops struct {
 	addresses []string
 	servers   []*gosmtp.Server
@@ -124,6 +129,7 @@ type hops struct {
 	got outcomes
 }
 
+// startHops starts n next hops on loopback.
 func listen(n int) (*hops, error) {
 	h := &hops{got: outcomes{}}
 	for range n {
@@ -135,18 +141,19 @@ func listen(n int) (*hops, error) {
 		address := l.Addr().String()
 		s := gosmtp.NewServer(gosmtp.BackendFunc(func(*gosmtp.Conn) (gosmtp.Session, error) { return &hop{hops: h, address: address}, nil }))
 		h.addresses, h.servers = append(h.addresses, address), append(h.servers, s)
-		go func() { _ = s.Serve(l) }() // it ends with close
+		go func() { _ = s.Serve(l) }() // runs until close
 	}
 	return h, nil
 }
 
+// close stops the servers.
 func (h *hops) close() {
 	for _, s := range h.servers {
-		_ = s.Close() // nothing is kept
+		_ = s.Close() // there is nothing to flush
 	}
 }
 
-// take adds what has arrived since the last time.
+// drainInto moves the deliveries recorded since the last call to into.
 func (h *hops) take(into outcomes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -156,7 +163,7 @@ func (h *hops) take(into outcomes) {
 	clear(h.got)
 }
 
-// hop is a session with one of them.
+// hop is one SMTP session at a next hop.
 type hop struct {
 	*hops
 	address, from string

@@ -1,5 +1,5 @@
-// Package replay measures forecasts: how soon they are there, and whether they come true. The tests of the
-// program make the second measurement too, in small.
+// Package replay measures the speed and accuracy of configuration impact previews. The main test suite runs a
+// small version of the accuracy check.
 package replay
 
 import (
@@ -19,23 +19,23 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Command is bench replay.
+// Command implements "bench replay".
 type Command struct {
 	Binary   string `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes    int    `help:"Nodes." default:"3"`
 	Messages int    `help:"Messages of the day." default:"1000000"`
 }
 
-// The verdict: how long a million messages may take, and how much of its rate the mail beside may lose.
+// Limits on the time to replay a million messages, and on the loss of relay throughput meanwhile.
 const (
 	mayTake = 5 * time.Minute
 	mayLose = 0.05
 )
 
-// inCommands is the form of a time there.
+// timeFlagLayout is the time format of the --until flag.
 const inCommands = "2006-01-02T15:04:05"
 
-// Run measures, prints, and fails where a bound is not kept.
+// Run measures, prints the results, and fails if a limit is exceeded.
 func (c *Command) Run(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "replay-")
 	if err != nil {
@@ -53,7 +53,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	if err := lookup.Ready(ctx, t.Cluster.Nodes); err != nil { // the nodes index the day first
+	if err := lookup.Ready(ctx, t.Cluster.Nodes); err != nil { // wait for indexing to finish
 		return err
 	}
 	full, err := t.Load(ctx, load.Options{Duration: 15 * time.Second})
@@ -71,8 +71,8 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
-// beside has the day played while mail is due at a rate. It returns how long that took, and at what rate mail
-// was relayed meanwhile.
+// previewUnderLoad previews a change against the day's history while sending mail at rate. It returns the
+// preview's duration and the relay rate meanwhile.
 func (c *Command) beside(ctx context.Context, t *trial.Trial, until time.Time, rate float64) (time.Duration, float64, error) {
 	node := t.Cluster.Nodes[0]
 	config, err := os.ReadFile(node.Config)
@@ -90,7 +90,7 @@ func (c *Command) beside(ctx context.Context, t *trial.Trial, until time.Time, r
 		_, err := t.Load(sending, load.Options{Rate: rate})
 		sent <- err
 	}()
-	time.Sleep(2 * time.Second) // until it flows
+	time.Sleep(2 * time.Second) // let the load reach a steady state
 	began, before := time.Now(), t.Sink.Stats().Messages
 	out, err := node.Command(ctx, "cluster", "config", "diff", path, "--since", "25h", "--until", until.Format(inCommands))
 	took, relayed := time.Since(began), t.Sink.Stats().Messages-before
@@ -99,20 +99,22 @@ func (c *Command) beside(ctx context.Context, t *trial.Trial, until time.Time, r
 	return took, float64(relayed) / took.Seconds(), errors.Join(err, <-sent)
 }
 
-// rulesOfInit are the keys that say what becomes of mail, as init writes them, and smarthost its next hop.
+// rulesOfInit matches the mail-handling keys in a generated configuration, and smarthost captures its next
+// hop.
 var (
 	rulesOfInit = regexp.MustCompile(`(?s)\nlimits:.*\nretry:`)
 	smarthost   = regexp.MustCompile(`name: smarthost, hosts: \["([^"]+)"\]`)
 )
 
-// withRules is a configuration with others of these keys.
+// withRules replaces the mail-handling keys of a generated configuration.
 func withRules(config []byte, rules string) []byte {
 	return rulesOfInit.ReplaceAllLiteral(config, []byte("\n"+rules+"retry:"))
 }
 
+// smarthostOf returns the smarthost address in a generated configuration.
 func smarthostOf(config []byte) string { return string(smarthost.FindSubmatch(config)[1]) }
 
-// fifty are so many rules, each of another kind, which most mail gets past.
+// fiftyRulesFor returns 50 rules of different kinds, which most mail passes, for the given smarthost.
 func fifty(smarthost string) string { return strings.ReplaceAll(fiftyRules, "SMARTHOST", smarthost) }
 
 //go:embed fifty.yaml

@@ -7,12 +7,12 @@ import (
 	"net/http"
 )
 
-// Control is the sink's control port:
+// Control returns the handler of the sink's control API:
 //
-//	GET  /mode   how it behaves
-//	POST /mode   a Mode in JSON: behave so from now on
+//	GET  /mode   the current Mode
+//	POST /mode   set the Mode, given as JSON
 //	GET  /stats  the counters
-//	GET  /ids    what WriteTo writes
+//	GET  /ids    the output of WriteTo
 func (s *Sink) Control() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /mode", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Mode()) })
@@ -33,7 +33,7 @@ func (s *Sink) Control() http.Handler {
 	})
 	mux.HandleFunc("GET /ids", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/jsonl")
-		// A client that goes away is its own affair.
+		// A write error only means that the client disconnected.
 		_, _ = s.WriteTo(w)
 	})
 	return mux
@@ -41,12 +41,12 @@ func (s *Sink) Control() http.Handler {
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	// As above.
+	// A write error only means that the client disconnected.
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-// Line is a line of the sink's result: the first has the counters, each of the
-// others what was seen of one message at one recipient.
+// Line is one line of the sink's output. The first has the counters, and each other one a message at one
+// recipient.
 type Line struct {
 	Sink *Stats `json:"sink,omitempty"`
 	*Seen
@@ -54,7 +54,7 @@ type Line struct {
 
 // WriteTo writes the result as JSON lines.
 func (s *Sink) WriteTo(w io.Writer) (int64, error) {
-	// The lock is not held while writing: a slow reader must not stop the mail.
+	// Copy first, so that a slow reader does not hold the lock and block mail.
 	stats := s.Stats()
 	seen := make([]Seen, 0, stats.Recipients)
 	_ = s.Each(func(v Seen) error {
@@ -76,7 +76,7 @@ func (s *Sink) WriteTo(w io.Writer) (int64, error) {
 	return c.n, err
 }
 
-// counting counts what is written.
+// countingWriter counts the bytes written to w.
 type counting struct {
 	w io.Writer
 	n int64

@@ -1,7 +1,5 @@
-// Package sink is the far end of a test: an SMTP server that takes mail as fast
-// as it comes, remembers which message reached which recipient how often, and
+// Package sink is a fast SMTP server for tests that records how often each message reached each recipient, and
 // misbehaves on request.
 //
-// A message is known by its X-Bench-ID field. What has none (a delivery report,
-// say) is counted as foreign.
+// Messages are identified by their X-Bench-ID header. Those without one, such as DSNs, are counted as foreign.
 package sink

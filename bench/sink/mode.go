@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Action is what the sink does with what comes.
+// Action is how the sink treats incoming mail.
 type Action string
 
-// The actions.
+// Values of Action.
 const (
-	// Accept takes every message.
+	// Accept accepts every message.
 	Accept Action = "accept"
-	// Defer answers 451.
+	// Defer replies 451.
 	Defer Action = "defer"
-	// Reject answers 550 or 554.
+	// Reject replies 550 or 554.
 	Reject Action = "reject"
-	// Close reads the whole message and closes without an answer.
+	// Close reads the whole message and disconnects without a reply.
 	Close Action = "close"
-	// Silent takes connections and answers nothing, not even a greeting.
+	// Silent accepts connections and sends nothing, not even a greeting.
 	Silent Action = "silent"
 	// Refuse closes the listener and every connection.
 	Refuse Action = "refuse"
 )
 
-// The stages at which Defer and Reject strike.
+// The stages at which Defer and Reject can apply.
 const (
 	AtRcpt = "rcpt"
 	AtDot  = "dot"
@@ -35,18 +35,17 @@ const (
 type Mode struct {
 	// Action; "" means Accept.
 	Action Action `json:"action"`
-	// Percent of messages (of recipients, at RCPT) that Defer, Reject and
-	// Close strike; the rest is accepted. 0 means all.
+	// Percent is the share of messages (or recipients, at RCPT) that Defer, Reject and Close affect. The rest
+	// is accepted. 0 means all.
 	Percent int `json:"percent,omitempty"`
 	// Stage is AtRcpt or AtDot, for Defer and Reject; "" means AtDot.
 	Stage string `json:"stage,omitempty"`
-	// Count makes Close count the message, as a server that has taken it and
-	// whose answer was lost.
+	// Count makes Close count the message, like a server whose 250 was lost.
 	Count bool `json:"count,omitempty"`
-	// Delay passes before the reply to the final dot.
+	// Delay precedes the reply to the final dot.
 	Delay Duration `json:"delay,omitempty"`
-	// DropEvery, if not 0, answers 250 to one message in so many and does not
-	// count it: mail lost on purpose, to see a verdict fail.
+	// DropEvery, if not 0, acknowledges every nth message without counting it. This deliberate loss tests the
+	// verdict.
 	DropEvery int64 `json:"drop_every,omitempty"`
 }
 
@@ -63,6 +62,7 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	return err
 }
 
+// validate returns an error if a field of m is out of range.
 func (m Mode) check() error {
 	switch m.Action {
 	case "", Accept, Defer, Reject, Close, Silent, Refuse:
@@ -78,12 +78,12 @@ func (m Mode) check() error {
 	return nil
 }
 
-// strikes reports whether the action, if it is a, hits this message.
+// triggers reports whether m's action is a and the random sample selects this message.
 func (m Mode) strikes(a Action) bool {
 	return m.Action == a && (m.Percent == 0 || rand.IntN(100) < m.Percent)
 }
 
-// at reports whether Defer and Reject strike at the stage.
+// appliesAt reports whether Defer and Reject apply at stage.
 func (m Mode) at(stage string) bool {
 	return m.Stage == stage || (m.Stage == "" && stage == AtDot)
 }

@@ -16,21 +16,22 @@ import (
 type session struct {
 	ctx  context.Context
 	sink *Sink
-	// nc is what is spoken over, and below it the connection that the sink knows.
+	// nc carries the session, with TLS after STARTTLS. raw is the underlying connection, which the sink
+	// tracks.
 	nc    net.Conn
 	below net.Conn
 	r     *bufio.Reader
 	w     *bufio.Writer
-	// helo is the client's name by its own account, up to maxHelo bytes.
+	// helo is the client's HELO name, truncated to maxHelo bytes.
 	helo string
-	// mail: MAIL was accepted; to are the recipients accepted since.
+	// mail is set once MAIL is accepted. to lists the recipients accepted since.
 	mail bool
 	to   []string
-	// head is the header of the message under way, up to maxHead bytes.
+	// head is the header of the current message, up to about maxHead bytes.
 	head  []byte
 	whole bool // head is complete
 	size  int64
-	// quit: it does not count as open any more.
+	// quit is set once the session no longer counts as open.
 	quit bool
 }
 
@@ -40,7 +41,7 @@ const (
 	maxHelo       = 255
 )
 
-// What ends a session.
+// Errors that end a session.
 var (
 	errQuit   = errors.New("the client quits")
 	errSilent = errors.New("held silent")
@@ -52,7 +53,7 @@ func newSession(ctx context.Context, s *Sink, nc net.Conn) *session {
 		r: bufio.NewReaderSize(nc, 16<<10), w: bufio.NewWriterSize(nc, 1<<10)}
 }
 
-// over takes the session out of those that are open.
+// markClosed removes the session from the count of open ones. It is idempotent.
 func (s *session) over() {
 	if !s.quit {
 		s.quit = true
@@ -60,6 +61,7 @@ func (s *session) over() {
 	}
 }
 
+// serve runs the session until it ends.
 func (s *session) serve() {
 	defer s.over()
 	s.reply("220 sink.bench.example ESMTP")
@@ -81,13 +83,13 @@ func (s *session) serve() {
 	}
 }
 
-// reply says something when the input next runs dry (RFC 2920, section 3.2).
+// reply buffers a reply, which is sent when no more input is pending (RFC 2920, section 3.2).
 func (s *session) reply(text string) {
 	s.w.WriteString(text)
 	s.w.WriteString("\r\n")
 }
 
-// flush sends what was said, unless the sink has fallen silent.
+// flush sends the buffered replies, or returns errSilent in Silent mode.
 func (s *session) flush() error {
 	if s.sink.Mode().Action == Silent {
 		return errSilent
@@ -95,7 +97,7 @@ func (s *session) flush() error {
 	return s.w.Flush()
 }
 
-// line reads a command, without its end of line.
+// readLine reads a command without its line ending.
 func (s *session) line() ([]byte, error) {
 	if s.r.Buffered() == 0 {
 		if err := s.flush(); err != nil {
@@ -110,6 +112,7 @@ func (s *session) line() ([]byte, error) {
 	return bytes.TrimRight(line, "\r\n"), nil
 }
 
+// handleCommand executes one SMTP command. An error ends the session.
 func (s *session) command(line []byte) error {
 	verb, rest, _ := bytes.Cut(line, []byte(" "))
 	switch string(bytes.ToUpper(verb)) {
@@ -138,7 +141,7 @@ func (s *session) command(line []byte) error {
 	case "NOOP":
 		s.reply("250 2.0.0 Ok")
 	case "QUIT":
-		s.over() // before the client knows, who may count on it
+		s.over() // before the reply, since the client may then check the count
 		s.reply("221 2.0.0 Bye")
 		s.w.Flush()
 		return errQuit
@@ -148,7 +151,7 @@ func (s *session) command(line []byte) error {
 	return nil
 }
 
-// offer is the line of EHLO's reply that offers TLS.
+// startTLSOffer returns the STARTTLS line of the EHLO reply, or "" if TLS is unavailable or already active.
 func (s *session) offer() string {
 	if s.sink.o.TLS == nil || s.nc != s.below {
 		return ""
@@ -156,7 +159,7 @@ func (s *session) offer() string {
 	return "250-STARTTLS\r\n"
 }
 
-// secure begins TLS (RFC 3207).
+// startTLS handles STARTTLS (RFC 3207).
 func (s *session) secure() error {
 	if s.offer() == "" {
 		s.reply("503 5.5.1 Not now")
@@ -168,21 +171,24 @@ func (s *session) secure() error {
 	}
 	s.reset()
 	s.nc = tls.Server(s.below, s.sink.o.TLS)
-	s.r.Reset(s.nc) // what came before the handshake does not count
+	s.r.Reset(s.nc) // discard input received before the handshake
 	s.w.Reset(s.nc)
 	return nil
 }
 
+// greet handles HELO or EHLO: it resets the transaction and records the client's name.
 func (s *session) greet(name []byte) {
 	s.reset()
 	s.helo = string(name[:min(len(name), maxHelo)])
 }
 
+// reset clears the current transaction.
 func (s *session) reset() {
 	s.mail, s.whole, s.size = false, false, 0
 	s.to, s.head = s.to[:0], s.head[:0]
 }
 
+// rcpt handles RCPT according to the sink's mode.
 func (s *session) rcpt(rest []byte) {
 	_, after, ok := bytes.Cut(rest, []byte("<"))
 	end := bytes.LastIndexByte(after, '>')
@@ -206,6 +212,7 @@ func (s *session) rcpt(rest []byte) {
 	}
 }
 
+// data handles DATA and reads the content through the final dot.
 func (s *session) data() error {
 	if len(s.to) == 0 {
 		s.reply("503 5.5.1 No recipients")
@@ -233,14 +240,14 @@ func (s *session) data() error {
 	}
 }
 
-// bdat reads a chunk (RFC 3030).
+// bdat handles BDAT and reads one chunk (RFC 3030).
 func (s *session) bdat(rest []byte) error {
 	size, option, _ := bytes.Cut(rest, []byte(" "))
 	n, err := strconv.ParseInt(string(size), 10, 64)
 	if err != nil || n < 0 {
 		s.reply("501 5.5.4 BDAT wants a size")
 		s.w.Flush()
-		return errQuit // what follows cannot be told from commands
+		return errQuit // the chunk cannot be distinguished from commands
 	}
 	last := len(option) > 0
 	for n > 0 {
@@ -263,7 +270,7 @@ func (s *session) bdat(rest []byte) error {
 	return nil
 }
 
-// take is given the content piece by piece, DATA's by line.
+// consume counts the next piece of content and collects the header.
 func (s *session) take(p []byte) {
 	s.size += int64(len(p))
 	if s.whole {
@@ -280,7 +287,7 @@ func (s *session) take(p []byte) {
 	}
 }
 
-// dot answers the end of the content.
+// finishMessage counts a complete message and replies according to the sink's mode.
 func (s *session) dot() error {
 	m := s.sink.Mode()
 	if m.Delay > 0 && !s.pause(time.Duration(m.Delay)) {
@@ -316,6 +323,7 @@ func (s *session) dot() error {
 	return nil
 }
 
+// pause waits for d and reports whether it did so before the sink stopped.
 func (s *session) pause(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -329,7 +337,7 @@ func (s *session) pause(d time.Duration) bool {
 
 const idField = "X-Bench-ID:"
 
-// benchID finds the id in a header; "" if there is none.
+// benchID returns the X-Bench-ID value in a message header, or "".
 func benchID(head []byte) string {
 	for len(head) > 0 {
 		line, rest, _ := bytes.Cut(head, []byte("\r\n"))

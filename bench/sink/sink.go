@@ -12,25 +12,24 @@ import (
 	"time"
 )
 
-// Options says how a sink works. Zero means a default only where it is said.
+// Options configures a sink. Zero values have defaults only where noted.
 type Options struct {
-	// Listen is the SMTP address, host:port; port 0 draws one.
+	// Listen is the SMTP address, as host:port. Port 0 picks a free port.
 	Listen string
-	// Mode is how it behaves at first.
+	// Mode is the initial behavior.
 	Mode Mode
-	// Limit is how many pairs of message and recipient are remembered; 0
-	// means 4,000,000, which takes some 300 MB.
+	// Limit is the maximum number of message-recipient pairs recorded; 0 means 4,000,000, about 300 MB.
 	Limit int
-	// TLS has it offer STARTTLS; nil: it does not.
+	// TLS, if not nil, enables STARTTLS.
 	TLS *tls.Config
-	// Header is shown the header of each message that is counted, from the sessions'
-	// goroutines, and may not keep it; nil: nobody looks.
+	// Header, if not nil, is called concurrently with the header of each complete message. It must not retain
+	// the slice.
 	Header func([]byte)
-	// Idle closes a connection that says nothing for so long; 0 means 5 min.
+	// Idle is the timeout for inactive connections; 0 means 5 min.
 	Idle time.Duration
 }
 
-// Sink is a listening sink.
+// Sink is an SMTP server that records and discards mail. It is safe for concurrent use.
 type Sink struct {
 	o       Options
 	address string
@@ -41,11 +40,11 @@ type Sink struct {
 	mode     Mode
 	listener net.Listener // nil while refusing
 	changed  chan struct{}
-	// conns are the open connections; true for those held silent.
+	// conns holds the open connections. The value is true for those held in Silent mode.
 	conns map[net.Conn]bool
 }
 
-// Listen opens the port; nothing is served before Run.
+// Listen opens the port. Connections are served once Run is called.
 func Listen(o Options) (*Sink, error) {
 	if err := o.Mode.check(); err != nil {
 		return nil, err
@@ -65,25 +64,25 @@ func Listen(o Options) (*Sink, error) {
 	return s, s.SetMode(o.Mode)
 }
 
-// Address is where it listens, the port filled in.
+// Address returns the listen address with its actual port.
 func (s *Sink) Address() string { return s.address }
 
-// Stats are the counters now.
+// Stats returns the current counters.
 func (s *Sink) Stats() Stats { return s.tally.snapshot() }
 
-// Each calls f for every pair of message and recipient seen so far, in no
-// order, until f fails. Counting waits meanwhile.
+// Each calls f for every message-recipient pair seen, in no particular order, until f fails. It blocks the
+// counting of new mail.
 func (s *Sink) Each(f func(Seen) error) error { return s.tally.each(f) }
 
-// Mode is how it behaves now.
+// Mode returns the current mode.
 func (s *Sink) Mode() Mode {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mode
 }
 
-// reopen listens at an address again. The kernel may have lent its port to a client meanwhile, who
-// gives it back soon.
+// reopen listens on address again. It retries for 10 s, because the kernel may have assigned the port to a
+// client meanwhile.
 func reopen(address string) (l net.Listener, err error) {
 	for range 200 {
 		if l, err = net.Listen("tcp", address); !errors.Is(err, syscall.EADDRINUSE) {
@@ -94,9 +93,8 @@ func reopen(address string) (l net.Listener, err error) {
 	return nil, err
 }
 
-// SetMode changes how the sink behaves, for open connections too: those that
-// were held silent are closed, and Refuse closes all. It fails if the mode is
-// no mode, or if the port cannot be opened again.
+// SetMode changes the sink's behavior, also for open connections: leaving Silent closes those held, and Refuse
+// closes all. It fails if m is invalid or the port cannot be reopened.
 func (s *Sink) SetMode(m Mode) error {
 	if err := m.check(); err != nil {
 		return err
@@ -125,7 +123,7 @@ func (s *Sink) SetMode(m Mode) error {
 	return nil
 }
 
-// Run serves until ctx ends; then every connection is closed.
+// Run serves until ctx is done, and then closes every connection.
 func (s *Sink) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -144,7 +142,7 @@ func (s *Sink) Run(ctx context.Context) error {
 		if errors.Is(err, net.ErrClosed) {
 			continue // the mode has changed, or ctx has ended
 		}
-		if err != nil { // too many open files, or the like: it passes
+		if err != nil { // a temporary error, such as running out of file descriptors
 			select {
 			case <-time.After(10 * time.Millisecond):
 			case <-ctx.Done():
@@ -163,13 +161,15 @@ func (s *Sink) Run(ctx context.Context) error {
 	return nil
 }
 
+// currentListener returns the listener, which is nil in Refuse mode, and a channel that is closed at the next
+// mode change.
 func (s *Sink) current() (net.Listener, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listener, s.changed
 }
 
-// enter notes a connection; false: it came as the sink was closing.
+// register tracks a new connection. It returns false if the sink is stopping or refusing.
 func (s *Sink) enter(ctx context.Context, nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,6 +185,7 @@ func (s *Sink) enter(ctx context.Context, nc net.Conn) bool {
 	return true
 }
 
+// unregister closes a connection and stops tracking it.
 func (s *Sink) leave(nc net.Conn) {
 	nc.Close()
 	s.mu.Lock()
@@ -192,7 +193,7 @@ func (s *Sink) leave(nc net.Conn) {
 	delete(s.conns, nc)
 }
 
-// hush marks a connection as held silent; false: the mode is another already.
+// markSilent marks a connection as held in Silent mode. It returns false if the mode has changed since.
 func (s *Sink) hush(nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -203,6 +204,7 @@ func (s *Sink) hush(nc net.Conn) bool {
 	return true
 }
 
+// closeAll closes the listener and every connection.
 func (s *Sink) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

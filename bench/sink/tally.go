@@ -7,62 +7,59 @@ import (
 	"time"
 )
 
-// Seen is one message at one recipient.
+// Seen records the deliveries of one message to one recipient.
 type Seen struct {
 	ID        string    `json:"id"`
 	Recipient string    `json:"recipient"`
 	Copies    int       `json:"copies"`
 	First     time.Time `json:"first"`
-	// Helo is what the client called itself that brought the first copy.
+	// Helo is the HELO name of the client that delivered the first copy.
 	Helo string `json:"helo,omitempty"`
 }
 
 // Stats are the sink's counters.
 type Stats struct {
-	// Messages counts final dots answered with 250 and counted, of messages
-	// that bear an id; Recipients the different pairs of id and recipient;
-	// Copies all of them, with repetitions.
+	// Messages counts the recorded transactions with an ID. Recipients counts distinct pairs of ID and
+	// recipient, and Copies counts pairs including duplicates.
 	Messages   int64 `json:"messages"`
 	Recipients int64 `json:"recipients"`
 	Copies     int64 `json:"copies"`
 	// Foreign counts messages without an id.
 	Foreign int64 `json:"foreign"`
-	// Deferred, Rejected, Closed and Dropped count what a mode did.
+	// Deferred, Rejected, Closed and Dropped count the effects of the modes.
 	Deferred int64 `json:"deferred"`
 	Rejected int64 `json:"rejected"`
 	Closed   int64 `json:"closed"`
 	Dropped  int64 `json:"dropped"`
-	// Overflow counts pairs that were not remembered for want of room: a
-	// verdict on such a run is worth nothing.
+	// Overflow counts the pairs not recorded because of Options.Limit. If it is not 0, a verdict is
+	// unreliable.
 	Overflow int64 `json:"overflow"`
-	// Connections counts those taken, Bytes the content. Open is how many there
-	// are that have not said QUIT, Peak the most there were.
+	// Connections counts accepted connections, and Bytes the content. Open is the number of connections that
+	// have not quit, and Peak its maximum.
 	Connections int64 `json:"connections"`
 	Bytes       int64 `json:"bytes"`
 	Open        int64 `json:"open"`
 	Peak        int64 `json:"peak"`
 }
 
-// tally remembers what was seen in some 80 bytes each.
+// tally records deliveries in about 80 bytes each.
 type tally struct {
 	mu    sync.Mutex // guards all below
 	stats Stats
 	seen  map[pair]visit
-	// names gives the parts of ids and the recipients their numbers, list
-	// the other way.
+	// names interns ID prefixes, recipients and HELO names as numbers. list maps them back.
 	names map[string]uint32
 	list  []string
 	start time.Time
 	limit int
 }
 
-// pair is a message, by the run that its id begins with and its number there,
-// and a recipient. Of an id that does not look so, run is the whole and number
-// is plain.
+// pair identifies a message, by run and number, and a recipient. For an ID of another form, run is the whole
+// ID and number is plain.
 type pair struct{ run, number, recipient uint32 }
 
-// visit is how often, and when and by whom first: nanoseconds after
-// tally.start, and a name's number.
+// visit holds a pair's number of copies, and the time (nanoseconds after tally.start) and interned HELO name
+// of the first.
 type visit struct {
 	first  int64
 	copies uint32
@@ -75,7 +72,7 @@ func newTally(limit int) *tally {
 	return &tally{seen: map[pair]visit{}, names: map[string]uint32{}, start: time.Now(), limit: limit}
 }
 
-// count counts one transaction; id is "" for a foreign message.
+// count records one transaction. id is "" for a foreign message.
 func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 	now := time.Now()
 	t.mu.Lock()
@@ -105,14 +102,14 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 	}
 }
 
-// add changes a counter under the lock.
+// update calls f on the counters under the lock.
 func (t *tally) add(f func(*Stats)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f(&t.stats)
 }
 
-// splitLocked takes "run-123" apart.
+// splitLocked splits an ID such as "run-123" into the interned run and the number.
 func (t *tally) splitLocked(id string) (run, number uint32) {
 	if i := strings.LastIndexByte(id, '-'); i > 0 {
 		n, err := strconv.ParseUint(id[i+1:], 10, 32)
@@ -123,8 +120,8 @@ func (t *tally) splitLocked(id string) (run, number uint32) {
 	return t.numberLocked(id), plain
 }
 
-// numberLocked is the name's number. Names beyond the limit share one: memory
-// stays bounded when every message brings a recipient of its own.
+// internLocked returns the number of name, assigning one if necessary. Beyond the limit it returns plain,
+// which bounds memory when every message has a new recipient.
 func (t *tally) numberLocked(name string) uint32 {
 	n, ok := t.names[name]
 	if ok {
@@ -141,13 +138,14 @@ func (t *tally) numberLocked(name string) uint32 {
 	return n
 }
 
+// snapshot returns a copy of the counters.
 func (t *tally) snapshot() Stats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.stats
 }
 
-// each calls f for what was seen, in no order. It holds the lock: f is quick.
+// each calls f for every recorded pair, in no particular order. It holds the lock, so f must be quick.
 func (t *tally) each(f func(Seen) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

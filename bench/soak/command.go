@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Command is bench soak.
+// Command implements "bench soak".
 type Command struct {
 	Binary    string        `help:"The program: go build -o quorumta ./cmd/quorumta." required:"" type:"existingfile"`
 	Nodes     int           `help:"Nodes." default:"3"`
@@ -30,7 +30,7 @@ type Command struct {
 	JSON      string        `help:"Write the report here." type:"path" name:"json"`
 }
 
-// Run runs it, prints, and fails where something was lost, refused or grew.
+// Run runs the soak test, prints the report, and fails unless the report is OK.
 func (c *Command) Run(ctx context.Context) error {
 	dir := c.Dir
 	if dir == "" {
@@ -66,7 +66,7 @@ func (c *Command) Run(ctx context.Context) error {
 	return nil
 }
 
-// Print writes how the nodes fared, and the verdict.
+// Print writes the nodes' resource usage, the refusals and the verdict.
 func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "largest node\tmemory MB\tgoroutines\tdisk MB\t")

@@ -55,6 +55,7 @@ func (d DiskReport) OK() bool {
 	return d.Closest.Disk <= d.Bound && d.Final <= d.FinalLimit && !d.NoIdleShard
 }
 
+// print writes the disk usage results.
 func (d DiskReport) print(w io.Writer) {
 	fmt.Fprintf(w, "disk: closest to the bound was %s with %d of %d MB; baseline %d MB; %d MB (limit %d) %.0f s after the queue drained; log entries per shard: %v\n",
 		d.Closest.Node, d.Closest.Disk/megabyte, d.Bound/megabyte, d.Baseline/megabyte, d.Final/megabyte, d.FinalLimit/megabyte, d.Reclaimed, d.Entries)
@@ -144,6 +145,7 @@ func dataBytes(n *proc.Node) int64 {
 	return proc.DiskUse(filepath.Join(filepath.Dir(n.Config), "data"))
 }
 
+// largestData returns the size of the largest data directory.
 func largestData(nodes []*proc.Node) (largest int64) {
 	for _, n := range nodes {
 		largest = max(largest, dataBytes(n))

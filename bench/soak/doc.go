@@ -1,4 +1,3 @@
-// Package soak runs a cluster for long under a steady load of mixed sizes, kills
-// and restarts its nodes all the while, and tells what was lost or refused and
-// whether the nodes have grown.
+// Package soak runs a cluster for a long time under a steady mixed load while killing and restarting nodes. It
+// checks for lost or refused mail and for growing resource usage.
 package soak

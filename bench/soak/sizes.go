@@ -8,26 +8,25 @@ import (
 	"quorumta/bench/proc"
 )
 
-// Size is what a node has at a moment.
+// Size is a sample of one node's resource usage.
 type Size struct {
 	Node string    `json:"node"`
 	At   time.Time `json:"at"`
-	// Memory is its resident memory and Disk its data, bytes.
+	// Memory is the resident memory and Disk the size of the data directory, in bytes.
 	Memory     int64 `json:"memory"`
 	Disk       int64 `json:"disk"`
 	Goroutines int   `json:"goroutines"`
-	// Queued is the content of the open messages in the shards that the node leads, in bytes.
+	// Queued is the content size of the queued messages in the shards that the node leads, in bytes.
 	Queued int64 `json:"queued"`
 }
 
-// Sizes are those of all nodes in the sequence of time.
+// Sizes holds the samples of all nodes in chronological order.
 type Sizes []Size
 
-// between is how often nodes are looked at.
+// sampleInterval is the time between samples.
 const between = 5 * time.Second
 
-// sample looks at the nodes until the context ends. One that does not run, or has no
-// answer, is left out.
+// sample collects samples until ctx is done. It skips nodes that are down or unresponsive.
 func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 	var all Sizes
 	for proc.Sleep(ctx, between) == nil {
@@ -47,7 +46,7 @@ func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 	return all
 }
 
-// Third is the largest that any node had in a third of the time, counted from 0.
+// Third returns the peak usage of any node in one third of the run, numbered from 0.
 func (s Sizes) Third(third int) Size {
 	var most Size
 	for _, one := range s[len(s)*third/3 : len(s)*(third+1)/3] {
@@ -58,12 +57,12 @@ func (s Sizes) Third(third int) Size {
 	return most
 }
 
-// growth is how much more than in the second third of the time a node may have in
-// the last: caches have filled by then.
+// maxGrowth is the factor by which usage in the last third may exceed that in the second, by which time caches
+// are full.
 const growth = 1.2
 
-// Level reports whether memory and goroutines have stopped growing. The data have
-// not, for the history of what has ended is kept.
+// Level reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
+// history keeps growing.
 func (s Sizes) Level() bool {
 	then, now := s.Third(1), s.Third(2)
 	return float64(now.Memory) <= growth*float64(then.Memory) && float64(now.Goroutines) <= growth*float64(then.Goroutines)

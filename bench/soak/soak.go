@@ -17,17 +17,17 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// Options says how long and how hard.
+// Options configures Run.
 type Options struct {
-	// Binary is the program, Dir where it runs, Nodes how many.
+	// Binary is the quorumta binary, Dir its working directory, and Nodes the cluster size.
 	Binary string
 	Dir    string
 	Nodes  int
-	// Rate is messages a second, over at most Sessions of each size.
+	// Rate is the messages per second, sent over at most Sessions connections per message size.
 	Rate     float64
 	Sessions int
-	// For is how long load is made; every so often a node is killed, or ended and
-	// started again. If Every is 0, no node is.
+	// For is the duration of the load. Every is the interval between kills or restarts of a node; 0 disables
+	// them.
 	For, Every time.Duration
 	// Down is how long the first node is down, starting a third of the way into the run.
 	Down time.Duration
@@ -35,22 +35,22 @@ type Options struct {
 	IdleShard bool
 	// LogKeep is cluster.log_keep in bytes; 0 means the default.
 	LogKeep int64
-	// Drain is how long the rest may take to be delivered.
+	// Drain is how long the remaining mail may take to be delivered.
 	Drain time.Duration
 	Seed  uint64
 	Say   func(string)
 }
 
-// mix is what the load is made of: sizes as a relay of a company sees them.
+// mix is the distribution of message sizes, modeled on a company's relay.
 var mix = []struct {
 	size  int
 	share float64
 }{{2_000, 0.45}, {10_000, 0.40}, {100_000, 0.14}, {1_000_000, 0.01}}
 
-// compareTime is how long the replicas may take to read all that they hold.
+// compareTime is the timeout for the deep comparison of replicas.
 const compareTime = 10 * time.Minute
 
-// Act is what was done to a node, and when its clients had it back.
+// Act records a kill or restart of a node, and when it was ready again.
 type Act struct {
 	Node string    `json:"node"`
 	Kill bool      `json:"kill"` // SIGKILL, else SIGTERM
@@ -58,13 +58,13 @@ type Act struct {
 	Back time.Time `json:"back"`
 }
 
-// Report is what came of it.
+// Report is the result of a soak test.
 type Report struct {
 	Seed    uint64 `json:"seed"`
 	Acts    []Act  `json:"acts"`
 	Samples Sizes  `json:"samples"`
-	// Acknowledged counts messages; Refused are answers 4yz and 5yz, and broken
-	// connections, that no act explains: the sessions of a node that was ended.
+	// Acknowledged counts accepted messages. Refused lists the refusals and broken connections that no Act
+	// explains.
 	Acknowledged int64          `json:"acknowledged"`
 	Refused      []load.Refusal `json:"refused,omitempty"`
 	// Gap is the longest time without a 250, seconds.
@@ -93,7 +93,7 @@ func (o Options) validate() error {
 	return nil
 }
 
-// Run runs the cluster, and judges.
+// Run runs the soak test and evaluates it.
 func Run(ctx context.Context, o Options) (Report, error) {
 	r := Report{Seed: o.Seed}
 	if err := o.validate(); err != nil {
@@ -149,6 +149,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return r, err
 }
 
+// loads returns one load for each message size in mix.
 func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
 	targets := t.Cluster.SMTP()
 	if o.IdleShard {
@@ -156,8 +157,7 @@ func (o Options) loads(t *trial.Trial) ([]*load.Load, error) {
 	}
 	var loads []*load.Load
 	for _, m := range mix {
-		// Each session sends about every second, so that it notices soon when its node
-		// has ended.
+		// Each session sends about once a second, so that it quickly notices when its node is down.
 		rate := o.Rate * m.share
 		l, err := t.NewLoad(load.Options{Targets: targets, Sessions: min(o.Sessions, int(math.Ceil(rate))), Size: m.size, Rate: rate})
 		if err != nil {
@@ -192,8 +192,8 @@ func (o Options) outages() (plan []outage) {
 	return plan
 }
 
-// trouble stops and starts nodes as planned, and returns when the context ends. A node is
-// stopped only after the previous one is ready again.
+// runOutages stops and starts nodes as planned, and returns when ctx is done. A node is stopped only after the
+// previous one is ready again.
 func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
 	began := time.Now()
 	var acts []Act
@@ -226,7 +226,7 @@ func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
 	return acts, nil
 }
 
-// sum adds up what the loads tell.
+// addLoadReports sums the acknowledged messages and collects the unexplained refusals.
 func (r *Report) sum(reports []load.Report, nodes []*proc.Node) {
 	names := map[string]string{}
 	for _, n := range nodes {
@@ -240,15 +240,14 @@ func (r *Report) sum(reports []load.Report, nodes []*proc.Node) {
 			}
 		}
 	}
-	// The small ones are many: the time without any 250 is best seen there.
+	// The smallest messages are the most frequent, so they measure the gap best.
 	r.Gap = reports[0].LongestGap.Seconds
 }
 
-// notice is how long a session may take to find that its node has ended.
+// noticeWindow is how long a session may take to notice that its node was stopped.
 const notice = 3 * time.Second
 
-// explained reports whether a session of a node that was being ended was told so,
-// or cut off.
+// explained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
 func (r *Report) explained(refusal load.Refusal, node string) bool {
 	return slices.ContainsFunc(r.Acts, func(a Act) bool {
 		return a.Node == node && !refusal.At.Before(a.At) && refusal.At.Before(a.Back.Add(notice)) &&

@@ -5,9 +5,8 @@ import (
 	"strings"
 )
 
-// Configure adds settings to a configuration that init wrote: "SECTION.KEY:
-// VALUE" at the beginning of a section that it has, everything else at the
-// end.
+// Configure adds settings to a generated configuration. "SECTION.KEY: VALUE" is inserted at the start of an
+// existing section. Any other line is appended.
 func Configure(config []byte, settings ...string) []byte {
 	for _, line := range settings {
 		section, setting, ok := strings.Cut(line, ".")
@@ -20,8 +19,7 @@ func Configure(config []byte, settings ...string) []byte {
 	return config
 }
 
-// FirstRouter puts a router before all others: what stands after "- " in
-// YAML's flow form.
+// FirstRouter inserts a router, given as a YAML flow mapping, before all others.
 func FirstRouter(config []byte, router string) []byte {
 	at := sectionEnd(config, "routers")
 	if at < 0 {
@@ -30,8 +28,8 @@ func FirstRouter(config []byte, router string) []byte {
 	return insert(config, at, "  - "+router+"\n")
 }
 
-// sectionEnd is where the line ends that begins a section of several lines; a
-// comment may follow its name. -1: there is none.
+// sectionStart returns the offset after the line that opens a block-style section, or -1 if there is none. The
+// line may end in a comment.
 func sectionEnd(config []byte, section string) int {
 	found := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(section) + `:[ \t]*(#.*)?\n`).FindIndex(config)
 	if found == nil {
@@ -40,6 +38,7 @@ func sectionEnd(config []byte, section string) int {
 	return found[1]
 }
 
+// insert returns a copy of text with what inserted at offset at.
 func insert(text []byte, at int, what string) []byte {
 	return append(append(append([]byte(nil), text[:at]...), what...), text[at:]...)
 }

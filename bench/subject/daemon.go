@@ -12,13 +12,13 @@ import (
 	"quorumta/bench/measure"
 )
 
-// Daemon is a relay that is one command in the foreground.
+// Daemon is a Subject that runs as one foreground command.
 type Daemon struct {
-	// Name is its own, Dir where its output goes, Address where it takes mail.
+	// Name labels the daemon, Dir receives its output, and Address is its SMTP address.
 	Name    string
 	Dir     string
 	Address string
-	// Command makes the command that runs it; it is called for every Start.
+	// Command returns the command to run. It is called for every Start.
 	Command func() *exec.Cmd
 
 	group *measure.Group
@@ -32,7 +32,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the process has its own
+	defer log.Close() // the child has its own copy
 	d.group = measure.NewGroup(d.Name)
 	cmd := d.Command()
 	cmd.Stdout, cmd.Stderr = log, log
@@ -45,7 +45,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	waiting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	go func(ended chan struct{}) {
-		_ = cmd.Wait() // how it ended stands in its output
+		_ = cmd.Wait() // its output explains why it exited
 		close(ended)
 		cancel()
 	}(d.ended)

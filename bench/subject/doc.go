@@ -1,5 +1,6 @@
-// Package subject is what is measured: a relay that can be started, asked what
-// it uses of the machine, killed, and started again with what it has on disk.
-// Every subcommand that measures speaks to subjects, so that the same work is
-// done to a cluster, to the floor and to a peer.
+// Package subject defines the target of a benchmark: a relay that can be started, measured, killed and
+// restarted.
+//
+// Benchmarks use this interface to give the same workload to a QuorumTA cluster, the baseline relay and other
+// MTAs.
 package subject

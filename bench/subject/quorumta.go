@@ -11,40 +11,40 @@ import (
 	"quorumta/bench/proc"
 )
 
-// QuorumtaOptions say what cluster is measured.
+// QuorumtaOptions configures a cluster under test.
 type QuorumtaOptions struct {
-	// Binary is the program, Nodes how many.
+	// Binary is the quorumta binary, and Nodes the cluster size.
 	Binary string
 	Nodes  int
-	// Edit changes a node's configuration; nil: as init wrote it.
+	// Edit, if not nil, changes a node's generated configuration.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the nodes' environment.
 	Env []string
-	// Hosts, Trust and Launch are proc's, for nodes on machines of their own.
+	// Hosts, Trust and Launch place nodes on separate hosts; see proc.Options.
 	Hosts  []string
 	Trust  string
 	Launch func(node string, cmd *exec.Cmd) error
-	// Under is a command that each node is run under, "strace -f …"; nil: none.
+	// Under, if not nil, returns a wrapper command for a node, such as strace.
 	Under func(node string) []string
 }
 
-// Quorumta is the kind of a cluster.
+// Quorumta returns the Kind for a QuorumTA cluster.
 func Quorumta(name string, o QuorumtaOptions) Kind {
 	return Kind{Name: name, Durable: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
 		New: func(p Place) (Subject, error) { return NewCluster(p, o) }}
 }
 
-// Cluster is a quorumta cluster as a subject.
+// Cluster is a QuorumTA cluster that implements Subject.
 type Cluster struct {
 	*proc.Cluster
 	o      QuorumtaOptions
 	groups map[string]*measure.Group // by node
 }
 
-// startPatience is how long a cluster may take to start.
+// startTimeout is how long a cluster may take to start.
 const startPatience = 2 * time.Minute
 
-// NewCluster writes the configurations; nothing runs yet.
+// NewCluster generates the configurations. It does not start the nodes.
 func NewCluster(p Place, o QuorumtaOptions) (*Cluster, error) {
 	c := &Cluster{o: o, groups: map[string]*measure.Group{}}
 	var err error
@@ -55,7 +55,7 @@ func NewCluster(p Place, o QuorumtaOptions) (*Cluster, error) {
 	return c, err
 }
 
-// launch starts a node in its group.
+// launch starts a node's process in its accounting group.
 func (c *Cluster) launch(node string, cmd *exec.Cmd) error {
 	g := c.groups[node]
 	if g == nil {
@@ -78,8 +78,7 @@ func (c *Cluster) launch(node string, cmd *exec.Cmd) error {
 	return cmd.Start()
 }
 
-// Start starts the nodes and returns when each is ready and every shard has a
-// leader, the leads evenly spread.
+// Start starts the nodes and waits until all are ready and shard leadership is balanced.
 func (c *Cluster) Start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
@@ -89,8 +88,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	return c.WaitLed(ctx)
 }
 
-// WaitLed returns when every shard has a leader and no node leads more than
-// its share.
+// WaitLed waits until every shard has a leader and no node leads more than its share.
 func (c *Cluster) WaitLed(ctx context.Context) error {
 	for !c.led(ctx) {
 		select {
@@ -102,12 +100,13 @@ func (c *Cluster) WaitLed(ctx context.Context) error {
 	return nil
 }
 
+// evenlyLed reports whether every shard has a leader and leadership is balanced.
 func (c *Cluster) led(ctx context.Context) bool {
 	var s proc.Status
 	return c.Query(ctx, &s, "cluster", "status") == nil && s.EvenlyLed(len(c.Nodes))
 }
 
-// Stop kills all nodes at once.
+// Stop kills all nodes.
 func (c *Cluster) Stop() error {
 	c.Kill()
 	var errs []error
@@ -118,10 +117,10 @@ func (c *Cluster) Stop() error {
 	return errors.Join(errs...)
 }
 
-// Addresses are the nodes' SMTP ports.
+// Addresses returns the nodes' SMTP addresses.
 func (c *Cluster) Addresses() []string { return c.SMTP() }
 
-// Groups are the nodes, in their order.
+// Groups returns each node's accounting group, in node order.
 func (c *Cluster) Groups() []*measure.Group {
 	var out []*measure.Group
 	for _, n := range c.Nodes {

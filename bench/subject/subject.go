@@ -12,49 +12,44 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Subject is one relay. One goroutine uses it.
+// Subject is a relay under test. It is not safe for concurrent use.
 type Subject interface {
-	// Start starts it in its folder, with what an earlier run left there, and
-	// returns when it takes mail.
+	// Start starts the relay with any data from its previous run, and waits until it accepts mail.
 	Start(ctx context.Context) error
-	// Stop kills it, all processes at once, and returns when they are gone. It
-	// may be started again.
+	// Stop kills all of the relay's processes and waits for them. It may be started again.
 	Stop() error
-	// Addresses are where it takes mail, host:port.
+	// Addresses returns its SMTP addresses.
 	Addresses() []string
-	// Groups are its parts that are accounted apart, one for each node; they
-	// last from Start to Stop.
+	// Groups returns one accounting group per node. They are valid from Start to Stop.
 	Groups() []*measure.Group
 }
 
-// Place is where a subject lives and where its mail goes.
+// Place specifies a subject's directory and next hop.
 type Place struct {
-	// Dir is a folder of its own, which its Stop leaves as it is.
+	// Dir is the subject's own directory, which Stop leaves intact.
 	Dir string
 	// Hop is the address of the next hop for all mail, host:port.
 	Hop string
 }
 
-// Kind is a way to make a subject.
+// Kind is a factory for subjects.
 type Kind struct {
-	// Name is how tables call it.
+	// Name labels the subject in tables.
 	Name string
-	// Durable says, where it is known, whether a message is on stable storage
-	// when it is acknowledged.
+	// Durable describes, if known, how a message is stored when it is acknowledged.
 	Durable string
-	// New makes one; nothing runs yet.
+	// New creates a subject without starting it.
 	New func(Place) (Subject, error)
 }
 
-// Make gives a kind a folder under dir and makes the subject. remove deletes
-// the folder again.
+// Make creates a subject in a new directory under dir. remove deletes that directory.
 func (k Kind) Make(dir, hop string) (s Subject, remove func(), err error) {
 	dir, err = os.MkdirTemp(dir, k.Name+"-")
 	if err != nil {
 		return nil, nil, err
 	}
 	remove = func() { _ = os.RemoveAll(dir) }
-	// Mail servers run parts of themselves as users of their own.
+	// Mail servers run some of their processes as other users.
 	if err = os.Chmod(dir, 0o755); err == nil {
 		s, err = k.New(Place{Dir: dir, Hop: hop})
 	}
@@ -65,7 +60,7 @@ func (k Kind) Make(dir, hop string) (s Subject, remove func(), err error) {
 	return s, remove, nil
 }
 
-// Use is the sum over all groups of a subject.
+// Use returns the total resource usage of a subject.
 func Use(s Subject) (measure.Usage, error) {
 	var sum measure.Usage
 	for _, g := range s.Groups() {
@@ -78,7 +73,7 @@ func Use(s Subject) (measure.Usage, error) {
 	return sum, nil
 }
 
-// WaitBanner returns when the address greets with 220, or when ctx ends.
+// WaitBanner waits until the server at address greets with 220, or ctx is done.
 func WaitBanner(ctx context.Context, address string) error {
 	for {
 		err := banner(ctx, address)
@@ -93,7 +88,7 @@ func WaitBanner(ctx context.Context, address string) error {
 	}
 }
 
-// banner reads a greeting and says goodbye.
+// checkBanner connects, checks for a 220 greeting and sends QUIT.
 func banner(ctx context.Context, address string) error {
 	var d net.Dialer
 	nc, err := d.DialContext(ctx, "tcp", address)
@@ -116,7 +111,7 @@ func banner(ctx context.Context, address string) error {
 	return err
 }
 
-// FreeAddress is a port on loopback that nobody uses now.
+// FreeAddress returns a loopback address with a currently unused port.
 func FreeAddress() (string, error) {
 	at, err := testenv.FreeAddress()
 	return at.String(), err

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Dial connects to a relay, starts TLS, and logs in as the next of its people. The connection
-// then greets as a new one does, so that load needs to know nothing of this.
+// Dial connects to a relay, starts TLS and authenticates as the next user. The returned connection replays a
+// greeting, so that package load can treat it as new.
 func (s *Site) Dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -28,6 +28,7 @@ func (s *Site) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return &greeting{secured, []byte("220 logged in\r\n")}, nil
 }
 
+// logIn performs EHLO, STARTTLS and AUTH PLAIN, and returns the TLS connection.
 func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	text := textproto.NewConn(conn)
 	if _, _, err := text.ReadResponse(220); err != nil {
@@ -61,7 +62,7 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	return secured, say(235, "AUTH PLAIN "+base64.StdEncoding.EncodeToString([]byte("\x00"+user(n)+"\x00"+password(n))))
 }
 
-// greeting is a connection that says something before what the other side does.
+// prefixedConn is a connection whose reads return left before any data from the peer.
 type greeting struct {
 	net.Conn
 	left []byte

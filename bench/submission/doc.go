@@ -1,4 +1,5 @@
-// Package submission is what a large site asks of the relay that its people send
-// by: TLS and a login for every session, and 200 rules with ten tables for every
-// recipient. It says so to quorumta and to Postfix, with the same files.
+// Package submission sets up the benchmark of a large site's submission relay: TLS and authentication for
+// every session, and 200 rules with ten tables for every recipient.
+//
+// QuorumTA and Postfix are configured from the same files.
 package submission

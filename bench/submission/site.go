@@ -20,11 +20,9 @@ import (
 	"time"
 )
 
-// Site is what relays and their clients know of each other. It is read-only after New, but
-// for the count of clients.
+// Site holds the files and credentials shared by the relays and their clients. It is safe for concurrent use.
 type Site struct {
-	// Dir has the tables, the certificate and who may log in. Whatever user a relay has
-	// can read it, but for secrets.
+	// Dir contains the tables, the certificate and the user list. All but the secrets are world-readable.
 	Dir string
 
 	roots   *x509.CertPool
@@ -32,13 +30,13 @@ type Site struct {
 }
 
 const (
-	// host is whom the certificate is for.
+	// host is the name in the certificate.
 	host = "relay.bench.example"
-	// people is how many may log in.
+	// userCount is the number of accounts.
 	people = 1000
 )
 
-// New writes the files into dir, which is there.
+// New writes the site's files into the existing directory dir.
 func New(dir string) (*Site, error) {
 	s := &Site{Dir: dir, roots: x509.NewCertPool()}
 	if err := errors.Join(s.writeCertificate(), s.writeUsers(), s.writeTables()); err != nil {
@@ -47,22 +45,21 @@ func New(dir string) (*Site, error) {
 	return s, nil
 }
 
-// Cert is the file of the certificate, Key that of its key, and Users that of the logins with
-// the hashes of their passwords.
+// Cert returns the path of the certificate.
 func (s *Site) Cert() string { return filepath.Join(s.Dir, "relay.pem") }
 
-// Key is the file of the certificate's key, for root alone.
+// Key returns the path of the certificate's key, which only its owner can read.
 func (s *Site) Key() string { return filepath.Join(s.Dir, "relay.key") }
 
-// Users is the file of the logins with the hashes of their passwords, for root alone.
+// Users returns the path of the user names and password hashes, which only its owner can read.
 func (s *Site) Users() string { return filepath.Join(s.Dir, "users") }
 
-// user is the n-th who may log in, and password what that one says.
+// user and password return the credentials of the nth account.
 func user(n int64) string     { return fmt.Sprintf("user%d@bench.example", n%people) }
 func password(n int64) string { return fmt.Sprintf("secret %d", n%people) }
 
-// writeUsers writes hashes that take no time, as both sides read them: one side may remember
-// which passwords were right, and that is not to be measured.
+// writeUsers writes the accounts with a fast hash that both servers support. A slow hash would only measure
+// which server caches passwords.
 func (s *Site) writeUsers() error {
 	var b strings.Builder
 	for n := range int64(people) {
@@ -74,6 +71,7 @@ func (s *Site) writeUsers() error {
 	return os.WriteFile(s.Users(), []byte(b.String()), 0o600)
 }
 
+// writeCertificate writes a self-signed certificate and its key, and trusts it for clients.
 func (s *Site) writeCertificate() error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -96,7 +94,7 @@ func (s *Site) writeCertificate() error {
 		os.WriteFile(s.Key(), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
 
-// trust is what a client believes. It remembers no session, so that each handshake is whole.
+// clientTLS returns the clients' TLS configuration. It has no session cache, so every handshake is a full one.
 func (s *Site) trust() *tls.Config {
 	return &tls.Config{ServerName: host, RootCAs: s.roots, MinVersion: tls.VersionTLS12}
 }

@@ -1,5 +1,5 @@
-// Package takeover tells how soon, after a fault, others deliver the mail of the shards that the
-// struck nodes led.
+// Package takeover measures failover time: how soon after a fault other nodes deliver mail from the shards
+// that the failed nodes led.
 package takeover
 
 import (
@@ -14,16 +14,16 @@ import (
 	"quorumta/bench/trial"
 )
 
-// Fault is what was done to whom, and when.
+// Fault records which nodes failed, and when.
 type Fault struct {
 	Victims []*proc.Node
-	// Shards are those that they led.
+	// Shards are the shards that the victims led.
 	Shards map[int]bool
 	At     time.Time
 }
 
-// Of is a fault that is about to strike these nodes; At is to be set when it
-// does.
+// Of returns a Fault with the shards that victims currently lead. The caller sets At when it injects the
+// fault.
 func Of(ctx context.Context, t *trial.Trial, victims ...*proc.Node) (Fault, error) {
 	f := Fault{Victims: victims, Shards: map[int]bool{}}
 	var s proc.Status
@@ -40,10 +40,9 @@ func Of(ctx context.Context, t *trial.Trial, victims ...*proc.Node) (Fault, erro
 	return f, nil
 }
 
-// Takeover finds the first delivery after the fault, by a node that is no
-// victim, of a message that the victims' shards had before it: seconds after
-// the fault, negative for none. Nodes call themselves by their name and a
-// domain.
+// Takeover returns the seconds from the fault to the first delivery, by a surviving node, of a message that a
+// victim's shard accepted before the fault. It is negative if there was none. Nodes are identified by the
+// first label of their HELO name.
 func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
 	return firstSince(s, f.At, func(s sink.Seen) bool {
 		r, ok := acked[s.ID]
@@ -51,8 +50,7 @@ func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
 	})
 }
 
-// firstSince is how long after a moment the first of the messages arrived that are meant, in seconds;
-// negative: none did.
+// firstSince returns the seconds from since to the first later arrival for which meant is true, or -1.
 func firstSince(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float64 {
 	first := -1.0
 	_ = s.Each(func(s sink.Seen) error {
@@ -64,14 +62,14 @@ func firstSince(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float
 	return first
 }
 
-// struck reports whether a client of that name is a victim.
+// isVictim reports whether a HELO name belongs to a victim.
 func (f Fault) struck(helo string) bool {
 	name, _, _ := strings.Cut(helo, ".")
 	return slices.ContainsFunc(f.Victims, func(v *proc.Node) bool { return v.Name == name })
 }
 
-// shard reads the shard out of a queue id: bits 48 to 59 of its base-32
-// number, the layout that every version keeps.
+// shard extracts the shard from a queue ID: bits 48 to 59 of its base-32 value, a layout that all versions
+// keep.
 func shard(id string) int {
 	const digits = "0123456789abcdefghjkmnpqrstvwxyz"
 	if len(id) != 20 {

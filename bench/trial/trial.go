@@ -1,5 +1,5 @@
-// Package trial puts a cluster of real processes between a load and a sink and
-// has a verdict passed on what arrived.
+// Package trial is a test harness that runs a cluster of real processes between a load generator and a sink,
+// and verifies what was delivered.
 package trial
 
 import (
@@ -20,29 +20,28 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// Options says what is tried. Zero means a default only where it is said.
+// Options configures a trial. Zero values have defaults only where noted.
 type Options struct {
-	// Binary is the program; Dir gets its configurations and data.
+	// Binary is the quorumta binary. Dir receives its configurations and data.
 	Binary string
 	Dir    string
-	// Nodes is how many.
+	// Nodes is the number of nodes.
 	Nodes int
-	// Hosts, Trust and Launch are proc's, for nodes on machines of their own;
-	// SinkListen is then where the next hop is, host:port. "" means loopback,
-	// and that the nodes take it for their smarthost.
+	// Hosts, Trust and Launch place nodes on separate hosts; see proc.Options. SinkListen is the sink's
+	// address. If it is "", the sink listens on loopback and is the nodes' smarthost.
 	Hosts      []string
 	Trust      string
 	Launch     func(node string, cmd *exec.Cmd) error
 	SinkListen string
-	// Smarthost has the nodes take the next hop for their smarthost wherever it is.
+	// Smarthost makes the sink the smarthost even if SinkListen is set.
 	Smarthost bool
-	// Sink is how the next hop behaves at first.
+	// Sink is the sink's initial mode.
 	Sink sink.Mode
-	// Edit changes a node's configuration; nil: as init wrote it.
+	// Edit, if not nil, changes a node's generated configuration.
 	Edit func(node string, config []byte) []byte
 	// Env is added to the nodes' environment.
 	Env []string
-	// Backup is a file with what the cluster begins with; "": with nothing.
+	// Backup, if set, is a backup file to restore before the first start.
 	Backup string
 }
 
@@ -50,18 +49,17 @@ type Options struct {
 type Trial struct {
 	Cluster *proc.Cluster
 	Sink    *sink.Sink
-	// Others are next hops of the caller's that are judged with Sink.
+	// Others are the caller's additional sinks, which Judge includes.
 	Others []*sink.Sink
 
 	cancel context.CancelFunc
-	sunk   chan error // the sink's end
+	sunk   chan error // receives the result of Sink.Run
 
 	mu      sync.Mutex
 	records []load.Record
 }
 
-// Start starts sink and cluster and returns when every node is ready and
-// every shard has a leader.
+// Start starts the sink and the cluster, and waits until every node is ready and shard leadership is balanced.
 func Start(ctx context.Context, o Options) (*Trial, error) {
 	listen := cmp.Or(o.SinkListen, "127.0.0.1:0")
 	s, err := sink.Listen(sink.Options{Listen: listen, Mode: o.Sink})
@@ -95,7 +93,7 @@ func Start(ctx context.Context, o Options) (*Trial, error) {
 	return t, nil
 }
 
-// Close kills the nodes and ends the sink.
+// Close kills the nodes and stops the sink.
 func (t *Trial) Close() {
 	if t.Cluster != nil {
 		t.Cluster.Close()
@@ -104,12 +102,12 @@ func (t *Trial) Close() {
 	<-t.sunk
 }
 
-// WaitLed returns when every shard has a leader and the leads are even.
+// WaitLed waits until every shard has a leader and leadership is balanced.
 func (t *Trial) WaitLed(ctx context.Context) error {
 	return t.wait(ctx, "a leader for every shard, evenly", func() (bool, error) {
 		var s proc.Status
 		err := t.Cluster.Query(ctx, &s, "cluster", "status")
-		return err == nil && s.EvenlyLed(len(t.Cluster.Nodes)), nil // after an error it is not up yet
+		return err == nil && s.EvenlyLed(len(t.Cluster.Nodes)), nil // an error means that it is not up yet
 	})
 }
 
@@ -122,8 +120,7 @@ func (t *Trial) Load(ctx context.Context, o load.Options) (load.Report, error) {
 	return l.Run(ctx), nil
 }
 
-// NewLoad makes a load against all nodes, whose records are kept for the
-// verdict, for a caller that wants to look on while it runs.
+// NewLoad is like Load, but returns the load for the caller to run and observe.
 func (t *Trial) NewLoad(o load.Options) (*load.Load, error) {
 	if o.Targets == nil {
 		o.Targets = t.Cluster.SMTP()
@@ -140,7 +137,7 @@ func (t *Trial) NewLoad(o load.Options) (*load.Load, error) {
 	return load.New(o)
 }
 
-// WaitEmpty returns when no message is queued any more.
+// WaitEmpty waits until the queue is empty.
 func (t *Trial) WaitEmpty(ctx context.Context) error {
 	return t.wait(ctx, "an empty queue", func() (bool, error) {
 		var c proc.Count
@@ -151,8 +148,7 @@ func (t *Trial) WaitEmpty(ctx context.Context) error {
 	})
 }
 
-// Judge compares what was acknowledged with what has arrived and with what
-// the cluster calls in doubt.
+// Judge compares the acknowledged mail with the deliveries and the cluster's in-doubt list.
 func (t *Trial) Judge(ctx context.Context) (verdict.Verdict, error) {
 	t.mu.Lock()
 	records := slices.Clone(t.records)
@@ -160,8 +156,8 @@ func (t *Trial) Judge(ctx context.Context) (verdict.Verdict, error) {
 	return t.JudgeOf(ctx, records)
 }
 
-// JudgeOf is Judge for some of the messages; the others are none of its
-// business. The flags are for "events", and narrow down the history that is read.
+// JudgeOf is like Judge for the given records only. flags are passed to "quorumta events" to limit the history
+// read.
 func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...string) (verdict.Verdict, error) {
 	events, err := t.Cluster.Events(ctx, flags...)
 	if err != nil {
@@ -187,8 +183,7 @@ func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...str
 	return j.Verdict(), err
 }
 
-// Differences waits until every replica has answered, and counts those that
-// are not as the others of their shard.
+// Differences waits until every replica responds, and counts those that differ from the others of their shard.
 func (t *Trial) Differences(ctx context.Context) (int, error) {
 	for {
 		d, err := t.Cluster.Digest(ctx)
@@ -206,8 +201,8 @@ func (t *Trial) Differences(ctx context.Context) (int, error) {
 	}
 }
 
-// Busiest is the running node that leads the shards with the most unfinished
-// mail: the one whose death is felt most.
+// Busiest returns the running node whose shards have the most queued mail, and whose failure therefore has the
+// most impact.
 func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 	var s proc.Status
 	if err := t.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
@@ -235,14 +230,13 @@ func (t *Trial) Busiest(ctx context.Context) (*proc.Node, error) {
 	return best, nil
 }
 
-// wait runs a command until it says yes.
+// wait calls Wait with the interval proc.QueryEvery.
 func (t *Trial) wait(ctx context.Context, what string, yes func() (bool, error)) error {
 	return Wait(ctx, what, proc.QueryEvery, yes)
 }
 
-// Wait asks at once, and then as often as every says, until it is told yes or
-// an error. Each question may be a process of its own, which costs the cluster
-// that is measured some of its processors.
+// Wait calls yes immediately and then at the given interval, until it returns true or an error or ctx is done.
+// A poll that starts a process takes CPU time from the cluster under test.
 func Wait(ctx context.Context, what string, every time.Duration, yes func() (bool, error)) error {
 	tick := time.NewTicker(every)
 	defer tick.Stop()

@@ -1,4 +1,3 @@
-// Package verdict compares what was sent and acknowledged with what arrived:
-// whether a relay lost mail, delivered what it had refused, or made copies
-// that it did not own up to.
+// Package verdict compares sent with delivered mail, to detect lost mail, delivery of refused mail, and
+// duplicates that the relay did not report as in doubt.
 package verdict

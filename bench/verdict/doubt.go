@@ -12,20 +12,17 @@ import (
 	"quorumta/bench/sink"
 )
 
-// Doubts are the recipients that the relay itself calls in doubt: how often
-// each was.
+// Doubts counts how often the relay reported each recipient as in doubt.
 type Doubts struct {
 	times map[doubt]int
-	// queueIDs leads from the id that load gave a message to the relay's: the
-	// client of a message with an unknown outcome was never told it.
+	// queueIDs maps load IDs to queue IDs, which the client never learns if the outcome is unknown.
 	queueIDs map[string]string
 }
 
 type doubt struct{ queueID, recipient string }
 
-// ReadDoubts reads what `quorumta events` prints: of its lines, those with
-// event "in_doubt", id and recipient count, and those with event "accepted",
-// id and header_id tell which message is which.
+// ReadDoubts parses the output of "quorumta events". It counts the "in_doubt" events, and uses the "accepted"
+// events to map Message-IDs to queue IDs.
 func ReadDoubts(r io.Reader) (Doubts, error) {
 	d := Doubts{times: map[doubt]int{}, queueIDs: map[string]string{}}
 	decoder := json.NewDecoder(bufio.NewReaderSize(r, 64<<10))
@@ -53,7 +50,7 @@ func ReadDoubts(r io.Reader) (Doubts, error) {
 	}
 }
 
-// of is how often a recipient of a message was in doubt. queueID may be "".
+// timesInDoubt returns how often a recipient was in doubt. If queueID is "", it is looked up by the load ID.
 func (d Doubts) of(id, queueID, recipient string) int {
 	if queueID == "" {
 		queueID = d.queueIDs[id]
@@ -61,6 +58,7 @@ func (d Doubts) of(id, queueID, recipient string) int {
 	return d.times[doubt{queueID, strings.ToLower(recipient)}]
 }
 
+// count returns the total number of in-doubt events.
 func (d Doubts) count() int64 {
 	var n int64
 	for _, times := range d.times {
@@ -69,7 +67,7 @@ func (d Doubts) count() int64 {
 	return n
 }
 
-// ReadSink tells the judge what a sink's result file says.
+// ReadSink adds the contents of a sink's output file.
 func (j *Judge) ReadSink(r io.Reader) error {
 	decoder := json.NewDecoder(bufio.NewReaderSize(r, 64<<10))
 	for n := 1; ; n++ {
@@ -90,7 +88,7 @@ func (j *Judge) ReadSink(r io.Reader) error {
 	}
 }
 
-// ReadLoad tells the judge what load's records say.
+// ReadLoad adds the records in a load's output file.
 func (j *Judge) ReadLoad(r io.Reader) error {
 	decoder := json.NewDecoder(bufio.NewReaderSize(r, 64<<10))
 	for n := 1; ; n++ {

@@ -13,36 +13,34 @@ import (
 	"quorumta/bench/sink"
 )
 
-// Verdict is the comparison of one or more runs of load with one sink. All
-// numbers but Messages are recipients, counted once for each message.
+// Verdict compares one or more load runs with the deliveries. Except for Messages, the counters count
+// message-recipient pairs.
 type Verdict struct {
-	// Messages are the records of load, by class.
+	// Messages counts the load's records by class.
 	Messages map[load.Class]int64 `json:"messages"`
-	// Acknowledged are the recipients of acknowledged messages.
+	// Acknowledged counts the recipients of acknowledged messages.
 	Acknowledged int64 `json:"acknowledged"`
-	// Delivered are those of them that the sink has seen.
+	// Delivered counts the acknowledged recipients that reached the sink.
 	Delivered int64 `json:"delivered"`
-	// Lost are those of them that the sink has not seen.
+	// Lost counts the acknowledged recipients that did not.
 	Lost int64 `json:"lost"`
-	// Unexpected were seen though refused, never sent or never asked for.
+	// Unexpected counts deliveries that were refused, never sent, or for another recipient.
 	Unexpected int64 `json:"unexpected"`
-	// SecondCopies are all copies beyond the first, and those of refused messages
-	// that are in doubt; OutsideDoubt those beyond the first that no in-doubt event
-	// accounts for.
+	// SecondCopies counts duplicates, and deliveries of deferred messages that are in doubt. OutsideDoubt
+	// counts the duplicates that no in-doubt event explains.
 	SecondCopies int64 `json:"second_copies"`
 	OutsideDoubt int64 `json:"second_copies_outside_doubt"`
-	// InDoubt counts the in-doubt events that were given.
+	// InDoubt counts the in-doubt events.
 	InDoubt int64 `json:"in_doubt"`
-	// Recovered are recipients of messages whose client never learnt the
-	// outcome, and which arrived.
+	// Recovered counts the delivered recipients of messages whose outcome the client never learned.
 	Recovered int64 `json:"unknown_recovered"`
-	// OtherRuns were seen of runs that load's records do not speak of.
+	// OtherRuns counts deliveries from runs that have no load records.
 	OtherRuns int64 `json:"other_runs"`
-	// Overflow is the sink's: if it is not 0 the sink has forgotten something.
+	// Overflow is the sink's overflow counter. If it is not 0, deliveries went unrecorded.
 	Overflow int64 `json:"overflow"`
-	// Latency is from the acknowledgement to the first arrival.
+	// Latency is the time from acknowledgment to first delivery.
 	Latency Latency `json:"delivery"`
-	// Examples name some of what is wrong.
+	// Examples describes some of the violations.
 	Examples []string `json:"examples,omitempty"`
 }
 
@@ -56,8 +54,8 @@ type Latency struct {
 
 const maxExamples = 20
 
-// OK reports whether the promise was kept: nothing lost, nothing that was
-// refused has arrived, no copy but for recipients in doubt.
+// OK reports whether the delivery guarantees held: no mail was lost, no refused mail was delivered, and only
+// in-doubt recipients got duplicates. It is false after a sink overflow.
 func (v Verdict) OK() bool {
 	return v.Lost == 0 && v.Unexpected == 0 && v.OutsideDoubt == 0 && v.Overflow == 0
 }
@@ -102,8 +100,8 @@ func (v Verdict) Print(w io.Writer) error {
 	return err
 }
 
-// Judge collects the evidence in any order: what the sink saw, and load's
-// records one by one. It is used by one goroutine.
+// Judge collects load records and deliveries in any order and computes a Verdict. It is not safe for
+// concurrent use.
 type Judge struct {
 	v       Verdict
 	seen    map[string][]arrival
@@ -113,30 +111,31 @@ type Judge struct {
 	delays  []float64 // milliseconds
 }
 
-// arrival is a message at a recipient.
+// arrival is the delivery of a message to one recipient.
 type arrival struct {
 	recipient string
 	copies    int
 	first     time.Time
 }
 
-// NewJudge makes a judge; doubts may be the zero Doubts.
+// NewJudge returns a Judge. doubts may be the zero value.
 func NewJudge(doubts Doubts) *Judge {
 	return &Judge{v: Verdict{Messages: map[load.Class]int64{}, InDoubt: doubts.count()},
 		seen: map[string][]arrival{}, runs: map[string]bool{}, doubts: doubts}
 }
 
-// Stats are the sink's counters, for its Overflow.
+// Stats takes the overflow count from the sink's counters.
 func (j *Judge) Stats(s sink.Stats) { j.v.Overflow = s.Overflow }
 
-// Seen is something that the sink saw.
+// Seen adds a delivery.
 func (j *Judge) Seen(s sink.Seen) {
 	j.seen[s.ID] = append(j.seen[s.ID], arrival{s.Recipient, s.Copies, s.First})
 }
 
-// Record is one of load's messages.
+// Record adds a load record.
 func (j *Judge) Record(r load.Record) { j.records = append(j.records, r) }
 
+// checkMessage compares one load record with its deliveries and updates the verdict.
 func (j *Judge) message(r load.Record) {
 	j.v.Messages[r.Class]++
 	j.runs[run(r.ID)] = true
@@ -159,7 +158,7 @@ func (j *Judge) message(r load.Record) {
 	}
 }
 
-// recipient judges one recipient of a message; a is nil if nothing arrived.
+// checkRecipient classifies one recipient of a message. a is nil if nothing was delivered.
 func (j *Judge) recipient(r load.Record, to string, wanted bool, a *arrival) {
 	acknowledged := r.Class == load.Acknowledged && wanted
 	if acknowledged {
@@ -179,12 +178,13 @@ func (j *Judge) recipient(r load.Record, to string, wanted bool, a *arrival) {
 		j.v.Recovered++
 		j.copies(r, *a)
 	case r.Class == load.Transient && wanted && a.copies <= j.doubts.of(r.ID, r.QueueID, a.recipient):
-		j.v.SecondCopies += int64(a.copies) // its client sends it again
+		j.v.SecondCopies += int64(a.copies) // the client will resend it
 	default:
 		j.unexpected(r.ID, *a, "was refused or never sent: "+r.Reply)
 	}
 }
 
+// countDuplicates counts the extra copies in a, and those that no in-doubt event explains.
 func (j *Judge) copies(r load.Record, a arrival) {
 	more := a.copies - 1
 	if more <= 0 {
@@ -197,18 +197,20 @@ func (j *Judge) copies(r load.Record, a arrival) {
 	}
 }
 
+// unexpected counts an unexpected delivery and records it as an example.
 func (j *Judge) unexpected(id string, a arrival, why string) {
 	j.v.Unexpected++
 	j.example("unexpected: %s reached %s, which %s", id, a.recipient, why)
 }
 
+// addExample records a violation, up to maxExamples.
 func (j *Judge) example(format string, args ...any) {
 	if len(j.v.Examples) < maxExamples {
 		j.v.Examples = append(j.v.Examples, fmt.Sprintf(format, args...))
 	}
 }
 
-// Verdict is given once, when all the evidence is in.
+// Verdict computes the result. Call it once, after adding all records and deliveries.
 func (j *Judge) Verdict() Verdict {
 	for _, r := range j.records {
 		j.message(r)
@@ -234,7 +236,7 @@ func (j *Judge) Verdict() Verdict {
 	return j.v
 }
 
-// run is the run that a message id belongs to.
+// runID returns the run part of a message ID.
 func run(id string) string {
 	return id[:max(strings.LastIndexByte(id, '-'), 0)]
 }

@@ -10,25 +10,22 @@ import (
 	"quorumta/bench/sink"
 )
 
-// Cell is what the clients do.
+// Cell is one workload: a point in the grid of benchmark parameters.
 type Cell struct {
-	// Size is the bytes of a message, Sessions the connections used at once,
-	// PerConnection how many messages each carries: 1 is a new connection for
-	// every message.
+	// Size is the message size in bytes, Sessions the number of concurrent connections, and PerConnection the
+	// messages per connection.
 	Size          int `json:"size"`
 	Sessions      int `json:"sessions"`
 	PerConnection int `json:"per_connection"`
-	// Rate is messages a second over all sessions, sent when they are due
-	// whatever the relay does; 0 is as fast as the sessions go.
+	// Rate is the total messages per second, regardless of the relay's speed; 0 means as fast as possible.
 	Rate float64 `json:"rate,omitempty"`
-	// Share is what that rate is of what one of the subjects relayed; 0 where the
-	// rate was not found that way.
+	// Share is Rate as a fraction of a reference subject's relay rate, or 0 if it was not derived that way.
 	Share float64 `json:"share,omitempty"`
-	// With says what else sets the cell apart from others of the same run.
+	// With labels any other difference from the other cells of the run.
 	With string `json:"with,omitempty"`
 }
 
-// String is the cell as tables call it.
+// String returns the cell's label in tables.
 func (c Cell) String() string {
 	s := fmt.Sprintf("%s × %d", Size(int64(c.Size)), c.Sessions)
 	if c.PerConnection == 1 {
@@ -43,7 +40,7 @@ func (c Cell) String() string {
 	return s
 }
 
-// Size writes bytes in the units of our figures: 10 KB are 10,000.
+// Size formats a byte count in decimal units, such as "10 KB" for 10,000.
 func Size(n int64) string {
 	switch {
 	case n >= 1_000_000 && n%100_000 == 0:
@@ -54,25 +51,21 @@ func Size(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// Options say how long a cell is worked. Zero means a default only where it is
-// said.
+// Options configures the run of one cell. Zero values have defaults only where noted.
 type Options struct {
-	// For is how long clients send; 0 means 10 s. Warm is how long they did so
-	// before, uncounted; 0 means not at all.
+	// For is how long clients send; 0 means 10 s. Warm is the unmeasured warm-up before that; 0 means none.
 	For, Warm time.Duration
-	// Drain is how long after that mail may take to arrive at the next hop; 0
-	// means 30 s.
+	// Drain is how long delivery may take afterward; 0 means 30 s.
 	Drain time.Duration
-	// Held: the next hop refuses connections, and nothing is waited for.
+	// Held makes the next hop refuse connections, so that only acceptance is measured.
 	Held bool
-	// Count, if not 0, ends sending earlier.
+	// Count, if not 0, limits the number of messages.
 	Count int64
-	// Sign has somebody vouch for what clients send, as load.Options has it.
+	// Sign signs the messages; see load.Options.
 	Sign func(from, body string) (fields string, err error)
-	// Hop is how the next hop takes mail, beside its mode, and where; without an
-	// address it has one on loopback.
+	// Hop configures the next hop, except for its mode. The default address is on loopback.
 	Hop sink.Options
-	// Dial makes the clients' connections; nil: plain ones.
+	// Dial opens the clients' connections; nil means plain TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 }
 

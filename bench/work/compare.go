@@ -13,31 +13,28 @@ import (
 	"quorumta/bench/subject"
 )
 
-// Plan is a comparison: every kind does every cell, once in each round.
+// Plan describes a comparison in which every kind runs every cell once per round.
 type Plan struct {
-	// Dir is where subjects get their folders.
+	// Dir is the parent of the subjects' directories.
 	Dir    string
 	Kinds  []subject.Kind
 	Cells  []Cell
 	Rounds int
 	Options
-	// Share, if not 0, replaces each cell's rate by that share of what the
-	// kind called Of accepts at most in the cell, which is measured first in
-	// each round: so latencies are compared at equal load.
+	// Share, if not 0, sets each cell's rate to that fraction of the maximum acceptance rate of the kind named
+	// Of, measured first in each round. This compares latencies at equal load.
 	Share float64
 	Of    string
-	// Then, if not 0, has every kind do each cell a second time, at that share of
-	// what the kind called Of has relayed in it a moment before: where the first
-	// time fills the machine, this one tells how long clients wait otherwise.
+	// Then, if not 0, repeats each cell at that fraction of the relay rate just measured for the kind named
+	// Of. The first pass saturates the machine; the second shows latency at normal load.
 	Then float64
-	// Say is told what goes on.
+	// Say receives progress messages.
 	Say func(string)
 }
 
-// Compare carries plans out: in each round one after the other, for as many rounds as the first
-// says. Within a round and a cell the kinds come one directly after the other, in random order: what
-// else happens on the machine happens to all of them. A kind that fails is said and left out of that
-// cell; the error is ctx's alone.
+// Compare runs the plans in turn, for the first plan's number of rounds. Within a cell, the kinds run back to
+// back in random order, so that noise affects all alike. A kind that fails is reported through Say and omitted
+// from that cell. The only error returned is ctx.Err().
 func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	var all []Result
 	for round := range max(1, plans[0].Rounds) {
@@ -48,7 +45,7 @@ func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	return all, ctx.Err()
 }
 
-// round has all cells done once, until ctx ends.
+// runRound runs every cell once, stopping early if ctx is done.
 func (p Plan) round(ctx context.Context, round int) (all []Result) {
 	for _, c := range p.Cells {
 		if ctx.Err() != nil {
@@ -68,7 +65,7 @@ func (p Plan) round(ctx context.Context, round int) (all []Result) {
 	return all
 }
 
-// inTurn has each kind do the cell, until ctx ends.
+// runAllKinds runs the cell for each kind in random order, stopping early if ctx is done.
 func (p Plan) inTurn(ctx context.Context, round int, c Cell) []Result {
 	kinds := slices.Clone(p.Kinds)
 	rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
@@ -90,7 +87,8 @@ func (p Plan) inTurn(ctx context.Context, round int, c Cell) []Result {
 	return all
 }
 
-// then is the cell as Then has it done again, after these results.
+// followUpCell returns the cell at the reduced rate that Then requests, given the first pass's results. It
+// returns false if there is none.
 func (p Plan) then(c Cell, some []Result) (Cell, bool) {
 	i := slices.IndexFunc(some, func(r Result) bool { return r.Subject == p.Of })
 	if p.Then == 0 || i < 0 {
@@ -100,7 +98,8 @@ func (p Plan) then(c Cell, some []Result) (Cell, bool) {
 	return c, true
 }
 
-// offered is the cell at the load that the plan offers in it.
+// withOfferedRate returns c with the rate that Share requests, measuring the reference kind first. Without
+// Share it returns c.
 func (p Plan) offered(ctx context.Context, c Cell) (Cell, error) {
 	if p.Share == 0 {
 		return c, nil
@@ -118,7 +117,7 @@ func (p Plan) offered(ctx context.Context, c Cell) (Cell, error) {
 	return c, nil
 }
 
-// once starts a subject afresh, has it do the cell, and removes it.
+// runOnce starts a new subject, runs the cell, and removes the subject.
 func (p Plan) once(ctx context.Context, k subject.Kind, c Cell) (r Result, err error) {
 	hop, err := openHop(p.Hop)
 	if err != nil {
@@ -137,8 +136,8 @@ func (p Plan) once(ctx context.Context, k subject.Kind, c Cell) (r Result, err e
 	return Run(ctx, k.Name, s, hop, c, p.Options)
 }
 
-// Median is the middle of one subject's results in one cell: each figure's own
-// median, over all rounds.
+// Median combines the rounds of one subject and cell. Each rate, latency and cost is its own median, counts
+// are summed, and Round is the number of rounds.
 func Median(rs []Result) Result {
 	m := rs[0]
 	m.Round, m.Histogram = len(rs), nil
@@ -166,7 +165,7 @@ func Median(rs []Result) Result {
 	return m
 }
 
-// Processes is the sum over all parts.
+// Processes returns the number of processes on all nodes.
 func (r Result) Processes() int {
 	n := 0
 	for _, p := range r.Parts {
@@ -175,6 +174,7 @@ func (r Result) Processes() int {
 	return n
 }
 
+// medianOf returns the median of one metric over rs.
 func middle(rs []Result, of func(Result) float64) float64 {
 	var v []float64
 	for _, r := range rs {
@@ -191,15 +191,15 @@ func median(v []float64) float64 {
 	return v[len(v)/2]
 }
 
-// Medians are the medians of each cell and subject, cells in the order of
-// their first result, the fastest subject first.
+// Medians returns the Median for each cell and subject. Cells keep the order of their first result, with the
+// fastest subject first.
 func Medians(rs []Result) []Result {
 	var cells []Cell
-	first := map[Cell]Cell{} // as it was offered first
+	first := map[Cell]Cell{} // the cell with its first rate
 	groups := map[Cell]map[string][]Result{}
 	for _, r := range rs {
 		c := r.Cell
-		c.Rate = 0 // drawn anew in each round where load is a share
+		c.Rate = 0 // a derived rate differs between rounds
 		if groups[c] == nil {
 			groups[c] = map[string][]Result{}
 			cells = append(cells, c)
@@ -223,13 +223,13 @@ func Medians(rs []Result) []Result {
 	return out
 }
 
-// Report is what a comparison leaves behind.
+// Report is the JSON output of a comparison.
 type Report struct {
 	Command string        `json:"command"`
 	Started time.Time     `json:"started"`
 	Took    time.Duration `json:"took_ns"`
 	Machine measure.Host  `json:"machine"`
-	// Durable says of each subject what its 250 means.
+	// Durable describes, for each subject, how a message is stored at its 250.
 	Durable map[string]string `json:"durable,omitempty"`
 	Results []Result          `json:"results"`
 	Medians []Result          `json:"medians"`

@@ -1,5 +1,6 @@
-// Package work does the same work to every subject: a cell (messages of one
-// size over so many sessions) for a while, until the next hop has what was
-// acknowledged. It says how fast that went, how long clients waited for the
-// answer to the final dot, and what the machine spent on it.
+// Package work runs the same workload on every subject and measures throughput, end-of-data latency and
+// resource usage.
+//
+// A workload, called a cell, sends messages of one size over a number of sessions for a fixed time, and ends
+// when the next hop has all acknowledged mail.
 package work

@@ -8,8 +8,7 @@ import (
 	"quorumta/bench/sink"
 )
 
-// Hop is the next hop of all subjects: a sink that stays while they come and
-// go.
+// Hop is a running sink that serves as the next hop of a subject.
 type Hop struct {
 	*sink.Sink
 
@@ -17,13 +16,14 @@ type Hop struct {
 	ran    chan struct{}
 }
 
-// hopAddress is on loopback, but not the address that peers call their own: a
-// mail server that finds itself behind the next hop suspects a loop.
+// hopAddress is on loopback but not 127.0.0.1, because an MTA that finds its own address as the next hop
+// suspects a loop.
 const hopAddress = "127.0.0.77:0"
 
 // NewHop starts a next hop.
 func NewHop(m sink.Mode) (*Hop, error) { return openHop(sink.Options{Mode: m}) }
 
+// openHop starts a sink with the given options, by default on hopAddress.
 func openHop(o sink.Options) (*Hop, error) {
 	o.Listen = cmp.Or(o.Listen, hopAddress)
 	s, err := sink.Listen(o)
@@ -39,15 +39,15 @@ func openHop(o sink.Options) (*Hop, error) {
 	return h, nil
 }
 
-// Close ends it.
+// Close stops the sink and waits for it.
 func (h *Hop) Close() {
 	h.cancel()
 	<-h.ran
 }
 
-// Wait returns when the hop has seen so many recipients since a count before,
-// or when nothing new has come for the patience, or when limit is over or ctx
-// ends. It says when the last one was seen, to 10 ms, and how many there were.
+// Wait waits until the hop has seen want recipients beyond the count before. It gives up after patience
+// without progress, after limit, or when ctx is done. It returns the time of the last arrival, to within 10
+// ms, and the number seen.
 func (h *Hop) Wait(ctx context.Context, before, want int64, patience, limit time.Duration) (last time.Time, got int64) {
 	last = time.Now()
 	deadline := last.Add(limit)

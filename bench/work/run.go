@@ -11,42 +11,41 @@ import (
 	"quorumta/bench/subject"
 )
 
-// Result is what one subject did with one cell.
+// Result is the measurement of one subject in one cell.
 type Result struct {
 	Subject string `json:"subject"`
 	Round   int    `json:"round"`
 	Cell    Cell   `json:"cell"`
-	// Accepted counts messages acknowledged, Refused the others. AcceptRate is
-	// those accepted a second while clients sent; RelayRate those that the next
-	// hop had, by the time from the first client's start to the last arrival.
+	// Accepted counts acknowledged messages, and Refused all others. AcceptRate is per second of sending.
+	// RelayRate is deliveries per second from the start of the load to the last arrival.
 	Accepted   int64   `json:"accepted"`
 	Refused    int64   `json:"refused"`
 	Delivered  int64   `json:"delivered"`
 	Copies     int64   `json:"second_copies"`
 	AcceptRate float64 `json:"accept_rate"`
 	RelayRate  float64 `json:"relay_rate"`
-	// Latency is from the final dot to its answer.
+	// Latency is the time from the final dot to its reply.
 	Latency   load.Latency  `json:"latency"`
 	Histogram []load.Bucket `json:"histogram,omitempty"`
-	// Parts are what each node spent, from the first message to the last
-	// arrival; ToolCPU is what load and next hop spent, ms per message.
+	// Parts holds each node's resource usage up to the last arrival. ToolCPU is the CPU time of the load and
+	// sink, in milliseconds per message.
 	Parts   []Part  `json:"parts"`
 	ToolCPU float64 `json:"tool_cpu_ms"`
 }
 
-// Part is what one node of a subject spent.
+// Part is the resource usage of one node of a subject.
 type Part struct {
 	Name string `json:"name"`
-	// CPU is milliseconds for each message that the whole subject accepted.
+	// CPU is in milliseconds per message accepted by the whole subject.
 	CPU float64 `json:"cpu_ms"`
-	// Written is bytes to disk for each byte that the whole subject accepted.
+	// Written is the bytes written to disk per byte accepted by the whole subject.
 	Written float64 `json:"written_per_byte"`
-	// Memory is anonymous memory at the end, bytes.
+	// Memory is the anonymous memory at the end, in bytes.
 	Memory    int64 `json:"memory"`
 	Processes int   `json:"processes"`
 }
 
-// CPU is the sum over all parts, milliseconds per message.
+// CPU returns the CPU time of all nodes, in milliseconds per message.
 func (r Result) CPU() float64 {
 	var sum float64
 	for _, p := range r.Parts {
@@ -55,7 +54,7 @@ func (r Result) CPU() float64 {
 	return sum
 }
 
-// Written is the sum over all parts, bytes to disk per byte accepted.
+// Written returns the bytes written by all nodes per byte accepted.
 func (r Result) Written() float64 {
 	var sum float64
 	for _, p := range r.Parts {
@@ -64,7 +63,7 @@ func (r Result) Written() float64 {
 	return sum
 }
 
-// Memory is the sum over all parts, bytes.
+// Memory returns the memory of all nodes, in bytes.
 func (r Result) Memory() int64 {
 	var sum int64
 	for _, p := range r.Parts {
@@ -73,18 +72,17 @@ func (r Result) Memory() int64 {
 	return sum
 }
 
-// Complete reports whether everything accepted arrived, once.
+// Complete reports whether every accepted message was delivered exactly once.
 func (r Result) Complete() bool { return r.Delivered == r.Accepted && r.Copies == 0 }
 
-// Standstill is how long nothing may arrive before we give the rest up, and
-// settling how long after the last arrival the subject may write down that it
-// was one.
+// Standstill is how long to wait without an arrival before giving up. settling is the time allowed for the
+// subject to record its last delivery.
 const (
 	Standstill = 5 * time.Second
 	settling   = 300 * time.Millisecond
 )
 
-// Run does a cell's work to a subject that runs and delivers to the hop.
+// Run measures one cell on a running subject that delivers to h.
 func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o Options) (Result, error) {
 	o = o.withDefaults()
 	if err := h.SetMode(mode(o)); err != nil {
@@ -129,6 +127,7 @@ func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o 
 	return r, ctx.Err()
 }
 
+// sinkMode returns the next hop's mode for o.
 func mode(o Options) sink.Mode {
 	if o.Held {
 		return sink.Mode{Action: sink.Refuse}
@@ -136,8 +135,8 @@ func mode(o Options) sink.Mode {
 	return sink.Mode{}
 }
 
-// send makes the load and waits for what was acknowledged to arrive; last is
-// when that was, or the end of the load where nothing can arrive.
+// send runs the load and waits for the acknowledged mail to arrive. last is the time of the last arrival, or
+// with Held the end of the load.
 func send(ctx context.Context, s subject.Subject, h *Hop, c Cell, o Options) (r load.Report, last time.Time, err error) {
 	l, err := load.New(load.Options{
 		Targets: s.Addresses(), Sessions: c.Sessions, Rate: c.Rate, Duration: o.For, Count: o.Count, Size: c.Size,
@@ -163,6 +162,7 @@ func send(ctx context.Context, s subject.Subject, h *Hop, c Cell, o Options) (r 
 	return r, last, nil
 }
 
+// usages returns the resource usage of each of the subject's groups.
 func usages(s subject.Subject) ([]measure.Usage, error) {
 	var out []measure.Usage
 	for _, g := range s.Groups() {

@@ -7,7 +7,7 @@ import (
 	"text/tabwriter"
 )
 
-// What Judge says.
+// Results of Judge.
 const (
 	Faster = "faster"
 	Slower = "slower"
@@ -15,15 +15,15 @@ const (
 )
 
 const (
-	// leastRounds is how many rounds a verdict needs of each side. Of two programs that are alike,
-	// three rounds of one lie above three of the other once in twenty times.
+	// minRounds is the number of rounds needed on each side. For identical programs, three rounds of one beat
+	// three of the other by chance 5% of the time.
 	leastRounds = 3
-	// leastGap is by how much they have to lie above them.
+	// minGap is the factor by which one side must beat the other.
 	leastGap = 1.02
 )
 
-// Judge compares the speeds of rounds. One side is faster if its worst round is better than the
-// other's best. It is "" where a side has no round.
+// Judge compares the per-round speeds of two runs. One is faster if its worst round beats the other's best by
+// minGap. It returns "" if either has no rounds.
 func Judge(now, before []float64) string {
 	switch {
 	case len(now) == 0 || len(before) == 0:
@@ -38,8 +38,7 @@ func Judge(now, before []float64) string {
 	return Alike
 }
 
-// speed is the relay rate. Where all are offered the same rate it is messages for a second of
-// processor time.
+// speed returns the relay rate or, if the offered rate is fixed, messages per CPU second.
 func (r Result) speed() float64 {
 	if r.Cell.Rate > 0 && r.CPU() > 0 {
 		return 1000 / r.CPU()
@@ -47,8 +46,8 @@ func (r Result) speed() float64 {
 	return r.RelayRate
 }
 
-// Speeds are those of a subject in a cell, one for each round. With a base each is divided by the
-// base's in the same round, so that runs on different machines can be compared.
+// Speeds returns a subject's speed in a cell for each round. If base is set, each is divided by base's speed
+// in the same round, which makes runs on different machines comparable.
 func Speeds(all []Result, c Cell, subject, base string) (speeds []float64) {
 	for _, r := range all {
 		if r.Subject != subject || !r.Cell.same(c) {
@@ -66,23 +65,23 @@ func Speeds(all []Result, c Cell, subject, base string) (speeds []float64) {
 	return speeds
 }
 
-// same reports whether two cells differ in their rate at most, which may be found anew in each round.
+// equalExceptRate reports whether two cells are equal apart from their rate, which may differ between rounds.
 func (c Cell) same(other Cell) bool {
 	c.Rate = other.Rate
 	return c == other
 }
 
-// Standing is what one subject is compared with.
+// Standing selects what one subject is compared with.
 type Standing struct {
-	// Subject is compared with each of Bases, and judged beside Older, in the same run; "" is none.
+	// Subject is compared with each of Bases, and judged against Older from the same run, if set.
 	Subject string
 	Bases   []string
 	Older   string
-	// Kept are the results of another run. It is judged beside them by its ratio to the first base.
+	// Kept holds the results of an earlier run. Subject is judged against them by its ratio to the first base.
 	Kept []Result
 }
 
-// Print writes a line for each cell: medians of the rounds, with the lowest and the highest.
+// Print writes one line per cell, with the median and range over the rounds.
 func (s Standing) Print(w io.Writer, all []Result) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(t, "cell\t%s, relayed/s", s.Subject)
@@ -121,7 +120,7 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 	return t.Flush()
 }
 
-// spread writes the median, the lowest and the highest.
+// formatSpread formats the median, minimum and maximum of v.
 func spread(format string, v []float64) string {
 	if len(v) == 0 {
 		return "-"

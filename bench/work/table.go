@@ -6,8 +6,7 @@ import (
 	"text/tabwriter"
 )
 
-// Print writes a table of medians: results of one cell stand together, each
-// with its share of the first base that was measured in the cell.
+// Print writes a table of medians, with each result's ratio to each base in the same cell.
 func Print(w io.Writer, medians []Result, bases ...string) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(t, "cell\tsubject\trounds\taccept/s\trelay/s\tdot p50 ms\tp95\tp99\tmax\tCPU ms\twritten/byte\tmemory MB\tprocesses\tundelivered\tcopies\trefused\ttool ms\t")
@@ -27,8 +26,8 @@ func Print(w io.Writer, medians []Result, bases ...string) error {
 	return t.Flush()
 }
 
-// Ratio is a result's relay rate by that of the subject base in the same cell,
-// or the accept rate where nothing was relayed; "" where base has none.
+// Ratio formats r's relay rate relative to that of the subject base in the same cell. It uses acceptance rates
+// if base relayed nothing, and returns "" if base has no result.
 func Ratio(medians []Result, r Result, base string) string {
 	for _, b := range medians {
 		if b.Subject != base || b.Cell != r.Cell {

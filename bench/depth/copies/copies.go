@@ -7,23 +7,22 @@ import (
 	"slices"
 )
 
-// What is known of the key space of a shard: the first bytes of keys.
+// Key prefixes in a shard's state.
 const (
 	counters = 'a'
 	content  = 'c'
-	message  = 'm' // one row for each open message
+	message  = 'm' // one row per queued message
 )
 
-// The form of a message's id: 20 characters, the last eight of them drawn.
+// A message ID has 20 characters, of which the last eight are random.
 const (
 	idLength = 20
 	drawn    = 8
 	alphabet = "0123456789abcdefghjkmnpqrstvwxyz"
 )
 
-// Multiply writes a backup that is as another one, but for its messages: it has
-// so many of them in all, copies of those. The messages of the other must be at
-// rest: none is in flight, held or on its way in. Nothing is overwritten.
+// Multiply reads the backup from and writes a new backup with count messages, all copies of the originals. No
+// original may be in flight, held or partly uploaded. It fails if the file to exists.
 func Multiply(from, to string, count int64) error {
 	header, sections, err := read(from)
 	if err != nil {
@@ -45,7 +44,7 @@ func Multiply(from, to string, count int64) error {
 	return out.close()
 }
 
-// multiply writes a section with so many messages.
+// multiply writes the section with count messages.
 func (s section) multiply(count int64, out *output) error {
 	b, err := newBook(s.rows, count)
 	if err != nil {
@@ -65,28 +64,29 @@ func (s section) multiply(count int64, out *output) error {
 	})
 }
 
-// twin is a copy of a message.
+// clone is a copy of a message under a new ID.
 type twin struct {
 	id [idLength]byte
-	of int // number of the message
+	of int // index of the original message
 }
 
-// book is what is to be written of a section.
+// sectionPlan describes the rows to write for one section.
 type book struct {
-	messages map[string]int // number of a message by its id
-	twins    []twin         // ascending by id
-	twinsOf  [][]int        // places in twins, ascending, by message
+	messages map[string]int // index of each original, by ID
+	twins    []twin         // sorted by ID
+	twinsOf  [][]int        // for each original, ascending indexes into clones
 	groups   []group
 }
 
-// group is rows that follow each other and have the same bytes before the id;
-// the copies of their messages stand there in the order of their ids.
+// group is a run of consecutive rows whose keys share the prefix before the message ID. Their copies are
+// written in ID order.
 type group struct {
 	prefix []byte
-	rows   map[int][]row // by message; their keys begin behind the id
-	single row           // instead, a row that is about no message
+	rows   map[int][]row // by original; keys hold only the part after the ID
+	single row           // if rows is nil, a row that belongs to no message
 }
 
+// newSectionPlan plans count copies of the messages in rows.
 func newBook(rows []row, count int64) (*book, error) {
 	b := &book{messages: map[string]int{}}
 	var ids []string
@@ -104,14 +104,13 @@ func newBook(rows []row, count int64) (*book, error) {
 	return b, b.count()
 }
 
-// draw gives each copy an id: the beginning of some message's, so that copies
-// of one message do not stand side by side and compress against each other, and
-// an end of its own.
+// generateIDs gives each copy an ID with a unique suffix and the prefix of an arbitrary original, so that
+// copies of one message are not adjacent and do not compress against each other.
 func (b *book) draw(ids []string, count int64) {
 	b.twins = make([]twin, count)
 	b.twinsOf = make([][]int, len(ids))
 	for i := range b.twins {
-		// Odd factors make permutations: no two copies get the same end.
+		// Multiplying by an odd number is a permutation, so suffixes are unique.
 		end := uint64(i) * 0x9e3779b97f4a7c15 & (1<<(5*drawn) - 1)
 		t := &b.twins[i]
 		t.of = i % len(ids)
@@ -126,7 +125,7 @@ func (b *book) draw(ids []string, count int64) {
 	}
 }
 
-// sort makes the groups.
+// groupRows divides rows into groups.
 func (b *book) sort(rows []row) {
 	for _, r := range rows {
 		at, of := b.about(r.key)
@@ -145,7 +144,8 @@ func (b *book) sort(rows []row) {
 	}
 }
 
-// about is where a key has the id of a message, and of which; -1 if it has none.
+// findMessageID returns the offset of a message ID in key and the index of that message. The offset is -1 if
+// key has none.
 func (b *book) about(key []byte) (at, of int) {
 	for at := 1; at+idLength <= len(key); at++ {
 		if n, ok := b.messages[string(key[at:at+idLength])]; ok {
@@ -155,7 +155,7 @@ func (b *book) about(key []byte) (at, of int) {
 	return -1, 0
 }
 
-// each calls f for each row of the group with the number of its copies.
+// each calls f with each row of the group and its number of copies.
 func (g group) each(b *book, f func(times int64, r row)) {
 	if g.rows == nil {
 		f(1, g.single)
@@ -169,7 +169,7 @@ func (g group) each(b *book, f func(times int64, r row)) {
 	}
 }
 
-// write gives pair the copies of the rows, ascending.
+// write calls pair with the copies of the group's rows, in key order.
 func (g group) write(b *book, pair func(row)) {
 	if g.rows == nil {
 		pair(g.single)
@@ -187,7 +187,7 @@ func (g group) write(b *book, pair func(row)) {
 		for _, r := range g.rows[t.of] {
 			key = append(append(append(key[:0], g.prefix...), t.id[:]...), r.key...)
 			value = append(value[:0], r.value...)
-			if g.prefix[0] != content { // it is as it was received, its digest is known
+			if g.prefix[0] != content { // content must keep matching its digest
 				rename(value, names[t.of], t.id[:])
 			}
 			pair(row{key, value})
@@ -195,7 +195,7 @@ func (g group) write(b *book, pair func(row)) {
 	}
 }
 
-// names are the ids of the messages by their number.
+// originalIDs returns the IDs of the original messages, by index.
 func (b *book) names() [][]byte {
 	names := make([][]byte, len(b.messages))
 	for id, n := range b.messages {
@@ -204,7 +204,7 @@ func (b *book) names() [][]byte {
 	return names
 }
 
-// rename puts one id in the place of another wherever it stands.
+// replaceID replaces every occurrence of the ID from in value with to, in place.
 func rename(value, from, to []byte) {
 	for at := bytes.Index(value, from); at >= 0; at = bytes.Index(value, from) {
 		copy(value[at:], to)

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The fields of the row of counters that are known: all count.
+// Field numbers in the counters row.
 const (
 	countMessages = 1
 	countHeld     = 2
@@ -17,10 +17,10 @@ const (
 	countFree     = 10 // of a suspended shard
 )
 
-// errCounters: the row of counters is another than this bench knows.
+// errCounters means that the counters row is missing or has an unknown format.
 var errCounters = errors.New("the row of counters cannot be read")
 
-// count gives the row of counters what is right for the copies.
+// updateCounters adjusts the counters row to match the copies.
 func (b *book) count() error {
 	var bytes int64
 	for _, g := range b.groups {
@@ -38,7 +38,7 @@ func (b *book) count() error {
 	return errCounters
 }
 
-// recount is the row with other numbers of messages and of bytes of content.
+// recount returns the counters row with new values for the message count and content size.
 func recount(value []byte, messages, content int64) ([]byte, error) {
 	var out []byte
 	for len(value) > 0 {
@@ -62,7 +62,7 @@ func recount(value []byte, messages, content int64) ([]byte, error) {
 				return nil, fmt.Errorf("the messages are not at rest: counter %d is %d", number, n)
 			}
 		}
-		if n, _ := protowire.ConsumeVarint(field[width:]); kind != protowire.VarintType || n != 0 { // zero is not written
+		if n, _ := protowire.ConsumeVarint(field[width:]); kind != protowire.VarintType || n != 0 { // zero values are omitted
 			out = append(out, field...)
 		}
 	}

@@ -1,12 +1,8 @@
-// Package copies makes a backup with millions of messages out of one with a few
-// thousand: each of those again and again, under ids of its own. What is
-// restored from it is what so many messages would have left that came one by
-// one, but takes minutes, not hours.
+// Package copies inflates a backup of a few thousand messages to millions by copying each message under new
+// IDs.
 //
-// Nothing of a message is made up: its rows are those that the relay wrote, and
-// only the id in them is another. Of the relay's formats no more is used than
-// this: the frame of a backup (cluster/store/backup and cluster/store/stream);
-// that a row about a message has its id in its key, as 20 characters; and of
-// the key space (queue/state) which rows are the open messages, their content,
-// and the counters.
+// Restoring the result takes minutes, whereas sending as many messages would take hours. The rows are those
+// that the relay wrote, with only the ID changed. The package depends on these details of the relay's formats:
+// the backup framing (cluster/store/backup and cluster/store/stream), that a message's rows have its
+// 20-character ID in their keys, and the key prefixes (queue/state) of queued messages, content and counters.
 package copies

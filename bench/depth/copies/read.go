@@ -7,15 +7,15 @@ import (
 	"os"
 )
 
-// The frame of a backup:
+// A backup has this layout, with sizes in bytes:
 //
-//	header   magic 4 · version 2 · made at 8 · length of cluster 2 · cluster · CRC32C 4
+//	header   magic 4 · version 2 · creation time 8 · length of cluster 2 · cluster · CRC32C 4
 //	section  'S' 1 · length of stream 8 · CRC32C 4 · stream
-//	trailer  'E' 1 · number of sections 4 · SHA-256 of all before it 32
+//	trailer  'E' 1 · number of sections 4 · SHA-256 of all preceding bytes 32
 //
-// and of a stream in it:
+// Each stream has this layout:
 //
-//	header   magic 4 · version 2 · shard and where it is 66 · length of cluster 2 · cluster · CRC32C 4
+//	header   magic 4 · version 2 · shard and position 66 · length of cluster 2 · cluster · CRC32C 4
 //	frame    length 4 · pairs · CRC32C 4
 //	pair     uvarint length of key · key · uvarint length of value · value
 //	trailer  0 4 · number of pairs 8 · SHA-256 of the pairs 32 · CRC32C 4
@@ -32,14 +32,14 @@ const (
 	streamTrailer = 4 + 8 + digestSize + sumSize
 )
 
-// errCut: a backup is not as this program knows it. Checksums are not looked
-// at: the command that made the backup has read it over.
+// errFormat means that a backup is truncated or has an unknown format. Checksums are not verified here,
+// because the backup command has already done so.
 var errCut = errors.New("the backup has another form than this bench knows, or is not whole")
 
-// row is a pair of a shard's state.
+// row is a key-value pair of a shard's state.
 type row struct{ key, value []byte }
 
-// size is the length of the pair in a stream.
+// size returns the encoded length of the pair in a stream.
 func (r row) size() int64 {
 	return int64(uvarintLen(len(r.key)) + len(r.key) + uvarintLen(len(r.value)) + len(r.value))
 }
@@ -48,13 +48,13 @@ func uvarintLen(n int) int { return len(binary.AppendUvarint(nil, uint64(n))) }
 
 // section is one shard's part of a backup.
 type section struct {
-	// header begins its stream, checksum included.
+	// header is the stream header, including its checksum.
 	header []byte
-	// rows ascend.
+	// rows are sorted by key.
 	rows []row
 }
 
-// read reads a whole backup; header is what it begins with, checksum included.
+// readBackup parses a whole backup file. The returned header includes its checksum.
 func read(path string) (header []byte, sections []section, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -76,15 +76,16 @@ func read(path string) (header []byte, sections []section, err error) {
 	return header, sections, nil
 }
 
-// cursor takes bytes apart. What it takes behind the end is zero, and bad.
+// cursor parses a byte slice. Reading past the end returns zeros and sets bad.
 type cursor struct {
 	left []byte
 	bad  bool
 }
 
-// ok reports whether something is left that can be read.
+// ok reports whether unread bytes remain and no read has failed.
 func (c *cursor) ok() bool { return !c.bad && len(c.left) > 0 }
 
+// take consumes and returns the next n bytes.
 func (c *cursor) take(n int) []byte {
 	if n < 0 || n > len(c.left) {
 		c.bad, c.left = true, nil
@@ -95,7 +96,8 @@ func (c *cursor) take(n int) []byte {
 	return b
 }
 
-// head takes a header of the magic, so many bytes, and the cluster's name.
+// takeHeader consumes and returns a header: fixed bytes that start with magic, the cluster name and a
+// checksum.
 func (c *cursor) head(magic string, fixed int) []byte {
 	all := c.left
 	begin := c.take(fixed)
@@ -104,7 +106,7 @@ func (c *cursor) head(magic string, fixed int) []byte {
 	return all[:len(all)-len(c.left)]
 }
 
-// pairs takes the frames of a stream and its trailer.
+// takeRows consumes the frames and trailer of a stream and returns their rows.
 func (c *cursor) pairs() (rows []row) {
 	for c.ok() {
 		n := int(binary.BigEndian.Uint32(c.take(4)))
@@ -122,7 +124,7 @@ func (c *cursor) pairs() (rows []row) {
 	return rows
 }
 
-// prefixed takes bytes behind their length.
+// takePrefixed consumes a uvarint length and returns that many bytes.
 func (c *cursor) prefixed() []byte {
 	n, width := binary.Uvarint(c.left)
 	if width <= 0 || n > uint64(len(c.left)) {

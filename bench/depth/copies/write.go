@@ -12,13 +12,14 @@ import (
 	"os"
 )
 
-// perFrame is how many pairs stand in a frame; with parts of at most 256 KiB it
-// is far below the 64 MiB that a reader takes.
+// perFrame is the number of pairs in a frame. With values of at most 256 KiB, a frame stays far below the
+// reader's limit of 64 MiB.
 const perFrame = 64
 
-// castagnoli is the polynomial of all checksums.
+// castagnoli is the CRC32C table used for all checksums.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// appendSum appends the CRC32C of b to b.
 func appendSum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
@@ -27,13 +28,13 @@ func appendSum(b []byte) []byte {
 type output struct {
 	file     *os.File
 	buffered *bufio.Writer
-	w        io.Writer // into the file and the digest
+	w        io.Writer // writes to both the file and the digest
 	digest   hash.Hash
 	sections uint32
 	err      error
 }
 
-// create begins a backup with its header.
+// create creates a new backup file and writes its header.
 func create(path string, header []byte) (*output, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -45,13 +46,15 @@ func create(path string, header []byte) (*output, error) {
 	return o, nil
 }
 
+// write writes b unless an earlier write has failed.
 func (o *output) write(b []byte) {
 	if o.err == nil {
 		_, o.err = o.w.Write(b)
 	}
 }
 
-// section writes a section whose pairs have a total size.
+// writeSection writes a section with the pairs that rows yields. Their number and total size must match pairs
+// and size.
 func (o *output) section(header []byte, pairs, size int64, rows func(pair func(row))) error {
 	count := (pairs + perFrame - 1) / perFrame
 	length := int64(len(header)) + size + count*(4+sumSize) + streamTrailer
@@ -67,24 +70,24 @@ func (o *output) section(header []byte, pairs, size int64, rows func(pair func(r
 	return o.err
 }
 
-// close writes the trailer and ends the file.
+// close writes the trailer and closes the file.
 func (o *output) close() error {
 	o.write(binary.BigEndian.AppendUint32([]byte{trailerMark}, o.sections))
 	o.write(o.digest.Sum(nil))
 	return errors.Join(o.err, o.buffered.Flush(), o.file.Close())
 }
 
-// frames are the stream of one section.
+// frameWriter writes the frames of one section.
 type frames struct {
 	out    *output
 	digest hash.Hash
-	frame  []byte // room for its length, then pairs
+	frame  []byte // four bytes for the length, then pairs
 	pairs  int64
 	size   int64
 	head   [8]byte
 }
 
-// pair writes a pair; nothing of it is kept.
+// writePair appends a pair to the current frame. It does not retain r.
 func (s *frames) pair(r row) {
 	if len(s.frame) == 0 {
 		s.frame = append(s.frame, 0, 0, 0, 0)
@@ -103,6 +106,7 @@ func (s *frames) pair(r row) {
 	}
 }
 
+// flush writes the current frame, if it is not empty.
 func (s *frames) flush() {
 	if len(s.frame) == 0 {
 		return

@@ -10,8 +10,8 @@ import (
 	"quorumta/bench/faults"
 )
 
-// Markdown writes what was done, a table with a row for each fault, their
-// sums, and a line for each round that did not end well.
+// Markdown writes the run parameters, a table with one row per fault and a total, and one line per failed
+// round.
 func Markdown(w io.Writer, reports ...faults.Report) error {
 	text := []string{heading(reports), "",
 		"| fault | what happens | rounds | not ok | acknowledged | lost | 4xx | 5xx | unknown | copies | outside doubt | differences | gap, s: median / worst | takeover, s: median / 99 of 100 / worst |",
@@ -37,7 +37,7 @@ func Markdown(w io.Writer, reports ...faults.Report) error {
 	return err
 }
 
-// heading says of what the table is.
+// heading describes the cluster sizes, seeds, rates and round lengths of the reports.
 func heading(reports []faults.Report) string {
 	var nodes, seeds, rates, lengths []string
 	for _, r := range reports {
@@ -72,7 +72,7 @@ func (r *Row) add(o Row) {
 	r.Differences += o.Differences
 }
 
-// counts are the cells with numbers.
+// counts returns the row's counters as Markdown table cells.
 func (r Row) counts() string {
 	var cells []string
 	for _, n := range []int64{int64(r.Rounds), int64(r.NotOK), r.Acknowledged, r.Lost, r.Transient, r.Permanent,
@@ -82,6 +82,7 @@ func (r Row) counts() string {
 	return strings.Join(cells, " | ")
 }
 
+// join formats times separated by slashes, or a dash if t has no samples.
 func (t Times) join(times ...float64) string {
 	if t.Count == 0 {
 		return "–"
@@ -93,7 +94,7 @@ func (t Times) join(times ...float64) string {
 	return strings.Join(words, " / ")
 }
 
-// wrong says what a round came to that did not end well.
+// describeFailure explains on one line why a round failed.
 func wrong(r faults.Result) string {
 	words := slices.Clone(r.Examples)
 	for _, more := range []string{r.Note, r.Problem} {
@@ -107,7 +108,7 @@ func wrong(r faults.Result) string {
 	return strings.ReplaceAll(strings.Join(words, "; "), "\n", "; ")
 }
 
-// thousands writes a number with a comma after each third digit.
+// thousands formats n with thousands separators.
 func thousands(n int64) string {
 	text := strconv.FormatInt(n, 10)
 	for i := len(text) - 3; i > 0; i -= 3 {

@@ -1,6 +1,5 @@
-// Package summary puts the results of many rounds of faults together: one row
-// for each fault, with sums of what was counted and quantiles of what was
-// timed.
+// Package summary aggregates many fault rounds into one row per fault, with summed counters and quantiles of
+// the timings.
 package summary
 
 import (
@@ -14,33 +13,31 @@ import (
 	"quorumta/bench/faults"
 )
 
-// Row is what came of one fault.
+// Row aggregates the rounds of one fault.
 type Row struct {
 	Fault string `json:"fault"`
-	// Rounds are those that were tried, NotOK those of them that broke the
-	// promise or that the cluster did not recover from.
+	// Rounds counts the rounds that ran, and NotOK those that failed.
 	Rounds int `json:"rounds"`
 	NotOK  int `json:"not_ok"`
-	// Outcome sums up all rounds.
+	// Outcome is the sum over all rounds.
 	faults.Outcome
 	Differences int `json:"differences"`
-	// Gap is the longest time without a 250, Takeover from the fault to the
-	// first delivery by another node, of the rounds in which there was one.
+	// Gap is the longest time without a 250. Takeover is the failover time, over the rounds that had one.
 	Gap      Times `json:"gap_s"`
 	Takeover Times `json:"takeover_s"`
 }
 
 // Times are quantiles, in seconds.
 type Times struct {
-	// Count is of how many.
+	// Count is the number of samples.
 	Count  int     `json:"count"`
 	Median float64 `json:"median"`
-	// P99 is what 99 in 100 do not exceed: the worst, of fewer than 100.
+	// P99 equals Worst if there are fewer than 100 samples.
 	P99   float64 `json:"p99"`
 	Worst float64 `json:"worst"`
 }
 
-// NewTimes are the quantiles of times.
+// NewTimes computes the quantiles of times.
 func NewTimes(times []float64) Times {
 	n := len(times)
 	if n == 0 {
@@ -55,7 +52,7 @@ func NewTimes(times []float64) Times {
 	}
 }
 
-// Of are the rows of all faults that were tried, by name.
+// Of returns one row for each fault that ran, sorted by name.
 func Of(reports ...faults.Report) []Row {
 	rounds := map[string][]faults.Result{}
 	for _, report := range reports {
@@ -73,6 +70,7 @@ func Of(reports ...faults.Report) []Row {
 	return rows
 }
 
+// newRow aggregates the results of one fault.
 func newRow(name string, results []faults.Result) Row {
 	row := Row{Fault: name, Rounds: len(results)}
 	var gaps, takeovers []float64
@@ -92,7 +90,7 @@ func newRow(name string, results []faults.Result) Row {
 			row.NotOK++
 		}
 		if r.Problem != "" {
-			continue // a round that was broken off times nothing
+			continue // an aborted round has no valid timings
 		}
 		gaps = append(gaps, r.Gap)
 		if r.Takeover >= 0 {
@@ -115,7 +113,7 @@ func Print(w io.Writer, rows []Row) error {
 	return t.Flush()
 }
 
-// seconds is one of the times, or a dash where there are none.
+// seconds formats s, or a dash if t has no samples.
 func (t Times) seconds(s float64) string {
 	if t.Count == 0 {
 		return "–"
