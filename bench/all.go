@@ -50,11 +50,11 @@ func otherCells() (cells []work.Cell) {
 
 // runAll measures every cell once per round and prints how a three-node cluster compares.
 func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
-	kept, err := readKept(c.Kept)
+	kept, err := readEarlierResults(c.Kept)
 	if err != nil {
 		return err
 	}
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -72,16 +72,16 @@ func (c *peersCmd) runAll(ctx context.Context, rooms string) error {
 	if c.Older != "" {
 		standing.Older = older
 	}
-	return errors.Join(c.compareAs(ctx, func(r work.Report) error {
+	return errors.Join(c.compareWithTable(ctx, func(r work.Report) error {
 		err := work.Print(os.Stdout, r.Medians, "postfix", "floor")
 		fmt.Println()
-		return errors.Join(err, standing.Print(os.Stdout, r.Results), allMeasured(plans, r.Results))
+		return errors.Join(err, standing.Print(os.Stdout, r.Results), checkAllMeasured(plans, r.Results))
 	}, plans...), site.Verdict())
 }
 
 // checkAllMeasured returns an error if the three-node cluster lacks a round of any cell, because the table
 // would not reveal the gap.
-func allMeasured(plans []work.Plan, results []work.Result) error {
+func checkAllMeasured(plans []work.Plan, results []work.Result) error {
 	var errs []error
 	for _, p := range plans {
 		for _, c := range p.Cells {
@@ -94,7 +94,7 @@ func allMeasured(plans []work.Plan, results []work.Result) error {
 }
 
 // readEarlierResults reads the JSON report of an earlier run. An empty path yields no results.
-func readKept(path string) ([]work.Result, error) {
+func readEarlierResults(path string) ([]work.Result, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -122,19 +122,19 @@ func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Sit
 	with := func(names ...string) []subject.Kind {
 		return append(slices.Clone(plain), slices.DeleteFunc(slices.Clone(others), func(k subject.Kind) bool { return !slices.Contains(names, k.Name) })...)
 	}
-	full := c.short(with(peers.Names()...), "")
+	full := c.shortPlan(with(peers.Names()...), "")
 	full.Kinds = append(full.Kinds, subject.Quorumta("quorumta-1", c.options(1)))
-	rest := c.short(with("postfix", "chasquid"), "")
+	rest := c.shortPlan(with("postfix", "chasquid"), "")
 	rest.Cells = otherCells()
-	equal := c.short(with("postfix"), "equal load")
+	equal := c.shortPlan(with("postfix"), "equal load")
 	equal.Share, equal.Of = equalShare, "postfix"
 	logins, err := c.loginPlan(ctx, rooms, site.Site)
 	if err != nil {
 		return nil, err
 	}
-	everything := c.short(c.builds(site.Configure), "everything on")
+	everything := c.shortPlan(c.builds(site.Configure), "everything on")
 	everything.Warm *= 3 // each Postfix session first starts a Python policy service
-	if err := throughSite(&everything, site); err != nil {
+	if err := useSite(&everything, site); err != nil {
 		return nil, err
 	}
 	postfix, err := peers.InstallChecked(ctx, rooms, site)
@@ -145,14 +145,14 @@ func (c *peersCmd) allPlans(ctx context.Context, rooms string, site *checked.Sit
 // loginPlan returns the plan for the "bench submit" workload.
 func (c *peersCmd) loginPlan(ctx context.Context, rooms string, site *submission.Site) (work.Plan, error) {
 	postfix, err := peers.InstallSubmission(ctx, rooms, site)
-	p := c.short(append(c.builds(site.Configure), postfix), "rules and logins")
+	p := c.shortPlan(append(c.builds(site.Configure), postfix), "rules and logins")
 	p.Dial = site.Dial
 	return p, err
 }
 
 // shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
 // to finish within an hour.
-func (c *peersCmd) short(kinds []subject.Kind, with string) work.Plan {
+func (c *peersCmd) shortPlan(kinds []subject.Kind, with string) work.Plan {
 	p, cell := c.plan(), fullLoad()
 	cell.With = with
 	p.Kinds, p.Cells = kinds, []work.Cell{cell}

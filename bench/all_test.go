@@ -9,7 +9,7 @@ import (
 
 // The run that the docs keep can judge every cell, and a cell that was not measured is named.
 func TestTheKeptRunHasEveryCell(t *testing.T) {
-	kept, err := readKept("../docs/internals/performance/all.json")
+	kept, err := readEarlierResults("../docs/internals/performance/all.json")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -19,10 +19,10 @@ func TestTheKeptRunHasEveryCell(t *testing.T) {
 		c.With = with
 		p.Cells = append(p.Cells, c)
 	}
-	if err := allMeasured([]work.Plan{p}, kept); err != nil {
+	if err := checkAllMeasured([]work.Plan{p}, kept); err != nil {
 		t.Error(err)
 	}
-	if err := allMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: 2 of 3 rounds") {
+	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: 2 of 3 rounds") {
 		t.Errorf("without a result: %v", err)
 	}
 }

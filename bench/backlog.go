@@ -41,11 +41,11 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 	var sunk sync.WaitGroup
 	defer sunk.Wait()
 	defer cancel()
-	silent, err := listen(sinking, &sunk, sink.Mode{Action: sink.Silent})
+	silent, err := startSink(sinking, &sunk, sink.Mode{Action: sink.Silent})
 	if err != nil {
 		return err
 	}
-	live, err := listen(sinking, &sunk, sink.Mode{})
+	live, err := startSink(sinking, &sunk, sink.Mode{})
 	if err != nil {
 		return err
 	}
@@ -61,14 +61,14 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	beside := &other{trial: t, hop: live, sessions: c.Sessions, size: c.Size}
+	beside := &liveTraffic{trial: t, hop: live, sessions: c.Sessions, size: c.Size}
 	if err := beside.relayAlone(ctx, c.Window, c.Share); err != nil {
 		return err
 	}
 	if err := c.fill(ctx, t); err != nil {
 		return err
 	}
-	if err := c.report(t, dir, "queued"); err != nil {
+	if err := c.printUsage(t, dir, "queued"); err != nil {
 		return err
 	}
 	if err := restart(ctx, t.Cluster.Nodes[1]); err != nil {
@@ -78,7 +78,7 @@ func (c *backlogCmd) Run(ctx context.Context) error {
 }
 
 // startSink starts an SMTP sink that runs until ctx is done.
-func listen(ctx context.Context, running *sync.WaitGroup, m sink.Mode) (*sink.Sink, error) {
+func startSink(ctx context.Context, running *sync.WaitGroup, m sink.Mode) (*sink.Sink, error) {
 	s, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: m})
 	if err == nil {
 		running.Go(func() { _ = s.Run(ctx) })
@@ -122,7 +122,7 @@ func (c *backlogCmd) fill(ctx context.Context, t *trial.Trial) error {
 }
 
 // printUsage prints the memory and disk usage of each node.
-func (c *backlogCmd) report(t *trial.Trial, dir, when string) error {
+func (c *backlogCmd) printUsage(t *trial.Trial, dir, when string) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
 	for _, n := range t.Cluster.Nodes {
 		now, peak, err := n.Memory()
@@ -149,7 +149,7 @@ func restart(ctx context.Context, n *proc.Node) error {
 }
 
 // drain brings both hosts back and waits until all mail is delivered.
-func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *other, silent *sink.Sink, dir string) error {
+func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *liveTraffic, silent *sink.Sink, dir string) error {
 	if err := errors.Join(t.Sink.SetMode(sink.Mode{}), silent.SetMode(sink.Mode{})); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *other, s
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	drained := func() int64 { return t.Sink.Stats().Recipients + silent.Stats().Recipients }
-	if err := beside.measureBeside(waiting, c.Window, drained); err != nil {
+	if err := beside.measureDrain(waiting, c.Window, drained); err != nil {
 		return err
 	}
 	for {
@@ -176,5 +176,5 @@ func (c *backlogCmd) drain(ctx context.Context, t *trial.Trial, beside *other, s
 	took := time.Since(started).Seconds()
 	copies := t.Sink.Stats().Copies + silent.Stats().Copies - c.Count
 	fmt.Printf("drained %d in %.0f s (%.0f/s), second copies %d\n", c.Count, took, float64(c.Count)/took, copies)
-	return c.report(t, dir, "drained")
+	return c.printUsage(t, dir, "drained")
 }

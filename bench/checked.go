@@ -17,7 +17,7 @@ import (
 const nameserver = "127.0.0.79:53"
 
 // useSite configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
-func throughSite(p *work.Plan, site *checked.Site) (err error) {
+func useSite(p *work.Plan, site *checked.Site) (err error) {
 	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
 	p.Hop.TLS, err = site.Hop()
 	return err
@@ -34,7 +34,7 @@ type checkedCmd struct {
 // Run measures clusters and Postfix with the same checks on every message. It fails if any message was relayed
 // unchecked.
 func (c *checkedCmd) Run(ctx context.Context) error {
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -49,14 +49,14 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 	}
 	defer site.Close()
 	p := c.plan()
-	if err := throughSite(&p, site); err != nil {
+	if err := useSite(&p, site); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {
 		p.Kinds = append(p.Kinds, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
 	}
 	if !c.Alone {
-		rooms, err := roomsDir(c.Rooms)
+		rooms, err := installDir(c.Rooms)
 		if err != nil {
 			return err
 		}

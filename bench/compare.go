@@ -47,12 +47,12 @@ func (f gridFlags) plan() work.Plan {
 
 // compare runs a plan, prints the results relative to bases, and writes the report.
 func (f gridFlags) compare(ctx context.Context, p work.Plan, bases ...string) error {
-	return f.compareAs(ctx, func(r work.Report) error { return work.Print(os.Stdout, r.Medians, bases...) }, p)
+	return f.compareWithTable(ctx, func(r work.Report) error { return work.Print(os.Stdout, r.Medians, bases...) }, p)
 }
 
 // compareWithTable runs several plans, prints the results with table, and writes the report and plots.
-func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error, plans ...work.Plan) error {
-	dir, remove, err := workDir(f.Dir)
+func (f gridFlags) compareWithTable(ctx context.Context, table func(work.Report) error, plans ...work.Plan) error {
+	dir, remove, err := makeWorkDir(f.Dir)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error,
 		return errors.Join(err, errors.New("nothing was measured"))
 	}
 	report.Medians = work.Medians(report.Results)
-	err = errors.Join(err, table(report), writeOut(f.Out, report))
+	err = errors.Join(err, table(report), writeReport(f.Out, report))
 	if f.Out == "" {
 		return err
 	}
@@ -80,7 +80,7 @@ func (f gridFlags) compareAs(ctx context.Context, table func(work.Report) error,
 
 // makeWorkDir creates a directory under dir that other users' processes can enter. An empty dir means the
 // system's temporary directory.
-func workDir(dir string) (made string, remove func(), err error) {
+func makeWorkDir(dir string) (made string, remove func(), err error) {
 	if dir != "" {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return "", nil, err
@@ -94,7 +94,7 @@ func workDir(dir string) (made string, remove func(), err error) {
 }
 
 // writeReport writes v as JSON to out+".json". It does nothing if out is empty.
-func writeOut(out string, v any) error {
+func writeReport(out string, v any) error {
 	if out == "" {
 		return nil
 	}

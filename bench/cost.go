@@ -37,13 +37,13 @@ func (c *costCmd) Run(ctx context.Context) error {
 	if len(report.Reports) == 0 {
 		return err
 	}
-	return errors.Join(err, printCosts(report.Reports), writeOut(c.Out, report), c.drawCosts(report.Reports))
+	return errors.Join(err, printCosts(report.Reports), writeReport(c.Out, report), c.drawCosts(report.Reports))
 }
 
 // measure runs every combination of round, cell and cluster size and collects the costs.
 func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	report := costReport{Command: strings.Join(os.Args[1:], " "), Started: time.Now().UTC(), Machine: measure.ThisHost()}
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return report, err
 	}
@@ -86,8 +86,8 @@ func (c *costCmd) drawCosts(reports []cost.Report) error {
 	}
 	medians := work.Medians(rs)
 	return errors.Join(
-		draw(c.Out, "cpu", bars(medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
-		draw(c.Out, "written", bars(medians, "Bytes written for each byte accepted, all nodes", "bytes", work.Result.Written)),
+		draw(c.Out, "cpu", barChart(medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
+		draw(c.Out, "written", barChart(medians, "Bytes written for each byte accepted, all nodes", "bytes", work.Result.Written)),
 	)
 }
 
@@ -128,7 +128,7 @@ func (c *scaleCmd) Run(ctx context.Context) error {
 			each.Points = append(each.Points, plot.Point{X: nodes, Y: r.Sum.CPU / nodes})
 		}
 	}
-	return errors.Join(err, w.Flush(), writeOut(c.Out, report), draw(c.Out, "cpu", plot.Lines{
+	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "cpu", plot.Lines{
 		Title: fmt.Sprintf("Processor time for each message, %s, %.0f/s", work.Size(int64(c.Size)), c.Rate), XLabel: "nodes", YLabel: "ms",
 		Series: []plot.Series{sum, each},
 	}))

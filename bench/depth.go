@@ -44,7 +44,7 @@ type depthReport struct {
 
 // Run fills the queue to each level and measures the throughput of new mail.
 func (c *depthCmd) Run(ctx context.Context) error {
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (c *depthCmd) Run(ctx context.Context) error {
 			relay.Points = append(relay.Points, plot.Point{X: float64(l.Queued), Y: r.RelayRate})
 		}
 	}
-	return errors.Join(err, w.Flush(), writeOut(c.Out, report), draw(c.Out, "rate", plot.Lines{
+	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "rate", plot.Lines{
 		Title: "New mail beside queued mail", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
 		Series: []plot.Series{accept, relay},
 	}))
@@ -104,7 +104,7 @@ type recoveryReport struct {
 
 // Run kills and restarts each subject with a full queue.
 func (c *recoveryCmd) Run(ctx context.Context) error {
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (c *recoveryCmd) Run(ctx context.Context) error {
 			report.Recoveries = append(report.Recoveries, r)
 		}
 	}
-	return errors.Join(w.Flush(), writeOut(c.Out, report))
+	return errors.Join(w.Flush(), writeReport(c.Out, report))
 }
 
 // kinds returns the subjects: clusters with a short retry interval, and the selected other MTAs.
@@ -148,7 +148,7 @@ func (c *recoveryCmd) kinds(ctx context.Context) ([]subject.Kind, error) {
 		}
 		out = append(out, subject.Quorumta(fmt.Sprintf("quorumta-%d", n), o))
 	}
-	rooms, err := roomsDir(c.Rooms)
+	rooms, err := installDir(c.Rooms)
 	if err != nil {
 		return nil, err
 	}

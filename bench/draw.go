@@ -33,21 +33,21 @@ func draw(out, name string, d drawing) error {
 // drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
 func drawComparison(out string, r work.Report) error {
 	return errors.Join(
-		draw(out, "rate", bars(r.Medians, "Messages relayed a second", "messages/s", func(r work.Result) float64 {
+		draw(out, "rate", barChart(r.Medians, "Messages relayed a second", "messages/s", func(r work.Result) float64 {
 			if r.RelayRate == 0 {
 				return r.AcceptRate
 			}
 			return r.RelayRate
 		})),
-		draw(out, "accept", bars(r.Medians, "Messages accepted a second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
-		draw(out, "p99", bars(r.Medians, "Final dot to its answer, 99 of 100", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
-		draw(out, "cpu", bars(r.Medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
+		draw(out, "accept", barChart(r.Medians, "Messages accepted a second", "messages/s", func(r work.Result) float64 { return r.AcceptRate })),
+		draw(out, "p99", barChart(r.Medians, "Final dot to its answer, 99 of 100", "ms", func(r work.Result) float64 { return r.Latency.P99 })),
+		draw(out, "cpu", barChart(r.Medians, "Processor time for each message, all nodes", "ms", work.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
 }
 
 // barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
-func bars(medians []work.Result, title, unit string, of func(work.Result) float64) plot.Bars {
+func barChart(medians []work.Result, title, unit string, of func(work.Result) float64) plot.Bars {
 	b := plot.Bars{Title: title, YLabel: unit}
 	for _, m := range medians {
 		if !slices.Contains(b.Groups, m.Cell.String()) {
@@ -88,13 +88,13 @@ func drawLatencies(out string, rs []work.Result) error {
 		}
 	}
 	for _, name := range sortedKeys(counts) {
-		l.Series = append(l.Series, plot.Series{Name: name, Points: longer(counts[name])})
+		l.Series = append(l.Series, plot.Series{Name: name, Points: tailPercentages(counts[name])})
 	}
 	return draw(out, "latency", l)
 }
 
 // tailPercentages returns, for each histogram bound, the percentage of samples above it.
-func longer(counts map[float64]int64) []plot.Point {
+func tailPercentages(counts map[float64]int64) []plot.Point {
 	var total int64
 	for _, n := range counts {
 		total += n

@@ -39,5 +39,5 @@ func (c *farCmd) Run(ctx context.Context) (err error) {
 		p.Kinds = append(p.Kinds, k)
 	}
 	p.Then, p.Of = c.Share, slices.Min(c.Delays).String()
-	return c.compareAs(ctx, func(r work.Report) error { return far.Print(os.Stdout, r.Medians, delays) }, p)
+	return c.compareWithTable(ctx, func(r work.Report) error { return far.Print(os.Stdout, r.Medians, delays) }, p)
 }

@@ -28,13 +28,13 @@ type faultsCmd struct {
 	Table   bool          `help:"Try nothing; make a Markdown table of earlier reports."`
 	Reports []string      `arg:"" optional:"" help:"With --table: what --json wrote." type:"existingfile"`
 	Seed    uint64        `help:"Repeat this sequence; 0: draw one." default:"0"`
-	faultsBed
+	faultsClusterFlags
 	Dir  string `help:"Keep configurations and logs here." type:"path"`
 	JSON string `help:"Write the report here." type:"path" name:"json"`
 }
 
 // faultsClusterFlags configure the cluster under test and its load.
-type faultsBed struct {
+type faultsClusterFlags struct {
 	Nodes int           `help:"Nodes of the cluster: 3, with --month 5."`
 	For   time.Duration `help:"Load in each round: 15s, with --month 2m."`
 	Rate  float64       `help:"Messages a second: 50, with --month 150."`

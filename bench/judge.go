@@ -60,7 +60,7 @@ func (c *runCmd) Run(ctx context.Context) error {
 		return errors.Join(err, stop())
 	}
 	report := l.Run(ctx)
-	settle(ctx, s, report.Recipients, c.Settle)
+	waitForRecipients(ctx, s, report.Recipients, c.Settle)
 	if err := errors.Join(stop(), printReport(os.Stderr, report)); err != nil {
 		return err
 	}
@@ -84,12 +84,12 @@ func (c *runCmd) Run(ctx context.Context) error {
 
 // waitForRecipients waits until the sink has seen the given number of recipients, or nothing new for
 // idleTimeout.
-func settle(ctx context.Context, s *sink.Sink, recipients int64, patience time.Duration) {
+func waitForRecipients(ctx context.Context, s *sink.Sink, recipients int64, idleTimeout time.Duration) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	var seen int64
 	progress := time.Now()
-	for time.Since(progress) < patience {
+	for time.Since(progress) < idleTimeout {
 		now := s.Stats().Recipients
 		if now >= recipients {
 			return

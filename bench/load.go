@@ -49,7 +49,7 @@ type loadCmd struct {
 
 // Run generates load until it is finished or interrupted.
 func (c *loadCmd) Run(ctx context.Context) error {
-	out := lines{}
+	out := jsonLinesFile{}
 	if c.Out != "" {
 		if err := out.create(c.Out); err != nil {
 			return err
@@ -96,7 +96,7 @@ func printReport(w io.Writer, r load.Report) error {
 }
 
 // jsonLinesFile writes one JSON value per line. Until create is called, it discards them.
-type lines struct {
+type jsonLinesFile struct {
 	f   *os.File
 	b   *bufio.Writer
 	e   *json.Encoder
@@ -104,7 +104,7 @@ type lines struct {
 }
 
 // create opens the output file.
-func (l *lines) create(path string) error {
+func (l *jsonLinesFile) create(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return fmt.Errorf("opening the records' file: %w", err)
@@ -115,14 +115,14 @@ func (l *lines) create(path string) error {
 }
 
 // add appends v as one line. Errors are reported by close.
-func (l *lines) add(v any) {
+func (l *jsonLinesFile) add(v any) {
 	if l.e != nil && l.err == nil {
 		l.err = l.e.Encode(v)
 	}
 }
 
 // close flushes and closes the file, and returns any write error.
-func (l *lines) close() error {
+func (l *jsonLinesFile) close() error {
 	if l.f == nil {
 		return nil
 	}

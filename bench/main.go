@@ -53,12 +53,12 @@ type cli struct {
 
 	Zones far.Command `cmd:"" help:"What zones that are far from each other make of it that one dies or is cut off, or that their lines are bad."`
 
-	figures
-	helpers
+	performanceCommands
+	helperCommands
 }
 
 // performanceCommands measure speed and cost.
-type figures struct {
+type performanceCommands struct {
 	Memory   memoryCmd   `cmd:"" help:"What a large message and idle connections cost in memory."`
 	Backlog  backlogCmd  `cmd:"" help:"Queue mail for hosts that refuse or are silent, then drain."`
 	Accept   acceptCmd   `cmd:"" help:"How fast clusters accept, nothing leaving them."`
@@ -74,11 +74,11 @@ type figures struct {
 
 	Checked checkedCmd `cmd:"" help:"The same with SPF, DKIM, DMARC, a milter, a signature and TLS to the next hop, beside Postfix and its helpers."`
 
-	searches
+	searchCommands
 }
 
 // searchCommands measure the response time of queries and generate the data for them.
-type searches struct {
+type searchCommands struct {
 	History historyCmd `cmd:"" help:"Write the backup of a cluster that has relayed millions of messages."`
 	Search  searchCmd  `cmd:"" help:"How soon searches answer beside a large history and new mail."`
 	View    viewCmd    `cmd:"" help:"How soon the pages of the view are there beside a full load."`
@@ -89,7 +89,7 @@ type searches struct {
 }
 
 // helperCommands are hidden commands that other commands run as subprocesses.
-type helpers struct {
+type helperCommands struct {
 	FloorNode floorNodeCmd `cmd:"" hidden:""`
 	Lines     netns.Lines  `cmd:"" hidden:""`
 }

@@ -36,7 +36,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: 3, Edit: c.allow})
+	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: dir, Nodes: 3, Edit: c.raiseConnectionLimits})
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	if err := c.send(ctx, t, load.Options{Sessions: 20, Size: 100_000, Count: c.Warm / 100_000}); err != nil {
 		return err
 	}
-	warm, err := memory(t)
+	warm, err := peakMemory(t)
 	if err != nil {
 		return err
 	}
@@ -53,12 +53,12 @@ func (c *memoryCmd) Run(ctx context.Context) error {
 	if err := c.send(ctx, t, load.Options{Sessions: 1, Size: c.Size, Count: 1}); err != nil {
 		return err
 	}
-	large, err := memory(t)
+	large, err := peakMemory(t)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(os.Stderr, "%d idle connections\n", c.Idle)
-	idle, with, err := c.idle(ctx, t)
+	idle, with, err := c.measureIdle(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func (c *memoryCmd) send(ctx context.Context, t *trial.Trial, o load.Options) er
 }
 
 // peakMemory returns each node's peak memory usage so far.
-func memory(t *trial.Trial) ([]int64, error) {
+func peakMemory(t *trial.Trial) ([]int64, error) {
 	var peaks []int64
 	for _, n := range t.Cluster.Nodes {
 		_, peak, err := n.Memory()
@@ -100,15 +100,15 @@ func memory(t *trial.Trial) ([]int64, error) {
 }
 
 // raiseConnectionLimits edits a configuration to allow the idle connections plus 100 more.
-func (c *memoryCmd) allow(_ string, config []byte) []byte {
+func (c *memoryCmd) raiseConnectionLimits(_ string, config []byte) []byte {
 	most := fmt.Sprint(c.Idle + 100)
-	return limited.ReplaceAll(config, []byte("${1}"+most+"${2}"+most))
+	return connectionLimits.ReplaceAll(config, []byte("${1}"+most+"${2}"+most))
 }
 
-var limited = regexp.MustCompile(`(connections: )\d+(, per_client: )\d+`)
+var connectionLimits = regexp.MustCompile(`(connections: )\d+(, per_client: )\d+`)
 
 // measureIdle opens the idle connections and returns the memory that they added and the node's total.
-func (c *memoryCmd) idle(ctx context.Context, t *trial.Trial) (added, with int64, err error) {
+func (c *memoryCmd) measureIdle(ctx context.Context, t *trial.Trial) (added, with int64, err error) {
 	n := t.Cluster.Nodes[0]
 	before, _, err := n.Memory()
 	if err != nil {

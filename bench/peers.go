@@ -43,7 +43,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("peers are installed in rooms of their own, which wants root")
 	}
-	rooms, err := roomsDir(c.Rooms)
+	rooms, err := installDir(c.Rooms)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 	p := c.plan()
 	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
 	p.Kinds = append(append(c.kinds(), floor.Kind(c.Held)), c.install(ctx, rooms)...)
-	if err := c.prove(ctx, p.Kinds); err != nil {
+	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err
 	}
 	return c.compare(ctx, p, "postfix", "floor")
@@ -78,7 +78,7 @@ func (c *peersCmd) install(ctx context.Context, rooms string) (kinds []subject.K
 
 // installDir returns the directory in which other MTAs are installed: dir, or by default one in the user's
 // cache.
-func roomsDir(dir string) (string, error) {
+func installDir(dir string) (string, error) {
 	if dir != "" {
 		return dir, nil
 	}
@@ -91,11 +91,11 @@ func roomsDir(dir string) (string, error) {
 
 // traceDurability counts the syncs that each subject performs for one message, prints them, and records them
 // in Kind.Durable.
-func (c *peersCmd) prove(ctx context.Context, kinds []subject.Kind) error {
+func (c *peersCmd) traceDurability(ctx context.Context, kinds []subject.Kind) error {
 	if c.NoTrace {
 		return nil
 	}
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (c *peersCmd) prove(ctx context.Context, kinds []subject.Kind) error {
 	fmt.Fprintln(w, "subject\tsyncs before 250\tsyncs until delivered")
 	for i := range kinds {
 		k := &kinds[i]
-		s, err := syncsOf(ctx, *k, dir)
+		s, err := traceSyncs(ctx, *k, dir)
 		if err != nil {
 			fmt.Fprintf(w, "%s\tunknown: %v\n", k.Name, err)
 			continue
@@ -117,7 +117,7 @@ func (c *peersCmd) prove(ctx context.Context, kinds []subject.Kind) error {
 }
 
 // traceSyncs counts a subject's syncs for one message, after sending a warm-up message.
-func syncsOf(ctx context.Context, k subject.Kind, dir string) (s measure.Syncs, err error) {
+func traceSyncs(ctx context.Context, k subject.Kind, dir string) (s measure.Syncs, err error) {
 	hop, err := work.NewHop(sink.Mode{})
 	if err != nil {
 		return s, err

@@ -37,7 +37,7 @@ func (c *searchCmd) Run(ctx context.Context) error {
 		}
 		return c.search(ctx, nodes, func() {})
 	}
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ type submitCmd struct {
 
 // Run measures clusters and Postfix with the same TLS, authentication and policy setup.
 func (c *submitCmd) Run(ctx context.Context) error {
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c *submitCmd) Run(ctx context.Context) error {
 	if c.Alone {
 		return c.compare(ctx, p)
 	}
-	rooms, err := roomsDir(c.Rooms)
+	rooms, err := installDir(c.Rooms)
 	if err != nil {
 		return err
 	}

@@ -36,11 +36,11 @@ type viewCmd struct {
 }
 
 // webPortOffset is added to a node's SMTP port to get its web UI port.
-const viewPorts = 500
+const webPortOffset = 500
 
 // Run measures web UI response times under load.
 func (c *viewCmd) Run(ctx context.Context) error {
-	dir, remove, err := workDir(c.Dir)
+	dir, remove, err := makeWorkDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (c *viewCmd) Run(ctx context.Context) error {
 		}
 		host, port, _ := net.SplitHostPort(string(found[1]))
 		n, _ := strconv.Atoi(port)
-		return fmt.Appendf(config, "view: {listen: %q, tls: off}\n", net.JoinHostPort(host, strconv.Itoa(n+viewPorts)))
+		return fmt.Appendf(config, "view: {listen: %q, tls: off}\n", net.JoinHostPort(host, strconv.Itoa(n+webPortOffset)))
 	}})
 	if err != nil {
 		return err
@@ -77,7 +77,7 @@ func (c *viewCmd) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
-	if err := c.open(ctx, t.Cluster.Nodes); err != nil {
+	if err := c.measurePages(ctx, t.Cluster.Nodes); err != nil {
 		return err
 	}
 	cancel()
@@ -88,7 +88,7 @@ func (c *viewCmd) Run(ctx context.Context) error {
 
 // measurePages logs in at each node, requests each page repeatedly from the nodes in turn, and prints the
 // response times.
-func (c *viewCmd) open(ctx context.Context, nodes []*proc.Node) error {
+func (c *viewCmd) measurePages(ctx context.Context, nodes []*proc.Node) error {
 	var browsers []*http.Client
 	var at []string
 	for _, n := range nodes {

@@ -10,7 +10,7 @@ import (
 
 // txtRecords returns the SPF, DMARC and DKIM records by name, given the DKIM records of the relay and the
 // author.
-func records(relay, author string) map[string]string {
+func txtRecords(relay, author string) map[string]string {
 	return map[string]string{
 		authorDomain + ".":                                   "v=spf1 include:_spf." + authorDomain + " -all",
 		"_spf." + authorDomain + ".":                         "v=spf1 ip4:192.0.2.0/24 ip4:127.0.0.0/8 -all",
@@ -28,14 +28,14 @@ func (s *Site) startDNS(address string, texts map[string]string) error {
 	}
 	s.close = append(s.close, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()
-	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(reply(q, texts)) }) // the client retries a lost response
-	go func() { _ = (&dns.Server{PacketConn: conn, Handler: answer}).ActivateAndServe() }()               // until Close
+	answer := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(dnsResponse(q, texts)) }) // the client retries a lost response
+	go func() { _ = (&dns.Server{PacketConn: conn, Handler: answer}).ActivateAndServe() }()                     // until Close
 	go func() { _ = (&dns.Server{Listener: l, Handler: answer}).ActivateAndServe() }()
 	return nil
 }
 
 // dnsResponse responds to q from texts, with NXDOMAIN for unknown names.
-func reply(q *dns.Msg, texts map[string]string) *dns.Msg {
+func dnsResponse(q *dns.Msg, texts map[string]string) *dns.Msg {
 	const remembered = 3600
 	m := new(dns.Msg).SetReply(q)
 	m.RecursionAvailable = true

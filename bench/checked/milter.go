@@ -15,7 +15,7 @@ const (
 	milterVersion = 6
 	addsFields    = 1
 	// noReplyFlags tell the MTA to expect no reply to headers or to the commands from connect to body.
-	quiet = 1<<7 | 0xff<<12
+	noReplyFlags = 1<<7 | 0xff<<12
 )
 
 // startMilter starts the milter, which runs until Close.
@@ -34,7 +34,7 @@ func (s *Site) startMilter() error {
 			}
 			go func() {
 				defer c.Close()
-				_ = look(c) // the relay logs the failure
+				_ = serveMilter(c) // the relay logs the failure
 			}()
 		}
 	}()
@@ -42,7 +42,7 @@ func (s *Site) startMilter() error {
 }
 
 // serveMilter handles one milter connection from a relay.
-func look(c net.Conn) error {
+func serveMilter(c net.Conn) error {
 	r := bufio.NewReaderSize(c, 64<<10)
 	size := 0
 	for {
@@ -84,11 +84,11 @@ func negotiate(c net.Conn, r io.Reader, n int) error {
 	if _, err := io.ReadFull(r, offer); err != nil {
 		return err
 	}
-	if n < 12 || binary.BigEndian.Uint32(offer[8:])&quiet != quiet {
+	if n < 12 || binary.BigEndian.Uint32(offer[8:])&noReplyFlags != noReplyFlags {
 		return fmt.Errorf("the relay wants an answer to each command")
 	}
 	answer := []byte{0, 0, 0, 13, 'O'}
-	for _, v := range []uint32{milterVersion, addsFields, quiet} {
+	for _, v := range []uint32{milterVersion, addsFields, noReplyFlags} {
 		answer = binary.BigEndian.AppendUint32(answer, v)
 	}
 	_, err := c.Write(answer)

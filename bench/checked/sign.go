@@ -14,7 +14,7 @@ import (
 )
 
 // rsaBits is the size of the DKIM keys.
-const bits = 2048
+const rsaBits = 2048
 
 // author holds the DKIM key with which the clients' domain signs its mail.
 type author struct {
@@ -29,11 +29,11 @@ const (
 )
 
 func newAuthor() (*author, error) {
-	key, err := rsa.GenerateKey(rand.Reader, bits)
+	key, err := rsa.GenerateKey(rand.Reader, rsaBits)
 	if err != nil {
 		return nil, err
 	}
-	return &author{key, record(key)}, nil
+	return &author{key, dkimRecord(key)}, nil
 }
 
 // Sign returns a DKIM-Signature header for the given From header and body. It is meant for load.Options.Sign.
@@ -56,16 +56,16 @@ func (s *Site) Sign(from, body string) (string, error) {
 
 // writeKey generates the relay's DKIM key, writes it to path, and returns its DNS record.
 func writeKey(path string) (string, error) {
-	key, err := rsa.GenerateKey(rand.Reader, bits)
+	key, err := rsa.GenerateKey(rand.Reader, rsaBits)
 	if err != nil {
 		return "", err
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})
-	return record(key), os.WriteFile(path, text, 0o600)
+	return dkimRecord(key), os.WriteFile(path, text, 0o600)
 }
 
 // dkimRecord returns the TXT record that publishes key.
-func record(key *rsa.PrivateKey) string {
+func dkimRecord(key *rsa.PrivateKey) string {
 	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
 	if err != nil {
 		return "" // cannot happen for an RSA key

@@ -20,7 +20,7 @@ type Site struct {
 	Domain, Selector string
 
 	author *author
-	seen   seen
+	seen   arrivals
 	close  []func() error
 }
 
@@ -37,7 +37,7 @@ func New(dir, dns string) (*Site, error) {
 		s.author, err = newAuthor()
 	}
 	if err == nil {
-		err = s.startDNS(dns, records(relay, s.author.public))
+		err = s.startDNS(dns, txtRecords(relay, s.author.public))
 	}
 	if err == nil {
 		err = s.startMilter()

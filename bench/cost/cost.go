@@ -56,24 +56,24 @@ type Report struct {
 // Measure runs a cluster and measures its resource usage. Unless NoSyncs is set, it runs a second cluster
 // under strace, only to count syncs.
 func Measure(ctx context.Context, o Options) (Report, error) {
-	report, err := once(ctx, o, false)
+	report, err := measureCluster(ctx, o, false)
 	if err != nil || o.NoSyncs {
-		report.add()
+		report.computeSum()
 		return report, err
 	}
-	traced, err := once(ctx, o, true)
+	traced, err := measureCluster(ctx, o, true)
 	if err != nil {
 		return report, fmt.Errorf("counting syncs: %w", err)
 	}
 	for i := range report.Nodes {
 		report.Nodes[i].Syncs = traced.Nodes[i].Syncs
 	}
-	report.add()
+	report.computeSum()
 	return report, nil
 }
 
 // computeSum sets Sum to the total of all nodes.
-func (r *Report) add() {
+func (r *Report) computeSum() {
 	r.Sum = Node{Name: "all"}
 	for _, n := range r.Nodes {
 		r.Sum.CPU += n.CPU
@@ -88,7 +88,7 @@ func (r *Report) add() {
 }
 
 // measureCluster starts a cluster, measures it and stops it. If traced is true, the nodes run under strace.
-func once(ctx context.Context, o Options, traced bool) (report Report, err error) {
+func measureCluster(ctx context.Context, o Options, traced bool) (report Report, err error) {
 	hop, err := work.NewHop(sink.Mode{})
 	if err != nil {
 		return report, err
@@ -119,7 +119,7 @@ func once(ctx context.Context, o Options, traced bool) (report Report, err error
 		}
 		o.Work.Warm = 0
 	}
-	b := bench{c: c, dir: dir, traced: traced}
+	b := sampler{c: c, dir: dir, traced: traced}
 	before, err := b.read(ctx)
 	if err != nil {
 		return report, err
@@ -132,9 +132,9 @@ func once(ctx context.Context, o Options, traced bool) (report Report, err error
 	if err != nil {
 		return report, err
 	}
-	report.Nodes = b.nodes(report.Result, o.Cell, before, after)
+	report.Nodes = b.nodeCosts(report.Result, o.Cell, before, after)
 	if o.Idle > 0 && !traced {
-		return report, idle(ctx, c, o.Idle, report.Nodes)
+		return report, measureIdle(ctx, c, o.Idle, report.Nodes)
 	}
 	return report, nil
 }
@@ -143,7 +143,7 @@ func once(ctx context.Context, o Options, traced bool) (report Report, err error
 func traceFile(dir, node string) string { return filepath.Join(dir, node+".strace") }
 
 // sampler reads the counters that work.Run does not.
-type bench struct {
+type sampler struct {
 	c      *subject.Cluster
 	dir    string
 	traced bool
@@ -157,7 +157,7 @@ type reading struct {
 }
 
 // read samples the metrics, sync counts and network traffic of all nodes.
-func (b bench) read(ctx context.Context) (r reading, err error) {
+func (b sampler) read(ctx context.Context) (r reading, err error) {
 	var addresses []string
 	for _, n := range b.c.Nodes {
 		page, err := freshPage(ctx, n.Metrics)
@@ -218,7 +218,7 @@ func countSyncs(path string) (int, error) {
 }
 
 // nodeCosts returns each node's usage between two readings, per message.
-func (b bench) nodes(r work.Result, c work.Cell, before, after reading) []Node {
+func (b sampler) nodeCosts(r work.Result, c work.Cell, before, after reading) []Node {
 	messages := float64(max(1, r.Accepted))
 	sent := after.traffic.Since(before.traffic)
 	var out []Node
@@ -236,7 +236,7 @@ func (b bench) nodes(r work.Result, c work.Cell, before, after reading) []Node {
 }
 
 // measureIdle measures the CPU usage of the idle cluster for d and stores it in nodes.
-func idle(ctx context.Context, c *subject.Cluster, d time.Duration, nodes []Node) error {
+func measureIdle(ctx context.Context, c *subject.Cluster, d time.Duration, nodes []Node) error {
 	var before []time.Duration
 	for _, g := range c.Groups() {
 		u, err := g.Usage()

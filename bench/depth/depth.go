@@ -69,7 +69,7 @@ type Report struct {
 const deadDomain = "dead.example"
 
 // testbed holds the state shared by the clusters of one Measure call.
-type ground struct {
+type testbed struct {
 	Options
 	hop  *work.Hop
 	dir  string
@@ -83,7 +83,7 @@ func Measure(ctx context.Context, o Options) (report Report, err error) {
 		return report, err
 	}
 	defer hop.Close()
-	g := ground{Options: o, hop: hop}
+	g := testbed{Options: o, hop: hop}
 	if g.dir, err = os.MkdirTemp(o.Dir, "depth-"); err != nil {
 		return report, err
 	}
@@ -95,15 +95,15 @@ func Measure(ctx context.Context, o Options) (report Report, err error) {
 	for few < len(o.Levels) && o.Levels[few] <= o.Sent {
 		few++
 	}
-	if err := g.send(ctx, append([]int64{0}, o.Levels[:few]...), &report); err != nil {
+	if err := g.measureSentLevels(ctx, append([]int64{0}, o.Levels[:few]...), &report); err != nil {
 		return report, err
 	}
-	return report, g.restore(ctx, o.Levels[few:], &report)
+	return report, g.measureRestoredLevels(ctx, o.Levels[few:], &report)
 }
 
 // newCluster configures a cluster in its own directory and routes deadDomain to the address dead. It does not
 // start the cluster.
-func (g ground) cluster(name, dead string) (c *subject.Cluster, dir string, err error) {
+func (g testbed) newCluster(name, dead string) (c *subject.Cluster, dir string, err error) {
 	dir = filepath.Join(g.dir, name)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, "", err
@@ -120,8 +120,8 @@ func (g ground) cluster(name, dead string) (c *subject.Cluster, dir string, err 
 }
 
 // measureSentLevels measures the levels that are reached by sending mail.
-func (g ground) send(ctx context.Context, levels []int64, report *Report) (err error) {
-	c, dir, err := g.cluster("sent", g.dead)
+func (g testbed) measureSentLevels(ctx context.Context, levels []int64, report *Report) (err error) {
+	c, dir, err := g.newCluster("sent", g.dead)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (g ground) send(ctx context.Context, levels []int64, report *Report) (err e
 			}
 			queued = level
 		}
-		if err := g.look(ctx, c, dir, &l); err != nil {
+		if err := g.measureLevel(ctx, c, dir, &l); err != nil {
 			return err
 		}
 		report.Levels = append(report.Levels, l)
@@ -148,7 +148,7 @@ func (g ground) send(ctx context.Context, levels []int64, report *Report) (err e
 }
 
 // fill queues count more messages and returns the acceptance rate.
-func (g ground) fill(ctx context.Context, c *subject.Cluster, count int64) (rate float64, err error) {
+func (g testbed) fill(ctx context.Context, c *subject.Cluster, count int64) (rate float64, err error) {
 	r, err := g.submit(ctx, c, count)
 	if err == nil && r.Acknowledged != count {
 		err = fmt.Errorf("%d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
@@ -157,7 +157,7 @@ func (g ground) fill(ctx context.Context, c *subject.Cluster, count int64) (rate
 }
 
 // submit sends count messages for deadDomain over long-lived connections.
-func (g ground) submit(ctx context.Context, c *subject.Cluster, count int64) (r load.Report, err error) {
+func (g testbed) submit(ctx context.Context, c *subject.Cluster, count int64) (r load.Report, err error) {
 	l, err := load.New(load.Options{Targets: c.Addresses(), Sessions: g.Sessions, Count: count, Size: g.Size,
 		Domains: []string{deadDomain}, PerConnection: 10_000, ConnectTimeout: 10 * time.Second, DotTimeout: 5 * time.Minute})
 	if err != nil {
@@ -168,7 +168,7 @@ func (g ground) submit(ctx context.Context, c *subject.Cluster, count int64) (r 
 
 // measureLevel measures new mail, resource usage and query times at the current queue size, and stores the
 // results in l.
-func (g ground) look(ctx context.Context, c *subject.Cluster, dir string, l *Level) (err error) {
+func (g testbed) measureLevel(ctx context.Context, c *subject.Cluster, dir string, l *Level) (err error) {
 	l.Result, err = work.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, g.hop, g.Cell, g.Work)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func (g ground) look(ctx context.Context, c *subject.Cluster, dir string, l *Lev
 	for _, n := range c.Nodes {
 		l.Disk = max(l.Disk, proc.DiskUse(filepath.Join(dir, n.Name)))
 	}
-	if l.Count, err = countAll(ctx, c, l.Queued); err != nil {
+	if l.Count, err = timeQueueCount(ctx, c, l.Queued); err != nil {
 		return err
 	}
 	l.List, err = timed(func() error {
@@ -193,12 +193,12 @@ func (g ground) look(ctx context.Context, c *subject.Cluster, dir string, l *Lev
 }
 
 // queryTimeout is how long to wait until every shard's leader responds to queries.
-const answering = 30 * time.Second
+const queryTimeout = 30 * time.Second
 
 // timeQueueCount returns the duration of a "queue count" that reaches all shards and finds at least queued
 // messages, retrying until queryTimeout.
-func countAll(ctx context.Context, c *subject.Cluster, queued int64) (seconds float64, err error) {
-	deadline := time.Now().Add(answering)
+func timeQueueCount(ctx context.Context, c *subject.Cluster, queued int64) (seconds float64, err error) {
+	deadline := time.Now().Add(queryTimeout)
 	for {
 		var count proc.Count
 		seconds, err = timed(func() error { return c.Query(ctx, &count, "queue", "count") })

@@ -17,20 +17,20 @@ import (
 )
 
 // maxOriginals is the maximum number of real messages from which a large queue is copied.
-const originals = 4000
+const maxOriginals = 4000
 
 // measureRestoredLevels measures the levels that are reached by restoring a backup.
-func (g ground) restore(ctx context.Context, levels []int64, report *Report) error {
+func (g testbed) measureRestoredLevels(ctx context.Context, levels []int64, report *Report) error {
 	if len(levels) == 0 {
 		return nil
 	}
 	small := filepath.Join(g.dir, "originals")
-	if err := g.seed(ctx, min(originals, levels[len(levels)-1]), small); err != nil {
+	if err := g.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), small); err != nil {
 		return fmt.Errorf("make the messages that are to be copied: %w", err)
 	}
 	for _, level := range levels {
 		l := Level{Queued: level, Way: Restored}
-		if err := g.restored(ctx, small, &l); err != nil {
+		if err := g.measureRestored(ctx, small, &l); err != nil {
 			return fmt.Errorf("%d queued: %w", level, err)
 		}
 		report.Levels = append(report.Levels, l)
@@ -40,7 +40,7 @@ func (g ground) restore(ctx context.Context, levels []int64, report *Report) err
 
 // writeSeedBackup queues count messages in a temporary cluster and writes its backup to file. An overloaded
 // cluster may reject up to half of them.
-func (g ground) seed(ctx context.Context, count int64, file string) (err error) {
+func (g testbed) writeSeedBackup(ctx context.Context, count int64, file string) (err error) {
 	address := g.dead
 	if g.Deferred {
 		putOff, err := work.NewHop(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
@@ -49,9 +49,9 @@ func (g ground) seed(ctx context.Context, count int64, file string) (err error) 
 		}
 		defer putOff.Close()
 		address = putOff.Address()
-		g.Cluster.Edit = late(g.Cluster.Edit)
+		g.Cluster.Edit = withSlowRetries(g.Cluster.Edit)
 	}
-	c, dir, err := g.cluster("seed", address)
+	c, dir, err := g.newCluster("seed", address)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func (g ground) seed(ctx context.Context, count int64, file string) (err error) 
 	if r.Acknowledged < (count+1)/2 {
 		return fmt.Errorf("%d of %d were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
 	}
-	if err := g.holds(ctx, c, r.Acknowledged, count, resting); err != nil {
+	if err := g.waitForQueueSize(ctx, c, r.Acknowledged, count, firstAttemptTimeout); err != nil {
 		return err
 	}
 	_, err = c.Nodes[0].Command(ctx, "cluster", "backup", file)
@@ -75,7 +75,7 @@ func (g ground) seed(ctx context.Context, count int64, file string) (err error) 
 
 // withSlowRetries wraps edit to retry after hours instead of minutes, so that no mail becomes due during a
 // measurement.
-func late(edit func(string, []byte) []byte) func(string, []byte) []byte {
+func withSlowRetries(edit func(string, []byte) []byte) func(string, []byte) []byte {
 	return func(node string, config []byte) []byte {
 		if edit != nil {
 			config = edit(node, config)
@@ -85,11 +85,11 @@ func late(edit func(string, []byte) []byte) func(string, []byte) []byte {
 }
 
 // firstAttemptTimeout is how long to wait until every message has been tried.
-const resting = 2 * time.Minute
+const firstAttemptTimeout = 2 * time.Minute
 
 // waitForQueueSize waits until the queue has between least and most messages, none of them in flight, and all
 // deferred if Deferred is set.
-func (g ground) holds(ctx context.Context, c *subject.Cluster, least, most int64, patience time.Duration) error {
+func (g testbed) waitForQueueSize(ctx context.Context, c *subject.Cluster, least, most int64, patience time.Duration) error {
 	deadline := time.Now().Add(patience)
 	for {
 		var count proc.Count
@@ -113,34 +113,34 @@ func (g ground) holds(ctx context.Context, c *subject.Cluster, least, most int64
 const (
 	// idleCPU is the fraction of a core below which a node counts as idle; Raft heartbeats use 0.045.
 	// idleTimeout limits the wait for that.
-	calm     = 0.07
-	patience = time.Minute
+	idleCPU     = 0.07
+	idleTimeout = time.Minute
 )
 
 // waitUntilIdle waits until the nodes have compacted the restored data, as they would have done while a real
 // queue grew. If all mail is due the nodes may never become idle, and are then measured as they are.
-func (g ground) settle(ctx context.Context, c *subject.Cluster) error {
+func (g testbed) waitUntilIdle(ctx context.Context, c *subject.Cluster) error {
 	began := time.Now()
-	before, err := used(c)
-	for err == nil && time.Since(began) < patience {
+	before, err := totalCPU(c)
+	for err == nil && time.Since(began) < idleTimeout {
 		if err = proc.Sleep(ctx, 2*time.Second); err != nil {
 			break
 		}
 		var now time.Duration
-		if now, err = used(c); err == nil && (now-before).Seconds()/2 < calm*float64(len(c.Nodes)) {
+		if now, err = totalCPU(c); err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
 			g.Say(fmt.Sprintf("the nodes are at rest after %.0f s", time.Since(began).Seconds()))
 			return nil
 		}
 		before = now
 	}
 	if err == nil {
-		g.Say(fmt.Sprintf("the nodes are not at rest after %s", patience))
+		g.Say(fmt.Sprintf("the nodes are not at rest after %s", idleTimeout))
 	}
 	return err
 }
 
 // totalCPU returns the CPU time used by all nodes.
-func used(c *subject.Cluster) (sum time.Duration, err error) {
+func totalCPU(c *subject.Cluster) (sum time.Duration, err error) {
 	for _, n := range c.Nodes {
 		t, err := n.CPU()
 		if err != nil {
@@ -153,7 +153,7 @@ func used(c *subject.Cluster) (sum time.Duration, err error) {
 
 // measureRestored restores a cluster with l.Queued copies of the messages in the backup small, and measures
 // it.
-func (g ground) restored(ctx context.Context, small string, l *Level) (err error) {
+func (g testbed) measureRestored(ctx context.Context, small string, l *Level) (err error) {
 	began := time.Now()
 	many := filepath.Join(g.dir, "copies")
 	defer func() { err = errors.Join(err, os.RemoveAll(many)) }()
@@ -161,12 +161,12 @@ func (g ground) restored(ctx context.Context, small string, l *Level) (err error
 	if err := copies.Multiply(small, many, l.Queued); err != nil {
 		return err
 	}
-	c, dir, err := g.cluster(fmt.Sprintf("restored-%d", l.Queued), g.dead)
+	c, dir, err := g.newCluster(fmt.Sprintf("restored-%d", l.Queued), g.dead)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop(), os.RemoveAll(dir)) }()
-	if err := g.give(ctx, c, many); err != nil {
+	if err := g.restoreOnAllNodes(ctx, c, many); err != nil {
 		return err
 	}
 	if err := os.Remove(many); err != nil { // it may occupy half of the disk
@@ -178,20 +178,20 @@ func (g ground) restored(ctx context.Context, small string, l *Level) (err error
 	if _, err := c.Nodes[0].Command(ctx, "queue", "release", "--restored"); err != nil {
 		return err
 	}
-	if err := g.holds(ctx, c, l.Queued, l.Queued, answering); err != nil {
+	if err := g.waitForQueueSize(ctx, c, l.Queued, l.Queued, queryTimeout); err != nil {
 		return err
 	}
 	took := time.Since(began)
 	l.Filled = float64(l.Queued) / took.Seconds()
 	g.Say(fmt.Sprintf("%d queued: restored in %.0f s", l.Queued, took.Seconds()))
-	if err := g.settle(ctx, c); err != nil {
+	if err := g.waitUntilIdle(ctx, c); err != nil {
 		return err
 	}
-	return g.look(ctx, c, dir, l)
+	return g.measureLevel(ctx, c, dir, l)
 }
 
 // restoreOnAllNodes restores a backup on all nodes concurrently.
-func (g ground) give(ctx context.Context, c *subject.Cluster, file string) error {
+func (g testbed) restoreOnAllNodes(ctx context.Context, c *subject.Cluster, file string) error {
 	began := time.Now()
 	if info, err := os.Stat(file); err == nil {
 		g.Say(fmt.Sprintf("restoring %d MB on %d nodes", info.Size()/1_000_000, len(c.Nodes)))

@@ -103,7 +103,7 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 	defer stop()
 	sunk.Go(func() { _ = slow.Run(sinking) })
 	file := filepath.Join(dir, "zone")
-	if err := os.WriteFile(file, c.records(), 0o600); err != nil {
+	if err := os.WriteFile(file, c.zoneFile(), 0o600); err != nil {
 		return r, err
 	}
 	t, err := trial.Start(ctx, trial.Options{
@@ -117,7 +117,7 @@ func (c *Command) measure(ctx context.Context) (r Report, err error) {
 		return r, err
 	}
 	defer t.Close()
-	return r, errors.Join(c.sick(ctx, t, &r), c.mailing(ctx, t, &r))
+	return r, errors.Join(c.measureWithUnhealthy(ctx, t, &r), c.measureWithMailing(ctx, t, &r))
 }
 
 // address returns the nth address after --address, with port 25.
@@ -133,7 +133,7 @@ func (c *Command) host(n int) string { return strings.TrimSuffix(c.address(n), "
 
 // zoneFile returns the DNS zone. Each healthy destination has its own MX name, and all resolve to the sink.
 // Nothing listens at the dead destination's address.
-func (c *Command) records() []byte {
+func (c *Command) zoneFile() []byte {
 	b := []byte("$ORIGIN " + zone + ".\n$TTL 3600\n@ IN SOA ns hostmaster 1 3600 600 86400 60\n@ IN NS ns\nns IN A " + c.host(0) + "\n")
 	add := func(name string, address int) {
 		b = fmt.Appendf(b, "%s IN MX 10 mx-%s\nmx-%s IN A %s\n", name, name, name, c.host(address))
@@ -148,7 +148,7 @@ func (c *Command) records() []byte {
 }
 
 // healthyDomains returns the domains of the healthy destinations.
-func (c *Command) healthy() []string {
+func (c *Command) healthyDomains() []string {
 	var all []string
 	for i := range c.Sites {
 		all = append(all, fmt.Sprintf("s%d.%s", i, zone))
@@ -158,7 +158,7 @@ func (c *Command) healthy() []string {
 
 // measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
 // slow ones.
-func (c *Command) sick(ctx context.Context, t *trial.Trial, r *Report) (err error) {
+func (c *Command) measureWithUnhealthy(ctx context.Context, t *trial.Trial, r *Report) (err error) {
 	if _, err = c.rate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
 		return err
 	}
@@ -177,7 +177,7 @@ func (c *Command) sick(ctx context.Context, t *trial.Trial, r *Report) (err erro
 // last delivery.
 func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float64, error) {
 	before, began := t.Sink.Stats().Messages, time.Now()
-	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthy()}); err != nil {
+	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthyDomains()}); err != nil {
 		return 0, err
 	}
 	waiting, cancel := context.WithTimeout(ctx, 10*time.Minute)
@@ -189,8 +189,8 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, count int64) (float6
 }
 
 // measureWithMailing measures the delay of single messages, without and with a bulk mailing.
-func (c *Command) mailing(ctx context.Context, t *trial.Trial, r *Report) (err error) {
-	if r.Quiet, err = c.singles(ctx, t); err != nil {
+func (c *Command) measureWithMailing(ctx context.Context, t *trial.Trial, r *Report) (err error) {
+	if r.Quiet, err = c.maxSingleDelay(ctx, t); err != nil {
 		return err
 	}
 	const each = 500
@@ -202,17 +202,17 @@ func (c *Command) mailing(ctx context.Context, t *trial.Trial, r *Report) (err e
 	if _, err = t.Load(ctx, mailing); err != nil {
 		return err
 	}
-	r.Busy, err = c.singles(ctx, t)
+	r.Busy, err = c.maxSingleDelay(ctx, t)
 	r.Mailed = t.Sink.Stats().Recipients - before - c.Singles
 	return err
 }
 
 // maxSingleDelay sends single messages at 10 per second and returns their longest delivery delay.
-func (c *Command) singles(ctx context.Context, t *trial.Trial) (time.Duration, error) {
+func (c *Command) maxSingleDelay(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	var mu sync.Mutex
 	sent := map[string]time.Time{}
 	l, err := t.NewLoad(load.Options{
-		Sessions: 5, Count: c.Singles, Rate: 10, Size: 2000, Domains: c.healthy(), From: "person@bench.example",
+		Sessions: 5, Count: c.Singles, Rate: 10, Size: 2000, Domains: c.healthyDomains(), From: "person@bench.example",
 		Record: func(r load.Record) {
 			mu.Lock()
 			defer mu.Unlock()

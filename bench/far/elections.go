@@ -44,7 +44,7 @@ type watcher struct {
 }
 
 // pollInterval is the time between polls. Each poll starts a process.
-const looking = 500 * time.Millisecond
+const pollInterval = 500 * time.Millisecond
 
 // watch starts polling n for elections.
 func watch(ctx context.Context, n *proc.Node) *watcher {
@@ -52,10 +52,10 @@ func watch(ctx context.Context, n *proc.Node) *watcher {
 	w := &watcher{stop: cancel, ended: make(chan struct{}), last: map[int]proc.Shard{}}
 	go func() {
 		defer close(w.ended)
-		for proc.Sleep(ctx, looking) == nil {
+		for proc.Sleep(ctx, pollInterval) == nil {
 			var s proc.Status
 			if n.Query(ctx, &s, "cluster", "status") == nil {
-				w.look(append(s.Shards, s.Control), time.Now())
+				w.observe(append(s.Shards, s.Control), time.Now())
 			}
 		}
 	}()
@@ -71,7 +71,7 @@ func (w *watcher) end() *watcher {
 
 // observe records an election for each shard whose term has increased. Shards without a leader are skipped
 // until they have one.
-func (w *watcher) look(shards []proc.Shard, now time.Time) {
+func (w *watcher) observe(shards []proc.Shard, now time.Time) {
 	for _, s := range shards {
 		if s.Leader == "" {
 			continue
@@ -86,7 +86,7 @@ func (w *watcher) look(shards []proc.Shard, now time.Time) {
 
 // elections returns the observed elections, with a cause for those that replaced the failed victim or followed
 // a leadership transfer.
-func (w *watcher) since(struck, healed time.Time, gone bool, victim string, moves []move) []Election {
+func (w *watcher) elections(struck, healed time.Time, gone bool, victim string, moves []move) []Election {
 	for i := range w.seen {
 		e := &w.seen[i]
 		e.Seconds = e.at.Sub(struck).Seconds()
@@ -94,7 +94,7 @@ func (w *watcher) since(struck, healed time.Time, gone bool, victim string, move
 		case gone && e.From == victim && e.at.After(struck) && e.at.Before(healed.Add(steady)):
 			e.Cause = "its leader was gone"
 		case slices.ContainsFunc(moves, func(m move) bool {
-			return m.Shard == e.Shard && m.To == e.To && e.at.Sub(m.Time).Abs() < moving
+			return m.Shard == e.Shard && m.To == e.To && e.at.Sub(m.Time).Abs() < transferWindow
 		}):
 			e.Cause = "the lead was moved"
 		}
@@ -103,7 +103,7 @@ func (w *watcher) since(struck, healed time.Time, gone bool, victim string, move
 }
 
 // transferWindow is the longest time between a leadership transfer and the observation of its new term.
-const moving = 5 * time.Second
+const transferWindow = 5 * time.Second
 
 // move is a leadership transfer, parsed from a node's log.
 type move struct {
@@ -113,7 +113,7 @@ type move struct {
 }
 
 // readMoves returns the leadership transfers in the logs of all nodes.
-func movesOf(c *proc.Cluster) ([]move, error) {
+func readMoves(c *proc.Cluster) ([]move, error) {
 	var all []move
 	for _, n := range c.Nodes {
 		text, err := os.ReadFile(n.LogFile)

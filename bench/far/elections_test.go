@@ -17,9 +17,9 @@ func TestElectionsHaveACause(t *testing.T) {
 		leader  string
 		term    uint64
 	}{{-5, "n1", 2}, {1, "", 3}, {2, "n2", 4}, {3, "n2", 4}, {30, "n3", 5}, {62, "n1", 6}} {
-		w.look([]proc.Shard{{ID: 1, Leader: s.leader, Term: s.term}}, struck.Add(time.Duration(s.seconds)*time.Second))
+		w.observe([]proc.Shard{{ID: 1, Leader: s.leader, Term: s.term}}, struck.Add(time.Duration(s.seconds)*time.Second))
 	}
-	got := w.since(struck, healed, true, "n1", []move{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
+	got := w.elections(struck, healed, true, "n1", []move{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
 	want := []string{"its leader was gone", "", "the lead was moved"}
 	if len(got) != len(want) {
 		t.Fatalf("%v", got)

@@ -80,12 +80,12 @@ type cluster struct {
 	*subject.Cluster
 	site    *Site
 	lines   netns.Shape
-	shorten func() error // unshape removes the shaping; nil while there is none
+	unshape func() error // unshape removes the shaping; nil while there is none
 }
 
 // Start implements subject.Subject. It shapes the links before starting the nodes.
 func (c *cluster) Start(ctx context.Context) (err error) {
-	if c.shorten, err = c.site.lab.Shape(ctx, c.lines); err != nil {
+	if c.unshape, err = c.site.lab.Shape(ctx, c.lines); err != nil {
 		return err
 	}
 	return c.Cluster.Start(ctx)
@@ -94,9 +94,9 @@ func (c *cluster) Start(ctx context.Context) (err error) {
 // Stop implements subject.Subject.
 func (c *cluster) Stop() error {
 	err := c.Cluster.Stop()
-	if c.shorten != nil {
-		err = errors.Join(err, c.shorten())
-		c.shorten = nil
+	if c.unshape != nil {
+		err = errors.Join(err, c.unshape())
+		c.unshape = nil
 	}
 	return err
 }

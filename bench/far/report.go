@@ -53,14 +53,14 @@ type Phase struct {
 }
 
 // clientGroup is a set of clients that use the same nodes.
-type group struct {
+type clientGroup struct {
 	Name    string
 	targets []string
 	records []load.Record // written by one goroutine at a time, read after the load
 }
 
 // acknowledged returns the records of acknowledged messages, by ID.
-func acknowledged(groups []group) map[string]load.Record {
+func acknowledged(groups []clientGroup) map[string]load.Record {
 	all := map[string]load.Record{}
 	for _, g := range groups {
 		for _, r := range g.records {
@@ -73,24 +73,24 @@ func acknowledged(groups []group) map[string]load.Record {
 }
 
 // computePhases fills r.Phases by assigning each record to the phase in which its outcome became known.
-func (r *Report) measure(groups []group) {
+func (r *Report) computePhases(groups []clientGroup) {
 	for _, g := range groups {
 		for _, p := range []struct {
 			name     string
 			from, to time.Time
 		}{{"before", r.began, r.struck}, {"during", r.struck, r.healed}, {"catching up", r.healed, r.equal}, {"after", r.equal, r.ended}} {
 			if p.to.Sub(p.from) > time.Millisecond {
-				r.Phases = append(r.Phases, phase(g, p.name, p.from, p.to))
+				r.Phases = append(r.Phases, summarizePhase(g, p.name, p.from, p.to))
 			}
 		}
 	}
 }
 
 // partitionDetected is the time after which a partitioned zone must have noticed the partition.
-const settled = 5 * time.Second
+const partitionDetected = 5 * time.Second
 
 // summarizePhase summarizes the records of g whose outcome falls between from and to.
-func phase(g group, name string, from, to time.Time) Phase {
+func summarizePhase(g clientGroup, name string, from, to time.Time) Phase {
 	p := Phase{Clients: g.Name, Name: name, Seconds: to.Sub(from).Seconds(), Replies: map[string]int{}}
 	var took, refused []float64
 	last := from
@@ -111,7 +111,7 @@ func phase(g group, name string, from, to time.Time) Phase {
 		case load.Transient:
 			p.Refused++
 			p.Replies[fmt.Sprintf("%s: %d %s", r.Stage, r.Code, r.Reply)]++
-			if r.Sent.IsZero() || r.Sent.Sub(from) > settled {
+			if r.Sent.IsZero() || r.Sent.Sub(from) > partitionDetected {
 				refused = append(refused, ms)
 			}
 		default:
@@ -119,13 +119,13 @@ func phase(g group, name string, from, to time.Time) Phase {
 		}
 	}
 	gap(to)
-	p.P50, p.P99 = of(took, 50), of(took, 99)
-	p.RefusedP50, p.RefusedMax = of(refused, 50), of(refused, 100)
+	p.P50, p.P99 = percentile(took, 50), percentile(took, 99)
+	p.RefusedP50, p.RefusedMax = percentile(refused, 50), percentile(refused, 100)
 	return p
 }
 
 // percentile returns the given percentile of values, or 0 if there are none. It sorts values.
-func of(values []float64, hundredths int) float64 {
+func percentile(values []float64, hundredths int) float64 {
 	if len(values) == 0 {
 		return 0
 	}

@@ -19,10 +19,10 @@ type stall struct {
 }
 
 // stallWindow is the longest time between a stall and the observation of an election that it caused.
-const stalled = 5 * time.Second
+const stallWindow = 5 * time.Second
 
 // readStalls returns the stalls in the logs of all nodes.
-func stallsOf(c *proc.Cluster) ([]stall, error) {
+func readStalls(c *proc.Cluster) ([]stall, error) {
 	var all []stall
 	for _, n := range c.Nodes {
 		text, err := os.ReadFile(n.LogFile)
@@ -40,12 +40,12 @@ func stallsOf(c *proc.Cluster) ([]stall, error) {
 }
 
 // attributeToStalls sets the cause of unexplained elections whose previous leader had just stalled.
-func explain(elections []Election, stalls []stall) {
+func attributeToStalls(elections []Election, stalls []stall) {
 	for i := range elections {
 		e := &elections[i]
 		if e.Cause == "" && slices.ContainsFunc(stalls, func(s stall) bool {
 			after := e.at.Sub(s.Time)
-			return s.Node == e.From && after > 0 && after < stalled
+			return s.Node == e.From && after > 0 && after < stallWindow
 		}) {
 			e.Cause = "its leader had stood still for a second"
 		}

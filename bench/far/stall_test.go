@@ -15,7 +15,7 @@ func TestAStallExplainsAnElection(t *testing.T) {
 		{From: "n1", at: now.Add(time.Minute)},
 		{From: "n1", at: now.Add(-time.Second)},
 	}
-	explain(all, []stall{{Time: now, Node: "n1", Slow: true}})
+	attributeToStalls(all, []stall{{Time: now, Node: "n1", Slow: true}})
 	for i, e := range all {
 		if (e.Cause != "") != (i == 0) {
 			t.Errorf("%d: %v", i, e)

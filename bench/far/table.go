@@ -28,7 +28,7 @@ func Print(w io.Writer, medians []work.Result, delays map[string]time.Duration) 
 		for _, r := range of {
 			trip := 2 * delays[r.Subject]
 			fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.0f %%\t%.1f\t%s\t%.1f\t%s\t%.2f\t%d\t%d\t%d\t\n", cell, r.Subject, r.Round, r.AcceptRate, r.RelayRate,
-				100*r.RelayRate/of[0].RelayRate, r.Latency.P50, trips(r.Latency.P50, trip), r.Latency.P99, trips(r.Latency.P99, trip),
+				100*r.RelayRate/of[0].RelayRate, r.Latency.P50, formatRoundTrips(r.Latency.P50, trip), r.Latency.P99, formatRoundTrips(r.Latency.P99, trip),
 				r.CPU(), r.Accepted-r.Delivered, r.Copies, r.Refused)
 		}
 	}
@@ -36,7 +36,7 @@ func Print(w io.Writer, medians []work.Result, delays map[string]time.Duration) 
 }
 
 // formatRoundTrips formats a latency in milliseconds as a multiple of the round-trip time.
-func trips(ms float64, trip time.Duration) string {
+func formatRoundTrips(ms float64, trip time.Duration) string {
 	if trip == 0 {
 		return "–"
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // statusInterval is the time between polls of the cluster status.
-const catchingUp = 250 * time.Millisecond
+const statusInterval = 250 * time.Millisecond
 
 // joinWitness adds the third zone's node as a witness and waits until it votes in every shard.
 func (z *Zones) joinWitness(ctx context.Context) error {
@@ -22,7 +22,7 @@ func (z *Zones) joinWitness(ctx context.Context) error {
 	if err := n.Start(); err != nil {
 		return err
 	}
-	return trial.Wait(ctx, "a witness that votes", catchingUp, func() (bool, error) {
+	return trial.Wait(ctx, "a witness that votes", statusInterval, func() (bool, error) {
 		if !n.Running() {
 			return false, fmt.Errorf("the witness has ended: see %s", n.LogFile)
 		}
@@ -37,12 +37,12 @@ func (z *Zones) joinWitness(ctx context.Context) error {
 
 // waitCaughtUp waits until the first zone has applied everything that was committed when it returned. The load
 // continues meanwhile.
-func (z *Zones) caughtUp(ctx context.Context) error {
+func (z *Zones) waitCaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainWithin)
 	defer cancel()
 	nodes := z.trial.Cluster.Nodes
 	var then proc.Status
-	return trial.Wait(ctx, "the first zone to catch up", catchingUp, func() (bool, error) {
+	return trial.Wait(ctx, "the first zone to catch up", statusInterval, func() (bool, error) {
 		var now proc.Status
 		if err := nodes[1].Query(ctx, &now, "cluster", "status"); err != nil {
 			return false, nil // retry

@@ -61,7 +61,7 @@ const (
 type Zones struct {
 	site    *Site
 	trial   *trial.Trial
-	shorten func() error // unshape removes the link shaping
+	unshape func() error // unshape removes the link shaping
 }
 
 // Run starts a three-zone cluster, runs the scenario and returns its report.
@@ -80,13 +80,13 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	z := &Zones{site: site, shorten: sync.OnceValue(shorten)}
-	defer func() { err = errors.Join(err, z.shorten()) }()
+	z := &Zones{site: site, unshape: sync.OnceValue(shorten)}
+	defer func() { err = errors.Join(err, z.unshape()) }()
 	starting, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	to := trial.Options{Binary: o.Binary, Dir: filepath.Join(o.Dir, "cluster"), Nodes: 3, Launch: site.launch,
 		Hosts: site.hosts(), Trust: site.lab.Network.String(), SinkListen: netip.AddrPortFrom(site.lab.Gateway, 25).String(),
-		Sink: o.hop(), Edit: func(node string, config []byte) []byte {
+		Sink: o.sinkMode(), Edit: func(node string, config []byte) []byte {
 			for from, to := range map[string]string{"F 2h 15m": "F 2h 1s", "free_disk: 5GB": "free_disk: 100MB", "per_client: 50,": "per_client: 4000,"} {
 				config = bytes.Replace(config, []byte(from), []byte(to), 1)
 			}
@@ -113,7 +113,7 @@ func Run(ctx context.Context, o Options) (r Report, err error) {
 
 // sinkMode returns the next hop's behavior: slow enough for deliveries to be in flight during a fault, or
 // without delay if there is no fault.
-func (o Options) hop() sink.Mode {
+func (o Options) sinkMode() sink.Mode {
 	if o.Strike == nil {
 		return sink.Mode{}
 	}
@@ -123,7 +123,7 @@ func (o Options) hop() sink.Mode {
 // run generates load, injects and heals the fault, and evaluates the results.
 func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	if o.Rate == 0 {
-		if o.Rate, err = o.share(ctx, z.trial); err != nil {
+		if o.Rate, err = o.calibrateRate(ctx, z.trial); err != nil {
 			return r, err
 		}
 	}
@@ -132,7 +132,7 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	defer w.end()
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
-	clients, err := o.clients(loading, z.trial)
+	clients, err := o.startClients(loading, z.trial)
 	if err != nil {
 		return r, err
 	}
@@ -145,11 +145,11 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 	f.At = time.Now()
 	r.struck = f.At
 	if err == nil {
-		err = o.strike(ctx, z)
+		err = o.injectFault(ctx, z)
 	}
 	r.healed = time.Now()
 	if err == nil && o.Strike != nil {
-		err = z.caughtUp(ctx)
+		err = z.waitCaughtUp(ctx)
 	}
 	r.equal = time.Now()
 	if err == nil {
@@ -167,26 +167,26 @@ func (o Options) run(ctx context.Context, z *Zones) (r Report, err error) {
 		return r, err
 	}
 	r.Drained = time.Since(r.ended).Seconds()
-	moves, err := movesOf(z.trial.Cluster)
+	moves, err := readMoves(z.trial.Cluster)
 	if err != nil {
 		return r, err
 	}
-	r.Elections = w.end().since(r.struck, r.healed, o.Strike != nil, z.trial.Cluster.Nodes[0].Name, moves)
-	stalls, err := stallsOf(z.trial.Cluster)
+	r.Elections = w.end().elections(r.struck, r.healed, o.Strike != nil, z.trial.Cluster.Nodes[0].Name, moves)
+	stalls, err := readStalls(z.trial.Cluster)
 	if err != nil {
 		return r, err
 	}
-	explain(r.Elections, stalls)
-	r.measure(groups)
+	attributeToStalls(r.Elections, stalls)
+	r.computePhases(groups)
 	r.Takeover = f.Takeover(z.trial.Sink, acknowledged(groups))
-	if err := z.shorten(); err != nil { // the final queries need not be slow
+	if err := z.unshape(); err != nil { // the final queries need not be slow
 		return r, err
 	}
 	return r, r.judge(ctx, z.trial)
 }
 
 // injectFault injects the fault, waits for o.For and heals it. Without a fault it only waits.
-func (o Options) strike(ctx context.Context, z *Zones) error {
+func (o Options) injectFault(ctx context.Context, z *Zones) error {
 	if o.Strike == nil {
 		return proc.Sleep(ctx, o.For)
 	}
@@ -202,7 +202,7 @@ func (o Options) strike(ctx context.Context, z *Zones) error {
 }
 
 // calibrateRate measures the maximum rate and returns the fraction o.Share of it.
-func (o Options) share(ctx context.Context, t *trial.Trial) (float64, error) {
+func (o Options) calibrateRate(ctx context.Context, t *trial.Trial) (float64, error) {
 	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTP()[:2], Sessions: o.Clients, Size: o.Size, Duration: probing, ConnectTimeout: probing})
 	if err != nil {
 		return 0, err
@@ -214,11 +214,11 @@ func (o Options) share(ctx context.Context, t *trial.Trial) (float64, error) {
 }
 
 // startClients starts the load. The returned function waits for it to end.
-func (o Options) clients(ctx context.Context, t *trial.Trial) (wait func() []group, err error) {
+func (o Options) startClients(ctx context.Context, t *trial.Trial) (wait func() []clientGroup, err error) {
 	smtp := t.Cluster.SMTP()
-	groups := []group{{Name: "both zones", targets: smtp[:2]}}
+	groups := []clientGroup{{Name: "both zones", targets: smtp[:2]}}
 	if o.Apart {
-		groups = []group{{Name: "first zone", targets: smtp[:1]}, {Name: "second zone", targets: smtp[1:2]}}
+		groups = []clientGroup{{Name: "first zone", targets: smtp[:1]}, {Name: "second zone", targets: smtp[1:2]}}
 	}
 	ended := make(chan struct{}, len(groups))
 	for i := range groups {
@@ -233,7 +233,7 @@ func (o Options) clients(ctx context.Context, t *trial.Trial) (wait func() []gro
 			ended <- struct{}{}
 		}()
 	}
-	return func() []group {
+	return func() []clientGroup {
 		for range groups {
 			<-ended
 		}

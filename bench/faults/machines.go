@@ -20,7 +20,7 @@ import (
 
 // memberMoves stops a node and restarts it at a new address without notifying the others.
 func memberMoves(ctx context.Context, r *round) error {
-	m := r.some(1)[0]
+	m := r.pickMembers(1)[0]
 	r.victim = append(r.victim, m.Name)
 	if err := m.Stop(ctx); err != nil {
 		return err
@@ -52,14 +52,14 @@ func memberMoves(ctx context.Context, r *round) error {
 
 // memberReplaced destroys a leader and joins a new machine under its name.
 func memberReplaced(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
 	if err := kill(ctx, r, v); err != nil {
 		return err
 	}
-	if err := r.lose(v); err != nil {
+	if err := r.destroy(v); err != nil {
 		return err
 	}
 	if _, err := r.joinAs(ctx, v.name); err != nil {
@@ -69,12 +69,12 @@ func memberReplaced(ctx context.Context, r *round) error {
 }
 
 // destroy kills a member and deletes its data. It keeps the log by renaming the member's directory.
-func (b *bed) lose(m *member) error {
+func (b *testbed) destroy(m *member) error {
 	m.Kill()
 	b.trial.Cluster.Forget(m.Node)
 	b.members = slices.DeleteFunc(b.members, func(other *member) bool { return other == m })
 	b.former = append(b.former, m)
-	if err := os.RemoveAll(b.data(m)); err != nil {
+	if err := os.RemoveAll(b.dataDir(m)); err != nil {
 		return err
 	}
 	folder := filepath.Dir(m.Config)
@@ -87,8 +87,8 @@ func (b *bed) lose(m *member) error {
 }
 
 // buildBacklog makes the next hop refuse connections and waits, so that mail is queued and none is in flight.
-func (r *round) gather(ctx context.Context) error {
-	if err := r.sink(sink.Mode{Action: sink.Refuse}); err != nil {
+func (r *round) buildBacklog(ctx context.Context) error {
+	if err := r.setSinkMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
 	return r.wait(ctx, r.o.hold()/2)
@@ -101,27 +101,27 @@ func (r *round) release(ctx context.Context) error {
 		return err
 	}
 	r.note = fmt.Sprintf("%d messages waited", c.Total)
-	if err := r.sink(sink.Mode{Delay: sink.Duration(hopTakes)}); err != nil {
+	if err := r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}); err != nil {
 		return err
 	}
-	return r.administer(ctx, "queue", "release", "--restored")
+	return r.runCommand(ctx, "queue", "release", "--restored")
 }
 
 // restore backs up queued mail, deletes all data, and bootstraps a new cluster from the backup. The load stops
 // first, because later mail would not be in the backup.
 func restore(ctx context.Context, r *round) error {
-	if err := r.gather(ctx); err != nil {
+	if err := r.buildBacklog(ctx); err != nil {
 		return err
 	}
 	r.endLoad()
 	file := filepath.Join(r.dir, "backup")
-	if err := r.administer(ctx, "cluster", "backup", file); err != nil {
+	if err := r.runCommand(ctx, "cluster", "backup", file); err != nil {
 		return err
 	}
 	r.trial.Cluster.Kill()
 	var hosts []string
 	for i, m := range r.members {
-		if err := os.RemoveAll(r.data(m)); err != nil {
+		if err := os.RemoveAll(r.dataDir(m)); err != nil {
 			return err
 		}
 		if m.name = "n" + strconv.Itoa(i+1); m.host != nil {
@@ -151,7 +151,7 @@ func restore(ctx context.Context, r *round) error {
 // recoverFromOne destroys all nodes but the first, recovers the cluster from it, and joins new nodes. A
 // minority is destroyed first, so that the survivor is in every later quorum and has all acknowledged mail.
 func recoverFromOne(ctx context.Context, r *round) error {
-	if err := r.gather(ctx); err != nil {
+	if err := r.buildBacklog(ctx); err != nil {
 		return err
 	}
 	survivor, others := r.members[0], slices.Clone(r.members[1:])
@@ -159,7 +159,7 @@ func recoverFromOne(ctx context.Context, r *round) error {
 	for _, lost := range [][]*member{others[:spare], others[spare:]} {
 		for _, m := range lost {
 			r.victim = append(r.victim, m.Name)
-			if err := r.lose(m); err != nil {
+			if err := r.destroy(m); err != nil {
 				return err
 			}
 		}

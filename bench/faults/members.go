@@ -33,19 +33,19 @@ func memberJoins(ctx context.Context, r *round) error {
 }
 
 // join adds a new member and waits until it is ready.
-func (b *bed) join(ctx context.Context) (*member, error) {
+func (b *testbed) join(ctx context.Context) (*member, error) {
 	return b.joinAs(ctx, "n"+strconv.Itoa(len(b.members)+len(b.former)+1))
 }
 
 // newHost gives a member a new network namespace.
-func (b *bed) newHost(ctx context.Context, m *member) (err error) {
+func (b *testbed) newHost(ctx context.Context, m *member) (err error) {
 	m.host, err = b.lab.Add(ctx, "h"+strconv.Itoa(len(b.lab.Hosts)+1))
 	return err
 }
 
 // joinAs adds a member with the given name, which may be that of a destroyed member, and waits until it is
 // ready.
-func (b *bed) joinAs(ctx context.Context, name string) (*member, error) {
+func (b *testbed) joinAs(ctx context.Context, name string) (*member, error) {
 	m := &member{name: name}
 	b.members = append(b.members, m)
 	host := ""
@@ -55,7 +55,7 @@ func (b *bed) joinAs(ctx context.Context, name string) (*member, error) {
 		}
 		host = m.host.Address.String()
 	}
-	err := b.furnish(ctx, m)
+	err := b.createDisk(ctx, m)
 	if err == nil {
 		m.Node, err = b.trial.Cluster.Join(ctx, m.name, host)
 	}
@@ -69,7 +69,7 @@ func (b *bed) joinAs(ctx context.Context, name string) (*member, error) {
 }
 
 // leave removes a member from the cluster and then stops it.
-func (b *bed) leave(ctx context.Context, m *member) error {
+func (b *testbed) leave(ctx context.Context, m *member) error {
 	if err := b.trial.Cluster.Remove(ctx, m.Node); err != nil {
 		return err
 	}
@@ -106,20 +106,20 @@ const (
 
 // nodeLags keeps a node down until a shard's log has been compacted, so that it needs a snapshot.
 func nodeLags(ctx context.Context, r *round) (err error) {
-	v, err := r.follower(ctx)
+	v, err := r.pickFollower(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.strike(ctx, func() error { v.Kill(); return nil }, v); err != nil {
+	if err := r.injectFault(ctx, func() error { v.Kill(); return nil }, v); err != nil {
 		return err
 	}
 	// Keep the mail queued, because a small state is sent whole.
-	if err := r.sink(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}); err != nil {
+	if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt}); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.sink(sink.Mode{Delay: sink.Duration(hopTakes)})) }()
+	defer func() { err = errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)})) }()
 	for range lagTries {
-		if err := r.miss(ctx); err != nil {
+		if err := r.forceLogCompaction(ctx); err != nil {
 			return err
 		}
 		sent, err := r.catchUp(ctx, v)
@@ -168,8 +168,8 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 }
 
 // forceLogCompaction sends enough large messages to one node to make its shards compact their logs.
-func (r *round) miss(ctx context.Context) error {
-	author, shards, err := r.leaderOfFew(ctx)
+func (r *round) forceLogCompaction(ctx context.Context) error {
+	author, shards, err := r.leaderOfFewestShards(ctx)
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (r *round) miss(ctx context.Context) error {
 
 // leaderOfFewestShards returns the running leader with the fewest shards, and their number. Mail that it
 // accepts goes to these shards.
-func (r *round) leaderOfFew(ctx context.Context) (*member, int, error) {
+func (r *round) leaderOfFewestShards(ctx context.Context) (*member, int, error) {
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, 0, err
@@ -211,13 +211,13 @@ func (r *round) leaderOfFew(ctx context.Context) (*member, int, error) {
 
 // diskWiped deletes a leader's data, checks that the node refuses to start, and rejoins it.
 func diskWiped(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.strike(ctx, func() error {
+	err = r.injectFault(ctx, func() error {
 		v.Kill()
-		return os.RemoveAll(r.data(v))
+		return os.RemoveAll(r.dataDir(v))
 	}, v)
 	if err != nil {
 		return err
@@ -225,7 +225,7 @@ func diskWiped(ctx context.Context, r *round) error {
 	if err := v.Start(); err != nil {
 		return err
 	}
-	if r.comesUp(ctx, v) {
+	if r.becomesReady(ctx, v) {
 		v.Kill()
 		return fmt.Errorf("%s started on an empty disk", v.Name)
 	}
@@ -236,7 +236,7 @@ func diskWiped(ctx context.Context, r *round) error {
 }
 
 // becomesReady reports whether a started node becomes ready within the hold time, and kills it if not.
-func (r *round) comesUp(ctx context.Context, m *member) bool {
+func (r *round) becomesReady(ctx context.Context, m *member) bool {
 	within, cancel := context.WithTimeout(ctx, r.o.hold())
 	defer cancel()
 	if m.WaitReady(within) == nil {
@@ -257,13 +257,13 @@ func (r *round) rejoin(ctx context.Context, m *member) error {
 // diskDamaged kills a leader, flips a bit in one of its files and restarts it. If the node or a replica then
 // stops, the node is wiped and rejoined.
 func diskDamaged(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.strike(ctx, func() error {
+	err = r.injectFault(ctx, func() error {
 		v.Kill()
-		path, err := r.flip(r.data(v))
+		path, err := r.flipRandomBit(r.dataDir(v))
 		r.note = "a bit of " + path
 		return err
 	}, v)
@@ -273,13 +273,13 @@ func diskDamaged(ctx context.Context, r *round) error {
 	if err := v.Start(); err != nil {
 		return err
 	}
-	if r.comesUp(ctx, v) {
+	if r.becomesReady(ctx, v) {
 		// Corruption may be detected only when the data is read.
 		if err := r.hold(ctx); err != nil {
 			return err
 		}
 	}
-	stopped, err := r.stopped(ctx, v)
+	stopped, err := r.describeStopped(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -289,7 +289,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 	}
 	r.note += " was flipped, and " + stopped + " stopped"
 	v.Kill()
-	if err := os.RemoveAll(r.data(v)); err != nil {
+	if err := os.RemoveAll(r.dataDir(v)); err != nil {
 		return err
 	}
 	return r.rejoin(ctx, v)
@@ -297,7 +297,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 
 // describeStopped names the stopped part of a node (the node itself or a replica), or returns "" if all is
 // running.
-func (r *round) stopped(ctx context.Context, m *member) (string, error) {
+func (r *round) describeStopped(ctx context.Context, m *member) (string, error) {
 	if !m.Running() {
 		return "the node", nil
 	}
@@ -317,7 +317,7 @@ func (r *round) stopped(ctx context.Context, m *member) (string, error) {
 }
 
 // flipRandomBit flips one bit in a random file under dir and returns a description of the location.
-func (r *round) flip(dir string) (string, error) {
+func (r *round) flipRandomBit(dir string) (string, error) {
 	var files []string
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
@@ -346,7 +346,7 @@ func (r *round) flip(dir string) (string, error) {
 }
 
 // dataDir returns a member's data directory.
-func (b *bed) data(m *member) string {
+func (b *testbed) dataDir(m *member) string {
 	if m.disk != nil {
 		return filepath.Join(m.disk.Dir, "data")
 	}

@@ -46,15 +46,15 @@ var expectations = map[string]expectation{
 
 // monthSequence returns the faults of the month scenario: the upgrade first, the disaster recoveries last, and
 // the rest shuffled by the seed.
-func (o Options) month() []fault {
+func (o Options) monthSequence() []fault {
 	names := []string{
 		"member-joins", "kill-leader", "member-replaced", "member-moves", "rolling-restart", "ca-exchanged", "config-pushed",
 		"backed-up", "disk-full", "disk-slow", "disk-hangs", outage,
 	}
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
-	all := append(table(), fault{
+	all := append(allFaults(), fault{
 		name: outage, about: "the smart host refuses connections for long, and new mail has to reach it within five seconds of its return",
-		strike: func(ctx context.Context, r *round) error { return r.hopAway(ctx, r.o.Away) },
+		strike: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
 	})
 	var sequence []fault
 	for _, name := range slices.Concat([]string{"upgraded"}, names, []string{"restored", "recovered"}) {
@@ -67,7 +67,7 @@ func (o Options) month() []fault {
 
 // messageSize returns the message size in bytes, or 0 for the default. The month scenario uses small messages
 // because all replicas of a long queue share one disk.
-func (o Options) size() int {
+func (o Options) messageSize() int {
 	if o.Month {
 		return 2000
 	}
@@ -105,7 +105,7 @@ func (e expectation) unmet(r Result) (unmet []string) {
 var alarmLine = regexp.MustCompile(`"alarm: .*\balarm"?[=:]"?(Quorumta\w+)"?[ ,]"?do"?[=:]"[^"]`)
 
 // newAlarms returns the sorted names of the alerts logged since the last call.
-func (b *bed) newAlarms() ([]string, error) {
+func (b *testbed) newAlarms() ([]string, error) {
 	names := map[string]bool{}
 	for _, m := range slices.Concat(b.former, b.members) {
 		read, err := readAlarms(m.LogFile, b.logRead[m.LogFile], names)

@@ -12,7 +12,7 @@ import (
 
 func TestAMonthBeginsWithTheUpgrade(t *testing.T) {
 	order := func(seed uint64) (names []string) {
-		for _, f := range (Options{Month: true, Seed: seed}).month() {
+		for _, f := range (Options{Month: true, Seed: seed}).monthSequence() {
 			names = append(names, f.name)
 		}
 		return names

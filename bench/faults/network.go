@@ -10,12 +10,12 @@ import (
 
 // partitionLeader blocks the network paths that ways selects for a random leader, waits for the hold time, and
 // heals them.
-func cut(ctx context.Context, r *round, ways func(victim *netns.Host, others []*netns.Host) []netns.Way) error {
-	v, err := r.leader(ctx)
+func partitionLeader(ctx context.Context, r *round, ways func(victim *netns.Host, others []*netns.Host) []netns.Way) error {
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.strike(ctx, func() error { return r.lab.Cut(ctx, ways(v.host, r.lab.Others(v.host))...) }, v)
+	err = r.injectFault(ctx, func() error { return r.lab.Cut(ctx, ways(v.host, r.lab.Others(v.host))...) }, v)
 	if err == nil {
 		err = r.hold(ctx)
 	}
@@ -24,22 +24,22 @@ func cut(ctx context.Context, r *round, ways func(victim *netns.Host, others []*
 
 // cutOff partitions a leader from all other nodes.
 func cutOff(ctx context.Context, r *round) error {
-	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.Between(v, others...) })
+	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.Between(v, others...) })
 }
 
 // cutInbound drops the packets from other nodes to a leader.
-func cutDeaf(ctx context.Context, r *round) error {
-	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.To(v, others...) })
+func cutInbound(ctx context.Context, r *round) error {
+	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.To(v, others...) })
 }
 
 // cutOutbound drops the packets from a leader to other nodes.
-func cutMute(ctx context.Context, r *round) error {
-	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.From(v, others...) })
+func cutOutbound(ctx context.Context, r *round) error {
+	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way { return netns.From(v, others...) })
 }
 
 // cutOne partitions a leader from one other node.
 func cutOne(ctx context.Context, r *round) error {
-	return cut(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way {
+	return partitionLeader(ctx, r, func(v *netns.Host, others []*netns.Host) []netns.Way {
 		return netns.Between(v, others[r.random.IntN(len(others))])
 	})
 }
@@ -50,7 +50,7 @@ func cutAll(ctx context.Context, r *round) error {
 	for _, h := range r.lab.Hosts {
 		ways = append(ways, netns.To(h, r.lab.Others(h)...)...)
 	}
-	err := r.strike(ctx, func() error { return r.lab.Cut(ctx, ways...) }, r.members...)
+	err := r.injectFault(ctx, func() error { return r.lab.Cut(ctx, ways...) }, r.members...)
 	if err == nil {
 		err = r.hold(ctx)
 	}
@@ -59,22 +59,22 @@ func cutAll(ctx context.Context, r *round) error {
 
 // cutFlapping repeatedly partitions one leader for periods close to the heartbeat timeout.
 func cutFlapping(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
 	r.victim = append(r.victim, v.Name)
 	for until := time.Now().Add(r.o.hold()); err == nil && time.Now().Before(until); {
 		err = r.lab.Cut(ctx, netns.Between(v.host, r.lab.Others(v.host)...)...)
-		sleep(ctx, r.between(200*time.Millisecond, 2*time.Second))
+		sleep(ctx, r.randomDuration(200*time.Millisecond, 2*time.Second))
 		err = errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
-		sleep(ctx, r.between(200*time.Millisecond, 1500*time.Millisecond))
+		sleep(ctx, r.randomDuration(200*time.Millisecond, 1500*time.Millisecond))
 	}
 	return errors.Join(err, ctx.Err())
 }
 
 // degradeLinks applies s to the links between all nodes for the hold time.
-func shape(ctx context.Context, r *round, s netns.Shape) error {
+func degradeLinks(ctx context.Context, r *round, s netns.Shape) error {
 	stop, err := r.lab.Shape(ctx, s)
 	if err != nil {
 		return err
@@ -83,16 +83,16 @@ func shape(ctx context.Context, r *round, s netns.Shape) error {
 }
 
 // delayPackets delays packets between nodes by 50 to 60 ms.
-func delay(ctx context.Context, r *round) error {
-	return shape(ctx, r, netns.Shape{Delay: 50 * time.Millisecond, Jitter: 10 * time.Millisecond})
+func delayPackets(ctx context.Context, r *round) error {
+	return degradeLinks(ctx, r, netns.Shape{Delay: 50 * time.Millisecond, Jitter: 10 * time.Millisecond})
 }
 
 // reorderPackets delays packets between nodes by 1 to 30 ms, which reorders them.
-func reorder(ctx context.Context, r *round) error {
-	return shape(ctx, r, netns.Shape{Delay: time.Millisecond, Jitter: 29 * time.Millisecond})
+func reorderPackets(ctx context.Context, r *round) error {
+	return degradeLinks(ctx, r, netns.Shape{Delay: time.Millisecond, Jitter: 29 * time.Millisecond})
 }
 
 // dropPackets drops 10% of the packets between nodes.
-func loss(ctx context.Context, r *round) error {
-	return shape(ctx, r, netns.Shape{Loss: 0.1})
+func dropPackets(ctx context.Context, r *round) error {
+	return degradeLinks(ctx, r, netns.Shape{Loss: 0.1})
 }

@@ -39,13 +39,13 @@ type Options struct {
 	Plain bool
 
 	// deduplicate enables deduplication of resubmitted messages.
-	once bool
+	deduplicate bool
 	// initialBinary is the binary that the nodes start with. The default is Binary.
-	first string
+	initialBinary string
 }
 
 // withDefaults returns o with defaults in place of zero values.
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	usual := Options{Nodes: 3, For: usualRound, Rate: 50}
 	if o.Month {
 		usual = Options{Nodes: 5, For: 2 * time.Minute, Rate: 150}
@@ -62,9 +62,9 @@ func (o Options) hold() time.Duration   { return o.For - o.before() - o.after() 
 
 // sequence returns the faults to inject, in order.
 func (o Options) sequence() ([]fault, error) {
-	all := table()
+	all := allFaults()
 	if o.Month {
-		all = o.month()
+		all = o.monthSequence()
 	}
 	var chosen []fault
 	for _, name := range o.Faults {
@@ -81,5 +81,5 @@ func (o Options) sequence() ([]fault, error) {
 		random := rand.New(rand.NewPCG(o.Seed, 0))
 		random.Shuffle(len(all), func(i, k int) { all[i], all[k] = all[k], all[i] })
 	}
-	return slices.Repeat(chosen, o.filled().Repeat), nil
+	return slices.Repeat(chosen, o.withDefaults().Repeat), nil
 }

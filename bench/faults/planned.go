@@ -19,7 +19,7 @@ import (
 // This file has the planned operations that administrators perform under load.
 
 // runCommand runs a quorumta command on the first running node.
-func (r *round) administer(ctx context.Context, args ...string) error {
+func (r *round) runCommand(ctx context.Context, args ...string) error {
 	for _, m := range r.members {
 		if m.Running() {
 			if out, err := m.Command(ctx, args...); err != nil {
@@ -41,7 +41,7 @@ func pushConfiguration(ctx context.Context, r *round) error {
 	if err := os.WriteFile(file, bytes.Replace(text, []byte("warn_after: [4h]"), []byte("warn_after: [5h]"), 1), 0o600); err != nil {
 		return err
 	}
-	if err := r.administer(ctx, "cluster", "config", "push", file); err != nil {
+	if err := r.runCommand(ctx, "cluster", "config", "push", file); err != nil {
 		return err
 	}
 	if err := r.wait(ctx, r.o.hold()/2); err != nil {
@@ -50,18 +50,18 @@ func pushConfiguration(ctx context.Context, r *round) error {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return err
 	}
-	return r.administer(ctx, "cluster", "config", "push", file)
+	return r.runCommand(ctx, "cluster", "config", "push", file)
 }
 
 // rotateCA replaces the cluster's CA and all node certificates.
-func exchangeAuthority(ctx context.Context, r *round) error {
-	return r.administer(ctx, "cluster", "certificate", "exchange")
+func rotateCA(ctx context.Context, r *round) error {
+	return r.runCommand(ctx, "cluster", "certificate", "exchange")
 }
 
 // backUp writes a backup and verifies it.
 func backUp(ctx context.Context, r *round) error {
 	file := filepath.Join(r.dir, "backup")
-	if err := r.administer(ctx, "cluster", "backup", file); err != nil {
+	if err := r.runCommand(ctx, "cluster", "backup", file); err != nil {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, r.o.Binary, "cluster", "inspect", file).CombinedOutput()
@@ -77,7 +77,7 @@ func upgrade(ctx context.Context, r *round) error {
 	if err := rollingRestart(ctx, r); err != nil {
 		return err
 	}
-	return r.administer(ctx, "cluster", "upgrade", "finish")
+	return r.runCommand(ctx, "cluster", "upgrade", "finish")
 }
 
 // backWithin is the maximum delay of new mail after the next hop returns, regardless of the backlog.
@@ -87,12 +87,12 @@ const backWithin = 5 * time.Second
 const watchedFor = 10 * time.Second
 
 // remoteAway simulates a next-hop outage for the hold time.
-func remoteAway(ctx context.Context, r *round) error { return r.hopAway(ctx, r.o.hold()) }
+func remoteAway(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.hold()) }
 
 // nextHopOutage makes the next hop refuse connections for away, then checks that new mail is delivered within
 // backWithin.
-func (r *round) hopAway(ctx context.Context, away time.Duration) error {
-	if err := r.sink(sink.Mode{Action: sink.Refuse}); err != nil {
+func (r *round) nextHopOutage(ctx context.Context, away time.Duration) error {
+	if err := r.setSinkMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
 	var waiting proc.Count
@@ -100,14 +100,14 @@ func (r *round) hopAway(ctx context.Context, away time.Duration) error {
 	if err == nil {
 		err = r.trial.Cluster.Query(ctx, &waiting, "queue", "count")
 	}
-	if err := errors.Join(err, r.sink(sink.Mode{Delay: sink.Duration(hopTakes)})); err != nil {
+	if err := errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)})); err != nil {
 		return err
 	}
 	back := time.Now()
 	if err := r.wait(ctx, watchedFor+backWithin); err != nil {
 		return err
 	}
-	delays := r.delaysOfNew(back)
+	delays := r.deliveryDelays(back)
 	if len(delays) == 0 {
 		return errors.New("no new mail was accepted after the next hop came back")
 	}
@@ -122,7 +122,7 @@ func (r *round) hopAway(ctx context.Context, away time.Duration) error {
 
 // deliveryDelays returns the sorted delays from acceptance to delivery of the messages accepted within
 // watchedFor after since. Undelivered messages count with their age.
-func (r *round) delaysOfNew(since time.Time) []time.Duration {
+func (r *round) deliveryDelays(since time.Time) []time.Duration {
 	r.mu.Lock()
 	accepted := map[string]time.Time{}
 	for _, rec := range r.records {

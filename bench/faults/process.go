@@ -9,7 +9,7 @@ import (
 
 // kill kills the victims and waits for the hold time.
 func kill(ctx context.Context, r *round, victims ...*member) error {
-	err := r.strike(ctx, func() error {
+	err := r.injectFault(ctx, func() error {
 		for _, v := range victims {
 			v.Kill()
 		}
@@ -27,7 +27,7 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 }
 
 func killLeader(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func killLeader(ctx context.Context, r *round) error {
 }
 
 func killFollower(ctx context.Context, r *round) error {
-	v, err := r.follower(ctx)
+	v, err := r.pickFollower(ctx)
 	if err != nil {
 		return err
 	}
@@ -43,12 +43,12 @@ func killFollower(ctx context.Context, r *round) error {
 }
 
 func killMajority(ctx context.Context, r *round) error {
-	return kill(ctx, r, r.some(r.majority())...)
+	return kill(ctx, r, r.pickMembers(r.majority())...)
 }
 
 // killAll kills all nodes and restarts them immediately, since nothing serves clients meanwhile.
 func killAll(ctx context.Context, r *round) error {
-	err := r.strike(ctx, func() error {
+	err := r.injectFault(ctx, func() error {
 		for _, m := range r.members {
 			_ = m.Signal(syscall.SIGKILL) // signal all before waiting for any
 		}
@@ -68,11 +68,11 @@ func killAll(ctx context.Context, r *round) error {
 
 // pauseLeader suspends a leader with SIGSTOP for the hold time.
 func pauseLeader(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.strike(ctx, func() error { return v.Signal(syscall.SIGSTOP) }, v); err != nil {
+	if err := r.injectFault(ctx, func() error { return v.Signal(syscall.SIGSTOP) }, v); err != nil {
 		return err
 	}
 	held := r.hold(ctx)
@@ -86,7 +86,7 @@ func pauseLeader(ctx context.Context, r *round) error {
 // sometimes after a new election.
 func pauseOften(ctx context.Context, r *round) error {
 	for until := time.Now().Add(r.o.hold()); time.Now().Before(until); {
-		v, err := r.leader(ctx)
+		v, err := r.pickLeader(ctx)
 		if err != nil {
 			return err
 		}
@@ -94,11 +94,11 @@ func pauseOften(ctx context.Context, r *round) error {
 			return err
 		}
 		r.victim = append(r.victim, v.Name)
-		sleep(ctx, r.between(400*time.Millisecond, 2500*time.Millisecond))
+		sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
 		if err := v.Signal(syscall.SIGCONT); err != nil {
 			return err
 		}
-		if err := r.wait(ctx, r.between(200*time.Millisecond, time.Second)); err != nil {
+		if err := r.wait(ctx, r.randomDuration(200*time.Millisecond, time.Second)); err != nil {
 			return err
 		}
 	}
@@ -106,7 +106,7 @@ func pauseOften(ctx context.Context, r *round) error {
 }
 
 // randomDuration returns a random duration in [least, most).
-func (r *round) between(least, most time.Duration) time.Duration {
+func (r *round) randomDuration(least, most time.Duration) time.Duration {
 	return least + time.Duration(r.random.Int64N(int64(most-least)))
 }
 

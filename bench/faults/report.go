@@ -69,7 +69,7 @@ func (r Result) OK() bool {
 
 // addLoadReports adds the reports of both kinds of client. The gap comes from the short-timeout clients, since
 // the others block on a failed node.
-func (r *Result) loaded(hasty, patient load.Report) {
+func (r *Result) addLoadReports(hasty, patient load.Report) {
 	r.Gap = hasty.LongestGap.Seconds
 	for _, l := range []load.Report{hasty, patient} {
 		r.Acknowledged += l.Acknowledged
@@ -81,7 +81,7 @@ func (r *Result) loaded(hasty, patient load.Report) {
 		}
 		for _, refusal := range l.Refusals {
 			if refusal.Code/100 == 4 {
-				r.refused(refusal)
+				r.countRefusal(refusal)
 			}
 			if refusal.Code/100 == 5 && len(r.Examples) < 3 {
 				r.Examples = append(r.Examples, fmt.Sprintf("%s: %d %s", refusal.Stage, refusal.Code, refusal.Text))
@@ -91,7 +91,7 @@ func (r *Result) loaded(hasty, patient load.Report) {
 }
 
 // countRefusal counts a 4xx reply by node, stage and text.
-func (r *Result) refused(by load.Refusal) {
+func (r *Result) countRefusal(by load.Refusal) {
 	if r.Refusals == nil {
 		r.Refusals = map[string]int{}
 	}
@@ -99,7 +99,7 @@ func (r *Result) refused(by load.Refusal) {
 }
 
 // addVerdict copies the verdict's counts and examples into r.
-func (r *Result) judged(v verdict.Verdict) {
+func (r *Result) addVerdict(v verdict.Verdict) {
 	r.Lost, r.Unexpected, r.SecondCopies, r.OutsideDoubt = v.Lost, v.Unexpected, v.SecondCopies, v.OutsideDoubt
 	r.Examples = append(r.Examples, v.Examples...)
 }
@@ -114,7 +114,7 @@ func (r Result) line() string {
 		word = "NOT OK"
 	}
 	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, copies %d (%d outside doubt), 4xx %d, 5xx %d, gap %.2f s, takeover %s, %.0f s",
-		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, seconds(r.Takeover), r.Took)
+		r.Fault, word, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Takeover), r.Took)
 	for _, more := range []string{r.Note, strings.Join(r.Alarms, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
 			text += ": " + more
@@ -149,7 +149,7 @@ func (r Report) Print(w io.Writer) error {
 			continue
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,
-			f.Transient, f.Permanent, f.Unknown, f.SecondCopies, f.OutsideDoubt, f.InDoubt, f.Differences, f.Gap, seconds(f.Takeover))
+			f.Transient, f.Permanent, f.Unknown, f.SecondCopies, f.OutsideDoubt, f.InDoubt, f.Differences, f.Gap, formatSeconds(f.Takeover))
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (r Report) Print(w io.Writer) error {
 }
 
 // formatSeconds formats a time in seconds, or a dash if it is negative.
-func seconds(s float64) string {
+func formatSeconds(s float64) string {
 	if s < 0 {
 		return "-"
 	}

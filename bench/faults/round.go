@@ -19,12 +19,12 @@ import (
 // The load has two kinds of client. Most time out after a second and try the next node. Patient clients wait
 // for the final reply, which checks that refused mail is never delivered.
 const (
-	clients  = 32
-	patience = time.Second
-	patients = 8
+	clients        = 32
+	shortTimeout   = time.Second
+	patientClients = 8
 	// longTimeout exceeds the time that a node spends on a commit with unknown outcome: submit_wait plus a few
 	// seconds.
-	hearsOut = 45 * time.Second
+	longTimeout = 45 * time.Second
 	// patientShare is the part of the load that they make.
 	patientShare = 0.2
 )
@@ -35,12 +35,12 @@ const (
 	roundWithin = time.Minute
 	largeWithin = 3 * time.Minute
 	// queryTimeout limits the queries after a round.
-	askWithin = 10 * time.Minute
+	queryTimeout = 10 * time.Minute
 )
 
 // round is the injection of one fault on a testbed.
 type round struct {
-	*bed
+	*testbed
 	random *rand.Rand
 	began  time.Time
 
@@ -56,9 +56,9 @@ type round struct {
 }
 
 // runRound injects one fault under load and evaluates the outcome.
-func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
+func (b *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Result {
 	within := roundWithin
-	if f.ownBed() || b.o.Month {
+	if f.needsOwnTestbed() || b.o.Month {
 		within = largeWithin
 	}
 	within += max(0, b.o.For-usualRound)
@@ -67,12 +67,12 @@ func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 	}
 	recovering, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	r := &round{bed: b, random: random, began: time.Now()}
+	r := &round{testbed: b, random: random, began: time.Now()}
 	result := Result{Fault: f.name, Takeover: -1}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.
-		asking, done := context.WithTimeout(ctx, askWithin)
+		asking, done := context.WithTimeout(ctx, queryTimeout)
 		defer done()
 		err = r.judge(asking, &result)
 	}
@@ -89,20 +89,20 @@ func (b *bed) try(ctx context.Context, f fault, random *rand.Rand) Result {
 func (r *round) run(ctx context.Context, f fault, result *Result) error {
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
-	ended, err := r.load(loading)
+	ended, err := r.startLoad(loading)
 	if err != nil {
 		return err
 	}
 	r.endLoad = sync.OnceFunc(func() {
 		stop()
-		result.loaded(ended())
+		result.addLoadReports(ended())
 	})
 	err = r.wait(ctx, r.o.before())
 	if err == nil {
 		err = f.strike(ctx, r)
 	}
 	if err == nil {
-		err = r.revive(ctx, result)
+		err = r.restartStopped(ctx, result)
 	}
 	if err == nil {
 		err = r.wait(ctx, r.o.after())
@@ -115,17 +115,17 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 }
 
 // startLoad starts both kinds of client. The returned function waits for their reports.
-func (r *round) load(ctx context.Context) (ended func() (hasty, patient load.Report), err error) {
+func (r *round) startLoad(ctx context.Context) (ended func() (hasty, patient load.Report), err error) {
 	hasty, err := r.trial.NewLoad(load.Options{
-		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: patience, CommandTimeout: patience, DotTimeout: patience,
-		Size: r.o.size(), Record: r.record,
+		Sessions: clients, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
+		Size: r.o.messageSize(), Record: r.record,
 	})
 	if err != nil {
 		return nil, err
 	}
 	patient, err := r.trial.NewLoad(load.Options{
-		Sessions: patients, Rate: r.o.Rate * patientShare, ConnectTimeout: patience, CommandTimeout: patience, DotTimeout: hearsOut,
-		Size: r.o.size(), Record: r.record,
+		Sessions: patientClients, Rate: r.o.Rate * patientShare, ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: longTimeout,
+		Size: r.o.messageSize(), Record: r.record,
 	})
 	if err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (r *round) record(rec load.Record) {
 
 // restartStopped starts the nodes that are not running and waits until all are ready. A node with a long-hung
 // disk exits only when the disk returns, possibly just after it was seen running.
-func (r *round) revive(ctx context.Context, result *Result) error {
+func (r *round) restartStopped(ctx context.Context, result *Result) error {
 	start := func(m *member) error {
 		result.Restarted = append(result.Restarted, m.Name)
 		return m.Start()
@@ -197,7 +197,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	if err != nil {
 		return err
 	}
-	result.judged(v)
+	result.addVerdict(v)
 	result.InDoubt = v.InDoubt - r.doubts
 	r.doubts = v.InDoubt
 	acked := map[string]load.Record{}
@@ -232,14 +232,14 @@ var forbidden = []string{"panic", "goroutine ", "the replicas of a shard differ"
 const backlog = time.Second
 
 // injectFault builds up a small backlog, records the time and the shards that the victims lead, and calls act.
-func (r *round) strike(ctx context.Context, act func() error, victims ...*member) error {
+func (r *round) injectFault(ctx context.Context, act func() error, victims ...*member) error {
 	var nodes []*proc.Node
 	for _, v := range victims {
 		nodes = append(nodes, v.Node)
 		r.victim = append(r.victim, v.Name)
 	}
 	if !r.o.Month { // its retry rules would delay deferred mail by 15 minutes
-		if err := r.sink(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Percent: 50, Delay: sink.Duration(hopTakes)}); err != nil {
+		if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Percent: 50, Delay: sink.Duration(hopDelay)}); err != nil {
 			return err
 		}
 		if err := r.wait(ctx, backlog); err != nil {
@@ -252,11 +252,11 @@ func (r *round) strike(ctx context.Context, act func() error, victims ...*member
 	}
 	r.fault.At = time.Now()
 	err = act()
-	return errors.Join(err, r.sink(sink.Mode{Delay: sink.Duration(hopTakes)}))
+	return errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
 // pickLeader returns a random member that leads a shard.
-func (r *round) leader(ctx context.Context) (*member, error) {
+func (r *round) pickLeader(ctx context.Context) (*member, error) {
 	var s proc.Status
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
@@ -277,7 +277,7 @@ func (r *round) leader(ctx context.Context) (*member, error) {
 }
 
 // pickFollower picks a random member and transfers its shard leaderships to another.
-func (r *round) follower(ctx context.Context) (*member, error) {
+func (r *round) pickFollower(ctx context.Context) (*member, error) {
 	i := r.random.IntN(len(r.members))
 	m, heir := r.members[i], r.members[(i+1)%len(r.members)]
 	var s proc.Status
@@ -296,7 +296,7 @@ func (r *round) follower(ctx context.Context) (*member, error) {
 }
 
 // pickMembers returns n distinct random members.
-func (r *round) some(n int) []*member {
+func (r *round) pickMembers(n int) []*member {
 	var drawn []*member
 	for _, i := range r.random.Perm(len(r.members))[:n] {
 		drawn = append(drawn, r.members[i])
@@ -317,7 +317,7 @@ func (r *round) wait(ctx context.Context, d time.Duration) error {
 }
 
 // setSinkMode sets the behavior of the next hop.
-func (r *round) sink(m sink.Mode) error { return r.trial.Sink.SetMode(m) }
+func (r *round) setSinkMode(m sink.Mode) error { return r.trial.Sink.SetMode(m) }
 
 // sleep waits for d and reports whether it did so before ctx was done.
 func sleep(ctx context.Context, d time.Duration) bool {

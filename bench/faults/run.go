@@ -11,15 +11,15 @@ import (
 
 // Run injects the faults in turn, passes progress lines to logLine, and always cleans up. The error reports a
 // failure of the test environment or of ctx. Failures of the cluster are in the report.
-func Run(ctx context.Context, o Options, say func(string)) (report Report, err error) {
-	o = o.filled()
+func Run(ctx context.Context, o Options, logLine func(string)) (report Report, err error) {
+	o = o.withDefaults()
 	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, For: o.For.Seconds()}
 	sequence, err := o.sequence()
 	if err != nil {
 		return report, err
 	}
 	if err := sweep(); err != nil {
-		say(fmt.Sprintf("what an earlier run has left stays: %v", err))
+		logLine(fmt.Sprintf("what an earlier run has left stays: %v", err))
 	}
 	dir := o.Dir
 	if dir == "" {
@@ -31,15 +31,15 @@ func Run(ctx context.Context, o Options, say func(string)) (report Report, err e
 	if dir, err = filepath.Abs(dir); err != nil {
 		return report, err
 	}
-	s := &series{o: o, dir: dir, say: say}
-	defer func() { err = errors.Join(err, s.end()) }()
+	s := &series{o: o, dir: dir, logLine: logLine}
+	defer func() { err = errors.Join(err, s.closeTestbed()) }()
 	for i, f := range sequence {
 		if ctx.Err() != nil {
 			return report, ctx.Err()
 		}
-		result, err := s.try(ctx, f, rand.New(rand.NewPCG(o.Seed, uint64(i+1))))
+		result, err := s.runRound(ctx, f, rand.New(rand.NewPCG(o.Seed, uint64(i+1))))
 		report.Results = append(report.Results, result)
-		say(result.line())
+		logLine(result.line())
 		if err != nil {
 			return report, err
 		}
@@ -49,53 +49,53 @@ func Run(ctx context.Context, o Options, say func(string)) (report Report, err e
 
 // series runs a sequence of rounds and replaces the testbed when needed.
 type series struct {
-	o    Options
-	dir  string
-	say  func(string)
-	bed  *bed // nil if the next round must create one
-	beds int
+	o       Options
+	dir     string
+	logLine func(string)
+	bed     *testbed // nil if the next round must create one
+	beds    int
 }
 
 // runRound runs or skips one round. It returns an error only if a testbed cannot be created or removed.
-func (s *series) try(ctx context.Context, f fault, random *rand.Rand) (Result, error) {
+func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Result, error) {
 	if err := f.needs.missing(s.o.Plain); err != nil {
 		return Result{Fault: f.name, Skipped: err.Error()}, nil
 	}
 	if f.old && s.o.Old == "" {
 		return Result{Fault: f.name, Skipped: "there is no older program: --old names one"}, nil
 	}
-	alone := f.ownBed() && !s.o.Month
+	alone := f.needsOwnTestbed() && !s.o.Month
 	if alone {
-		if err := s.end(); err != nil {
+		if err := s.closeTestbed(); err != nil {
 			return Result{Fault: f.name, Problem: err.Error()}, err
 		}
 	}
 	if s.bed == nil {
 		s.beds++
 		o := s.o
-		o.once = f.again
+		o.deduplicate = f.again
 		if f.old {
-			o.first = s.o.Old
+			o.initialBinary = s.o.Old
 		}
-		b, err := makeBed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.beds)))
+		b, err := newTestbed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.beds)))
 		if err != nil {
 			return Result{Fault: f.name, Problem: err.Error()}, err
 		}
 		s.bed = b
 	}
-	s.say(f.name + ": " + f.about)
-	result := s.bed.try(ctx, f, random)
+	s.logLine(f.name + ": " + f.about)
+	result := s.bed.runRound(ctx, f, random)
 	if s.o.Month {
 		result.Unmet = f.expect.unmet(result)
 	}
 	if result.Problem == "" && !alone {
 		return result, nil
 	}
-	return result, s.end()
+	return result, s.closeTestbed()
 }
 
 // closeTestbed tears down the current testbed, if any.
-func (s *series) end() error {
+func (s *series) closeTestbed() error {
 	if s.bed == nil {
 		return nil
 	}

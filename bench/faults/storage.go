@@ -11,12 +11,12 @@ import (
 )
 
 // withDiskFault applies do to a leader's disk, waits for the hold time, and applies undo.
-func trouble(ctx context.Context, r *round, do, undo func(*inject.Disk) error) error {
-	v, err := r.leader(ctx)
+func withDiskFault(ctx context.Context, r *round, do, undo func(*inject.Disk) error) error {
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.strike(ctx, func() error { return do(v.disk) }, v)
+	err = r.injectFault(ctx, func() error { return do(v.disk) }, v)
 	if err == nil {
 		err = r.hold(ctx)
 	}
@@ -25,31 +25,31 @@ func trouble(ctx context.Context, r *round, do, undo func(*inject.Disk) error) e
 
 // diskFull fills a leader's disk completely.
 func diskFull(ctx context.Context, r *round) error {
-	return trouble(ctx, r, func(d *inject.Disk) error { return d.Fill(0) }, (*inject.Disk).Empty)
+	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(0) }, (*inject.Disk).Empty)
 }
 
 // diskLow fills a leader's disk to half of the configured minimum free space.
 func diskLow(ctx context.Context, r *round) error {
-	return trouble(ctx, r, func(d *inject.Disk) error { return d.Fill(50_000_000) }, (*inject.Disk).Empty)
+	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(50_000_000) }, (*inject.Disk).Empty)
 }
 
 // diskHangs freezes a leader's file system.
 func diskHangs(ctx context.Context, r *round) error {
-	return trouble(ctx, r, (*inject.Disk).Freeze, (*inject.Disk).Thaw)
+	return withDiskFault(ctx, r, (*inject.Disk).Freeze, (*inject.Disk).Thaw)
 }
 
 // diskSlow throttles a leader's disk to 20 writes per second.
 func diskSlow(ctx context.Context, r *round) error {
-	return trouble(ctx, r, func(d *inject.Disk) error { return d.Slow(20) }, (*inject.Disk).Quick)
+	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Slow(20) }, (*inject.Disk).Quick)
 }
 
 // diskFails makes a leader's disk fail and checks that the node exits by itself.
 func diskFails(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.strike(ctx, v.disk.Fail, v); err != nil {
+	if err := r.injectFault(ctx, v.disk.Fail, v); err != nil {
 		return err
 	}
 	from := time.Now()
@@ -74,7 +74,7 @@ func diskFails(ctx context.Context, r *round) error {
 
 // powerCut kills the victims and discards their unsynced writes.
 func powerCut(ctx context.Context, r *round, victims ...*member) error {
-	err := r.strike(ctx, func() error {
+	err := r.injectFault(ctx, func() error {
 		var errs []error
 		for _, v := range victims {
 			errs = append(errs, v.disk.Fail(), v.Signal(syscall.SIGKILL))
@@ -95,7 +95,7 @@ func powerCut(ctx context.Context, r *round, victims ...*member) error {
 
 // powerOne cuts the power to one leader.
 func powerOne(ctx context.Context, r *round) error {
-	v, err := r.leader(ctx)
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func powerOne(ctx context.Context, r *round) error {
 
 // powerMajority cuts the power to a majority of nodes.
 func powerMajority(ctx context.Context, r *round) error {
-	return powerCut(ctx, r, r.some(r.majority())...)
+	return powerCut(ctx, r, r.pickMembers(r.majority())...)
 }
 
 // powerAll cuts the power to all nodes.

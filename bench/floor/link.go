@@ -48,7 +48,7 @@ func (l *link) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer nc.Close()
-	wg.Go(func() { l.readReplies(nc) })
+	wg.Go(func() { l.readAcks(nc) })
 	var lengths []byte
 	for {
 		select {
@@ -70,13 +70,13 @@ func (l *link) run(ctx context.Context) error {
 			buffers = append(buffers, lengths[4*i:4*i+4], m.envelope, m.content)
 		}
 		if _, err := buffers.WriteTo(nc); err != nil {
-			return ignoreAfter(ctx, err)
+			return preferContextError(ctx, err)
 		}
 	}
 }
 
 // readAcks reads acknowledgments and marks the corresponding messages as synced.
-func (l *link) readReplies(r io.Reader) {
+func (l *link) readAcks(r io.Reader) {
 	var b [8]byte
 	for {
 		if _, err := io.ReadFull(r, b[:]); err != nil {
@@ -89,7 +89,7 @@ func (l *link) readReplies(r io.Reader) {
 		l.done = n
 		l.mu.Unlock()
 		for _, m := range done {
-			m.sync()
+			m.markSynced()
 		}
 	}
 }
@@ -150,13 +150,13 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			return nil, ignoreAfter(ctx, err)
+			return nil, preferContextError(ctx, err)
 		}
 	}
 }
 
 // preferContextError returns ctx.Err() if ctx is done, since that caused err. Otherwise it returns err.
-func ignoreAfter(ctx context.Context, err error) error {
+func preferContextError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

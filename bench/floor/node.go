@@ -29,7 +29,7 @@ type message struct {
 }
 
 // markSynced records that one more journal has synced the message.
-func (m *message) sync() {
+func (m *message) markSynced() {
 	if m.synced.Add(1) == 2 {
 		close(m.majority)
 	}
@@ -63,7 +63,7 @@ func (n Node) Run(ctx context.Context) error {
 	}
 	start(func() error { return log.run(ctx) })
 	start(func() error { return accept(links, func(nc net.Conn) { follow(ctx, nc, log) }) })
-	s := &server{log: log, out: make(chan *message, outside)}
+	s := &server{log: log, out: make(chan *message, maxPending)}
 	for _, address := range n.Others {
 		l := newLink(address)
 		s.links = append(s.links, l)

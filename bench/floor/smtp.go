@@ -18,11 +18,11 @@ type server struct {
 
 const (
 	// maxPending is the number of messages that may wait for the next hop before clients block.
-	outside = 1000
+	maxPending = 1000
 	// deliverers is the number of connections to the next hop.
 	deliverers = 20
 	// idleTimeout is the I/O timeout of SMTP connections.
-	idle = 5 * time.Minute
+	idleTimeout = 5 * time.Minute
 )
 
 // serve runs one SMTP session.
@@ -35,7 +35,7 @@ func (s *server) serve(ctx context.Context, nc net.Conn) {
 	var envelope []byte
 	for {
 		if r.Buffered() == 0 { // RFC 2920, section 3.2
-			if w.Flush() != nil || nc.SetDeadline(time.Now().Add(idle)) != nil {
+			if w.Flush() != nil || nc.SetDeadline(time.Now().Add(idleTimeout)) != nil {
 				return
 			}
 		}
@@ -51,7 +51,7 @@ func (s *server) serve(ctx context.Context, nc net.Conn) {
 			w.WriteString("250 2.1.0 Ok\r\n")
 		case "DATA":
 			w.WriteString("354 Go on\r\n")
-			if w.Flush() != nil || s.take(ctx, r, envelope) != nil {
+			if w.Flush() != nil || s.acceptMessage(ctx, r, envelope) != nil {
 				return
 			}
 			envelope = nil
@@ -70,7 +70,7 @@ func (s *server) serve(ctx context.Context, nc net.Conn) {
 }
 
 // acceptMessage reads a message, waits until two journals have synced it, and queues it for delivery.
-func (s *server) take(ctx context.Context, r *bufio.Reader, envelope []byte) error {
+func (s *server) acceptMessage(ctx context.Context, r *bufio.Reader, envelope []byte) error {
 	content, err := readContent(r)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (s *server) take(ctx context.Context, r *bufio.Reader, envelope []byte) err
 	for _, l := range s.links {
 		l.send(m)
 	}
-	s.log.append(entry{pieces: [2][]byte{m.envelope, content}, synced: m.sync})
+	s.log.append(entry{pieces: [2][]byte{m.envelope, content}, synced: m.markSynced})
 	select {
 	case <-m.majority:
 	case <-ctx.Done():
@@ -144,7 +144,7 @@ func deliver(ctx context.Context, hop string, in <-chan *message) error {
 			defer context.AfterFunc(ctx, func() { nc.Close() })()
 			r = bufio.NewReaderSize(nc, 4<<10)
 			if err := exchange(nc, r, []byte("EHLO floor\r\n"), "220", "250"); err != nil {
-				return ignoreAfter(ctx, err)
+				return preferContextError(ctx, err)
 			}
 		}
 		codes := make([]string, bytes.Count(m.envelope, []byte("\n")))
@@ -157,14 +157,14 @@ func deliver(ctx context.Context, hop string, in <-chan *message) error {
 			err = exchange(nc, r, m.content, "250")
 		}
 		if err != nil {
-			return ignoreAfter(ctx, err)
+			return preferContextError(ctx, err)
 		}
 	}
 }
 
 // exchange sends text and checks that the replies have the given codes.
 func exchange(nc net.Conn, r *bufio.Reader, text []byte, codes ...string) error {
-	if err := nc.SetDeadline(time.Now().Add(idle)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(idleTimeout)); err != nil {
 		return err
 	}
 	if _, err := nc.Write(text); err != nil {

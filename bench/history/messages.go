@@ -16,7 +16,7 @@ type messages struct {
 }
 
 // acceptedAt returns the acceptance time of the nth message.
-func (m *messages) at(n int) time.Time {
+func (m *messages) acceptedAt(n int) time.Time {
 	between := float64(m.Until.Sub(m.From)) / float64(m.count+1)
 	return m.From.Add(time.Duration(float64(n+1) * between)).Truncate(time.Millisecond).UTC()
 }
@@ -34,7 +34,7 @@ var senders = []struct{ local, subject string }{
 }
 
 // messageInfo holds the searchable attributes of a generated message.
-type one struct {
+type messageInfo struct {
 	number  int // unique in the cluster
 	id      mail.MessageID
 	from    mail.Address
@@ -43,7 +43,7 @@ type one struct {
 }
 
 // info returns the attributes of the nth message.
-func (m *messages) one(n int) one {
+func (m *messages) info(n int) messageInfo {
 	number := n*m.Shards + int(m.shard) - 1
 	mixed := uint32(number) * 2654435761 // hash, so that consecutive messages differ
 	s := senders[mixed>>16%uint32(len(senders))]
@@ -51,8 +51,8 @@ func (m *messages) one(n int) one {
 	if mixed>>8%2 == 0 { // half of all mail goes to five domains
 		domain = fmt.Sprintf("mail%d.example", mixed%5)
 	}
-	o := one{
-		number: number, id: mail.NewMessageID(m.at(n), m.shard, [5]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n), 7}),
+	o := messageInfo{
+		number: number, id: mail.NewMessageID(m.acceptedAt(n), m.shard, [5]byte{byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n), 7}),
 		from: mail.Address{Local: s.local, Domain: fmt.Sprintf("shop%d.example", mixed>>4%300)},
 		to:   mail.Address{Local: fmt.Sprintf("customer%d", mixed%2_000_000), Domain: domain}, subject: s.subject,
 	}
@@ -65,7 +65,7 @@ func (m *messages) one(n int) one {
 }
 
 // inputs returns the recorded policy inputs of the message: size, author and headers.
-func (o *one) inputs() string {
+func (o *messageInfo) inputs() string {
 	return fmt.Sprintf("authors=From: %s%%0D%%0A&h:precedence=&h:subject=:%s&h:x-campaign=:c%d&size=%d", o.from, o.subject, o.number%97, 2000+o.number%997*300)
 }
 
@@ -76,8 +76,8 @@ const (
 )
 
 // events returns all events of the nth message, from acceptance to completion.
-func (m *messages) life(n int) []event.Group {
-	o, at := m.one(n), m.at(n)
+func (m *messages) events(n int) []event.Group {
+	o, at := m.info(n), m.acceptedAt(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)
 	by := event.Process{Node: node, Boot: 0x5eed5eed5eed}
 	tell := func(after time.Duration, e event.Event) event.Group {

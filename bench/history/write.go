@@ -39,7 +39,7 @@ func Write(ctx context.Context, path string, o Options) (err error) {
 	buffered := bufio.NewWriterSize(file, 1<<20)
 	out := backup.NewWriter(ctx, buffered, backup.Options{Cluster: cluster, Made: o.Until})
 	for n := range o.Shards {
-		if err := o.add(ctx, out, path+".shard", uint16(n+1)); err != nil {
+		if err := o.addShard(ctx, out, path+".shard", uint16(n+1)); err != nil {
 			return err
 		}
 	}
@@ -49,14 +49,14 @@ func Write(ctx context.Context, path string, o Options) (err error) {
 
 // addShard stages a shard's stream in the file path and adds it to the backup, which needs its length in
 // advance.
-func (o Options) add(ctx context.Context, to *backup.Writer, path string, shard uint16) (err error) {
+func (o Options) addShard(ctx context.Context, to *backup.Writer, path string, shard uint16) (err error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close(), os.Remove(path)) }()
 	buffered := bufio.NewWriterSize(file, 1<<20)
-	if err := o.fold(ctx, buffered, shard); err != nil {
+	if err := o.writeShard(ctx, buffered, shard); err != nil {
 		return err
 	}
 	if err := buffered.Flush(); err != nil {
@@ -81,7 +81,7 @@ func (s source) WriteTo(w io.Writer) (int64, error) {
 }
 
 // writeShard writes the state stream of a shard whose messages have all completed.
-func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
+func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) error {
 	count := o.Messages / o.Shards
 	if int(shard) <= o.Messages%o.Shards {
 		count++
@@ -89,10 +89,10 @@ func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
 	// The shard row comes first and lists the days with completed messages. One message per day is enough to
 	// compute it.
 	last := messages{Options: o, shard: shard, count: count}
-	brief := &past{write: func(_, _ []byte) error { return nil }}
+	brief := &streamingState{write: func(_, _ []byte) error { return nil }}
 	for n := range count {
-		if n == count-1 || keys.DayOf(last.at(n)) != keys.DayOf(last.at(n+1)) {
-			if err := last.live(n, brief); err != nil {
+		if n == count-1 || keys.DayOf(last.acceptedAt(n)) != keys.DayOf(last.acceptedAt(n+1)) {
+			if err := last.applyEvents(n, brief); err != nil {
 				return err
 			}
 		}
@@ -103,9 +103,9 @@ func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
 			return err
 		}
 	}
-	all := &past{write: out.Pair}
+	all := &streamingState{write: out.Pair}
 	for n := range count {
-		if err := errors.Join(last.live(n, all), ctx.Err()); err != nil {
+		if err := errors.Join(last.applyEvents(n, all), ctx.Err()); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (o Options) fold(ctx context.Context, to io.Writer, shard uint16) error {
 }
 
 // streamingState is a shard state that writes out the rows of completed messages instead of storing them.
-type past struct {
+type streamingState struct {
 	memory.Rows
 	write func(key, value []byte) error
 	// err is the first write error.
@@ -123,10 +123,10 @@ type past struct {
 }
 
 // Insert implements state.Writer.
-func (p *past) Insert(key, value []byte) { p.Set(key, value) }
+func (p *streamingState) Insert(key, value []byte) { p.Set(key, value) }
 
 // Set implements state.Writer.
-func (p *past) Set(key, value []byte) {
+func (p *streamingState) Set(key, value []byte) {
 	if key[0] != keys.Closed {
 		p.Rows.Set(key, value)
 	} else if err := p.write(key, value); p.err == nil {
@@ -135,8 +135,8 @@ func (p *past) Set(key, value []byte) {
 }
 
 // applyEvents applies the events of the nth message to a state.
-func (m *messages) live(n int, into *past) error {
-	for _, group := range m.life(n) {
+func (m *messages) applyEvents(n int, into *streamingState) error {
+	for _, group := range m.events(n) {
 		for _, result := range into.folder.Fold(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {
 			if result != state.Applied {
 				return fmt.Errorf("message %d of shard %d is refused: %v", n, m.shard, result)

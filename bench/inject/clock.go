@@ -26,7 +26,7 @@ func ClocksAvailable() error {
 // 0 restores it, and the monotonic clock is unaffected. It patches the process's copy of the vDSO, so it works
 // for programs that read the clock there, as Go programs do.
 func SetClock(pid int, offset time.Duration) error {
-	from, to, err := vdso(pid)
+	from, to, err := findVDSO(pid)
 	if err != nil {
 		return err
 	}
@@ -39,11 +39,11 @@ func SetClock(pid int, offset time.Duration) error {
 	if _, err := io.ReadFull(io.NewSectionReader(memory, from, to-from), image); err != nil {
 		return fmt.Errorf("read the vDSO of process %d: %w", pid, err)
 	}
-	at, size, err := clockGettime(image)
+	at, size, err := findClockGettime(image)
 	if err != nil {
 		return err
 	}
-	code := skewed(int64(offset / time.Second))
+	code := skewedClockCode(int64(offset / time.Second))
 	if int(size) < len(code) {
 		return fmt.Errorf("clock_gettime has %d bytes in this kernel's vDSO, %d are needed", size, len(code))
 	}
@@ -54,7 +54,7 @@ func SetClock(pid int, offset time.Duration) error {
 }
 
 // findVDSO returns the address range of a process's vDSO.
-func vdso(pid int) (from, to int64, err error) {
+func findVDSO(pid int) (from, to int64, err error) {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/maps")
 	if err != nil {
 		return 0, 0, err
@@ -70,7 +70,7 @@ func vdso(pid int) (from, to int64, err error) {
 }
 
 // findClockGettime returns the offset and size of clock_gettime in the vDSO's ELF image.
-func clockGettime(image []byte) (at, size uint64, err error) {
+func findClockGettime(image []byte) (at, size uint64, err error) {
 	f, err := elf.NewFile(bytes.NewReader(image))
 	if err != nil {
 		return 0, 0, fmt.Errorf("read the vDSO: %w", err)
@@ -99,7 +99,7 @@ func clockGettime(image []byte) (at, size uint64, err error) {
 //	48 b9 …          add: mov rcx, seconds
 //	48 01 0e         add  [rsi], rcx
 //	c3               end: ret
-func skewed(seconds int64) []byte {
+func skewedClockCode(seconds int64) []byte {
 	code := []byte{0xb8, 228, 0, 0, 0, 0x0f, 0x05, 0x85, 0xff, 0x74, 0x05, 0x83, 0xff, 0x05, 0x75, 0x0d, 0x48, 0xb9}
 	code = binary.LittleEndian.AppendUint64(code, uint64(seconds))
 	return append(code, 0x48, 0x01, 0x0e, 0xc3)

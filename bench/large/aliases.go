@@ -19,20 +19,20 @@ import (
 
 // aliasReloadScenario repeatedly rewrites a large alias file and sends SIGHUP. It measures the longest time
 // until mail is routed by the new file.
-func aliases(lines, reloads int) work {
-	return work{
+func aliasReloadScenario(lines, reloads int) scenario {
+	return scenario{
 		name: "aliases in a file that is read again", size: lines,
-		prepare: func(b *bed, config []byte) ([]byte, error) {
+		prepare: func(b *testbed, config []byte) ([]byte, error) {
 			router := fmt.Sprintf("{name: aliases, if: rcpt.domain == %q, redirect: {files: [%q]}}", besideDomain, b.aliasFile())
 			return subject.FirstRouter(config, router), b.writeAliases(lines, 0)
 		},
-		settle: func(ctx context.Context, b *bed) error {
+		settle: func(ctx context.Context, b *testbed) error {
 			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 2000, Domains: []string{besideDomain}}); err != nil {
 				return err
 			}
-			return b.wentTo(ctx, reader(0))
+			return b.waitForRecipient(ctx, aliasTarget(0))
 		},
-		do: func(ctx context.Context, b *bed) (longest time.Duration, err error) {
+		do: func(ctx context.Context, b *testbed) (longest time.Duration, err error) {
 			for round := range reloads {
 				if err := b.writeAliases(lines, round+1); err != nil {
 					return longest, err
@@ -41,7 +41,7 @@ func aliases(lines, reloads int) work {
 				if err := b.Cluster.Nodes[0].Signal(syscall.SIGHUP); err != nil {
 					return longest, err
 				}
-				if err := b.wentTo(ctx, reader(round+1)); err != nil {
+				if err := b.waitForRecipient(ctx, aliasTarget(round+1)); err != nil {
 					return longest, err
 				}
 				longest = max(longest, time.Since(began))
@@ -51,20 +51,20 @@ func aliases(lines, reloads int) work {
 	}
 }
 
-func (b *bed) aliasFile() string { return filepath.Join(b.dir, "aliases") }
+func (b *testbed) aliasFile() string { return filepath.Join(b.dir, "aliases") }
 
 // aliasTarget returns the address to which the given round's alias file redirects the background mail.
-func reader(round int) string { return fmt.Sprintf("reader%d@%s", round, besideDomain) }
+func aliasTarget(round int) string { return fmt.Sprintf("reader%d@%s", round, besideDomain) }
 
 // writeAliases atomically replaces the alias file. Every line differs from earlier rounds.
-func (b *bed) writeAliases(lines, round int) error {
+func (b *testbed) writeAliases(lines, round int) error {
 	next := b.aliasFile() + ".next"
 	f, err := os.Create(next)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriter(f)
-	fmt.Fprintf(w, "r0: %s\n", reader(round)) // r0 is the recipient of the load
+	fmt.Fprintf(w, "r0: %s\n", aliasTarget(round)) // r0 is the recipient of the load
 	for i := 1; i < lines; i++ {
 		fmt.Fprintf(w, "person%d: person%d.%d@members.example\n", i, i, round)
 	}
@@ -75,7 +75,7 @@ func (b *bed) writeAliases(lines, round int) error {
 }
 
 // waitForRecipient waits until a background message has reached recipient.
-func (b *bed) wentTo(ctx context.Context, recipient string) error {
+func (b *testbed) waitForRecipient(ctx context.Context, recipient string) error {
 	return trial.Wait(ctx, "mail for "+recipient, 20*time.Millisecond, func() (there bool, err error) {
 		err = b.beside.Each(func(seen sink.Seen) error {
 			there = there || strings.EqualFold(seen.Recipient, recipient)

@@ -47,9 +47,9 @@ func (c *Command) Run(ctx context.Context) error {
 // measure runs each scenario and returns one row for each. A failure is recorded in its row.
 func (c *Command) measure(ctx context.Context) (Report, error) {
 	var r Report
-	for _, one := range c.cases() {
+	for _, one := range c.scenarios() {
 		fmt.Fprintf(os.Stderr, "%s: %d\n", one.name, one.size)
-		row, err := c.row(ctx, one)
+		row, err := c.runScenario(ctx, one)
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
@@ -62,19 +62,19 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 }
 
 // scenarios returns the scenarios selected by the flags.
-func (c *Command) cases() []work {
-	var all []work
+func (c *Command) scenarios() []scenario {
+	var all []scenario
 	for _, members := range c.Lists {
-		all = append(all, list(members))
+		all = append(all, listScenario(members))
 	}
 	if c.Messages > 0 {
-		all = append(all, messages(c.Messages, c.Size))
+		all = append(all, largeMessagesScenario(c.Messages, c.Size))
 	}
 	if c.Domains > 0 {
-		all = append(all, outage(c.Domains))
+		all = append(all, outageScenario(c.Domains))
 	}
 	if c.Aliases > 0 {
-		all = append(all, aliases(c.Aliases, c.Reloads))
+		all = append(all, aliasReloadScenario(c.Aliases, c.Reloads))
 	}
 	return all
 }

@@ -34,15 +34,15 @@ type Beside struct {
 
 // Limits on a node's memory and on the delay of a background message.
 const (
-	mayUse   = 600 * megabyte
-	mayDelay = time.Second
-	megabyte = 1_000_000
+	maxMemory = 600 * megabyte
+	maxDelay  = time.Second
+	megabyte  = 1_000_000
 )
 
 // OK reports whether the scenario completed within all limits.
 func (r Row) OK() bool {
-	return r.Fault == "" && (r.May == 0 || r.Took <= r.May) && r.Memory <= mayUse &&
-		r.Beside.Sent > 0 && r.Beside.Refused == 0 && r.Beside.Slowest <= mayDelay
+	return r.Fault == "" && (r.May == 0 || r.Took <= r.May) && r.Memory <= maxMemory &&
+		r.Beside.Sent > 0 && r.Beside.Refused == 0 && r.Beside.Slowest <= maxDelay
 }
 
 // Report has one row per scenario.
@@ -78,6 +78,6 @@ func (r Report) Print(w io.Writer) error {
 			fmt.Fprintf(w, "%s, %d: %s\n", row.Name, row.Size, row.Fault)
 		}
 	}
-	_, err := fmt.Fprintf(w, "\ngood: in time, at most %d MB, no message beside refused or more than %v late\n", mayUse/megabyte, mayDelay)
+	_, err := fmt.Fprintf(w, "\ngood: in time, at most %d MB, no message beside refused or more than %v late\n", maxMemory/megabyte, maxDelay)
 	return err
 }

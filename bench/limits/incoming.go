@@ -26,25 +26,25 @@ type Incoming struct {
 
 // maxOvershoot is the fraction by which an inbound limit may be exceeded. minUsed is the fraction that must be
 // usable: messages in progress on the killed node are counted but lost.
-const mostAbove, leastUsed = 0.02, 0.95
+const maxOvershoot, minUsed = 0.02, 0.95
 
 // OK reports whether the limit was both enforced and nearly reached.
 func (r Incoming) OK() bool {
-	return float64(r.Taken) <= float64(r.Limit)*(1+mostAbove) && float64(r.Taken+r.Unknown) >= float64(r.Limit)*leastUsed
+	return float64(r.Taken) <= float64(r.Limit)*(1+maxOvershoot) && float64(r.Taken+r.Unknown) >= float64(r.Limit)*minUsed
 }
 
 // Print writes the result on one line.
 func (r Incoming) Print(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%s killed half-way: %d of %d messages an hour were taken (%+.1f %%), %d unknown, %d refused, in %.1f s; kept within %.0f %%: %v\n",
-		r.Killed, r.Taken, r.Limit, 100*(float64(r.Taken)/float64(r.Limit)-1), r.Unknown, r.Refused, r.Seconds, 100*mostAbove, r.OK())
+		r.Killed, r.Taken, r.Limit, 100*(float64(r.Taken)/float64(r.Limit)-1), r.Unknown, r.Refused, r.Seconds, 100*maxOvershoot, r.OK())
 	return err
 }
 
 // runIncoming tests the inbound limit once for each node that can be killed.
-func (c *Command) incoming(ctx context.Context) error {
+func (c *Command) runIncoming(ctx context.Context) error {
 	kept := true
 	for i := range c.Nodes {
-		r, err := c.dying(ctx, i)
+		r, err := c.measureWithKill(ctx, i)
 		if err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (c *Command) incoming(ctx context.Context) error {
 
 // measureWithKill offers twice the inbound limit to all nodes, and kills the given node when half of the limit
 // has been accepted.
-func (c *Command) dying(ctx context.Context, node int) (r Incoming, err error) {
+func (c *Command) measureWithKill(ctx context.Context, node int) (r Incoming, err error) {
 	r.Limit = c.Incoming
 	dir, err := os.MkdirTemp("", "limits-")
 	if err != nil {

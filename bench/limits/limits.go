@@ -68,7 +68,7 @@ func (r Report) Print(w io.Writer) error {
 // Run measures, prints the report, and fails if a limit was exceeded or underused.
 func (c *Command) Run(ctx context.Context) error {
 	if c.Incoming > 0 {
-		return c.incoming(ctx)
+		return c.runIncoming(ctx)
 	}
 	r, err := c.measure(ctx)
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 	starting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	t, err := trial.Start(starting, trial.Options{
-		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Sink: sink.Mode{Delay: sink.Duration(c.Delay)}, Edit: c.edit,
+		Binary: c.Binary, Dir: dir, Nodes: c.Nodes, Sink: sink.Mode{Delay: sink.Duration(c.Delay)}, Edit: c.addLimits,
 	})
 	if err != nil {
 		return r, err
@@ -110,7 +110,7 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 		if err := proc.Sleep(ctx, c.Move); err != nil {
 			return r, err
 		}
-		if c.move(ctx, t) {
+		if c.transferRandomLeader(ctx, t) {
 			r.Moves++
 		}
 	}
@@ -120,18 +120,18 @@ func (c *Command) measure(ctx context.Context) (Report, error) {
 		times = append(times, s.First)
 		return nil
 	})
-	r.judge(times, began.Add(time.Minute))
+	r.computeRates(times, began.Add(time.Minute))
 	return r, err
 }
 
 // addLimits adds the destination limits to a node's configuration.
-func (c *Command) edit(_ string, config []byte) []byte {
+func (c *Command) addLimits(_ string, config []byte) []byte {
 	return fmt.Appendf(config, "\nsites:\n  - {name: all, connections: %d, messages_per_minute: %d}\n", c.Connections, c.PerMinute)
 }
 
 // transferRandomLeader tries to transfer a random shard's leadership to a random node, and reports whether it
 // did.
-func (c *Command) move(ctx context.Context, t *trial.Trial) bool {
+func (c *Command) transferRandomLeader(ctx context.Context, t *trial.Trial) bool {
 	var s proc.Status
 	if t.Cluster.Query(ctx, &s, "cluster", "status") != nil || len(s.Shards) == 0 {
 		return false
@@ -146,7 +146,7 @@ func (c *Command) move(ctx context.Context, t *trial.Trial) bool {
 }
 
 // computeRates sets Delivered, Minute and Mean from the delivery times. Mean covers only those after settled.
-func (r *Report) judge(times []time.Time, settled time.Time) {
+func (r *Report) computeRates(times []time.Time, settled time.Time) {
 	slices.SortFunc(times, time.Time.Compare)
 	r.Delivered = len(times)
 	late := 0

@@ -57,10 +57,10 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 	}
 	c := &conn{nc: nc, r: bufio.NewReaderSize(nc, 2048)}
 	nc.SetDeadline(deadline)
-	code, text, err := c.reply()
+	code, text, err := c.readReply()
 	if err == nil && code == 220 {
 		if _, err = nc.Write([]byte("EHLO load.bench.example\r\n")); err == nil {
-			code, text, err = c.extensions()
+			code, text, err = c.readEHLOReply()
 		}
 	}
 	if err != nil {
@@ -78,7 +78,7 @@ func dial(ctx context.Context, o *Options, address string) (*conn, result) {
 func (c *conn) transact(o *Options, m message) result {
 	c.carried++
 	c.nc.SetDeadline(time.Now().Add(o.CommandTimeout))
-	r := c.envelope(o.From, m.to)
+	r := c.sendEnvelope(o.From, m.to)
 	if r.err != nil || r.code != 354 {
 		if r.err == nil {
 			r = c.reset(r)
@@ -87,19 +87,19 @@ func (c *conn) transact(o *Options, m message) result {
 	}
 	c.nc.SetDeadline(time.Now().Add(o.DotTimeout))
 	if len(r.refused) == len(m.to) {
-		return c.refuseData(r)
+		return c.abortData(r)
 	}
 	if _, err := m.writeTo(c.nc); err != nil {
 		return result{stage: stageData, err: fmt.Errorf("sending the content: %w", err)}
 	}
 	r.stage, r.sent = stageDot, time.Now()
-	r.code, r.text, r.err = c.reply()
+	r.code, r.text, r.err = c.readReply()
 	return r
 }
 
 // sendEnvelope sends MAIL, RCPT and DATA, pipelined if possible (RFC 2920). It returns the reply to DATA, or
 // the earlier refusal that caused DATA to fail.
-func (c *conn) envelope(from string, to []string) result {
+func (c *conn) sendEnvelope(from string, to []string) result {
 	if c.pipelining {
 		c.w = append(append(append(c.w[:0], "MAIL FROM:<"...), from...), ">\r\n"...)
 		for _, a := range to {
@@ -151,16 +151,16 @@ func (c *conn) command(stage, verb, argument, end string) result {
 			return result{stage: stage, err: err}
 		}
 	}
-	code, text, err := c.reply()
+	code, text, err := c.readReply()
 	return result{stage: stage, code: code, text: text, err: err}
 }
 
 // abortData sends a lone dot when the server accepted DATA but no recipient (RFC 2920, section 3.1).
-func (c *conn) refuseData(r result) result {
+func (c *conn) abortData(r result) result {
 	if _, err := c.nc.Write([]byte(".\r\n")); err != nil {
 		return result{stage: stageData, err: err}
 	}
-	code, text, err := c.reply()
+	code, text, err := c.readReply()
 	if code/100 == 2 {
 		code, text = 554, "taken without recipients"
 	}
@@ -175,20 +175,20 @@ func (c *conn) reset(r result) result {
 	if _, err := c.nc.Write([]byte("RSET\r\n")); err != nil {
 		return result{stage: r.stage, err: err}
 	}
-	if _, _, err := c.reply(); err != nil {
+	if _, _, err := c.readReply(); err != nil {
 		return result{stage: r.stage, err: err}
 	}
 	return r
 }
 
 // readReply reads a reply and returns its code and the text of its last line.
-func (c *conn) reply() (code int, text string, err error) {
-	return c.replyLines(func([]byte) {})
+func (c *conn) readReply() (code int, text string, err error) {
+	return c.readReplyLines(func([]byte) {})
 }
 
 // readEHLOReply reads the reply to EHLO and records whether it offers PIPELINING.
-func (c *conn) extensions() (code int, text string, err error) {
-	return c.replyLines(func(line []byte) {
+func (c *conn) readEHLOReply() (code int, text string, err error) {
+	return c.readReplyLines(func(line []byte) {
 		if bytes.EqualFold(line, []byte("PIPELINING")) {
 			c.pipelining = true
 		}
@@ -196,7 +196,7 @@ func (c *conn) extensions() (code int, text string, err error) {
 }
 
 // readReplyLines reads a reply and calls each with the text of every line.
-func (c *conn) replyLines(each func([]byte)) (code int, text string, err error) {
+func (c *conn) readReplyLines(each func([]byte)) (code int, text string, err error) {
 	for {
 		line, err := c.r.ReadSlice('\n')
 		if err != nil {
@@ -226,7 +226,7 @@ func (c *conn) close(politely bool) {
 		c.nc.SetDeadline(time.Now().Add(time.Second))
 		if _, err := c.nc.Write([]byte("QUIT\r\n")); err == nil {
 			// Wait for the reply, because a server counts a connection reset as an error.
-			c.reply()
+			c.readReply()
 		}
 	}
 	c.nc.Close()

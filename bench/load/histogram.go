@@ -16,13 +16,13 @@ type histogram struct {
 // add records one latency.
 func (h *histogram) add(d time.Duration) {
 	us := uint64(max(d.Microseconds(), 0))
-	h.counts[min(bucket(us), len(h.counts)-1)]++
+	h.counts[min(bucketIndex(us), len(h.counts)-1)]++
 	h.total++
 	h.max = max(h.max, d)
 }
 
 // bucketIndex returns the bucket for a latency in microseconds.
-func bucket(us uint64) int {
+func bucketIndex(us uint64) int {
 	if us < 32 {
 		return int(us)
 	}
@@ -37,14 +37,14 @@ func (h *histogram) quantile(q float64) time.Duration {
 	for i, n := range h.counts {
 		seen += n
 		if seen > rank {
-			return min(upper(i), h.max)
+			return min(upperBound(i), h.max)
 		}
 	}
 	return h.max
 }
 
 // upperBound returns the exclusive upper bound of bucket i.
-func upper(i int) time.Duration {
+func upperBound(i int) time.Duration {
 	if i < 32 {
 		return time.Duration(i+1) * time.Microsecond
 	}
@@ -64,7 +64,7 @@ func (h *histogram) buckets() []Bucket {
 	var out []Bucket
 	for i, n := range h.counts {
 		if n > 0 {
-			out = append(out, Bucket{UpTo: float64(upper(i).Microseconds()) / 1000, Count: n})
+			out = append(out, Bucket{UpTo: float64(upperBound(i).Microseconds()) / 1000, Count: n})
 		}
 	}
 	return out

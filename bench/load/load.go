@@ -77,7 +77,7 @@ func (l *Load) Run(ctx context.Context) Report {
 func (l *Load) Report() Report { return l.tally.report(time.Now()) }
 
 // nextMessage waits until the next message is due and returns its number. ok is false when the run is over.
-func (l *Load) ticket(ctx context.Context) (n int64, ok bool) {
+func (l *Load) nextMessage(ctx context.Context) (n int64, ok bool) {
 	if ctx.Err() != nil {
 		return 0, false
 	}

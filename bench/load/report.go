@@ -124,7 +124,7 @@ func (y *Tally) count(c *counter, rec Record) {
 		y.Acknowledged++
 		y.Recipients += int64(len(rec.To) - len(rec.Refused))
 		c.hist.add(time.Duration(rec.TookMicros) * time.Microsecond)
-		y.gap(c.last, rec.At)
+		y.recordGap(c.last, rec.At)
 		c.last = rec.At
 	case Transient:
 		y.Transient++
@@ -138,7 +138,7 @@ func (y *Tally) count(c *counter, rec Record) {
 }
 
 // recordGap records the time between two 250s. It does nothing if from is zero.
-func (y *Tally) gap(from, to time.Time) {
+func (y *Tally) recordGap(from, to time.Time) {
 	d := to.Sub(from)
 	if from.IsZero() {
 		return
@@ -153,7 +153,7 @@ func (y *Tally) gap(from, to time.Time) {
 }
 
 // recordRefusal records a failed attempt at the target address.
-func (t *tally) refuse(address string, r result) {
+func (t *tally) recordRefusal(address string, r result) {
 	refusal := Refusal{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
 	if r.err != nil {
 		refusal.Code, refusal.Text = 0, r.err.Error()
@@ -175,9 +175,9 @@ func (t *tally) finish(at time.Time) Report {
 	t.mu.Lock()
 	if !t.finished {
 		t.finished = true
-		t.sum.gap(t.total.last, at)
+		t.sum.recordGap(t.total.last, at)
 		for i := range t.each {
-			t.sum.Targets[i].gap(t.each[i].last, at)
+			t.sum.Targets[i].recordGap(t.each[i].last, at)
 		}
 		t.sum.Ended = at
 	}

@@ -15,13 +15,13 @@ type session struct {
 }
 
 // allDownPause is how long a session waits after no target has responded.
-const allDown = 100 * time.Millisecond
+const allDownPause = 100 * time.Millisecond
 
 // run sends messages until the run is over.
 func (s *session) run(ctx context.Context) {
 	defer s.hangUp(true)
 	for {
-		n, ok := s.load.ticket(ctx)
+		n, ok := s.load.nextMessage(ctx)
 		if !ok {
 			return
 		}
@@ -36,8 +36,8 @@ func (s *session) send(ctx context.Context, n int64) {
 	for {
 		rec.Tries++
 		t := s.load.targets[s.at]
-		r := s.try(ctx, t, m)
-		if s.settle(&rec, t, r) {
+		r := s.attempt(ctx, t, m)
+		if s.applyResult(&rec, t, r) {
 			break
 		}
 		s.nextTarget(t, r)
@@ -52,7 +52,7 @@ func (s *session) send(ctx context.Context, n int64) {
 			}
 			break
 		}
-		if !sleep(ctx, allDown) {
+		if !sleep(ctx, allDownPause) {
 			rec.Class = Unsent
 			break
 		}
@@ -65,7 +65,7 @@ func (s *session) send(ctx context.Context, n int64) {
 }
 
 // attempt runs one transaction, connecting first if necessary.
-func (s *session) try(ctx context.Context, t *target, m message) result {
+func (s *session) attempt(ctx context.Context, t *target, m message) result {
 	if s.conn == nil {
 		c, r := dial(ctx, &s.load.o, t.address)
 		if c == nil {
@@ -78,13 +78,13 @@ func (s *session) try(ctx context.Context, t *target, m message) result {
 		s.hangUp(false)
 	} else if s.conn.carried >= s.load.o.PerConnection {
 		s.hangUp(true)
-		s.goHome()
+		s.returnToPreferred()
 	}
 	return r
 }
 
 // applyResult updates rec with an attempt's result and reports whether the outcome is final.
-func (s *session) settle(rec *Record, t *target, r result) bool {
+func (s *session) applyResult(rec *Record, t *target, r result) bool {
 	rec.Refused, rec.Sent = r.refused, r.sent
 	if r.err == nil {
 		rec.Target, rec.Stage, rec.Code, rec.Reply = t.address, r.stage, r.code, r.text
@@ -93,11 +93,11 @@ func (s *session) settle(rec *Record, t *target, r result) bool {
 	case r.err != nil && !r.sent.IsZero():
 		rec.Target = t.address
 		rec.Class, rec.Stage, rec.Code, rec.Reply = Unknown, r.stage, 0, r.err.Error()
-		s.load.tally.refuse(t.address, r)
+		s.load.tally.recordRefusal(t.address, r)
 		s.nextTarget(t, r)
 		return true
 	case r.err != nil || r.code/100 == 4:
-		s.load.tally.refuse(t.address, r)
+		s.load.tally.recordRefusal(t.address, r)
 		if r.err == nil && !r.sent.IsZero() {
 			rec.Class = Transient
 			s.nextTarget(t, r)
@@ -105,7 +105,7 @@ func (s *session) settle(rec *Record, t *target, r result) bool {
 		}
 		return false
 	case r.stage == stageConnect: // a 5xx greeting: try another node
-		s.load.tally.refuse(t.address, r)
+		s.load.tally.recordRefusal(t.address, r)
 		return false
 	case r.code/100 == 2 && r.stage == stageDot:
 		rec.Class, rec.QueueID, rec.Reply = Acknowledged, queueID(r.text), ""
@@ -127,7 +127,7 @@ func (s *session) nextTarget(t *target, r result) {
 
 // returnToPreferred directs the next connection to the session's preferred target, unless that failed
 // recently.
-func (s *session) goHome() {
+func (s *session) returnToPreferred() {
 	home := s.load.targets[s.home]
 	if time.Since(time.Unix(0, home.failed.Load())) > deadFor {
 		s.at = s.home

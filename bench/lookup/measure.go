@@ -14,7 +14,7 @@ import (
 )
 
 // queries lists the kinds of search, each with the time limit for its first page.
-var sorts = []struct {
+var queries = []struct {
 	name   string
 	within time.Duration
 	args   func(k, other Known) []string
@@ -23,11 +23,11 @@ var sorts = []struct {
 	{"id", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.ID} }},
 	{"Message-ID", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.HeaderID} }},
 	{"address", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", k.To[0]} }},
-	{"address that nobody has", 200 * time.Millisecond, func(_, _ Known) []string { return []string{"search", nobody} }},
+	{"address that nobody has", 200 * time.Millisecond, func(_, _ Known) []string { return []string{"search", unusedAddress} }},
 	{"address, but not delivered", 200 * time.Millisecond, func(k, _ Known) []string { return []string{"search", "to:" + k.To[0], "-is:delivered"} }},
-	{"subject, on its day", 2 * time.Second, func(k, _ Known) []string { return []string{"search", day(k), subject(k.Subject)} }},
+	{"subject, on its day", 2 * time.Second, func(k, _ Known) []string { return []string{"search", day(k), subjectTerm(k.Subject)} }},
 	{"common words that never meet, on a day", 2 * time.Second, func(k, other Known) []string {
-		return []string{"search", day(k), subject(first(k.Subject) + " " + first(other.Subject))}
+		return []string{"search", day(k), subjectTerm(firstWord(k.Subject) + " " + firstWord(other.Subject))}
 	}},
 	{"failed", 2 * time.Second, func(_, _ Known) []string { return []string{"search", "is:failed"} }},
 }
@@ -36,19 +36,19 @@ var sorts = []struct {
 func day(k Known) string { return k.At.Local().Format(time.DateOnly) }
 
 // subjectTerm returns a search term for a phrase in the subject.
-func subject(words string) string { return `subject:"` + strings.ReplaceAll(words, `"`, "") + `"` }
+func subjectTerm(words string) string { return `subject:"` + strings.ReplaceAll(words, `"`, "") + `"` }
 
 // firstWord returns the first word of a subject.
-func first(subject string) string {
+func firstWord(subject string) string {
 	word, _, _ := strings.Cut(subject, " ")
 	return word
 }
 
 // withOtherSubject returns a message whose subject starts with a different word than k's, or k if there is
 // none.
-func unlike(k Known, known []Known) Known {
+func withOtherSubject(k Known, known []Known) Known {
 	for _, other := range known {
-		if first(other.Subject) != first(k.Subject) {
+		if firstWord(other.Subject) != firstWord(k.Subject) {
 			return other
 		}
 	}
@@ -64,13 +64,13 @@ func Measure(ctx context.Context, nodes []*proc.Node, known []Known, to io.Write
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tmay take\t")
 	late := false
-	for _, sort := range sorts {
+	for _, sort := range queries {
 		var took []time.Duration
 		var rows []int
 		for n, k := range known {
-			var f found
+			var f searchResult
 			began := time.Now()
-			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, unlike(k, known))...)
+			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, withOtherSubject(k, known))...)
 			took = append(took, time.Since(began))
 			if err != nil {
 				return err

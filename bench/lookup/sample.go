@@ -24,7 +24,7 @@ type Known struct {
 }
 
 // searchResult is the JSON output of "quorumta search".
-type found struct {
+type searchResult struct {
 	Messages []Known   `json:"messages"`
 	Missing  []string  `json:"missing"`
 	Cursor   string    `json:"cursor"`
@@ -32,7 +32,7 @@ type found struct {
 }
 
 // search runs a search on node n. It fails if the result is incomplete.
-func search(ctx context.Context, n *proc.Node, args ...string) (f found, err error) {
+func search(ctx context.Context, n *proc.Node, args ...string) (f searchResult, err error) {
 	err = n.Query(ctx, &f, append([]string{"search"}, args...)...)
 	if err == nil && len(f.Missing) > 0 {
 		err = fmt.Errorf("%v: missing: %v", args, f.Missing)
@@ -41,14 +41,14 @@ func search(ctx context.Context, n *proc.Node, args ...string) (f found, err err
 }
 
 // unusedAddress appears in no message.
-const nobody = "nobody@nowhere.example"
+const unusedAddress = "nobody@nowhere.example"
 
 // Ready waits until every node has indexed its history. It detects this by a search that covers the whole
 // history within one search's time limit.
 func Ready(ctx context.Context, nodes []*proc.Node) error {
 	for _, n := range nodes {
 		for {
-			f, err := search(ctx, n, nobody)
+			f, err := search(ctx, n, unusedAddress)
 			if err != nil {
 				return err
 			}

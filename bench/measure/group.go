@@ -76,7 +76,7 @@ func (g *Group) Wrap(cmd *exec.Cmd) {
 // PIDs returns the group's live processes.
 func (g *Group) PIDs() []int {
 	if g.dir == "" {
-		return g.tree()
+		return g.processTree()
 	}
 	text, err := os.ReadFile(filepath.Join(g.dir, "cgroup.procs"))
 	if err != nil {
@@ -92,7 +92,7 @@ func (g *Group) PIDs() []int {
 }
 
 // processTree returns the wrapped commands' live processes and all their descendants.
-func (g *Group) tree() []int {
+func (g *Group) processTree() []int {
 	g.mu.Lock()
 	var pids []int
 	for _, cmd := range g.cmds {
@@ -121,11 +121,11 @@ func (g *Group) tree() []int {
 
 // killTimeout is how long processes may take to exit after SIGKILL. One that is in a large sync on a slow disk
 // takes a while.
-const killPatience = time.Minute
+const killTimeout = time.Minute
 
 // Kill kills every process in the group and waits until all have exited.
 func (g *Group) Kill() error {
-	deadline := time.Now().Add(killPatience)
+	deadline := time.Now().Add(killTimeout)
 	for {
 		pids := g.PIDs()
 		if len(pids) == 0 {
@@ -151,7 +151,7 @@ func (g *Group) Close() error {
 	if g.dir == "" || err != nil {
 		return err
 	}
-	deadline := time.Now().Add(killPatience)
+	deadline := time.Now().Add(killTimeout)
 	for {
 		// The cgroup stays busy briefly after its last process exits.
 		err := os.Remove(g.dir)

@@ -20,7 +20,7 @@ type Host struct {
 
 // ThisHost describes the local machine.
 func ThisHost() Host {
-	h := Host{CPUs: runtime.NumCPU(), Memory: field("/proc/meminfo", "MemTotal") << 10}
+	h := Host{CPUs: runtime.NumCPU(), Memory: readField("/proc/meminfo", "MemTotal") << 10}
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
 		h.Kernel = unix.ByteSliceToString(u.Release[:])

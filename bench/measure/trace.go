@@ -83,7 +83,7 @@ func waitTraced(ctx context.Context, tracer int, groups []*Group) error {
 func allTraced(tracer int, groups []*Group) bool {
 	for _, g := range groups {
 		for _, pid := range g.PIDs() {
-			if by := field(procFile(pid, "status"), "TracerPid"); by != int64(tracer) && exists(procFile(pid, "stat")) {
+			if by := readField(procFile(pid, "status"), "TracerPid"); by != int64(tracer) && exists(procFile(pid, "stat")) {
 				return false
 			}
 		}

@@ -45,19 +45,19 @@ func (g *Group) Usage() (Usage, error) {
 			u.CPU += s.cpu
 		}
 		u.Written += ioField(pid, "write_bytes")
-		u.Memory += anonymous(pid)
+		u.Memory += anonymousMemory(pid)
 		u.Processes++
 	}
 	if g.dir == "" {
 		return u, nil
 	}
-	cpu, err := g.account()
+	cpu, err := g.cgroupCPU()
 	u.CPU = cpu
 	return u, err
 }
 
 // cgroupCPU returns the CPU time used by the group's cgroup.
-func (g *Group) account() (time.Duration, error) {
+func (g *Group) cgroupCPU() (time.Duration, error) {
 	if !g.unified {
 		text, err := os.ReadFile(filepath.Join(g.dir, "cpuacct.usage"))
 		if err != nil {
@@ -122,13 +122,13 @@ func readStat(pid int) (stat, error) {
 func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
 // ioField returns a value from /proc/PID/io, or 0 if it cannot be read.
-func ioField(pid int, name string) int64 { return field(procFile(pid, "io"), name) }
+func ioField(pid int, name string) int64 { return readField(procFile(pid, "io"), name) }
 
 // anonymousMemory returns a process's anonymous resident memory in bytes.
-func anonymous(pid int) int64 { return field(procFile(pid, "status"), "RssAnon") << 10 }
+func anonymousMemory(pid int) int64 { return readField(procFile(pid, "status"), "RssAnon") << 10 }
 
 // readField returns the number on the "name:" line of a /proc file, or 0 if it cannot be read.
-func field(path, name string) int64 {
+func readField(path, name string) int64 {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return 0

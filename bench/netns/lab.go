@@ -174,11 +174,11 @@ func freeNetwork() (netip.Prefix, error) {
 
 // ip runs ip(8) with a batch of commands, one per line.
 func ip(ctx context.Context, batch string, args ...string) error {
-	return feed(ctx, batch, "ip", append(args, "-batch", "-")...)
+	return runWithInput(ctx, batch, "ip", append(args, "-batch", "-")...)
 }
 
 // runWithInput runs a command with input on its standard input, and includes its output in the error.
-func feed(ctx context.Context, input, name string, args ...string) error {
+func runWithInput(ctx context.Context, input, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {

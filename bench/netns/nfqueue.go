@@ -39,7 +39,7 @@ const (
 const queueLength = 65536
 
 // headerSize covers the netlink (16 bytes) and nfnetlink (4 bytes) headers.
-const headers = 20
+const headerSize = 20
 
 // queue is a netfilter queue in the namespace where it was opened. It is not safe for concurrent use.
 type queue struct {
@@ -119,20 +119,20 @@ func (q *queue) send(kind, flags uint16, attributes ...attribute) error {
 }
 
 // readPackets calls came with the ID and length of each pending packet, without blocking.
-func (q *queue) packets(came func(id uint32, size int)) {
+func (q *queue) readPackets(came func(id uint32, size int)) {
 	b := make([]byte, 4096)
 	for {
 		n, _, err := unix.Recvfrom(q.fd, b, unix.MSG_DONTWAIT)
 		if err != nil {
 			return // no more packets, or the socket buffer overflowed
 		}
-		for m := b[:n]; len(m) >= headers; {
+		for m := b[:n]; len(m) >= headerSize; {
 			length := int(binary.NativeEndian.Uint32(m))
-			if length < headers || length > len(m) {
+			if length < headerSize || length > len(m) {
 				break
 			}
 			if binary.NativeEndian.Uint16(m[4:]) == msgPacket {
-				if id, size, ok := packetOf(m[headers:length]); ok {
+				if id, size, ok := parsePacket(m[headerSize:length]); ok {
 					came(id, size)
 				}
 			}
@@ -142,7 +142,7 @@ func (q *queue) packets(came func(id uint32, size int)) {
 }
 
 // parsePacket extracts a packet's ID and length from its attributes.
-func packetOf(b []byte) (id uint32, size int, ok bool) {
+func parsePacket(b []byte) (id uint32, size int, ok bool) {
 	for len(b) >= 4 {
 		length := int(binary.NativeEndian.Uint16(b))
 		if length < 4 || length > len(b) {

@@ -22,7 +22,7 @@ const Command = "lines"
 
 // startShaper starts the process that delays the packets in queues. end makes it release all held packets and
 // waits for it to exit.
-func serve(s Shape, queues []*queue) (end func() error, err error) {
+func startShaper(s Shape, queues []*queue) (end func() error, err error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (l *Lines) Run() error {
 			return nil
 		default:
 		}
-		wait(lines)
+		waitForPackets(lines)
 		for i := range lines {
 			lines[i].read()
 			lines[i].release(time.Now())
@@ -99,11 +99,11 @@ func (l *Lines) Run() error {
 }
 
 // maxWait is the longest time between checks for shutdown.
-const idle = 50 * time.Millisecond
+const maxWait = 50 * time.Millisecond
 
 // waitForPackets blocks until a new packet is queued, a held one is due, or maxWait has passed.
-func wait(lines []line) {
-	limit := idle
+func waitForPackets(lines []line) {
+	limit := maxWait
 	polled := make([]unix.PollFd, len(lines))
 	for i, l := range lines {
 		polled[i] = unix.PollFd{Fd: int32(l.fd), Events: unix.POLLIN}

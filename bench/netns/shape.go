@@ -43,7 +43,7 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 	}
 	var end func() error
 	if err == nil {
-		end, err = serve(s, queues)
+		end, err = startShaper(s, queues)
 	}
 	for _, q := range queues {
 		q.close() // the shaper process has its own copy
@@ -55,12 +55,12 @@ func (l *Lab) Shape(ctx context.Context, s Shape, ways ...Way) (stop func() erro
 	stop = func() error {
 		var errs []error
 		for _, w := range shaped {
-			errs = append(errs, w.shape(context.WithoutCancel(ctx), "-D"))
+			errs = append(errs, w.changeQueueRule(context.WithoutCancel(ctx), "-D"))
 		}
 		return errors.Join(append(errs, end())...)
 	}
 	for _, w := range ways {
-		if err := w.shape(ctx, "-A"); err != nil {
+		if err := w.changeQueueRule(ctx, "-A"); err != nil {
 			return nil, errors.Join(err, stop())
 		}
 		shaped = append(shaped, w)
@@ -76,23 +76,23 @@ func (w Way) queue() uint16 {
 
 // changeQueueRule adds ("-A") or deletes ("-D") the rule that queues the path's packets. The rule is in the
 // mangle table, which precedes the filter table used by Cut and Heal.
-func (w Way) shape(ctx context.Context, act string) error {
-	return w.To.tables(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", act, w.From.Address, w.queue()))
+func (w Way) changeQueueRule(ctx context.Context, act string) error {
+	return w.To.applyRules(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", act, w.From.Address, w.queue()))
 }
 
 // line shapes one direction between two hosts.
 type line struct {
 	Shape
 	queue
-	held held
+	held packetHeap
 	free time.Time // when all accepted packets will have been transmitted
 	last time.Time // arrival time of the latest packet
 }
 
 // read takes the pending packets and either schedules or drops each.
 func (l *line) read() {
-	l.packets(func(id uint32, size int) {
-		if due, ok := l.take(size, time.Now()); ok {
+	l.readPackets(func(id uint32, size int) {
+		if due, ok := l.schedule(size, time.Now()); ok {
 			heap.Push(&l.held, packet{id, due})
 		} else {
 			l.verdict(id, false)
@@ -101,7 +101,7 @@ func (l *line) read() {
 }
 
 // schedule returns the arrival time of a packet of the given size. ok is false if it is dropped.
-func (l *line) take(size int, now time.Time) (due time.Time, ok bool) {
+func (l *line) schedule(size int, now time.Time) (due time.Time, ok bool) {
 	if l.Loss > 0 && rand.Float64() < l.Loss {
 		return due, false
 	}
@@ -138,24 +138,24 @@ type packet struct {
 }
 
 // packetHeap orders packets by due time, and then by arrival.
-type held []packet
+type packetHeap []packet
 
-func (h held) Len() int { return len(h) }
+func (h packetHeap) Len() int { return len(h) }
 
-func (h held) Less(i, j int) bool {
+func (h packetHeap) Less(i, j int) bool {
 	if h[i].due.Equal(h[j].due) {
 		return int32(h[i].id-h[j].id) < 0
 	}
 	return h[i].due.Before(h[j].due)
 }
 
-func (h held) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h packetHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 
 // Push implements heap.Interface.
-func (h *held) Push(p any) { *h = append(*h, p.(packet)) }
+func (h *packetHeap) Push(p any) { *h = append(*h, p.(packet)) }
 
 // Pop implements heap.Interface.
-func (h *held) Pop() any {
+func (h *packetHeap) Pop() any {
 	last := len(*h) - 1
 	p := (*h)[last]
 	*h = (*h)[:last]

@@ -11,7 +11,7 @@ func TestALineKeepsTheOrder(t *testing.T) {
 	last := now
 	for i := range 100 {
 		sent := now.Add(time.Duration(i) * time.Millisecond)
-		due, ok := l.take(1500, sent)
+		due, ok := l.schedule(1500, sent)
 		if !ok || due.Before(last) || due.Sub(sent) < l.Delay || due.Sub(sent) > l.Delay+l.Jitter {
 			t.Fatalf("packet %d arrives after %v (%v), the one before after %v", i, due.Sub(sent), ok, last.Sub(sent))
 		}
@@ -24,7 +24,7 @@ func TestAThinLineDropsWhatItCannotHold(t *testing.T) {
 	l := line{Shape: Shape{Rate: 150_000}} // 100 packets a second
 	taken := 0
 	for range 100 {
-		due, ok := l.take(1500, now)
+		due, ok := l.schedule(1500, now)
 		if !ok {
 			continue
 		}
@@ -36,7 +36,7 @@ func TestAThinLineDropsWhatItCannotHold(t *testing.T) {
 	if taken != 21 {
 		t.Errorf("took %d packets at once, want 200 ms of them and the one that goes beyond", taken)
 	}
-	if due, ok := l.take(1500, now.Add(time.Minute)); !ok || due.Sub(now.Add(time.Minute)) > 11*time.Millisecond {
+	if due, ok := l.schedule(1500, now.Add(time.Minute)); !ok || due.Sub(now.Add(time.Minute)) > 11*time.Millisecond {
 		t.Error("the line is still busy after a minute")
 	}
 }

@@ -60,7 +60,7 @@ func (l *Lab) Cut(ctx context.Context, ways ...Way) error {
 		if rules.Len() == 0 {
 			continue
 		}
-		if err := h.tables(ctx, "filter", rules.String()); err != nil {
+		if err := h.applyRules(ctx, "filter", rules.String()); err != nil {
 			return err
 		}
 	}
@@ -71,14 +71,14 @@ func (l *Lab) Cut(ctx context.Context, ways ...Way) error {
 func (l *Lab) Heal(ctx context.Context) error {
 	var errs []error
 	for _, h := range l.Hosts {
-		errs = append(errs, h.tables(ctx, "filter", "-F INPUT\n"))
+		errs = append(errs, h.applyRules(ctx, "filter", "-F INPUT\n"))
 	}
 	return errors.Join(errs...)
 }
 
 // applyRules applies iptables rules to a table on the host.
-func (h *Host) tables(ctx context.Context, table, rules string) error {
-	err := feed(ctx, "*"+table+"\n"+rules+"COMMIT\n", "ip", "netns", "exec", h.space, "iptables-restore", "--noflush", "--wait", "5")
+func (h *Host) applyRules(ctx context.Context, table, rules string) error {
+	err := runWithInput(ctx, "*"+table+"\n"+rules+"COMMIT\n", "ip", "netns", "exec", h.space, "iptables-restore", "--noflush", "--wait", "5")
 	if err != nil {
 		return fmt.Errorf("packet filter of host %s: %w", h.Name, err)
 	}

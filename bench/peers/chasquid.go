@@ -32,7 +32,7 @@ type chasquidServer struct {
 const stubAddress = "127.0.0.78:53"
 
 // newChasquid configures a chasquid instance. It does not sync messages.
-func chasquid(r *room, p subject.Place) (subject.Subject, error) {
+func newChasquid(r *sandbox, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err

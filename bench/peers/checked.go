@@ -17,16 +17,16 @@ func InstallChecked(ctx context.Context, dir string, site *checked.Site) (subjec
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	r, err := openRoom(ctx, filepath.Join(dir, "postfix-checked"), installScript,
+	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-checked"), installScript,
 		"postfix", "dovecot-core", "opendkim", "opendmarc", "postfix-policyd-spf-python")
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return postfixThatChecks(r, p, site) }}, nil
+	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return newCheckedPostfix(r, p, site) }}, nil
 }
 
 // startWithHelpers is a script that starts the helper daemons, and Postfix once their sockets exist.
-const helpFirst = `dovecot -F -c "$0/dovecot.conf" &
+const startWithHelpers = `dovecot -F -c "$0/dovecot.conf" &
 opendkim -f -x "$0/etc/opendkim-verify.conf" &
 opendkim -f -x "$0/etc/opendkim-sign.conf" &
 opendmarc -f -c "$0/etc/opendmarc.conf" &
@@ -36,7 +36,7 @@ done
 exec postfix -c "$0/etc" start-fg`
 
 // newCheckedPostfix configures Postfix and its helper daemons for the site's checks.
-func postfixThatChecks(r *room, p subject.Place, site *checked.Site) (subject.Subject, error) {
+func newCheckedPostfix(r *sandbox, p subject.Place, site *checked.Site) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err
@@ -51,5 +51,5 @@ func postfixThatChecks(r *room, p subject.Place, site *checked.Site) (subject.Su
 		return nil, err
 	}
 	r = r.bind(filepath.Join(p.Dir, "resolv.conf"), "/etc/resolv.conf")
-	return r.daemon("postfix", p.Dir, address, "sh", "-c", helpFirst, p.Dir), nil
+	return r.daemon("postfix", p.Dir, address, "sh", "-c", startWithHelpers, p.Dir), nil
 }

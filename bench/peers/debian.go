@@ -9,7 +9,7 @@ import (
 )
 
 // newPostfix configures a Postfix instance. It syncs the queue file before 250.
-func postfix(r *room, p subject.Place) (subject.Subject, error) {
+func newPostfix(r *sandbox, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err
@@ -21,27 +21,29 @@ func postfix(r *room, p subject.Place) (subject.Subject, error) {
 }
 
 // preparePostfix writes the Postfix configuration and creates its directories.
-func preparePostfix(r *room, s settings) error {
+func preparePostfix(r *sandbox, s settings) error {
 	return errors.Join(s.write("postfix-main.cf", "etc/main.cf"), s.write("postfix-master.cf", "etc/master.cf"),
-		r.prepare(`mkdir -p "$1/spool" "$1/log" && install -d -o postfix -g postfix "$1/data"`, s.Dir))
+		r.runScript(`mkdir -p "$1/spool" "$1/log" && install -d -o postfix -g postfix "$1/data"`, s.Dir))
 }
 
 // newExim configures an Exim instance that delivers each message immediately.
-func exim(r *room, p subject.Place) (subject.Subject, error) { return anyExim(r, p, false) }
+func newExim(r *sandbox, p subject.Place) (subject.Subject, error) { return configureExim(r, p, false) }
 
 // newQueueOnlyExim configures Exim with queue_only, in which it accepts fastest, and a queue runner every two
 // seconds.
-func eximQueue(r *room, p subject.Place) (subject.Subject, error) { return anyExim(r, p, true) }
+func newQueueOnlyExim(r *sandbox, p subject.Place) (subject.Subject, error) {
+	return configureExim(r, p, true)
+}
 
 // configureExim configures an Exim instance, optionally with queue_only.
-func anyExim(r *room, p subject.Place, queueOnly bool) (subject.Subject, error) {
+func configureExim(r *sandbox, p subject.Place, queueOnly bool) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err
 	}
 	s.QueueOnly = queueOnly
 	err = errors.Join(s.write("exim.conf", "exim4.conf"),
-		r.prepare(`install -d -o Debian-exim -g Debian-exim "$1/spool" "$1/log"`, p.Dir))
+		r.runScript(`install -d -o Debian-exim -g Debian-exim "$1/spool" "$1/log"`, p.Dir))
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +57,7 @@ func anyExim(r *room, p subject.Place, queueOnly bool) (subject.Subject, error) 
 }
 
 // newOpenSMTPD configures an OpenSMTPD instance. It does not sync messages.
-func opensmtpd(r *room, p subject.Place) (subject.Subject, error) {
+func newOpenSMTPD(r *sandbox, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err

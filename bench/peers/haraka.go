@@ -19,16 +19,16 @@ const harakaPackage = "Haraka@3.3.4"
 // installHaraka installs Haraka from npm in a sandbox under dir.
 func installHaraka(ctx context.Context, dir string) (subject.Kind, error) {
 	dir = filepath.Join(dir, "haraka")
-	r, err := openRoom(ctx, dir, harakaScript, harakaPackage, filepath.Join(dir, "npm"))
+	r, err := openSandbox(ctx, dir, harakaScript, harakaPackage, filepath.Join(dir, "npm"))
 	if err != nil {
 		return subject.Kind{}, err
 	}
 	modules := filepath.Join(dir, "npm", "node_modules")
-	return subject.Kind{Name: "haraka", New: func(p subject.Place) (subject.Subject, error) { return haraka(r, modules, p) }}, nil
+	return subject.Kind{Name: "haraka", New: func(p subject.Place) (subject.Subject, error) { return newHaraka(r, modules, p) }}, nil
 }
 
 // newHaraka configures a Haraka instance with two workers. It syncs its queue files.
-func haraka(r *room, modules string, p subject.Place) (subject.Subject, error) {
+func newHaraka(r *sandbox, modules string, p subject.Place) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err

@@ -77,15 +77,15 @@ func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 	}
 	switch name {
 	case "postfix":
-		return debian(ctx, dir, name, "postfix", postfix)
+		return installDebian(ctx, dir, name, "postfix", newPostfix)
 	case "exim":
-		return debian(ctx, dir, name, "exim4-daemon-heavy", exim)
+		return installDebian(ctx, dir, name, "exim4-daemon-heavy", newExim)
 	case "exim-queue":
-		return debian(ctx, dir, name, "exim4-daemon-heavy", eximQueue)
+		return installDebian(ctx, dir, name, "exim4-daemon-heavy", newQueueOnlyExim)
 	case "opensmtpd":
-		return debian(ctx, dir, name, "opensmtpd", opensmtpd)
+		return installDebian(ctx, dir, name, "opensmtpd", newOpenSMTPD)
 	case "chasquid":
-		return debian(ctx, dir, name, "chasquid", chasquid)
+		return installDebian(ctx, dir, name, "chasquid", newChasquid)
 	case "haraka":
 		return installHaraka(ctx, dir)
 	}
@@ -93,8 +93,8 @@ func Install(ctx context.Context, dir, name string) (subject.Kind, error) {
 }
 
 // installDebian installs an MTA from a Debian package. setUp configures each instance.
-func debian(ctx context.Context, dir, name, packet string, setUp func(*room, subject.Place) (subject.Subject, error)) (subject.Kind, error) {
-	r, err := openRoom(ctx, filepath.Join(dir, packet), installScript, packet)
+func installDebian(ctx context.Context, dir, name, packet string, setUp func(*sandbox, subject.Place) (subject.Subject, error)) (subject.Kind, error) {
+	r, err := openSandbox(ctx, filepath.Join(dir, packet), installScript, packet)
 	if err != nil {
 		return subject.Kind{}, err
 	}
@@ -102,7 +102,7 @@ func debian(ctx context.Context, dir, name, packet string, setUp func(*room, sub
 }
 
 // daemon returns a subject that runs one foreground command in the sandbox.
-func (r *room) daemon(name, dir, address string, args ...string) *subject.Daemon {
+func (r *sandbox) daemon(name, dir, address string, args ...string) *subject.Daemon {
 	return &subject.Daemon{Name: name, Dir: dir, Address: address,
 		Command: func() *exec.Cmd { return r.command(args...) }}
 }

@@ -102,7 +102,7 @@ func TestUnknownPeer(t *testing.T) {
 
 // What would be below its own layer cannot be a room.
 func TestRoomsLieElsewhere(t *testing.T) {
-	if _, err := openRoom(t.Context(), "/var/tmp/rooms", installScript, "none"); err == nil {
+	if _, err := openSandbox(t.Context(), "/var/tmp/rooms", installScript, "none"); err == nil {
 		t.Error("a room under /var was opened")
 	}
 }

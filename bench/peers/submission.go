@@ -16,20 +16,20 @@ func InstallSubmission(ctx context.Context, dir string, site *submission.Site) (
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	r, err := openRoom(ctx, filepath.Join(dir, "postfix-dovecot"), installScript, "postfix", "dovecot-core")
+	r, err := openSandbox(ctx, filepath.Join(dir, "postfix-dovecot"), installScript, "postfix", "dovecot-core")
 	if err != nil {
 		return subject.Kind{}, err
 	}
-	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return postfixWithLogins(r, p, site) }}, nil
+	return subject.Kind{Name: "postfix", New: func(p subject.Place) (subject.Subject, error) { return newSubmissionPostfix(r, p, site) }}, nil
 }
 
 // startWithDovecot is a script that starts Dovecot, and Postfix once its socket exists.
-const logInFirst = `dovecot -F -c "$0/dovecot.conf" &
+const startWithDovecot = `dovecot -F -c "$0/dovecot.conf" &
 until [ -S /run/dovecot/postfix ]; do sleep 0.05; done
 exec postfix -c "$0/etc" start-fg`
 
 // newSubmissionPostfix configures Postfix and Dovecot for the site.
-func postfixWithLogins(r *room, p subject.Place, site *submission.Site) (subject.Subject, error) {
+func newSubmissionPostfix(r *sandbox, p subject.Place, site *submission.Site) (subject.Subject, error) {
 	s, address, err := newSettings(p)
 	if err != nil {
 		return nil, err
@@ -38,5 +38,5 @@ func postfixWithLogins(r *room, p subject.Place, site *submission.Site) (subject
 	if err := errors.Join(s.write("dovecot.conf", "dovecot.conf"), preparePostfix(r, s)); err != nil {
 		return nil, err
 	}
-	return r.daemon("postfix", p.Dir, address, "sh", "-c", logInFirst, p.Dir), nil
+	return r.daemon("postfix", p.Dir, address, "sh", "-c", startWithDovecot, p.Dir), nil
 }

@@ -30,12 +30,12 @@ func newAxis(values []float64, log bool) axis {
 		}
 		return axis{from: from, to: to, log: true}
 	}
-	step := step(high)
+	step := tickStep(high)
 	return axis{to: math.Ceil(high/step) * step}
 }
 
 // tickStep returns a round tick spacing that gives about five ticks up to high.
-func step(high float64) float64 {
+func tickStep(high float64) float64 {
 	raw := high / 5
 	unit := math.Pow(10, math.Floor(math.Log10(raw)))
 	for _, f := range []float64{1, 2, 5, 10} {
@@ -47,7 +47,7 @@ func step(high float64) float64 {
 }
 
 // position returns the position of v along the axis, from 0 to 1.
-func (a axis) place(v float64) float64 {
+func (a axis) position(v float64) float64 {
 	if a.log {
 		v = max(v, a.from)
 		return math.Log(v/a.from) / math.Log(a.to/a.from)
@@ -64,7 +64,7 @@ func (a axis) ticks() []float64 {
 		}
 		return out
 	}
-	s := step(a.to)
+	s := tickStep(a.to)
 	for i := 0; float64(i)*s <= a.to*1.001; i++ {
 		out = append(out, float64(i)*s)
 	}
@@ -72,7 +72,7 @@ func (a axis) ticks() []float64 {
 }
 
 // formatNumber formats a label with an SI suffix, such as 10k for 10,000.
-func number(v float64) string {
+func formatNumber(v float64) string {
 	for _, u := range []struct {
 		size float64
 		name string

@@ -19,7 +19,7 @@ func (b Bars) WriteSVG(w io.Writer) error {
 		all = append(all, group...)
 	}
 	y := newAxis(all, b.LogY)
-	p := newPaper(b.Title, "", b.YLabel)
+	p := newCanvas(b.Title, "", b.YLabel)
 	p.grid(y)
 	room := float64(frameWidth) / float64(max(1, len(b.Groups)))
 	bar := room * 0.85 / float64(max(1, len(b.Names)))
@@ -30,11 +30,11 @@ func (b Bars) WriteSVG(w io.Writer) error {
 			if v < 0 {
 				continue
 			}
-			high := frameHeight * y.place(v)
+			high := frameHeight * y.position(v)
 			at := start + bar*float64(i)
 			p.add(`<rect x="%.1f" y="%.1f" width="%.1f" height="%.1f" fill="%s"/>`, at, top+frameHeight-high, bar*0.92, high, colour(i))
 			if bar > 26 {
-				p.text(at+bar*0.46, top+frameHeight-high-4, "middle", "#333333", `font-size="10"`, short(v))
+				p.text(at+bar*0.46, top+frameHeight-high-4, "middle", "#333333", `font-size="10"`, formatBarValue(v))
 			}
 		}
 	}
@@ -43,9 +43,9 @@ func (b Bars) WriteSVG(w io.Writer) error {
 }
 
 // formatBarValue rounds and formats the label above a bar.
-func short(v float64) string {
+func formatBarValue(v float64) string {
 	if v >= 100 {
-		return number(float64(int(v + 0.5)))
+		return formatNumber(float64(int(v + 0.5)))
 	}
-	return number(float64(int(v*100+0.5)) / 100)
+	return formatNumber(float64(int(v*100+0.5)) / 100)
 }

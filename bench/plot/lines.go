@@ -44,22 +44,22 @@ func (l Lines) WriteSVG(w io.Writer) error {
 		}
 	}
 	x, y := newAxis(xs, l.LogX), newAxis(ys, l.LogY)
-	p := newPaper(l.Title, l.XLabel, l.YLabel)
+	p := newCanvas(l.Title, l.XLabel, l.YLabel)
 	p.grid(y)
 	for _, t := range x.ticks() {
-		at := left + frameWidth*x.place(t)
+		at := left + frameWidth*x.position(t)
 		p.add(`<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="#999999"/>`, at, top+frameHeight, at, top+frameHeight+5)
-		p.text(at, top+frameHeight+20, "middle", "#333333", "", number(t))
+		p.text(at, top+frameHeight+20, "middle", "#333333", "", formatNumber(t))
 	}
 	for _, m := range l.Marks {
-		at := left + frameWidth*x.place(m.X)
+		at := left + frameWidth*x.position(m.X)
 		p.add(`<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="#c00000" stroke-dasharray="4 3"/>`, at, top, at, top+frameHeight)
 		p.text(at+4, top+14, "start", "#c00000", "", m.Text)
 	}
 	for i, s := range l.Series {
 		var path []string
 		for _, point := range s.Points {
-			px, py := left+frameWidth*x.place(point.X), top+frameHeight*(1-y.place(point.Y))
+			px, py := left+frameWidth*x.position(point.X), top+frameHeight*(1-y.position(point.Y))
 			path = append(path, fmt.Sprintf("%.1f,%.1f", px, py))
 			if s.Dots {
 				p.add(`<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, px, py, colour(i))

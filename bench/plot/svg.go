@@ -24,11 +24,11 @@ var colours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#
 func colour(i int) string { return colours[i%len(colours)] }
 
 // canvas accumulates an SVG document.
-type paper struct{ b strings.Builder }
+type canvas struct{ b strings.Builder }
 
 // newCanvas starts a chart with its title, axis labels and frame.
-func newPaper(title, xLabel, yLabel string) *paper {
-	p := &paper{}
+func newCanvas(title, xLabel, yLabel string) *canvas {
+	p := &canvas{}
 	p.add(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d" viewBox="0 0 %d %d" font-family="sans-serif" font-size="12">`, width, height, width, height)
 	p.add(`<rect width="%d" height="%d" fill="#ffffff"/>`, width, height)
 	p.text(left, 28, "start", "#111111", `font-size="15" font-weight="bold"`, title)
@@ -41,27 +41,27 @@ func newPaper(title, xLabel, yLabel string) *paper {
 }
 
 // add appends one formatted line of SVG.
-func (p *paper) add(format string, args ...any) {
+func (p *canvas) add(format string, args ...any) {
 	fmt.Fprintf(&p.b, format, args...)
 	p.b.WriteByte('\n')
 }
 
 // text draws text at (x, y). more holds extra SVG attributes.
-func (p *paper) text(x, y float64, anchor, fill, more, text string) {
+func (p *canvas) text(x, y float64, anchor, fill, more, text string) {
 	p.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, more, html.EscapeString(text))
 }
 
 // grid draws a labeled horizontal line for each tick of y.
-func (p *paper) grid(y axis) {
+func (p *canvas) grid(y axis) {
 	for _, t := range y.ticks() {
-		at := top + frameHeight*(1-y.place(t))
+		at := top + frameHeight*(1-y.position(t))
 		p.add(`<line x1="%d" y1="%.1f" x2="%d" y2="%.1f" stroke="#dddddd"/>`, left, at, left+frameWidth, at)
-		p.text(left-8, at+4, "end", "#333333", "", number(t))
+		p.text(left-8, at+4, "end", "#333333", "", formatNumber(t))
 	}
 }
 
 // legend draws the series names to the right of the frame.
-func (p *paper) legend(names []string) {
+func (p *canvas) legend(names []string) {
 	for i, name := range names {
 		y := float64(top + 10 + 20*i)
 		p.add(`<rect x="%d" y="%.1f" width="14" height="10" fill="%s"/>`, left+frameWidth+16, y-9, colour(i))
@@ -70,7 +70,7 @@ func (p *paper) legend(names []string) {
 }
 
 // writeTo completes the document and writes it to w.
-func (p *paper) writeTo(w io.Writer) error {
+func (p *canvas) writeTo(w io.Writer) error {
 	p.add(`</svg>`)
 	if _, err := io.WriteString(w, p.b.String()); err != nil {
 		return fmt.Errorf("write a drawing: %w", err)

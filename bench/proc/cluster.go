@@ -44,8 +44,8 @@ type Cluster struct {
 	Nodes []*Node
 
 	o     Options
-	ports *claimed // nil unless the nodes use loopback
-	made  int      // nodes created so far, so that ports are never reused
+	ports *portRange // nil unless the nodes use loopback
+	made  int        // nodes created so far, so that ports are never reused
 }
 
 // hostPort is the cluster port of nodes that have their own host.
@@ -68,7 +68,7 @@ func New(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, fmt.Errorf("init: %w: %s", err, out)
 	}
 	for _, n := range c.Nodes {
-		if err := n.edit(o); err != nil {
+		if err := n.editConfig(o); err != nil {
 			return nil, err
 		}
 	}
@@ -99,7 +99,7 @@ func plan(o Options) (c *Cluster, args []string, err error) {
 		}
 		return c, args, nil
 	}
-	if c.ports, err = claim(o.Nodes); err != nil {
+	if c.ports, err = reservePorts(o.Nodes); err != nil {
 		return nil, nil, err
 	}
 	for i := range o.Nodes {
@@ -120,7 +120,7 @@ func (c *Cluster) add(name, host string) *Node {
 	} else {
 		port := c.ports.base + c.made + 1
 		n.ports = c.ports
-		n.Cluster, n.SMTP, n.Admin, n.Metrics = address(port), address(port+100), address(port+200), address(port+300)
+		n.Cluster, n.SMTP, n.Admin, n.Metrics = loopbackAddress(port), loopbackAddress(port+100), loopbackAddress(port+200), loopbackAddress(port+300)
 	}
 	c.Nodes = append(c.Nodes, n)
 	c.made++
@@ -170,7 +170,7 @@ func (c *Cluster) Anew(ctx context.Context, dir string, hosts []string) (*Cluste
 func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) (*Node, error) {
 	var token []byte
 	var member *Node
-	err := c.each(ctx, patience, func(ctx context.Context, n *Node) (err error) {
+	err := c.tryEachNode(ctx, commandTimeout, func(ctx context.Context, n *Node) (err error) {
 		member = n
 		token, err = n.Command(ctx, "cluster", "token")
 		return err
@@ -187,7 +187,7 @@ func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) 
 		"--join", member.Cluster, "--token", string(bytes.TrimSpace(token))}
 	out, err := exec.CommandContext(ctx, c.o.Binary, append(args, flags...)...).CombinedOutput()
 	if err == nil {
-		err = n.edit(c.o)
+		err = n.editConfig(c.o)
 	}
 	if err != nil {
 		c.Forget(n)
@@ -295,8 +295,8 @@ func (c *Cluster) SMTP() []string {
 // Timeouts for a command on one node, which may be paused or unreachable, before the next is tried. Reading
 // the history takes longer: an hour of load produces a million messages.
 const (
-	patience        = 10 * time.Second
-	historyPatience = 10 * time.Minute
+	commandTimeout = 10 * time.Second
+	historyTimeout = 10 * time.Minute
 )
 
 // QueryEvery is the interval for polling with a command. Each poll starts a process, which takes about 40 ms
@@ -305,12 +305,12 @@ const QueryEvery = 400 * time.Millisecond
 
 // Query runs a command on the first node that responds and decodes its JSON output into out.
 func (c *Cluster) Query(ctx context.Context, out any, args ...string) error {
-	return c.each(ctx, patience, func(ctx context.Context, n *Node) error { return n.Query(ctx, out, args...) })
+	return c.tryEachNode(ctx, commandTimeout, func(ctx context.Context, n *Node) error { return n.Query(ctx, out, args...) })
 }
 
 // Events returns the raw output of "quorumta events" with the given flags.
 func (c *Cluster) Events(ctx context.Context, flags ...string) (lines []byte, err error) {
-	err = c.each(ctx, historyPatience, func(ctx context.Context, n *Node) (err error) {
+	err = c.tryEachNode(ctx, historyTimeout, func(ctx context.Context, n *Node) (err error) {
 		lines, err = n.Command(ctx, append([]string{"events"}, flags...)...)
 		return err
 	})
@@ -320,7 +320,7 @@ func (c *Cluster) Events(ctx context.Context, flags ...string) (lines []byte, er
 // Digest runs a deep comparison of every shard's replicas. The command fails if they differ, so its output is
 // used regardless of the exit status.
 func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
-	err = c.each(ctx, historyPatience, func(ctx context.Context, n *Node) error {
+	err = c.tryEachNode(ctx, historyTimeout, func(ctx context.Context, n *Node) error {
 		text, err := n.Command(ctx, "cluster", "digest", "--deep", "--json")
 		if json.Unmarshal(text, &d) == nil && len(d.Shards) > 0 {
 			return nil
@@ -331,7 +331,7 @@ func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 }
 
 // tryEachNode calls a function for each running node in turn, with a timeout, until one call succeeds.
-func (c *Cluster) each(ctx context.Context, patience time.Duration, ask func(context.Context, *Node) error) error {
+func (c *Cluster) tryEachNode(ctx context.Context, patience time.Duration, ask func(context.Context, *Node) error) error {
 	last := errors.New("none runs")
 	for _, n := range c.Nodes {
 		if !n.Running() {
@@ -371,7 +371,7 @@ func (n *Node) Command(ctx context.Context, args ...string) ([]byte, error) {
 
 // editConfig adapts the configuration that init generated and applies o.Edit. On a separate host, the metrics
 // listener moves off loopback so that it can be reached.
-func (n *Node) edit(o Options) error {
+func (n *Node) editConfig(o Options) error {
 	text, err := os.ReadFile(n.Config)
 	if err != nil {
 		return fmt.Errorf("read the configuration of %s: %w", n.Name, err)
@@ -397,4 +397,4 @@ func KeepLog(config []byte, size string) []byte {
 }
 
 // loopbackAddress returns 127.0.0.1 with the given port.
-func address(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

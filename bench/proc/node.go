@@ -28,7 +28,7 @@ type Node struct {
 	binary string
 	env    []string
 	launch func(node string, cmd *exec.Cmd) error // nil: cmd.Start
-	ports  *claimed                               // nil on a host of its own
+	ports  *portRange                             // nil on a host of its own
 
 	mu   sync.Mutex
 	cmd  *exec.Cmd
@@ -113,7 +113,7 @@ func (n *Node) PID() int {
 func (n *Node) Kill() {
 	// If the signal fails, the process is already exiting.
 	_ = n.Signal(syscall.SIGKILL)
-	<-n.ended()
+	<-n.exited()
 }
 
 // Signal sends a signal to the process.
@@ -137,7 +137,7 @@ func (n *Node) signalTerm() { _ = n.Signal(syscall.SIGTERM) }
 // wait waits for the process to exit and returns its exit error.
 func (n *Node) wait(ctx context.Context) error {
 	select {
-	case <-n.ended():
+	case <-n.exited():
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		return n.err
@@ -147,7 +147,7 @@ func (n *Node) wait(ctx context.Context) error {
 }
 
 // exited returns a channel that is closed once the process is not running.
-func (n *Node) ended() <-chan struct{} {
+func (n *Node) exited() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.done == nil {
@@ -168,7 +168,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 		}
 		select {
 		case <-tick.C:
-		case <-n.ended():
+		case <-n.exited():
 			return fmt.Errorf("node %s ended while starting: see %s", n.Name, n.LogFile)
 		case <-ctx.Done():
 			return fmt.Errorf("node %s is not ready: %w: see %s", n.Name, ctx.Err(), n.LogFile)
@@ -202,10 +202,10 @@ func (n *Node) Memory() (now, peak int64, err error) {
 	}
 	for line := range strings.Lines(string(text)) {
 		if v, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			now = kilobytes(v)
+			now = parseKilobytes(v)
 		}
 		if v, ok := strings.CutPrefix(line, "VmHWM:"); ok {
-			peak = kilobytes(v)
+			peak = parseKilobytes(v)
 		}
 	}
 	if peak == 0 {
@@ -232,7 +232,7 @@ func (n *Node) CPU() (time.Duration, error) {
 }
 
 // parseKilobytes converts a /proc value such as "12 kB" to bytes.
-func kilobytes(s string) int64 {
+func parseKilobytes(s string) int64 {
 	k, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(s), " kB"), 10, 64)
 	return k << 10
 }

@@ -13,32 +13,32 @@ import (
 // blocks for the listeners that init generates, and more for a demo. No node uses the base itself. Bases are
 // baseSpacing apart, which allows maxNodes nodes, including those that join later.
 const (
-	hundreds = 8
-	apart    = 20
-	most     = apart - 1
+	portBlocks  = 8
+	baseSpacing = 20
+	maxNodes    = baseSpacing - 1
 )
 
 // portRange is a range of loopback ports reserved against other clusters in any process. Checking for free
 // ports is not enough, because nodes are killed and restarted. The reservation is a socket on the base port,
 // held until Cluster.Close or process exit.
-type claimed struct {
+type portRange struct {
 	base int
 	held net.Listener
 }
 
 // reservePorts reserves a free port range below the kernel's ephemeral ports.
-func claim(nodes int) (*claimed, error) {
-	if nodes > most {
-		return nil, fmt.Errorf("%d nodes are too many for loopback, which has ports for %d", nodes, most)
+func reservePorts(nodes int) (*portRange, error) {
+	if nodes > maxNodes {
+		return nil, fmt.Errorf("%d nodes are too many for loopback, which has ports for %d", nodes, maxNodes)
 	}
 	for range 1000 {
-		base := 10000 + 100*hundreds*rand.IntN(25) + apart*rand.IntN(100/apart)
-		held, err := net.Listen("tcp", address(base))
+		base := 10000 + 100*portBlocks*rand.IntN(25) + baseSpacing*rand.IntN(100/baseSpacing)
+		held, err := net.Listen("tcp", loopbackAddress(base))
 		if err != nil {
 			continue
 		}
-		if free(base) {
-			return &claimed{base, held}, nil
+		if portsFree(base) {
+			return &portRange{base, held}, nil
 		}
 		_ = held.Close()
 	}
@@ -54,10 +54,10 @@ func (c *Cluster) Close() {
 }
 
 // portsFree reports whether all node ports of the range at base are unused.
-func free(base int) bool {
-	for hundred := range hundreds {
-		for i := 1; i <= most; i++ {
-			l, err := net.Listen("tcp", address(base+100*hundred+i))
+func portsFree(base int) bool {
+	for hundred := range portBlocks {
+		for i := 1; i <= maxNodes; i++ {
+			l, err := net.Listen("tcp", loopbackAddress(base+100*hundred+i))
 			if err != nil {
 				return false
 			}
@@ -77,5 +77,5 @@ func Spare(config []byte) string {
 	if found := mailPort.FindSubmatch(config); found != nil {
 		port, _ = strconv.Atoi(string(found[1]))
 	}
-	return address(port + 300)
+	return loopbackAddress(port + 300)
 }

@@ -6,13 +6,13 @@ import "testing"
 func TestClaimsAreApart(t *testing.T) {
 	taken := map[int]bool{}
 	for range 25 { // most likely two of them draw one base, and other tests keep room
-		c, err := claim(3)
+		c, err := reservePorts(3)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer func() { _ = c.held.Close() }()
-		for i := range most + 1 {
-			for hundred := range hundreds {
+		for i := range maxNodes + 1 {
+			for hundred := range portBlocks {
 				if port := c.base + i + 100*hundred; taken[port] {
 					t.Fatalf("port %d belongs to two clusters", port)
 				} else {
@@ -21,7 +21,7 @@ func TestClaimsAreApart(t *testing.T) {
 			}
 		}
 	}
-	if _, err := claim(most + 1); err == nil {
+	if _, err := reservePorts(maxNodes + 1); err == nil {
 		t.Error("more nodes than ports")
 	}
 }

@@ -34,9 +34,9 @@ type Command struct {
 
 // Limits on the disk usage of the rejections, the loss of relay throughput, and the search time.
 const (
-	mostBytes = 100_000_000
-	mayLose   = 0.03
-	mayTake   = time.Second
+	maxBytes      = 100_000_000
+	maxRateLoss   = 0.03
+	maxSearchTime = time.Second
 )
 
 // Run measures, prints the results, and fails if a limit is exceeded.
@@ -53,26 +53,26 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
-	if err := refuse(ctx, t.Cluster.Nodes[0].SMTP, func() (string, bool) { return "ann@partner.example", false }); err != nil {
+	if err := sendRejected(ctx, t.Cluster.Nodes[0].SMTP, func() (string, bool) { return "ann@partner.example", false }); err != nil {
 		return err
 	}
-	before := processorTime(t)
+	before := totalCPU(t)
 	if err := flood(ctx, t, c.Count, 0); err != nil {
 		return err
 	}
-	each := (processorTime(t) - before) / time.Duration(c.Count)
-	found, err := search(ctx, t)
+	each := (totalCPU(t) - before) / time.Duration(c.Count)
+	found, err := timeSearch(ctx, t)
 	if err != nil {
 		return err
 	}
-	size := sizeOf(t)
+	size := diskUsage(t)
 	fmt.Printf("%d refusals take %.1f MB on all disks, and %v of processor time each\nthe one before them is found after %v (median of 5)\n", c.Count, float64(size)/1e6, each, found.Round(time.Millisecond))
-	kept, doubt, err := c.relay(ctx, t)
+	kept, doubt, err := c.measureRelayShare(ctx, t)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("beside so many an hour the relay rate is %.1f %% of that without (standard error %.1f, %d rounds)\n", 100*kept, 100*doubt, c.Rounds)
-	if size > mostBytes || found > mayTake || kept < 1-mayLose {
+	if size > maxBytes || found > maxSearchTime || kept < 1-maxRateLoss {
 		return errors.New("the refusals cost too much")
 	}
 	return nil
@@ -80,7 +80,7 @@ func (c *Command) Run(ctx context.Context) error {
 
 // sendRejected sends recipients that the node rejects, ten per connection. next supplies each sender and
 // whether more follow.
-func refuse(ctx context.Context, node string, next func() (from string, more bool)) error {
+func sendRejected(ctx context.Context, node string, next func() (from string, more bool)) error {
 	for more := true; more && ctx.Err() == nil; {
 		conn, err := textproto.Dial("tcp", node)
 		if err != nil {
@@ -118,7 +118,7 @@ func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration
 	began := time.Now()
 	for _, node := range slices.Repeat(t.Cluster.SMTP(), 2) {
 		all.Go(func() error {
-			return refuse(ctx, node, func() (string, bool) {
+			return sendRejected(ctx, node, func() (string, bool) {
 				n := done.Add(1)
 				time.Sleep(time.Until(began.Add(time.Duration(n) * pause)))
 				return fmt.Sprintf("%010x@%08x.example", rand.Uint64()>>24, rand.Uint32()), n < count
@@ -129,7 +129,7 @@ func flood(ctx context.Context, t *trial.Trial, count int64, pause time.Duration
 }
 
 // timeSearch returns the median duration of five searches for the partner's rejection.
-func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
+func timeSearch(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 	time.Sleep(2 * time.Second) // let the nodes flush the rejections to disk
 	var times []time.Duration
 	for i := range 5 {
@@ -148,7 +148,7 @@ func search(ctx context.Context, t *trial.Trial) (time.Duration, error) {
 
 // measureRelayShare returns the fraction of the relay rate that remains during a flood, and its standard
 // error. The rate varies by 10% within seconds, so one continuous load is sampled in many short rounds.
-func (c *Command) relay(ctx context.Context, t *trial.Trial) (share, doubt float64, err error) {
+func (c *Command) measureRelayShare(ctx context.Context, t *trial.Trial) (share, doubt float64, err error) {
 	sending, enough := context.WithCancel(ctx)
 	sent := make(chan error, 1)
 	go func() {
@@ -188,7 +188,7 @@ func (c *Command) rate(ctx context.Context, t *trial.Trial, flooded bool) (float
 }
 
 // totalCPU returns the CPU time used by all nodes.
-func processorTime(t *trial.Trial) (all time.Duration) {
+func totalCPU(t *trial.Trial) (all time.Duration) {
 	for _, n := range t.Cluster.Nodes {
 		used, _ := n.CPU() // a dead node makes the flood fail anyway
 		all += used
@@ -197,7 +197,7 @@ func processorTime(t *trial.Trial) (all time.Duration) {
 }
 
 // diskUsage returns the size of the recorded rejections and statistics on all nodes.
-func sizeOf(t *trial.Trial) (size int64) {
+func diskUsage(t *trial.Trial) (size int64) {
 	for _, n := range t.Cluster.Nodes {
 		for _, folder := range []string{"refused", "stats"} {
 			_ = filepath.WalkDir(filepath.Join(filepath.Dir(n.Config), "data", folder), func(path string, _ fs.DirEntry, _ error) error {

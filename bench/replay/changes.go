@@ -12,7 +12,7 @@ import (
 type rules map[string][]string
 
 // baseRules returns the configuration from which changes are made.
-func firstRules(hops []string) rules {
+func baseRules(hops []string) rules {
 	return rules{
 		"limits":   {"message: 50MB", "recipients: 1000", "connections: 4000", "per_client: 4000"},
 		"lookups":  {`{name: routes, pairs: "campus.example=` + hops[1] + `"}`, `{name: access, pairs: "x@spam.example=REJECT"}`},
@@ -53,8 +53,8 @@ type edit struct{ key, instead, row string }
 // edits returns one edit of each kind, with random values. n makes rate limit names unique, since their
 // counters persist.
 func edits(random *rand.Rand, n int, hops []string) []edit {
-	domain, sender, hop := one(random, domains), one(random, senders), one(random, hops)
-	do, size := one(random, []string{"reject", "defer", "hold", "discard"}), 2000+random.IntN(6000)
+	domain, sender, hop := pick(random, domains), pick(random, senders), pick(random, hops)
+	do, size := pick(random, []string{"reject", "defer", "hold", "discard"}), 2000+random.IntN(6000)
 	row := fmt.Sprintf
 	return []edit{
 		{"routers", "", row(`{name: own, if: 'rcpt.domain == %q', hosts: [%q]}`, domain, hop)},
@@ -62,13 +62,13 @@ func edits(random *rand.Rand, n int, hops []string) []edit {
 		{"routers", "", row(`{name: gone, if: 'rcpt.domain == %q && rcpt.local.startsWith("r")', redirect: {data: '":fail: closed"'}}`, domain)},
 		{"routers", "name: teams", `{name: teams, if: 'rcpt.local.startsWith("team-")', redirect: {data: '"c" + rcpt.local.substring(5) + "@campus.example"'}}`},
 		{"lookups", "name: routes", row(`{name: routes, pairs: "%s=%s"}`, domain, hop)},
-		{"lookups", "name: access", row(`{name: access, pairs: "%s=%s"}`, sender, one(random, []string{"REJECT", "DEFER", "HOLD", "DISCARD"}))},
+		{"lookups", "name: access", row(`{name: access, pairs: "%s=%s"}`, sender, pick(random, []string{"REJECT", "DEFER", "HOLD", "DISCARD"}))},
 		{"rcpt", "", row(`{name: pair, if: 'sender == %q && rcpt.domain != %q', do: %s}`, sender, domain, do)},
 		{"rcpt", "name: closed", row(`{name: closed, if: 'rcpt.domain == %q', do: reject}`, domain)},
 		{"rcpt", "", row(`{name: mark, if: 'rcpt.domain == %q', headers_add: [%q]}`, domain, addedField)},
 		{"content", "", row(`{name: lead, if: 'rcpt.domain == %q', redirect: "d${rcpt.local}@else.example"}`, domain)},
 		{"connect", "", row(`{name: one, if: 'string(client.ip) == "127.0.0.%d"', do: reject}`, 2+random.IntN(5))},
-		{"content", "", row(`{name: words, if: 'header["Subject"] == %q', do: %s}`, one(random, subjects), do)},
+		{"content", "", row(`{name: words, if: 'header["Subject"] == %q', do: %s}`, pick(random, subjects), do)},
 		{"content", "", row(`{name: size, if: 'message.size > %d && from == %q', do: %s}`, size, sender, do)},
 		{"content", "name: attachments", `{name: attachments, if: 'parts.exists(p, p.extension == "xlsm")', do: reject}`},
 		{"content", "", row(`{name: team, if: 'sender == %q && header["X-Team"] == "north"', do: reject}`, sender)},
@@ -81,7 +81,7 @@ func edits(random *rand.Rand, n int, hops []string) []edit {
 }
 
 // withRandomEdits returns a copy of r with one to three random edits, and a description of them.
-func (r rules) changed(random *rand.Rand, n int, hops []string) (rules, string) {
+func (r rules) withRandomEdits(random *rand.Rand, n int, hops []string) (rules, string) {
 	all, out := edits(random, n, hops), maps.Clone(r)
 	var what []string
 	for _, i := range random.Perm(len(all))[:1+random.IntN(3)] {

@@ -51,10 +51,10 @@ func (c *Foretold) Run(ctx context.Context) error {
 }
 
 // testbed is a cluster with its test mail and next hops.
-type bed struct {
+type testbed struct {
 	*trial.Trial
 	hops *hops
-	mail []letter
+	mail []testMessage
 	// first is the base configuration. until is when the last mail was sent under it.
 	first rules
 	until time.Time
@@ -65,12 +65,12 @@ type bed struct {
 // Measure runs a cluster in dir, writes the score of each change to out, and returns the total.
 func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all Score, err error) {
 	random := rand.New(rand.NewPCG(c.Seed, 0))
-	b := &bed{mail: letters(random, c.Messages)}
-	if b.hops, err = listen(3); err != nil {
+	b := &testbed{mail: generateMessages(random, c.Messages)}
+	if b.hops, err = startHops(3); err != nil {
 		return all, err
 	}
 	defer b.hops.close()
-	b.first = firstRules(b.hops.addresses)
+	b.first = baseRules(b.hops.addresses)
 	b.Trial, err = trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Edit: func(_ string, config []byte) []byte {
 		return withRules(config, b.first.String())
 	}})
@@ -78,7 +78,7 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 		return all, err
 	}
 	defer b.Close()
-	if err := b.upgraded(ctx); err != nil {
+	if err := b.waitForNewestFormat(ctx); err != nil {
 		return all, err
 	}
 	before, err := b.send(ctx)
@@ -86,8 +86,8 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 	time.Sleep(time.Until(b.until))
 	for n := 0; n < c.Changes && err == nil; n++ {
 		var s Score
-		changed, what := b.first.changed(random, n, b.hops.addresses)
-		s, err = b.try(ctx, changed, before, out)
+		changed, what := b.first.withRandomEdits(random, n, b.hops.addresses)
+		s, err = b.tryChange(ctx, changed, before, out)
 		fmt.Fprintf(out, "%s: %+v\n", what, s)
 		all = Score{all.Decisions + s.Decisions, all.Changed + s.Changed, all.Unknown + s.Unknown, all.Wrong + s.Wrong}
 	}
@@ -95,7 +95,7 @@ func (c *Foretold) Measure(ctx context.Context, dir string, out io.Writer) (all 
 }
 
 // waitForNewestFormat waits until every node uses the newest format version.
-func (b *bed) upgraded(ctx context.Context) error {
+func (b *testbed) waitForNewestFormat(ctx context.Context) error {
 	return trial.Wait(ctx, "the newest level", 100*time.Millisecond, func() (bool, error) {
 		for _, n := range b.Cluster.Nodes {
 			var u struct{ Level, Newest int }
@@ -108,7 +108,7 @@ func (b *bed) upgraded(ctx context.Context) error {
 }
 
 // writeConfig writes the first node's configuration with the rules r to a file and returns its path.
-func (b *bed) written(r rules) (string, error) {
+func (b *testbed) writeConfig(r rules) (string, error) {
 	node := b.Cluster.Nodes[0]
 	path := filepath.Join(filepath.Dir(node.Config), "new.yaml")
 	if b.config == nil {
@@ -122,13 +122,13 @@ func (b *bed) written(r rules) (string, error) {
 
 // tryChange previews a change, pushes it, resends the mail, restores the base configuration, and scores the
 // preview.
-func (b *bed) try(ctx context.Context, changed rules, before outcomes, out io.Writer) (s Score, err error) {
+func (b *testbed) tryChange(ctx context.Context, changed rules, before outcomes, out io.Writer) (s Score, err error) {
 	node := b.Cluster.Nodes[0]
-	path, err := b.written(changed)
+	path, err := b.writeConfig(changed)
 	if err != nil {
 		return s, err
 	}
-	lines, err := node.Command(ctx, "cluster", "config", "diff", path, "--details", "--since", "1h", "--until", b.until.Format(inCommands))
+	lines, err := node.Command(ctx, "cluster", "config", "diff", path, "--details", "--since", "1h", "--until", b.until.Format(timeFlagLayout))
 	if err != nil {
 		return s, err
 	}
@@ -147,7 +147,7 @@ func (b *bed) try(ctx context.Context, changed rules, before outcomes, out io.Wr
 	}
 	after, err := b.send(ctx)
 	if err == nil {
-		path, err = b.written(b.first)
+		path, err = b.writeConfig(b.first)
 	}
 	if err == nil {
 		_, err = node.Command(ctx, "cluster", "config", "push", path)
@@ -173,7 +173,7 @@ func (f *fate) outcome() string {
 	seen := []string{map[string]string{"accept": "2", "hold": "2", "discard": "2", "defer": "4", "reject": "5"}[f.Do]}
 	for _, to := range f.To {
 		if f.Do == "accept" && to.Via != "" && markOf(to.Address) != "" {
-			seen = append(seen, arrival(to.Via, f.Sender, to.Address, slices.Contains(f.Header, addedField)))
+			seen = append(seen, formatArrival(to.Via, f.Sender, to.Address, slices.Contains(f.Header, addedField)))
 		}
 	}
 	slices.Sort(seen)
@@ -183,7 +183,7 @@ func (f *fate) outcome() string {
 // score compares the observed outcomes with the predictions and prints the differences.
 func score(before, after outcomes, foretold map[string]decision, out io.Writer) (s Score) {
 	for mark := range before {
-		was, is := before.of(mark), after.of(mark)
+		was, is := before.summary(mark), after.summary(mark)
 		wantWas, want := was, was
 		d, listed := foretold[mark]
 		s.Decisions++
@@ -205,7 +205,7 @@ func score(before, after outcomes, foretold map[string]decision, out io.Writer) 
 
 // send sends all test mail in sequence, waits until everything but held mail is delivered, and returns the
 // outcomes.
-func (b *bed) send(ctx context.Context) (outcomes, error) {
+func (b *testbed) send(ctx context.Context) (outcomes, error) {
 	seen := outcomes{}
 	nodes := b.Cluster.SMTP()
 	for i, l := range b.mail {
@@ -217,6 +217,6 @@ func (b *bed) send(ctx context.Context) (outcomes, error) {
 		var c proc.Count
 		return b.Cluster.Query(ctx, &c, "queue", "count") == nil && c.Due+c.InFlight+c.Deferred == 0, nil
 	})
-	b.hops.take(seen)
+	b.hops.drainInto(seen)
 	return seen, err
 }

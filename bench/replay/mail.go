@@ -28,7 +28,7 @@ var (
 const addedField = "X-Checked: yes"
 
 // testMessage is a generated message and its client.
-type letter struct {
+type testMessage struct {
 	client   byte // last byte of the client's loopback address
 	from     string
 	to       []string
@@ -43,18 +43,18 @@ var mark = regexp.MustCompile(`r\d+x\d`)
 func markOf(address string) string { return mark.FindString(address) }
 
 // pick returns a random element of a slice.
-func one[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
+func pick[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
 
 // generateMessages returns n random messages.
-func letters(random *rand.Rand, n int) (all []letter) {
+func generateMessages(random *rand.Rand, n int) (all []testMessage) {
 	for i := range n {
-		l := letter{client: byte(1 + random.IntN(6)), from: one(random, senders), announce: random.IntN(2) == 0}
-		for j := range one(random, []int{1, 1, 1, 2, 4}) {
-			l.to = append(l.to, fmt.Sprintf("%sr%dx%d@%s", one(random, []string{"", "", "", "team-"}), i, j, one(random, domains)))
+		l := testMessage{client: byte(1 + random.IntN(6)), from: pick(random, senders), announce: random.IntN(2) == 0}
+		for j := range pick(random, []int{1, 1, 1, 2, 4}) {
+			l.to = append(l.to, fmt.Sprintf("%sr%dx%d@%s", pick(random, []string{"", "", "", "team-"}), i, j, pick(random, domains)))
 		}
 		l.content = fmt.Sprintf("From: %s\r\nSubject: %s\r\nX-Team: %s\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\n%s", l.from,
-			one(random, subjects), one(random, []string{"north", "south"}), strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
-		if name := one(random, files); name != "" {
+			pick(random, subjects), pick(random, []string{"north", "south"}), strings.Repeat("A line of the text, as long as lines are.\r\n", random.IntN(200)))
+		if name := pick(random, files); name != "" {
 			l.content += "--b\r\nContent-Disposition: attachment; filename=" + name + "\r\n\r\ndata\r\n"
 		}
 		l.content += "--b--\r\n"
@@ -67,17 +67,17 @@ func letters(random *rand.Rand, n int) (all []letter) {
 type outcomes map[string][]string
 
 // summary returns a recipient's outcomes as one sorted string.
-func (o outcomes) of(mark string) string {
+func (o outcomes) summary(mark string) string {
 	return strings.Join(slices.Sorted(slices.Values(o[mark])), "; ")
 }
 
 // formatArrival describes one delivery for comparison.
-func arrival(hop, from, to string, added bool) string {
+func formatArrival(hop, from, to string, added bool) string {
 	return fmt.Sprintf("at %s from %s to %s, with a field: %t", hop, from, to, added)
 }
 
 // send submits the message to node and records each recipient's final reply class in seen.
-func (l *letter) send(node string, seen outcomes) error {
+func (l *testMessage) send(node string, seen outcomes) error {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, l.client)}}
 	conn, err := d.Dial("tcp", node)
 	if err != nil {
@@ -130,7 +130,7 @@ type hops struct {
 }
 
 // startHops starts n next hops on loopback.
-func listen(n int) (*hops, error) {
+func startHops(n int) (*hops, error) {
 	h := &hops{got: outcomes{}}
 	for range n {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -154,7 +154,7 @@ func (h *hops) close() {
 }
 
 // drainInto moves the deliveries recorded since the last call to into.
-func (h *hops) take(into outcomes) {
+func (h *hops) drainInto(into outcomes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for mark, arrivals := range h.got {
@@ -189,7 +189,7 @@ func (h *hop) Data(r io.Reader) error {
 	defer h.mu.Unlock()
 	for _, to := range h.to {
 		if mark := markOf(to); mark != "" && err == nil {
-			h.got[mark] = append(h.got[mark], arrival(h.address, h.from, to, bytes.Contains(content, []byte(addedField))))
+			h.got[mark] = append(h.got[mark], formatArrival(h.address, h.from, to, bytes.Contains(content, []byte(addedField))))
 		}
 	}
 	return err

@@ -33,7 +33,7 @@ const (
 )
 
 // timeFlagLayout is the time format of the --until flag.
-const inCommands = "2006-01-02T15:04:05"
+const timeFlagLayout = "2006-01-02T15:04:05"
 
 // Run measures, prints the results, and fails if a limit is exceeded.
 func (c *Command) Run(ctx context.Context) error {
@@ -47,7 +47,7 @@ func (c *Command) Run(ctx context.Context) error {
 		return err
 	}
 	t, err := trial.Start(ctx, trial.Options{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Backup: backup, Edit: func(_ string, config []byte) []byte {
-		return withRules(config, fifty(smarthostOf(config)))
+		return withRules(config, fiftyRulesFor(smarthostOf(config)))
 	}})
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (c *Command) Run(ctx context.Context) error {
 	if err = errors.Join(err, t.WaitEmpty(ctx)); err != nil {
 		return err
 	}
-	took, rate, err := c.beside(ctx, t, now, full.Rate/2)
+	took, rate, err := c.previewUnderLoad(ctx, t, now, full.Rate/2)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *Command) Run(ctx context.Context) error {
 
 // previewUnderLoad previews a change against the day's history while sending mail at rate. It returns the
 // preview's duration and the relay rate meanwhile.
-func (c *Command) beside(ctx context.Context, t *trial.Trial, until time.Time, rate float64) (time.Duration, float64, error) {
+func (c *Command) previewUnderLoad(ctx context.Context, t *trial.Trial, until time.Time, rate float64) (time.Duration, float64, error) {
 	node := t.Cluster.Nodes[0]
 	config, err := os.ReadFile(node.Config)
 	if err != nil {
@@ -92,7 +92,7 @@ func (c *Command) beside(ctx context.Context, t *trial.Trial, until time.Time, r
 	}()
 	time.Sleep(2 * time.Second) // let the load reach a steady state
 	began, before := time.Now(), t.Sink.Stats().Messages
-	out, err := node.Command(ctx, "cluster", "config", "diff", path, "--since", "25h", "--until", until.Format(inCommands))
+	out, err := node.Command(ctx, "cluster", "config", "diff", path, "--since", "25h", "--until", until.Format(timeFlagLayout))
 	took, relayed := time.Since(began), t.Sink.Stats().Messages-before
 	enough()
 	fmt.Printf("%s\n", out)
@@ -115,7 +115,9 @@ func withRules(config []byte, rules string) []byte {
 func smarthostOf(config []byte) string { return string(smarthost.FindSubmatch(config)[1]) }
 
 // fiftyRulesFor returns 50 rules of different kinds, which most mail passes, for the given smarthost.
-func fifty(smarthost string) string { return strings.ReplaceAll(fiftyRules, "SMARTHOST", smarthost) }
+func fiftyRulesFor(smarthost string) string {
+	return strings.ReplaceAll(fiftyRules, "SMARTHOST", smarthost)
+}
 
 //go:embed fifty.yaml
 var fiftyRules string

@@ -61,7 +61,7 @@ func (s *Sink) WriteTo(w io.Writer) (int64, error) {
 		seen = append(seen, v)
 		return nil
 	})
-	c := &counting{w: w}
+	c := &countingWriter{w: w}
 	b := bufio.NewWriterSize(c, 64<<10)
 	e := json.NewEncoder(b)
 	if err := e.Encode(Line{Sink: &stats}); err != nil {
@@ -77,12 +77,12 @@ func (s *Sink) WriteTo(w io.Writer) (int64, error) {
 }
 
 // countingWriter counts the bytes written to w.
-type counting struct {
+type countingWriter struct {
 	w io.Writer
 	n int64
 }
 
-func (c *counting) Write(p []byte) (int, error) {
+func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.w.Write(p)
 	c.n += int64(n)
 	return n, err

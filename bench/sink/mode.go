@@ -63,7 +63,7 @@ func (d *Duration) UnmarshalText(b []byte) error {
 }
 
 // validate returns an error if a field of m is out of range.
-func (m Mode) check() error {
+func (m Mode) validate() error {
 	switch m.Action {
 	case "", Accept, Defer, Reject, Close, Silent, Refuse:
 	default:
@@ -79,11 +79,11 @@ func (m Mode) check() error {
 }
 
 // triggers reports whether m's action is a and the random sample selects this message.
-func (m Mode) strikes(a Action) bool {
+func (m Mode) triggers(a Action) bool {
 	return m.Action == a && (m.Percent == 0 || rand.IntN(100) < m.Percent)
 }
 
 // appliesAt reports whether Defer and Reject apply at stage.
-func (m Mode) at(stage string) bool {
+func (m Mode) appliesAt(stage string) bool {
 	return m.Stage == stage || (m.Stage == "" && stage == AtDot)
 }

@@ -18,10 +18,10 @@ type session struct {
 	sink *Sink
 	// nc carries the session, with TLS after STARTTLS. raw is the underlying connection, which the sink
 	// tracks.
-	nc    net.Conn
-	below net.Conn
-	r     *bufio.Reader
-	w     *bufio.Writer
+	nc  net.Conn
+	raw net.Conn
+	r   *bufio.Reader
+	w   *bufio.Writer
 	// helo is the client's HELO name, truncated to maxHelo bytes.
 	helo string
 	// mail is set once MAIL is accepted. to lists the recipients accepted since.
@@ -49,29 +49,29 @@ var (
 )
 
 func newSession(ctx context.Context, s *Sink, nc net.Conn) *session {
-	return &session{ctx: ctx, sink: s, nc: nc, below: nc,
+	return &session{ctx: ctx, sink: s, nc: nc, raw: nc,
 		r: bufio.NewReaderSize(nc, 16<<10), w: bufio.NewWriterSize(nc, 1<<10)}
 }
 
 // markClosed removes the session from the count of open ones. It is idempotent.
-func (s *session) over() {
+func (s *session) markClosed() {
 	if !s.quit {
 		s.quit = true
-		s.sink.tally.add(func(t *Stats) { t.Open-- })
+		s.sink.tally.update(func(t *Stats) { t.Open-- })
 	}
 }
 
 // serve runs the session until it ends.
 func (s *session) serve() {
-	defer s.over()
+	defer s.markClosed()
 	s.reply("220 sink.bench.example ESMTP")
 	for {
-		line, err := s.line()
+		line, err := s.readLine()
 		if err == nil {
-			err = s.command(line)
+			err = s.handleCommand(line)
 		}
 		if errors.Is(err, errSilent) {
-			if s.sink.hush(s.below) {
+			if s.sink.markSilent(s.raw) {
 				s.nc.SetDeadline(time.Time{})
 				io.Copy(io.Discard, s.nc)
 			}
@@ -98,7 +98,7 @@ func (s *session) flush() error {
 }
 
 // readLine reads a command without its line ending.
-func (s *session) line() ([]byte, error) {
+func (s *session) readLine() ([]byte, error) {
 	if s.r.Buffered() == 0 {
 		if err := s.flush(); err != nil {
 			return nil, err
@@ -113,15 +113,15 @@ func (s *session) line() ([]byte, error) {
 }
 
 // handleCommand executes one SMTP command. An error ends the session.
-func (s *session) command(line []byte) error {
+func (s *session) handleCommand(line []byte) error {
 	verb, rest, _ := bytes.Cut(line, []byte(" "))
 	switch string(bytes.ToUpper(verb)) {
 	case "EHLO", "LHLO":
 		s.greet(rest)
 		s.reply("250-sink.bench.example\r\n250-PIPELINING\r\n250-8BITMIME\r\n250-SMTPUTF8\r\n" +
-			"250-ENHANCEDSTATUSCODES\r\n250-CHUNKING\r\n" + s.offer() + "250 SIZE 0")
+			"250-ENHANCEDSTATUSCODES\r\n250-CHUNKING\r\n" + s.startTLSOffer() + "250 SIZE 0")
 	case "STARTTLS":
-		return s.secure()
+		return s.startTLS()
 	case "HELO":
 		s.greet(rest)
 		s.reply("250 sink.bench.example")
@@ -141,7 +141,7 @@ func (s *session) command(line []byte) error {
 	case "NOOP":
 		s.reply("250 2.0.0 Ok")
 	case "QUIT":
-		s.over() // before the reply, since the client may then check the count
+		s.markClosed() // before the reply, since the client may then check the count
 		s.reply("221 2.0.0 Bye")
 		s.w.Flush()
 		return errQuit
@@ -152,16 +152,16 @@ func (s *session) command(line []byte) error {
 }
 
 // startTLSOffer returns the STARTTLS line of the EHLO reply, or "" if TLS is unavailable or already active.
-func (s *session) offer() string {
-	if s.sink.o.TLS == nil || s.nc != s.below {
+func (s *session) startTLSOffer() string {
+	if s.sink.o.TLS == nil || s.nc != s.raw {
 		return ""
 	}
 	return "250-STARTTLS\r\n"
 }
 
 // startTLS handles STARTTLS (RFC 3207).
-func (s *session) secure() error {
-	if s.offer() == "" {
+func (s *session) startTLS() error {
+	if s.startTLSOffer() == "" {
 		s.reply("503 5.5.1 Not now")
 		return nil
 	}
@@ -170,7 +170,7 @@ func (s *session) secure() error {
 		return err
 	}
 	s.reset()
-	s.nc = tls.Server(s.below, s.sink.o.TLS)
+	s.nc = tls.Server(s.raw, s.sink.o.TLS)
 	s.r.Reset(s.nc) // discard input received before the handshake
 	s.w.Reset(s.nc)
 	return nil
@@ -200,11 +200,11 @@ func (s *session) rcpt(rest []byte) {
 		s.reply("501 5.1.3 Bad address")
 	case len(s.to) >= maxRecipients:
 		s.reply("452 4.5.3 Too many recipients")
-	case m.at(AtRcpt) && m.strikes(Defer):
-		s.sink.tally.add(func(t *Stats) { t.Deferred++ })
+	case m.appliesAt(AtRcpt) && m.triggers(Defer):
+		s.sink.tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")
-	case m.at(AtRcpt) && m.strikes(Reject):
-		s.sink.tally.add(func(t *Stats) { t.Rejected++ })
+	case m.appliesAt(AtRcpt) && m.triggers(Reject):
+		s.sink.tally.update(func(t *Stats) { t.Rejected++ })
 		s.reply("550 5.1.1 Rejected as asked")
 	default:
 		s.to = append(s.to, string(after[:end]))
@@ -230,12 +230,12 @@ func (s *session) data() error {
 			return err
 		}
 		if start && string(line) == ".\r\n" {
-			return s.dot()
+			return s.finishMessage()
 		}
 		if start && line[0] == '.' { // RFC 5321, section 4.5.2
 			line = line[1:]
 		}
-		s.take(line)
+		s.consume(line)
 		start = err == nil
 	}
 }
@@ -255,7 +255,7 @@ func (s *session) bdat(rest []byte) error {
 		if err != nil {
 			return err
 		}
-		s.take(chunk)
+		s.consume(chunk)
 		s.r.Discard(len(chunk))
 		n -= int64(len(chunk))
 	}
@@ -264,14 +264,14 @@ func (s *session) bdat(rest []byte) error {
 		return nil
 	}
 	if last {
-		return s.dot()
+		return s.finishMessage()
 	}
 	s.reply("250 2.0.0 Ok")
 	return nil
 }
 
 // consume counts the next piece of content and collects the header.
-func (s *session) take(p []byte) {
+func (s *session) consume(p []byte) {
 	s.size += int64(len(p))
 	if s.whole {
 		return
@@ -288,7 +288,7 @@ func (s *session) take(p []byte) {
 }
 
 // finishMessage counts a complete message and replies according to the sink's mode.
-func (s *session) dot() error {
+func (s *session) finishMessage() error {
 	m := s.sink.Mode()
 	if m.Delay > 0 && !s.pause(time.Duration(m.Delay)) {
 		return errQuit
@@ -299,22 +299,22 @@ func (s *session) dot() error {
 		s.sink.o.Header(s.head)
 	}
 	switch {
-	case m.at(AtDot) && m.strikes(Defer):
-		tally.add(func(t *Stats) { t.Deferred++ })
+	case m.appliesAt(AtDot) && m.triggers(Defer):
+		tally.update(func(t *Stats) { t.Deferred++ })
 		s.reply("451 4.7.1 Deferred as asked")
-	case m.at(AtDot) && m.strikes(Reject):
-		tally.add(func(t *Stats) { t.Rejected++ })
+	case m.appliesAt(AtDot) && m.triggers(Reject):
+		tally.update(func(t *Stats) { t.Rejected++ })
 		s.reply("554 5.7.1 Rejected as asked")
-	case m.strikes(Close):
+	case m.triggers(Close):
 		if m.Count {
 			tally.count(benchID(s.head), s.helo, s.to, s.size)
 		}
-		tally.add(func(t *Stats) { t.Closed++ })
+		tally.update(func(t *Stats) { t.Closed++ })
 		return errClosed
 	case m.Action == Silent:
 		return errSilent
 	case m.DropEvery > 0 && s.sink.drops.Add(1)%m.DropEvery == 0:
-		tally.add(func(t *Stats) { t.Dropped++ })
+		tally.update(func(t *Stats) { t.Dropped++ })
 		s.reply("250 2.0.0 Ok")
 	default:
 		tally.count(benchID(s.head), s.helo, s.to, s.size)

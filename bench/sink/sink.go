@@ -46,7 +46,7 @@ type Sink struct {
 
 // Listen opens the port. Connections are served once Run is called.
 func Listen(o Options) (*Sink, error) {
-	if err := o.Mode.check(); err != nil {
+	if err := o.Mode.validate(); err != nil {
 		return nil, err
 	}
 	if o.Limit == 0 {
@@ -96,7 +96,7 @@ func reopen(address string) (l net.Listener, err error) {
 // SetMode changes the sink's behavior, also for open connections: leaving Silent closes those held, and Refuse
 // closes all. It fails if m is invalid or the port cannot be reopened.
 func (s *Sink) SetMode(m Mode) error {
-	if err := m.check(); err != nil {
+	if err := m.validate(); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -130,7 +130,7 @@ func (s *Sink) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, s.closeAll)
 	defer stop()
 	for ctx.Err() == nil {
-		l, changed := s.current()
+		l, changed := s.currentListener()
 		if l == nil {
 			select {
 			case <-changed:
@@ -149,12 +149,12 @@ func (s *Sink) Run(ctx context.Context) error {
 			}
 			continue
 		}
-		if !s.enter(ctx, nc) {
+		if !s.register(ctx, nc) {
 			nc.Close()
 			continue
 		}
 		wg.Go(func() {
-			defer s.leave(nc)
+			defer s.unregister(nc)
 			newSession(ctx, s, nc).serve()
 		})
 	}
@@ -163,21 +163,21 @@ func (s *Sink) Run(ctx context.Context) error {
 
 // currentListener returns the listener, which is nil in Refuse mode, and a channel that is closed at the next
 // mode change.
-func (s *Sink) current() (net.Listener, <-chan struct{}) {
+func (s *Sink) currentListener() (net.Listener, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listener, s.changed
 }
 
 // register tracks a new connection. It returns false if the sink is stopping or refusing.
-func (s *Sink) enter(ctx context.Context, nc net.Conn) bool {
+func (s *Sink) register(ctx context.Context, nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if ctx.Err() != nil || s.mode.Action == Refuse {
 		return false
 	}
 	s.conns[nc] = false
-	s.tally.add(func(t *Stats) {
+	s.tally.update(func(t *Stats) {
 		t.Connections++
 		t.Open++
 		t.Peak = max(t.Peak, t.Open)
@@ -186,7 +186,7 @@ func (s *Sink) enter(ctx context.Context, nc net.Conn) bool {
 }
 
 // unregister closes a connection and stops tracking it.
-func (s *Sink) leave(nc net.Conn) {
+func (s *Sink) unregister(nc net.Conn) {
 	nc.Close()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -194,7 +194,7 @@ func (s *Sink) leave(nc net.Conn) {
 }
 
 // markSilent marks a connection as held in Silent mode. It returns false if the mode has changed since.
-func (s *Sink) hush(nc net.Conn) bool {
+func (s *Sink) markSilent(nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mode.Action != Silent {

@@ -84,9 +84,9 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 	}
 	t.stats.Messages++
 	run, number := t.splitLocked(id)
-	by := t.numberLocked(helo)
+	by := t.internLocked(helo)
 	for _, r := range recipients {
-		p := pair{run, number, t.numberLocked(r)}
+		p := pair{run, number, t.internLocked(r)}
 		v, known := t.seen[p]
 		if !known && len(t.seen) >= t.limit {
 			t.stats.Overflow++
@@ -103,7 +103,7 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 }
 
 // update calls f on the counters under the lock.
-func (t *tally) add(f func(*Stats)) {
+func (t *tally) update(f func(*Stats)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f(&t.stats)
@@ -114,15 +114,15 @@ func (t *tally) splitLocked(id string) (run, number uint32) {
 	if i := strings.LastIndexByte(id, '-'); i > 0 {
 		n, err := strconv.ParseUint(id[i+1:], 10, 32)
 		if err == nil && uint32(n) != plain && strconv.FormatUint(n, 10) == id[i+1:] {
-			return t.numberLocked(id[:i]), uint32(n)
+			return t.internLocked(id[:i]), uint32(n)
 		}
 	}
-	return t.numberLocked(id), plain
+	return t.internLocked(id), plain
 }
 
 // internLocked returns the number of name, assigning one if necessary. Beyond the limit it returns plain,
 // which bounds memory when every message has a new recipient.
-func (t *tally) numberLocked(name string) uint32 {
+func (t *tally) internLocked(name string) uint32 {
 	n, ok := t.names[name]
 	if ok {
 		return n

@@ -131,7 +131,7 @@ func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 		queue += peak
 	}
 	// The rate is steady, so the history grows in proportion to time.
-	first, last := r.Samples[0].At.Add(-between), r.Samples[len(r.Samples)-1].At
+	first, last := r.Samples[0].At.Add(-sampleInterval), r.Samples[len(r.Samples)-1].At
 	history := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
 	bound := 2*(queue+history) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
 	if slices.ContainsFunc(r.Acts, func(a Act) bool { return a.At.Before(at) && a.Back.After(since) }) {

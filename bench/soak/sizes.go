@@ -24,12 +24,12 @@ type Size struct {
 type Sizes []Size
 
 // sampleInterval is the time between samples.
-const between = 5 * time.Second
+const sampleInterval = 5 * time.Second
 
 // sample collects samples until ctx is done. It skips nodes that are down or unresponsive.
 func sample(ctx context.Context, nodes []*proc.Node) Sizes {
 	var all Sizes
-	for proc.Sleep(ctx, between) == nil {
+	for proc.Sleep(ctx, sampleInterval) == nil {
 		for _, n := range nodes {
 			memory, _, err := n.Memory()
 			if err != nil {
@@ -59,11 +59,11 @@ func (s Sizes) Third(third int) Size {
 
 // maxGrowth is the factor by which usage in the last third may exceed that in the second, by which time caches
 // are full.
-const growth = 1.2
+const maxGrowth = 1.2
 
 // Level reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
 // history keeps growing.
 func (s Sizes) Level() bool {
 	then, now := s.Third(1), s.Third(2)
-	return float64(now.Memory) <= growth*float64(then.Memory) && float64(now.Goroutines) <= growth*float64(then.Goroutines)
+	return float64(now.Memory) <= maxGrowth*float64(then.Memory) && float64(now.Goroutines) <= maxGrowth*float64(then.Goroutines)
 }

@@ -124,13 +124,13 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		wg.Go(func() { reports[i] = l.Run(running) })
 	}
 	wg.Go(func() { r.Samples = sample(running, t.Cluster.Nodes) })
-	r.Acts, err = o.trouble(running, t)
+	r.Acts, err = o.runOutages(running, t)
 	over()
 	wg.Wait()
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return r, err
 	}
-	r.sum(reports, t.Cluster.Nodes)
+	r.addLoadReports(reports, t.Cluster.Nodes)
 	o.Say(fmt.Sprintf("%d acknowledged; waiting for the rest", r.Acknowledged))
 	waiting, cancelWait := context.WithTimeout(ctx, o.Drain)
 	defer cancelWait()
@@ -194,7 +194,7 @@ func (o Options) outages() (plan []outage) {
 
 // runOutages stops and starts nodes as planned, and returns when ctx is done. A node is stopped only after the
 // previous one is ready again.
-func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
+func (o Options) runOutages(ctx context.Context, t *trial.Trial) ([]Act, error) {
 	began := time.Now()
 	var acts []Act
 	for _, next := range o.outages() {
@@ -227,7 +227,7 @@ func (o Options) trouble(ctx context.Context, t *trial.Trial) ([]Act, error) {
 }
 
 // addLoadReports sums the acknowledged messages and collects the unexplained refusals.
-func (r *Report) sum(reports []load.Report, nodes []*proc.Node) {
+func (r *Report) addLoadReports(reports []load.Report, nodes []*proc.Node) {
 	names := map[string]string{}
 	for _, n := range nodes {
 		names[n.SMTP] = n.Name
@@ -245,12 +245,12 @@ func (r *Report) sum(reports []load.Report, nodes []*proc.Node) {
 }
 
 // noticeWindow is how long a session may take to notice that its node was stopped.
-const notice = 3 * time.Second
+const noticeWindow = 3 * time.Second
 
 // explained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
 func (r *Report) explained(refusal load.Refusal, node string) bool {
 	return slices.ContainsFunc(r.Acts, func(a Act) bool {
-		return a.Node == node && !refusal.At.Before(a.At) && refusal.At.Before(a.Back.Add(notice)) &&
+		return a.Node == node && !refusal.At.Before(a.At) && refusal.At.Before(a.Back.Add(noticeWindow)) &&
 			(refusal.Code == 0 || refusal.Code == 421)
 	})
 }

@@ -10,7 +10,7 @@ import (
 func Configure(config []byte, settings ...string) []byte {
 	for _, line := range settings {
 		section, setting, ok := strings.Cut(line, ".")
-		if at := sectionEnd(config, section); ok && at >= 0 {
+		if at := sectionStart(config, section); ok && at >= 0 {
 			config = insert(config, at, "  "+setting+"\n")
 			continue
 		}
@@ -21,7 +21,7 @@ func Configure(config []byte, settings ...string) []byte {
 
 // FirstRouter inserts a router, given as a YAML flow mapping, before all others.
 func FirstRouter(config []byte, router string) []byte {
-	at := sectionEnd(config, "routers")
+	at := sectionStart(config, "routers")
 	if at < 0 {
 		return Configure(config, "routers:", "  - "+router)
 	}
@@ -30,7 +30,7 @@ func FirstRouter(config []byte, router string) []byte {
 
 // sectionStart returns the offset after the line that opens a block-style section, or -1 if there is none. The
 // line may end in a comment.
-func sectionEnd(config []byte, section string) int {
+func sectionStart(config []byte, section string) int {
 	found := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(section) + `:[ \t]*(#.*)?\n`).FindIndex(config)
 	if found == nil {
 		return -1

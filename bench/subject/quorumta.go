@@ -42,7 +42,7 @@ type Cluster struct {
 }
 
 // startTimeout is how long a cluster may take to start.
-const startPatience = 2 * time.Minute
+const startTimeout = 2 * time.Minute
 
 // NewCluster generates the configurations. It does not start the nodes.
 func NewCluster(p Place, o QuorumtaOptions) (*Cluster, error) {
@@ -80,7 +80,7 @@ func (c *Cluster) launch(node string, cmd *exec.Cmd) error {
 
 // Start starts the nodes and waits until all are ready and shard leadership is balanced.
 func (c *Cluster) Start(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := c.Cluster.Start(ctx); err != nil {
 		return err
@@ -90,7 +90,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 
 // WaitLed waits until every shard has a leader and no node leads more than its share.
 func (c *Cluster) WaitLed(ctx context.Context) error {
-	for !c.led(ctx) {
+	for !c.evenlyLed(ctx) {
 		select {
 		case <-time.After(proc.QueryEvery):
 		case <-ctx.Done():
@@ -101,7 +101,7 @@ func (c *Cluster) WaitLed(ctx context.Context) error {
 }
 
 // evenlyLed reports whether every shard has a leader and leadership is balanced.
-func (c *Cluster) led(ctx context.Context) bool {
+func (c *Cluster) evenlyLed(ctx context.Context) bool {
 	var s proc.Status
 	return c.Query(ctx, &s, "cluster", "status") == nil && s.EvenlyLed(len(c.Nodes))
 }

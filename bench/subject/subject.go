@@ -76,7 +76,7 @@ func Use(s Subject) (measure.Usage, error) {
 // WaitBanner waits until the server at address greets with 220, or ctx is done.
 func WaitBanner(ctx context.Context, address string) error {
 	for {
-		err := banner(ctx, address)
+		err := checkBanner(ctx, address)
 		if err == nil {
 			return nil
 		}
@@ -89,7 +89,7 @@ func WaitBanner(ctx context.Context, address string) error {
 }
 
 // checkBanner connects, checks for a 220 greeting and sends QUIT.
-func banner(ctx context.Context, address string) error {
+func checkBanner(ctx context.Context, address string) error {
 	var d net.Dialer
 	nc, err := d.DialContext(ctx, "tcp", address)
 	if err != nil {

@@ -25,7 +25,7 @@ func (s *Site) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, err
 	}
 	_ = conn.SetDeadline(time.Time{})
-	return &greeting{secured, []byte("220 logged in\r\n")}, nil
+	return &prefixedConn{secured, []byte("220 logged in\r\n")}, nil
 }
 
 // logIn performs EHLO, STARTTLS and AUTH PLAIN, and returns the TLS connection.
@@ -50,7 +50,7 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 	if err := say(220, "STARTTLS"); err != nil {
 		return nil, err
 	}
-	secured := tls.Client(conn, s.trust())
+	secured := tls.Client(conn, s.clientTLS())
 	if err := secured.HandshakeContext(ctx); err != nil {
 		return nil, fmt.Errorf("start TLS: %w", err)
 	}
@@ -63,13 +63,13 @@ func (s *Site) logIn(ctx context.Context, conn net.Conn) (net.Conn, error) {
 }
 
 // prefixedConn is a connection whose reads return left before any data from the peer.
-type greeting struct {
+type prefixedConn struct {
 	net.Conn
 	left []byte
 }
 
 // Read implements net.Conn.
-func (g *greeting) Read(b []byte) (int, error) {
+func (g *prefixedConn) Read(b []byte) (int, error) {
 	if len(g.left) == 0 {
 		return g.Conn.Read(b)
 	}

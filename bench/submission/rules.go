@@ -26,7 +26,7 @@ var shapes = []struct {
 }
 
 // expandRules returns all rules. in selects the template syntax for shapes[i].
-func (s *Site) written(in func(i int) string) []string {
+func (s *Site) expandRules(in func(i int) string) []string {
 	var all []string
 	for n := range rules {
 		i := n % len(shapes)
@@ -41,7 +41,7 @@ func (s *Site) written(in func(i int) string) []string {
 
 // Restrictions returns the rules as Postfix smtpd restrictions.
 func (s *Site) Restrictions() []string {
-	return s.written(func(i int) string { return shapes[i].postfix })
+	return s.expandRules(func(i int) string { return shapes[i].postfix })
 }
 
 const (
@@ -83,7 +83,7 @@ func (s *Site) Configure(config []byte) []byte {
 	}
 	var b strings.Builder
 	b.WriteString("\npolicy:\n  rcpt:\n")
-	for n, rule := range s.written(func(i int) string { return shapes[i].ours }) {
+	for n, rule := range s.expandRules(func(i int) string { return shapes[i].ours }) {
 		fmt.Fprintf(&b, "    - {name: r%d, %s}\n", n, rule)
 	}
 	b.WriteString("    - {name: people, if: client.login != \"\", do: accept}\n")

@@ -33,7 +33,7 @@ const (
 	// host is the name in the certificate.
 	host = "relay.bench.example"
 	// userCount is the number of accounts.
-	people = 1000
+	userCount = 1000
 )
 
 // New writes the site's files into the existing directory dir.
@@ -55,14 +55,14 @@ func (s *Site) Key() string { return filepath.Join(s.Dir, "relay.key") }
 func (s *Site) Users() string { return filepath.Join(s.Dir, "users") }
 
 // user and password return the credentials of the nth account.
-func user(n int64) string     { return fmt.Sprintf("user%d@bench.example", n%people) }
-func password(n int64) string { return fmt.Sprintf("secret %d", n%people) }
+func user(n int64) string     { return fmt.Sprintf("user%d@bench.example", n%userCount) }
+func password(n int64) string { return fmt.Sprintf("secret %d", n%userCount) }
 
 // writeUsers writes the accounts with a fast hash that both servers support. A slow hash would only measure
 // which server caches passwords.
 func (s *Site) writeUsers() error {
 	var b strings.Builder
-	for n := range int64(people) {
+	for n := range int64(userCount) {
 		salt := make([]byte, 8)
 		_, _ = rand.Read(salt) // it never fails
 		sum := sha512.Sum512(append([]byte(password(n)), salt...))
@@ -95,6 +95,6 @@ func (s *Site) writeCertificate() error {
 }
 
 // clientTLS returns the clients' TLS configuration. It has no session cache, so every handshake is a full one.
-func (s *Site) trust() *tls.Config {
+func (s *Site) clientTLS() *tls.Config {
 	return &tls.Config{ServerName: host, RootCAs: s.roots, MinVersion: tls.VersionTLS12}
 }

@@ -46,7 +46,7 @@ func Of(ctx context.Context, t *trial.Trial, victims ...*proc.Node) (Fault, erro
 func (f Fault) Takeover(s *sink.Sink, acked map[string]load.Record) float64 {
 	return firstSince(s, f.At, func(s sink.Seen) bool {
 		r, ok := acked[s.ID]
-		return ok && f.Shards[shard(r.QueueID)] && !r.At.After(f.At) && !f.struck(s.Helo)
+		return ok && f.Shards[shard(r.QueueID)] && !r.At.After(f.At) && !f.isVictim(s.Helo)
 	})
 }
 
@@ -63,7 +63,7 @@ func firstSince(s *sink.Sink, since time.Time, meant func(sink.Seen) bool) float
 }
 
 // isVictim reports whether a HELO name belongs to a victim.
-func (f Fault) struck(helo string) bool {
+func (f Fault) isVictim(helo string) bool {
 	name, _, _ := strings.Cut(helo, ".")
 	return slices.ContainsFunc(f.Victims, func(v *proc.Node) bool { return v.Name == name })
 }

@@ -51,7 +51,7 @@ func ReadDoubts(r io.Reader) (Doubts, error) {
 }
 
 // timesInDoubt returns how often a recipient was in doubt. If queueID is "", it is looked up by the load ID.
-func (d Doubts) of(id, queueID, recipient string) int {
+func (d Doubts) timesInDoubt(id, queueID, recipient string) int {
 	if queueID == "" {
 		queueID = d.queueIDs[id]
 	}

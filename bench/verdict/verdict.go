@@ -136,9 +136,9 @@ func (j *Judge) Seen(s sink.Seen) {
 func (j *Judge) Record(r load.Record) { j.records = append(j.records, r) }
 
 // checkMessage compares one load record with its deliveries and updates the verdict.
-func (j *Judge) message(r load.Record) {
+func (j *Judge) checkMessage(r load.Record) {
 	j.v.Messages[r.Class]++
-	j.runs[run(r.ID)] = true
+	j.runs[runID(r.ID)] = true
 	arrived := j.seen[r.ID]
 	delete(j.seen, r.ID)
 	for _, to := range r.To {
@@ -148,7 +148,7 @@ func (j *Judge) message(r load.Record) {
 		if i >= 0 {
 			a = &arrived[i]
 		}
-		j.recipient(r, to, wanted, a)
+		j.checkRecipient(r, to, wanted, a)
 		if i >= 0 {
 			arrived = slices.Delete(arrived, i, i+1)
 		}
@@ -159,7 +159,7 @@ func (j *Judge) message(r load.Record) {
 }
 
 // checkRecipient classifies one recipient of a message. a is nil if nothing was delivered.
-func (j *Judge) recipient(r load.Record, to string, wanted bool, a *arrival) {
+func (j *Judge) checkRecipient(r load.Record, to string, wanted bool, a *arrival) {
 	acknowledged := r.Class == load.Acknowledged && wanted
 	if acknowledged {
 		j.v.Acknowledged++
@@ -167,17 +167,17 @@ func (j *Judge) recipient(r load.Record, to string, wanted bool, a *arrival) {
 	switch {
 	case a == nil && acknowledged:
 		j.v.Lost++
-		j.example("lost: %s (%s) to %s, acknowledged by %s at %s", r.ID, r.QueueID, to, r.Target, r.At.UTC().Format(time.RFC3339Nano))
+		j.addExample("lost: %s (%s) to %s, acknowledged by %s at %s", r.ID, r.QueueID, to, r.Target, r.At.UTC().Format(time.RFC3339Nano))
 	case a == nil:
 	case acknowledged:
 		j.v.Delivered++
 		// It may arrive before the client has read the 250.
 		j.delays = append(j.delays, float64(max(a.first.Sub(r.At), 0).Microseconds())/1000)
-		j.copies(r, *a)
+		j.countDuplicates(r, *a)
 	case r.Class == load.Unknown && wanted:
 		j.v.Recovered++
-		j.copies(r, *a)
-	case r.Class == load.Transient && wanted && a.copies <= j.doubts.of(r.ID, r.QueueID, a.recipient):
+		j.countDuplicates(r, *a)
+	case r.Class == load.Transient && wanted && a.copies <= j.doubts.timesInDoubt(r.ID, r.QueueID, a.recipient):
 		j.v.SecondCopies += int64(a.copies) // the client will resend it
 	default:
 		j.unexpected(r.ID, *a, "was refused or never sent: "+r.Reply)
@@ -185,26 +185,26 @@ func (j *Judge) recipient(r load.Record, to string, wanted bool, a *arrival) {
 }
 
 // countDuplicates counts the extra copies in a, and those that no in-doubt event explains.
-func (j *Judge) copies(r load.Record, a arrival) {
+func (j *Judge) countDuplicates(r load.Record, a arrival) {
 	more := a.copies - 1
 	if more <= 0 {
 		return
 	}
 	j.v.SecondCopies += int64(more)
-	if outside := more - j.doubts.of(r.ID, r.QueueID, a.recipient); outside > 0 {
+	if outside := more - j.doubts.timesInDoubt(r.ID, r.QueueID, a.recipient); outside > 0 {
 		j.v.OutsideDoubt += int64(outside)
-		j.example("copies: %s (%s) reached %s %d times", r.ID, r.QueueID, a.recipient, a.copies)
+		j.addExample("copies: %s (%s) reached %s %d times", r.ID, r.QueueID, a.recipient, a.copies)
 	}
 }
 
 // unexpected counts an unexpected delivery and records it as an example.
 func (j *Judge) unexpected(id string, a arrival, why string) {
 	j.v.Unexpected++
-	j.example("unexpected: %s reached %s, which %s", id, a.recipient, why)
+	j.addExample("unexpected: %s reached %s, which %s", id, a.recipient, why)
 }
 
 // addExample records a violation, up to maxExamples.
-func (j *Judge) example(format string, args ...any) {
+func (j *Judge) addExample(format string, args ...any) {
 	if len(j.v.Examples) < maxExamples {
 		j.v.Examples = append(j.v.Examples, fmt.Sprintf(format, args...))
 	}
@@ -213,12 +213,12 @@ func (j *Judge) example(format string, args ...any) {
 // Verdict computes the result. Call it once, after adding all records and deliveries.
 func (j *Judge) Verdict() Verdict {
 	for _, r := range j.records {
-		j.message(r)
+		j.checkMessage(r)
 	}
 	j.records = nil
 	for id, arrived := range j.seen {
 		for _, a := range arrived {
-			if j.runs[run(id)] {
+			if j.runs[runID(id)] {
 				j.unexpected(id, a, "load has no record of")
 			} else {
 				j.v.OtherRuns++
@@ -237,6 +237,6 @@ func (j *Judge) Verdict() Verdict {
 }
 
 // runID returns the run part of a message ID.
-func run(id string) string {
+func runID(id string) string {
 	return id[:max(strings.LastIndexByte(id, '-'), 0)]
 }

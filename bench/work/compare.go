@@ -39,26 +39,26 @@ func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	var all []Result
 	for round := range max(1, plans[0].Rounds) {
 		for _, p := range plans {
-			all = append(all, p.round(ctx, round+1)...)
+			all = append(all, p.runRound(ctx, round+1)...)
 		}
 	}
 	return all, ctx.Err()
 }
 
 // runRound runs every cell once, stopping early if ctx is done.
-func (p Plan) round(ctx context.Context, round int) (all []Result) {
+func (p Plan) runRound(ctx context.Context, round int) (all []Result) {
 	for _, c := range p.Cells {
 		if ctx.Err() != nil {
 			break
 		}
-		c, err := p.offered(ctx, c)
+		c, err := p.withOfferedRate(ctx, c)
 		if err != nil {
 			p.Say(err.Error())
 			continue
 		}
-		some := p.inTurn(ctx, round, c)
-		if c, ok := p.then(c, some); ok {
-			some = append(some, p.inTurn(ctx, round, c)...)
+		some := p.runAllKinds(ctx, round, c)
+		if c, ok := p.followUpCell(c, some); ok {
+			some = append(some, p.runAllKinds(ctx, round, c)...)
 		}
 		all = append(all, some...)
 	}
@@ -66,12 +66,12 @@ func (p Plan) round(ctx context.Context, round int) (all []Result) {
 }
 
 // runAllKinds runs the cell for each kind in random order, stopping early if ctx is done.
-func (p Plan) inTurn(ctx context.Context, round int, c Cell) []Result {
+func (p Plan) runAllKinds(ctx context.Context, round int, c Cell) []Result {
 	kinds := slices.Clone(p.Kinds)
 	rand.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	var all []Result
 	for _, k := range kinds {
-		r, err := p.once(ctx, k, c)
+		r, err := p.runOnce(ctx, k, c)
 		if ctx.Err() != nil {
 			break
 		}
@@ -89,7 +89,7 @@ func (p Plan) inTurn(ctx context.Context, round int, c Cell) []Result {
 
 // followUpCell returns the cell at the reduced rate that Then requests, given the first pass's results. It
 // returns false if there is none.
-func (p Plan) then(c Cell, some []Result) (Cell, bool) {
+func (p Plan) followUpCell(c Cell, some []Result) (Cell, bool) {
 	i := slices.IndexFunc(some, func(r Result) bool { return r.Subject == p.Of })
 	if p.Then == 0 || i < 0 {
 		return c, false
@@ -100,7 +100,7 @@ func (p Plan) then(c Cell, some []Result) (Cell, bool) {
 
 // withOfferedRate returns c with the rate that Share requests, measuring the reference kind first. Without
 // Share it returns c.
-func (p Plan) offered(ctx context.Context, c Cell) (Cell, error) {
+func (p Plan) withOfferedRate(ctx context.Context, c Cell) (Cell, error) {
 	if p.Share == 0 {
 		return c, nil
 	}
@@ -108,7 +108,7 @@ func (p Plan) offered(ctx context.Context, c Cell) (Cell, error) {
 	if i < 0 {
 		return c, fmt.Errorf("the load is to be a share of %q, which is not measured", p.Of)
 	}
-	r, err := p.once(ctx, p.Kinds[i], c)
+	r, err := p.runOnce(ctx, p.Kinds[i], c)
 	if err != nil {
 		return c, fmt.Errorf("what %s accepts at most: %w", p.Of, err)
 	}
@@ -118,7 +118,7 @@ func (p Plan) offered(ctx context.Context, c Cell) (Cell, error) {
 }
 
 // runOnce starts a new subject, runs the cell, and removes the subject.
-func (p Plan) once(ctx context.Context, k subject.Kind, c Cell) (r Result, err error) {
+func (p Plan) runOnce(ctx context.Context, k subject.Kind, c Cell) (r Result, err error) {
 	hop, err := openHop(p.Hop)
 	if err != nil {
 		return r, err
@@ -141,19 +141,19 @@ func (p Plan) once(ctx context.Context, k subject.Kind, c Cell) (r Result, err e
 func Median(rs []Result) Result {
 	m := rs[0]
 	m.Round, m.Histogram = len(rs), nil
-	m.AcceptRate = middle(rs, func(r Result) float64 { return r.AcceptRate })
-	m.RelayRate = middle(rs, func(r Result) float64 { return r.RelayRate })
-	m.Latency.P50 = middle(rs, func(r Result) float64 { return r.Latency.P50 })
-	m.Latency.P95 = middle(rs, func(r Result) float64 { return r.Latency.P95 })
-	m.Latency.P99 = middle(rs, func(r Result) float64 { return r.Latency.P99 })
-	m.Latency.Max = middle(rs, func(r Result) float64 { return r.Latency.Max })
-	m.ToolCPU = middle(rs, func(r Result) float64 { return r.ToolCPU })
+	m.AcceptRate = medianOf(rs, func(r Result) float64 { return r.AcceptRate })
+	m.RelayRate = medianOf(rs, func(r Result) float64 { return r.RelayRate })
+	m.Latency.P50 = medianOf(rs, func(r Result) float64 { return r.Latency.P50 })
+	m.Latency.P95 = medianOf(rs, func(r Result) float64 { return r.Latency.P95 })
+	m.Latency.P99 = medianOf(rs, func(r Result) float64 { return r.Latency.P99 })
+	m.Latency.Max = medianOf(rs, func(r Result) float64 { return r.Latency.Max })
+	m.ToolCPU = medianOf(rs, func(r Result) float64 { return r.ToolCPU })
 	m.Parts = []Part{{
 		Name:      "all",
-		CPU:       middle(rs, Result.CPU),
-		Written:   middle(rs, Result.Written),
-		Memory:    int64(middle(rs, func(r Result) float64 { return float64(r.Memory()) })),
-		Processes: int(middle(rs, func(r Result) float64 { return float64(r.Processes()) })),
+		CPU:       medianOf(rs, Result.CPU),
+		Written:   medianOf(rs, Result.Written),
+		Memory:    int64(medianOf(rs, func(r Result) float64 { return float64(r.Memory()) })),
+		Processes: int(medianOf(rs, func(r Result) float64 { return float64(r.Processes()) })),
 	}}
 	m.Accepted, m.Refused, m.Delivered, m.Copies = 0, 0, 0, 0
 	for _, r := range rs {
@@ -175,7 +175,7 @@ func (r Result) Processes() int {
 }
 
 // medianOf returns the median of one metric over rs.
-func middle(rs []Result, of func(Result) float64) float64 {
+func medianOf(rs []Result, of func(Result) float64) float64 {
 	var v []float64
 	for _, r := range rs {
 		v = append(v, of(r))

@@ -85,7 +85,7 @@ const (
 // Run measures one cell on a running subject that delivers to h.
 func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o Options) (Result, error) {
 	o = o.withDefaults()
-	if err := h.SetMode(mode(o)); err != nil {
+	if err := h.SetMode(sinkMode(o)); err != nil {
 		return Result{}, err
 	}
 	if o.Warm > 0 {
@@ -128,7 +128,7 @@ func Run(ctx context.Context, name string, s subject.Subject, h *Hop, c Cell, o 
 }
 
 // sinkMode returns the next hop's mode for o.
-func mode(o Options) sink.Mode {
+func sinkMode(o Options) sink.Mode {
 	if o.Held {
 		return sink.Mode{Action: sink.Refuse}
 	}

@@ -17,9 +17,9 @@ const (
 const (
 	// minRounds is the number of rounds needed on each side. For identical programs, three rounds of one beat
 	// three of the other by chance 5% of the time.
-	leastRounds = 3
+	minRounds = 3
 	// minGap is the factor by which one side must beat the other.
-	leastGap = 1.02
+	minGap = 1.02
 )
 
 // Judge compares the per-round speeds of two runs. One is faster if its worst round beats the other's best by
@@ -28,11 +28,11 @@ func Judge(now, before []float64) string {
 	switch {
 	case len(now) == 0 || len(before) == 0:
 		return ""
-	case len(now) < leastRounds || len(before) < leastRounds:
+	case len(now) < minRounds || len(before) < minRounds:
 		return "too few rounds"
-	case slices.Min(now) > leastGap*slices.Max(before):
+	case slices.Min(now) > minGap*slices.Max(before):
 		return Faster
-	case slices.Min(before) > leastGap*slices.Max(now):
+	case slices.Min(before) > minGap*slices.Max(now):
 		return Slower
 	}
 	return Alike
@@ -50,14 +50,14 @@ func (r Result) speed() float64 {
 // in the same round, which makes runs on different machines comparable.
 func Speeds(all []Result, c Cell, subject, base string) (speeds []float64) {
 	for _, r := range all {
-		if r.Subject != subject || !r.Cell.same(c) {
+		if r.Subject != subject || !r.Cell.equalExceptRate(c) {
 			continue
 		}
 		if base == "" {
 			speeds = append(speeds, r.speed())
 			continue
 		}
-		i := slices.IndexFunc(all, func(b Result) bool { return b.Subject == base && b.Cell.same(c) && b.Round == r.Round })
+		i := slices.IndexFunc(all, func(b Result) bool { return b.Subject == base && b.Cell.equalExceptRate(c) && b.Round == r.Round })
 		if i >= 0 && all[i].speed() > 0 {
 			speeds = append(speeds, r.speed()/all[i].speed())
 		}
@@ -66,7 +66,7 @@ func Speeds(all []Result, c Cell, subject, base string) (speeds []float64) {
 }
 
 // equalExceptRate reports whether two cells are equal apart from their rate, which may differ between rounds.
-func (c Cell) same(other Cell) bool {
+func (c Cell) equalExceptRate(other Cell) bool {
 	c.Rate = other.Rate
 	return c == other
 }
@@ -104,16 +104,16 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 		if m.Cell.Rate > 0 {
 			unit = " for a second of CPU"
 		}
-		fmt.Fprintf(t, "%s\t%s%s", m.Cell, spread("%.0f", of("")), unit)
+		fmt.Fprintf(t, "%s\t%s%s", m.Cell, formatSpread("%.0f", of("")), unit)
 		for _, b := range s.Bases {
-			fmt.Fprintf(t, "\t%s", spread("%.2f", of(b)))
+			fmt.Fprintf(t, "\t%s", formatSpread("%.2f", of(b)))
 		}
 		if s.Older != "" {
-			fmt.Fprintf(t, "\t%s\t%s", spread("%.2f", of(s.Older)), Judge(of(""), Speeds(all, m.Cell, s.Older, "")))
+			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", of(s.Older)), Judge(of(""), Speeds(all, m.Cell, s.Older, "")))
 		}
 		if len(s.Kept) > 0 {
 			kept := Speeds(s.Kept, m.Cell, s.Subject, s.Bases[0])
-			fmt.Fprintf(t, "\t%s\t%s", spread("%.2f", kept), Judge(of(s.Bases[0]), kept))
+			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", kept), Judge(of(s.Bases[0]), kept))
 		}
 		fmt.Fprintln(t)
 	}
@@ -121,7 +121,7 @@ func (s Standing) Print(w io.Writer, all []Result) error {
 }
 
 // formatSpread formats the median, minimum and maximum of v.
-func spread(format string, v []float64) string {
+func formatSpread(format string, v []float64) string {
 	if len(v) == 0 {
 		return "-"
 	}

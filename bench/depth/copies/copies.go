@@ -16,15 +16,15 @@ const (
 
 // A message ID has 20 characters, of which the last eight are random.
 const (
-	idLength = 20
-	drawn    = 8
-	alphabet = "0123456789abcdefghjkmnpqrstvwxyz"
+	idLength     = 20
+	randomLength = 8
+	alphabet     = "0123456789abcdefghjkmnpqrstvwxyz"
 )
 
 // Multiply reads the backup from and writes a new backup with count messages, all copies of the originals. No
 // original may be in flight, held or partly uploaded. It fails if the file to exists.
 func Multiply(from, to string, count int64) error {
-	header, sections, err := read(from)
+	header, sections, err := readBackup(from)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func Multiply(from, to string, count int64) error {
 
 // multiply writes the section with count messages.
 func (s section) multiply(count int64, out *output) error {
-	b, err := newBook(s.rows, count)
+	b, err := newSectionPlan(s.rows, count)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s section) multiply(count int64, out *output) error {
 			size += times * r.size()
 		})
 	}
-	return out.section(s.header, pairs, size, func(pair func(row)) {
+	return out.writeSection(s.header, pairs, size, func(pair func(row)) {
 		for _, g := range b.groups {
 			g.write(b, pair)
 		}
@@ -65,16 +65,16 @@ func (s section) multiply(count int64, out *output) error {
 }
 
 // clone is a copy of a message under a new ID.
-type twin struct {
-	id [idLength]byte
-	of int // index of the original message
+type clone struct {
+	id       [idLength]byte
+	original int // index of the original message
 }
 
 // sectionPlan describes the rows to write for one section.
-type book struct {
+type sectionPlan struct {
 	messages map[string]int // index of each original, by ID
-	twins    []twin         // sorted by ID
-	twinsOf  [][]int        // for each original, ascending indexes into clones
+	clones   []clone        // sorted by ID
+	clonesOf [][]int        // for each original, ascending indexes into clones
 	groups   []group
 }
 
@@ -87,8 +87,8 @@ type group struct {
 }
 
 // newSectionPlan plans count copies of the messages in rows.
-func newBook(rows []row, count int64) (*book, error) {
-	b := &book{messages: map[string]int{}}
+func newSectionPlan(rows []row, count int64) (*sectionPlan, error) {
+	b := &sectionPlan{messages: map[string]int{}}
 	var ids []string
 	for _, r := range rows {
 		if r.key[0] == message && len(r.key) == 1+idLength {
@@ -99,36 +99,36 @@ func newBook(rows []row, count int64) (*book, error) {
 	if len(ids) == 0 {
 		return nil, errors.New("it has no open message that could be copied")
 	}
-	b.draw(ids, count)
-	b.sort(rows)
-	return b, b.count()
+	b.generateIDs(ids, count)
+	b.groupRows(rows)
+	return b, b.updateCounters()
 }
 
 // generateIDs gives each copy an ID with a unique suffix and the prefix of an arbitrary original, so that
 // copies of one message are not adjacent and do not compress against each other.
-func (b *book) draw(ids []string, count int64) {
-	b.twins = make([]twin, count)
-	b.twinsOf = make([][]int, len(ids))
-	for i := range b.twins {
+func (b *sectionPlan) generateIDs(ids []string, count int64) {
+	b.clones = make([]clone, count)
+	b.clonesOf = make([][]int, len(ids))
+	for i := range b.clones {
 		// Multiplying by an odd number is a permutation, so suffixes are unique.
-		end := uint64(i) * 0x9e3779b97f4a7c15 & (1<<(5*drawn) - 1)
-		t := &b.twins[i]
-		t.of = i % len(ids)
+		end := uint64(i) * 0x9e3779b97f4a7c15 & (1<<(5*randomLength) - 1)
+		t := &b.clones[i]
+		t.original = i % len(ids)
 		copy(t.id[:], ids[end%uint64(len(ids))])
-		for j := range drawn {
+		for j := range randomLength {
 			t.id[idLength-1-j] = alphabet[end>>(5*j)&31]
 		}
 	}
-	slices.SortFunc(b.twins, func(x, y twin) int { return bytes.Compare(x.id[:], y.id[:]) })
-	for i, t := range b.twins {
-		b.twinsOf[t.of] = append(b.twinsOf[t.of], i)
+	slices.SortFunc(b.clones, func(x, y clone) int { return bytes.Compare(x.id[:], y.id[:]) })
+	for i, t := range b.clones {
+		b.clonesOf[t.original] = append(b.clonesOf[t.original], i)
 	}
 }
 
 // groupRows divides rows into groups.
-func (b *book) sort(rows []row) {
+func (b *sectionPlan) groupRows(rows []row) {
 	for _, r := range rows {
-		at, of := b.about(r.key)
+		at, of := b.findMessageID(r.key)
 		if at < 0 {
 			b.groups = append(b.groups, group{single: r})
 			continue
@@ -146,7 +146,7 @@ func (b *book) sort(rows []row) {
 
 // findMessageID returns the offset of a message ID in key and the index of that message. The offset is -1 if
 // key has none.
-func (b *book) about(key []byte) (at, of int) {
+func (b *sectionPlan) findMessageID(key []byte) (at, of int) {
 	for at := 1; at+idLength <= len(key); at++ {
 		if n, ok := b.messages[string(key[at:at+idLength])]; ok {
 			return at, n
@@ -156,7 +156,7 @@ func (b *book) about(key []byte) (at, of int) {
 }
 
 // each calls f with each row of the group and its number of copies.
-func (g group) each(b *book, f func(times int64, r row)) {
+func (g group) each(b *sectionPlan, f func(times int64, r row)) {
 	if g.rows == nil {
 		f(1, g.single)
 		return
@@ -164,31 +164,31 @@ func (g group) each(b *book, f func(times int64, r row)) {
 	whole := make([]byte, len(g.prefix)+idLength)
 	for of, rows := range g.rows {
 		for _, r := range rows {
-			f(int64(len(b.twinsOf[of])), row{append(whole[:len(whole):len(whole)], r.key...), r.value})
+			f(int64(len(b.clonesOf[of])), row{append(whole[:len(whole):len(whole)], r.key...), r.value})
 		}
 	}
 }
 
 // write calls pair with the copies of the group's rows, in key order.
-func (g group) write(b *book, pair func(row)) {
+func (g group) write(b *sectionPlan, pair func(row)) {
 	if g.rows == nil {
 		pair(g.single)
 		return
 	}
 	var places []int
 	for of := range g.rows {
-		places = append(places, b.twinsOf[of]...)
+		places = append(places, b.clonesOf[of]...)
 	}
 	slices.Sort(places)
-	names := b.names()
+	names := b.originalIDs()
 	var key, value []byte
 	for _, place := range places {
-		t := &b.twins[place]
-		for _, r := range g.rows[t.of] {
+		t := &b.clones[place]
+		for _, r := range g.rows[t.original] {
 			key = append(append(append(key[:0], g.prefix...), t.id[:]...), r.key...)
 			value = append(value[:0], r.value...)
 			if g.prefix[0] != content { // content must keep matching its digest
-				rename(value, names[t.of], t.id[:])
+				replaceID(value, names[t.original], t.id[:])
 			}
 			pair(row{key, value})
 		}
@@ -196,7 +196,7 @@ func (g group) write(b *book, pair func(row)) {
 }
 
 // originalIDs returns the IDs of the original messages, by index.
-func (b *book) names() [][]byte {
+func (b *sectionPlan) originalIDs() [][]byte {
 	names := make([][]byte, len(b.messages))
 	for id, n := range b.messages {
 		names[n] = []byte(id)
@@ -205,7 +205,7 @@ func (b *book) names() [][]byte {
 }
 
 // replaceID replaces every occurrence of the ID from in value with to, in place.
-func rename(value, from, to []byte) {
+func replaceID(value, from, to []byte) {
 	for at := bytes.Index(value, from); at >= 0; at = bytes.Index(value, from) {
 		copy(value[at:], to)
 		value = value[at+len(to):]

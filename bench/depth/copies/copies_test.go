@@ -210,7 +210,7 @@ func TestCutBackup(t *testing.T) {
 		if err := os.WriteFile(small, whole[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := read(small); err == nil {
+		if _, _, err := readBackup(small); err == nil {
 			t.Errorf("cut at %d of %d: it was read", n, len(whole))
 		}
 	}

@@ -21,7 +21,7 @@ const (
 var errCounters = errors.New("the row of counters cannot be read")
 
 // updateCounters adjusts the counters row to match the copies.
-func (b *book) count() error {
+func (b *sectionPlan) updateCounters() error {
 	var bytes int64
 	for _, g := range b.groups {
 		if g.rows != nil && g.prefix[0] == content {
@@ -31,7 +31,7 @@ func (b *book) count() error {
 	for i := range b.groups {
 		if g := &b.groups[i]; g.rows == nil && len(g.single.key) == 1 && g.single.key[0] == counters {
 			var err error
-			g.single.value, err = recount(g.single.value, int64(len(b.twins)), bytes)
+			g.single.value, err = recount(g.single.value, int64(len(b.clones)), bytes)
 			return err
 		}
 	}

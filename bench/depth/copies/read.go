@@ -34,7 +34,7 @@ const (
 
 // errFormat means that a backup is truncated or has an unknown format. Checksums are not verified here,
 // because the backup command has already done so.
-var errCut = errors.New("the backup has another form than this bench knows, or is not whole")
+var errFormat = errors.New("the backup has another form than this bench knows, or is not whole")
 
 // row is a key-value pair of a shard's state.
 type row struct{ key, value []byte }
@@ -55,23 +55,23 @@ type section struct {
 }
 
 // readBackup parses a whole backup file. The returned header includes its checksum.
-func read(path string) (header []byte, sections []section, err error) {
+func readBackup(path string) (header []byte, sections []section, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, nil, err
 	}
 	c := &cursor{left: text}
-	header = c.head(backupMagic, backupFixed)
+	header = c.takeHeader(backupMagic, backupFixed)
 	for c.ok() && c.left[0] == sectionMark {
 		n := binary.BigEndian.Uint64(c.take(sectionHead)[1:])
 		stream := &cursor{left: c.take(int(min(n, uint64(len(text)))))}
-		s := section{header: stream.head(streamMagic, streamFixed)}
-		s.rows = stream.pairs()
+		s := section{header: stream.takeHeader(streamMagic, streamFixed)}
+		s.rows = stream.takeRows()
 		c.bad = c.bad || stream.bad || len(stream.left) != 0
 		sections = append(sections, s)
 	}
 	if mark := c.take(1); c.bad || mark[0] != trailerMark || len(sections) == 0 {
-		return nil, nil, fmt.Errorf("read %s: %w", path, errCut)
+		return nil, nil, fmt.Errorf("read %s: %w", path, errFormat)
 	}
 	return header, sections, nil
 }
@@ -98,7 +98,7 @@ func (c *cursor) take(n int) []byte {
 
 // takeHeader consumes and returns a header: fixed bytes that start with magic, the cluster name and a
 // checksum.
-func (c *cursor) head(magic string, fixed int) []byte {
+func (c *cursor) takeHeader(magic string, fixed int) []byte {
 	all := c.left
 	begin := c.take(fixed)
 	c.take(int(binary.BigEndian.Uint16(c.take(2))) + sumSize)
@@ -107,7 +107,7 @@ func (c *cursor) head(magic string, fixed int) []byte {
 }
 
 // takeRows consumes the frames and trailer of a stream and returns their rows.
-func (c *cursor) pairs() (rows []row) {
+func (c *cursor) takeRows() (rows []row) {
 	for c.ok() {
 		n := int(binary.BigEndian.Uint32(c.take(4)))
 		if n == 0 {
@@ -117,7 +117,7 @@ func (c *cursor) pairs() (rows []row) {
 		frame := &cursor{left: c.take(n)}
 		c.take(sumSize)
 		for frame.ok() {
-			rows = append(rows, row{key: frame.prefixed(), value: frame.prefixed()})
+			rows = append(rows, row{key: frame.takePrefixed(), value: frame.takePrefixed()})
 		}
 		c.bad = c.bad || frame.bad
 	}
@@ -125,7 +125,7 @@ func (c *cursor) pairs() (rows []row) {
 }
 
 // takePrefixed consumes a uvarint length and returns that many bytes.
-func (c *cursor) prefixed() []byte {
+func (c *cursor) takePrefixed() []byte {
 	n, width := binary.Uvarint(c.left)
 	if width <= 0 || n > uint64(len(c.left)) {
 		c.bad, c.left = true, nil

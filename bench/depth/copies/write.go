@@ -55,13 +55,13 @@ func (o *output) write(b []byte) {
 
 // writeSection writes a section with the pairs that rows yields. Their number and total size must match pairs
 // and size.
-func (o *output) section(header []byte, pairs, size int64, rows func(pair func(row))) error {
+func (o *output) writeSection(header []byte, pairs, size int64, rows func(pair func(row))) error {
 	count := (pairs + perFrame - 1) / perFrame
 	length := int64(len(header)) + size + count*(4+sumSize) + streamTrailer
 	o.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionMark}, uint64(length))))
 	o.write(header)
-	s := frames{out: o, digest: sha256.New()}
-	rows(s.pair)
+	s := frameWriter{out: o, digest: sha256.New()}
+	rows(s.writePair)
 	s.end()
 	o.sections++
 	if o.err == nil && (s.pairs != pairs || s.size != size) {
@@ -78,7 +78,7 @@ func (o *output) close() error {
 }
 
 // frameWriter writes the frames of one section.
-type frames struct {
+type frameWriter struct {
 	out    *output
 	digest hash.Hash
 	frame  []byte // four bytes for the length, then pairs
@@ -88,7 +88,7 @@ type frames struct {
 }
 
 // writePair appends a pair to the current frame. It does not retain r.
-func (s *frames) pair(r row) {
+func (s *frameWriter) writePair(r row) {
 	if len(s.frame) == 0 {
 		s.frame = append(s.frame, 0, 0, 0, 0)
 	}
@@ -107,7 +107,7 @@ func (s *frames) pair(r row) {
 }
 
 // flush writes the current frame, if it is not empty.
-func (s *frames) flush() {
+func (s *frameWriter) flush() {
 	if len(s.frame) == 0 {
 		return
 	}
@@ -118,7 +118,7 @@ func (s *frames) flush() {
 }
 
 // end writes the last frame and the trailer.
-func (s *frames) end() {
+func (s *frameWriter) end() {
 	s.flush()
 	b := binary.BigEndian.AppendUint64(make([]byte, 4, streamTrailer), uint64(s.pairs))
 	s.out.write(appendSum(s.digest.Sum(b)))

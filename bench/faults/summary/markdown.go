@@ -29,7 +29,7 @@ func Markdown(w io.Writer, reports ...faults.Report) error {
 	for _, report := range reports {
 		for _, r := range report.Results {
 			if !r.OK() && r.Skipped == "" {
-				text = append(text, fmt.Sprintf("- seed %d, `%s`: %s", report.Seed, r.Fault, wrong(r)))
+				text = append(text, fmt.Sprintf("- seed %d, `%s`: %s", report.Seed, r.Fault, describeFailure(r)))
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (t Times) join(times ...float64) string {
 }
 
 // describeFailure explains on one line why a round failed.
-func wrong(r faults.Result) string {
+func describeFailure(r faults.Result) string {
 	words := slices.Clone(r.Examples)
 	for _, more := range []string{r.Note, r.Problem} {
 		if more != "" {

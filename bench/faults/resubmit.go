@@ -18,17 +18,19 @@ import (
 
 // The number of clients that miss replies, and the minimum number of messages that they send in total.
 const (
-	forgetful = 16
-	repeated  = 1000
+	resubmitClients = 16
+	minResubmitted  = 1000
 	// afterKill is how long a killed node stays down.
 	afterKill = 2 * time.Second
 )
 
 // dedupAnchor matches the place in the generated listener where deduplication can be enabled.
-var onceAt = regexp.MustCompile(`extensions: \{DSN: "?(\w+)"?\}`)
+var dedupAnchor = regexp.MustCompile(`extensions: \{DSN: "?(\w+)"?\}`)
 
 // enableDeduplication edits a configuration so that resubmitted messages are deduplicated.
-func once(config []byte) []byte { return onceAt.ReplaceAll(config, []byte("$0, once: $1")) }
+func enableDeduplication(config []byte) []byte {
+	return dedupAnchor.ReplaceAll(config, []byte("$0, once: $1"))
+}
 
 // submitAgain kills two leaders in turn while clients miss the reply to DATA and resubmit to other nodes. It
 // fails if a message gets two queue IDs. Duplicate deliveries are detected by round.judge.
@@ -37,11 +39,11 @@ func submitAgain(ctx context.Context, r *round) error {
 	var struck atomic.Bool
 	run := fmt.Sprintf("again%08x", r.random.Uint32())
 	clients, sending := errgroup.WithContext(ctx)
-	for range forgetful {
+	for range resubmitClients {
 		random := rand.New(rand.NewPCG(r.random.Uint64(), 0))
 		clients.Go(func() error {
-			for n := next.Add(1); n <= repeated || !struck.Load(); n = next.Add(1) {
-				if err := r.submitTwice(sending, random, fmt.Sprint(run, "-", n)); err != nil {
+			for n := next.Add(1); n <= minResubmitted || !struck.Load(); n = next.Add(1) {
+				if err := r.submitRepeatedly(sending, random, fmt.Sprint(run, "-", n)); err != nil {
 					return err
 				}
 			}
@@ -51,24 +53,24 @@ func submitAgain(ctx context.Context, r *round) error {
 	clients.Go(func() error {
 		defer struck.Store(true)
 		for range 2 {
-			if err := r.killForAWhile(sending); err != nil {
+			if err := r.killAndRestartLeader(sending); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	err := clients.Wait()
-	r.note = fmt.Sprintf("%d messages submitted again", next.Load()-forgetful)
+	r.note = fmt.Sprintf("%d messages submitted again", next.Load()-resubmitClients)
 	return err
 }
 
 // killAndRestartLeader kills a leader and restarts it after afterKill.
-func (r *round) killForAWhile(ctx context.Context) error {
-	v, err := r.leader(ctx)
+func (r *round) killAndRestartLeader(ctx context.Context) error {
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	if err := r.strike(ctx, func() error { v.Kill(); return nil }, v); err != nil {
+	if err := r.injectFault(ctx, func() error { v.Kill(); return nil }, v); err != nil {
 		return err
 	}
 	if err := r.wait(ctx, afterKill); err != nil {
@@ -82,7 +84,7 @@ func (r *round) killForAWhile(ctx context.Context) error {
 
 // submitRepeatedly submits a message and ignores the reply, then resubmits it to the nodes in turn until it
 // has been acknowledged twice. Both must return the same queue ID.
-func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) error {
+func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id string) error {
 	text := fmt.Sprintf("X-Bench-ID: %s\r\nMessage-ID: <%s@bench.example>\r\nSubject: again\r\n\r\n%s\r\n",
 		id, id, strings.Repeat("hello\r\n", random.IntN(2000)))
 	nodes := r.trial.Cluster.SMTP()
@@ -91,7 +93,7 @@ func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) e
 	first := ""
 	for {
 		at = (at + 1) % len(nodes)
-		told, err := submit(ctx, nodes[at], text, patience)
+		told, err := submit(ctx, nodes[at], text, shortTimeout)
 		switch {
 		case err != nil:
 			if !sleep(ctx, 20*time.Millisecond) {
@@ -99,7 +101,7 @@ func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) e
 			}
 		case first == "":
 			first = told
-			r.record(load.Record{ID: id, Class: load.Acknowledged, QueueID: told, Target: nodes[at], To: []string{hopeful}, At: time.Now()})
+			r.record(load.Record{ID: id, Class: load.Acknowledged, QueueID: told, Target: nodes[at], To: []string{resubmitRecipient}, At: time.Now()})
 		case told != first:
 			return fmt.Errorf("%s is %s, and then %s at %s", id, first, told, nodes[at])
 		default:
@@ -109,17 +111,17 @@ func (r *round) submitTwice(ctx context.Context, random *rand.Rand, id string) e
 }
 
 // resubmitRecipient is the recipient of resubmitted messages.
-const hopeful = "again@sink.example"
+const resubmitRecipient = "again@sink.example"
 
 // submit sends a message, waits up to wait for the final reply, and returns the queue ID in it.
 func submit(ctx context.Context, node, text string, wait time.Duration) (id string, err error) {
-	dialer := net.Dialer{Timeout: patience}
+	dialer := net.Dialer{Timeout: shortTimeout}
 	nc, err := dialer.DialContext(ctx, "tcp", node)
 	if err != nil {
 		return "", err
 	}
 	defer nc.Close()
-	if err := nc.SetDeadline(time.Now().Add(5 * patience)); err != nil {
+	if err := nc.SetDeadline(time.Now().Add(5 * shortTimeout)); err != nil {
 		return "", err
 	}
 	c := textproto.NewConn(nc)
@@ -130,7 +132,7 @@ func submit(ctx context.Context, node, text string, wait time.Duration) (id stri
 		command string
 		code    int
 	}{
-		{"EHLO again.bench.example", 250}, {"MAIL FROM:<again@bench.example>", 250}, {"RCPT TO:<" + hopeful + ">", 250}, {"DATA", 354},
+		{"EHLO again.bench.example", 250}, {"MAIL FROM:<again@bench.example>", 250}, {"RCPT TO:<" + resubmitRecipient + ">", 250}, {"DATA", 354},
 	} {
 		if err := c.PrintfLine("%s", ask.command); err != nil {
 			return "", err

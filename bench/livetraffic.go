@@ -15,7 +15,7 @@ import (
 const liveDomain = "live.example"
 
 // liveTraffic sends new mail to a healthy next hop, to compare its rate with and without a backlog.
-type other struct {
+type liveTraffic struct {
 	trial    *trial.Trial
 	hop      *sink.Sink
 	sessions int
@@ -27,7 +27,7 @@ type other struct {
 
 // relayAlone measures the relay rate with an empty queue, first at full speed and then at the given fraction
 // of it.
-func (o *other) relayAlone(ctx context.Context, d time.Duration, share float64) error {
+func (o *liveTraffic) relayAlone(ctx context.Context, d time.Duration, share float64) error {
 	fast, _, err := o.run(ctx, d, 0)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func (o *other) relayAlone(ctx context.Context, d time.Duration, share float64) 
 }
 
 // run sends mail for the duration d and returns the rate at which it reached the next hop.
-func (o *other) run(ctx context.Context, d time.Duration, rate float64) (float64, load.Report, error) {
+func (o *liveTraffic) run(ctx context.Context, d time.Duration, rate float64) (float64, load.Report, error) {
 	before, began := o.hop.Stats().Recipients, time.Now()
 	r, err := o.trial.Load(ctx, load.Options{
 		Sessions: o.sessions, Size: o.size, Rate: rate, Duration: d, Domains: []string{liveDomain},
@@ -53,7 +53,7 @@ func (o *other) run(ctx context.Context, d time.Duration, rate float64) (float64
 
 // measureDrain measures how fast a backlog drains, first alone and then alongside new mail. drained returns
 // the number of backlog messages delivered so far.
-func (o *other) measureBeside(ctx context.Context, d time.Duration, drained func() int64) error {
+func (o *liveTraffic) measureDrain(ctx context.Context, d time.Duration, drained func() int64) error {
 	const underWay = 1000
 	for drained() < underWay {
 		if err := proc.Sleep(ctx, 50*time.Millisecond); err != nil {

@@ -10,12 +10,12 @@ import (
 )
 
 // shiftClock shifts a leader's clock by offset for the hold time.
-func clock(ctx context.Context, r *round, offset time.Duration) error {
-	v, err := r.leader(ctx)
+func shiftClock(ctx context.Context, r *round, offset time.Duration) error {
+	v, err := r.pickLeader(ctx)
 	if err != nil {
 		return err
 	}
-	err = r.strike(ctx, func() error { return inject.SetClock(v.PID(), offset) }, v)
+	err = r.injectFault(ctx, func() error { return inject.SetClock(v.PID(), offset) }, v)
 	r.fault.Shards = nil // no failover is expected
 	if err == nil {
 		err = r.hold(ctx)
@@ -27,40 +27,40 @@ func clock(ctx context.Context, r *round, offset time.Duration) error {
 }
 
 // clockAhead and clockBack shift a leader's clock by plus six days and minus one day.
-func clockAhead(ctx context.Context, r *round) error { return clock(ctx, r, 6*24*time.Hour) }
-func clockBack(ctx context.Context, r *round) error  { return clock(ctx, r, -24*time.Hour) }
+func clockAhead(ctx context.Context, r *round) error { return shiftClock(ctx, r, 6*24*time.Hour) }
+func clockBack(ctx context.Context, r *round) error  { return shiftClock(ctx, r, -24*time.Hour) }
 
 // dnsOutage makes the resolver unresponsive for the hold time.
-func namesGone(ctx context.Context, r *round) error {
+func dnsOutage(ctx context.Context, r *round) error {
 	r.names.Lose()
 	defer r.names.Find()
 	return r.hold(ctx)
 }
 
 // degradeNextHop puts the next hop in mode m for the hold time.
-func remote(ctx context.Context, r *round, m sink.Mode) error {
-	if err := r.sink(m); err != nil {
+func degradeNextHop(ctx context.Context, r *round, m sink.Mode) error {
+	if err := r.setSinkMode(m); err != nil {
 		return err
 	}
-	return errors.Join(r.hold(ctx), r.sink(sink.Mode{Delay: sink.Duration(hopTakes)}))
+	return errors.Join(r.hold(ctx), r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
 // remoteTarpit makes the next hop take five seconds per message.
 func remoteTarpit(ctx context.Context, r *round) error {
-	return remote(ctx, r, sink.Mode{Delay: sink.Duration(5 * time.Second)})
+	return degradeNextHop(ctx, r, sink.Mode{Delay: sink.Duration(5 * time.Second)})
 }
 
 // remoteSilent makes the next hop accept connections and never respond.
 func remoteSilent(ctx context.Context, r *round) error {
-	return remote(ctx, r, sink.Mode{Action: sink.Silent})
+	return degradeNextHop(ctx, r, sink.Mode{Action: sink.Silent})
 }
 
 // remoteDefers makes the next hop defer every message.
 func remoteDefers(ctx context.Context, r *round) error {
-	return remote(ctx, r, sink.Mode{Action: sink.Defer})
+	return degradeNextHop(ctx, r, sink.Mode{Action: sink.Defer})
 }
 
 // remoteCloses makes the next hop keep 30% of messages but disconnect without replying.
 func remoteCloses(ctx context.Context, r *round) error {
-	return remote(ctx, r, sink.Mode{Action: sink.Close, Count: true, Percent: 30})
+	return degradeNextHop(ctx, r, sink.Mode{Action: sink.Close, Count: true, Percent: 30})
 }

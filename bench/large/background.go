@@ -14,7 +14,7 @@ import (
 )
 
 // backgroundLoad sends single messages to their own next hop while the node handles a large workload.
-type singles struct {
+type backgroundLoad struct {
 	hop    *sink.Sink
 	before int64 // the hop's message count at the start
 	end    context.CancelFunc
@@ -35,8 +35,8 @@ const (
 
 // startBackgroundLoad sends background messages until finish is called. Each uses a new connection, as mail
 // from the Internet does.
-func begin(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*singles, error) {
-	s := &singles{hop: hop, before: hop.Stats().Messages, done: make(chan load.Report, 1), sent: map[string]bool{}}
+func startBackgroundLoad(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*backgroundLoad, error) {
+	s := &backgroundLoad{hop: hop, before: hop.Stats().Messages, done: make(chan load.Report, 1), sent: map[string]bool{}}
 	l, err := load.New(load.Options{
 		Targets: t.Cluster.SMTP(), Sessions: 20, Rate: besideRate, PerConnection: 1, Size: 2000, Domains: []string{besideDomain},
 		Record: func(r load.Record) {
@@ -56,7 +56,7 @@ func begin(ctx context.Context, t *trial.Trial, hop *sink.Sink) (*singles, error
 }
 
 // finish stops the load, waits until all messages have arrived, and summarizes them.
-func (s *singles) finish(ctx context.Context) (Beside, error) {
+func (s *backgroundLoad) finish(ctx context.Context) (Beside, error) {
 	s.end()
 	r := <-s.done
 	b := Beside{Sent: r.Acknowledged, Refused: r.Transient + r.Permanent + r.Unknown}
@@ -72,7 +72,7 @@ func (s *singles) finish(ctx context.Context) (Beside, error) {
 		if !s.sent[seen.ID] { // unacknowledged, or from another load
 			return nil
 		}
-		due, err := due(r.Started, seen.ID)
+		due, err := scheduledTime(r.Started, seen.ID)
 		b.Slowest = max(b.Slowest, seen.First.Sub(due))
 		return err
 	})
@@ -80,7 +80,7 @@ func (s *singles) finish(ctx context.Context) (Beside, error) {
 
 // scheduledTime returns when the load was due to send a message, regardless of when the node accepted it. It
 // derives this from the sequence number in id.
-func due(started time.Time, id string) (time.Time, error) {
+func scheduledTime(started time.Time, id string) (time.Time, error) {
 	n, err := strconv.Atoi(id[strings.LastIndexByte(id, '-')+1:])
 	if err != nil {
 		return time.Time{}, fmt.Errorf("a message beside has the id %q: %w", id, err)

@@ -11,12 +11,12 @@ import (
 const milterField = "X-Bench-Milter"
 
 // requiredMarks returns the strings that appear in the header of a checked and signed message.
-func (s *Site) wanted() []string {
+func (s *Site) requiredMarks() []string {
 	return []string{"d=" + s.Domain, "dkim=pass", "dmarc=pass", "spf=pass", milterField + ":"}
 }
 
 // arrivals summarizes the messages that reached the next hop.
-type seen struct {
+type arrivals struct {
 	mu sync.Mutex
 	// all counts the messages. without counts those that lack a required string, by string.
 	all     int
@@ -27,7 +27,7 @@ type seen struct {
 // Look records which required strings a delivered message's header lacks. It is meant for sink.Options.Header.
 func (s *Site) Look(head []byte) {
 	var lacks []string
-	for _, mark := range s.wanted() {
+	for _, mark := range s.requiredMarks() {
 		if !bytes.Contains(head, []byte(mark)) {
 			lacks = append(lacks, mark)
 		}
@@ -49,7 +49,7 @@ func (s *Site) Verdict() error {
 	s.seen.mu.Lock()
 	defer s.seen.mu.Unlock()
 	var lacks []string
-	for _, mark := range s.wanted() {
+	for _, mark := range s.requiredMarks() {
 		if n := s.seen.without[mark]; n > 0 {
 			lacks = append(lacks, fmt.Sprintf("%d without %s", n, mark))
 		}

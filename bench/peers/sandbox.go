@@ -12,7 +12,7 @@ import (
 
 // sandbox is a private mount namespace in which /usr, /etc and /var are overlays and /run is empty. Installed
 // files are kept in dir.
-type room struct {
+type sandbox struct {
 	dir string
 	// binds lists bind mounts as pairs of source and target.
 	binds []string
@@ -29,7 +29,7 @@ const installed = "installed"
 
 // openSandbox opens the sandbox in dir and runs the install script for packages, unless that was done before.
 // It requires root and Debian.
-func openRoom(ctx context.Context, dir string, install string, packages ...string) (*room, error) {
+func openSandbox(ctx context.Context, dir string, install string, packages ...string) (*sandbox, error) {
 	for _, top := range []string{"/usr/", "/etc/", "/var/", "/run/"} {
 		if strings.HasPrefix(dir, top) {
 			return nil, fmt.Errorf("%s is under %s, which the rooms are layers over: put --rooms elsewhere", dir, top)
@@ -38,7 +38,7 @@ func openRoom(ctx context.Context, dir string, install string, packages ...strin
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	r := &room{dir: dir}
+	r := &sandbox{dir: dir}
 	mark := filepath.Join(dir, installed)
 	if _, err := os.Stat(mark); err == nil {
 		return r, nil
@@ -64,18 +64,18 @@ func openRoom(ctx context.Context, dir string, install string, packages ...strin
 }
 
 // bind returns a copy of the sandbox with what bind-mounted at where.
-func (r *room) bind(what, where string) *room {
-	return &room{dir: r.dir, binds: append(r.binds[:len(r.binds):len(r.binds)], what, where)}
+func (r *sandbox) bind(what, where string) *sandbox {
+	return &sandbox{dir: r.dir, binds: append(r.binds[:len(r.binds):len(r.binds)], what, where)}
 }
 
 // command returns a command that runs in the sandbox.
-func (r *room) command(args ...string) *exec.Cmd {
+func (r *sandbox) command(args ...string) *exec.Cmd {
 	all := append([]string{"--mount", "--propagation", "private", "sh", "-c", roomScript, "room", r.dir}, r.binds...)
 	return exec.Command("unshare", append(append(all, "--"), args...)...)
 }
 
 // runScript runs a shell script with arguments in the sandbox.
-func (r *room) prepare(script string, args ...string) error {
+func (r *sandbox) runScript(script string, args ...string) error {
 	out, err := r.command(append([]string{"sh", "-ec", script, "prepare"}, args...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("prepare: %w: %s", err, out)

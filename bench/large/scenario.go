@@ -18,21 +18,21 @@ import (
 )
 
 // scenario is one large workload.
-type work struct {
+type scenario struct {
 	// name and size label its row. may is its time limit.
 	name string
 	size int
 	may  time.Duration
 	// prepare, if not nil, writes the input files and edits the node's configuration.
-	prepare func(b *bed, config []byte) ([]byte, error)
+	prepare func(b *testbed, config []byte) ([]byte, error)
 	// settle, if not nil, waits until the node is ready. It runs before the background load starts.
-	settle func(ctx context.Context, b *bed) error
+	settle func(ctx context.Context, b *testbed) error
 	// do runs the workload and returns its duration.
-	do func(ctx context.Context, b *bed) (time.Duration, error)
+	do func(ctx context.Context, b *testbed) (time.Duration, error)
 }
 
 // testbed is the environment of one scenario.
-type bed struct {
+type testbed struct {
 	*trial.Trial
 	// dir holds the scenario's files. beside is the next hop of the background messages.
 	dir    string
@@ -44,7 +44,7 @@ type bed struct {
 }
 
 // listen starts another next hop.
-func (b *bed) listen(address string, m sink.Mode) (*sink.Sink, error) {
+func (b *testbed) listen(address string, m sink.Mode) (*sink.Sink, error) {
 	s, err := sink.Listen(sink.Options{Listen: address, Mode: m})
 	if err == nil {
 		b.running.Go(func() { _ = s.Run(b.sinking) })
@@ -53,14 +53,14 @@ func (b *bed) listen(address string, m sink.Mode) (*sink.Sink, error) {
 }
 
 // runScenario runs one scenario on a new node.
-func (c *Command) row(ctx context.Context, w work) (row Row, err error) {
+func (c *Command) runScenario(ctx context.Context, w scenario) (row Row, err error) {
 	row = Row{Name: w.name, Size: w.size, May: w.may}
 	dir, err := os.MkdirTemp("", "large-")
 	if err != nil {
 		return row, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	b := &bed{dir: dir, running: &sync.WaitGroup{}}
+	b := &testbed{dir: dir, running: &sync.WaitGroup{}}
 	defer b.running.Wait()
 	sinking, stop := context.WithCancel(ctx)
 	defer stop()
@@ -86,7 +86,7 @@ func (c *Command) row(ctx context.Context, w work) (row Row, err error) {
 }
 
 // measure runs the scenario under background load and fills in row.
-func (b *bed) measure(ctx context.Context, w work, wait time.Duration, row *Row) error {
+func (b *testbed) measure(ctx context.Context, w scenario, wait time.Duration, row *Row) error {
 	working, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	if w.settle != nil {
@@ -94,7 +94,7 @@ func (b *bed) measure(ctx context.Context, w work, wait time.Duration, row *Row)
 			return err
 		}
 	}
-	others, err := begin(ctx, b.Trial, b.beside)
+	others, err := startBackgroundLoad(ctx, b.Trial, b.beside)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (b *bed) measure(ctx context.Context, w work, wait time.Duration, row *Row)
 }
 
 // waitDelivered waits until the next hops have seen the given number of recipients, and fails on duplicates.
-func (b *bed) arrived(ctx context.Context, recipients int, hops ...*sink.Sink) error {
+func (b *testbed) waitDelivered(ctx context.Context, recipients int, hops ...*sink.Sink) error {
 	var got, copies int64
 	err := trial.Wait(ctx, "the mail to arrive", 20*time.Millisecond, func() (bool, error) {
 		got, copies = 0, 0
@@ -127,7 +127,7 @@ func (b *bed) arrived(ctx context.Context, recipients int, hops ...*sink.Sink) e
 }
 
 // send runs a load and fails unless every message is acknowledged.
-func (b *bed) send(ctx context.Context, o load.Options) error {
+func (b *testbed) send(ctx context.Context, o load.Options) error {
 	r, err := b.Load(ctx, o)
 	if err == nil && r.Acknowledged != o.Count {
 		err = fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Refusals[:min(3, len(r.Refusals))])
@@ -137,10 +137,10 @@ func (b *bed) send(ctx context.Context, o load.Options) error {
 
 // listScenario sends one message to a mailing list. Its time limit is one minute per 100,000 members, and at
 // least a second.
-func list(members int) work {
-	return work{
+func listScenario(members int) scenario {
+	return scenario{
 		name: "members of a list", size: members, may: max(time.Second, time.Duration(members)*time.Minute/100_000),
-		prepare: func(b *bed, config []byte) ([]byte, error) {
+		prepare: func(b *testbed, config []byte) ([]byte, error) {
 			file := filepath.Join(b.dir, "members")
 			var text []byte
 			for i := range members {
@@ -149,27 +149,27 @@ func list(members int) work {
 			router := fmt.Sprintf(`{name: list, if: rcpt.domain == "list.example", redirect: {data: '":include:%s"'}}`, file)
 			return subject.FirstRouter(config, router), os.WriteFile(file, text, 0o644)
 		},
-		do: func(ctx context.Context, b *bed) (time.Duration, error) {
+		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
 			began := time.Now()
 			if err := b.send(ctx, load.Options{Sessions: 1, Count: 1, Size: 5000, Domains: []string{"list.example"}}); err != nil {
 				return 0, err
 			}
-			err := b.arrived(ctx, members, b.Sink)
+			err := b.waitDelivered(ctx, members, b.Sink)
 			return time.Since(began), err
 		},
 	}
 }
 
 // largeMessagesScenario sends count messages of the given size concurrently.
-func messages(count, size int) work {
-	return work{
+func largeMessagesScenario(count, size int) scenario {
+	return scenario{
 		name: "messages of " + fmt.Sprintf("%.3g MB", float64(size)/megabyte), size: count,
-		do: func(ctx context.Context, b *bed) (time.Duration, error) {
+		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
 			began := time.Now()
 			if err := b.send(ctx, load.Options{Sessions: count, Count: int64(count), Size: size, DotTimeout: 5 * time.Minute}); err != nil {
 				return 0, err
 			}
-			err := b.arrived(ctx, count, b.Sink)
+			err := b.waitDelivered(ctx, count, b.Sink)
 			return time.Since(began), err
 		},
 	}
@@ -179,25 +179,25 @@ const (
 	// zone is the DNS zone of the domains in the outage scenario.
 	zone = "away.example"
 	// maxHosts is the number of addresses that these domains share.
-	mostHosts = 50
+	maxHosts = 50
 )
 
 // outageScenario queues mail for many domains, each with its own host name, while their hosts refuse
 // connections. It measures the time to deliver it once they return, with retries every 10 seconds.
-func outage(domains int) work {
-	return work{
+func outageScenario(domains int) scenario {
+	return scenario{
 		name: "domains back after an outage", size: domains,
-		prepare: func(b *bed, config []byte) ([]byte, error) {
+		prepare: func(b *testbed, config []byte) ([]byte, error) {
 			records := []byte("$ORIGIN " + zone + ".\n$TTL 3600\n@ IN SOA ns hostmaster 1 3600 600 86400 60\n@ IN NS ns\nns IN A 127.0.0.1\n")
 			for i := range domains {
-				if i < mostHosts {
+				if i < maxHosts {
 					s, err := b.listen(fmt.Sprintf("127.77.0.%d:0", i+1), sink.Mode{Action: sink.Refuse})
 					if err != nil {
 						return nil, err
 					}
 					b.hops = append(b.hops, s)
 				}
-				host, port, err := net.SplitHostPort(b.hops[i%mostHosts].Address())
+				host, port, err := net.SplitHostPort(b.hops[i%maxHosts].Address())
 				if err != nil {
 					return nil, err
 				}
@@ -209,7 +209,7 @@ func outage(domains int) work {
 			router := `{name: away, if: 'rcpt.domain.endsWith(".` + zone + `")', mx: {check_srv: smtp}, dane: off, mta_sts: off}`
 			return subject.FirstRouter(config, router), os.WriteFile(file, records, 0o644)
 		},
-		do: func(ctx context.Context, b *bed) (time.Duration, error) {
+		do: func(ctx context.Context, b *testbed) (time.Duration, error) {
 			var names []string
 			for i := range domains {
 				names = append(names, fmt.Sprintf("d%d.%s", i, zone))
@@ -223,7 +223,7 @@ func outage(domains int) work {
 					return 0, err
 				}
 			}
-			err := b.arrived(ctx, domains, b.hops...)
+			err := b.waitDelivered(ctx, domains, b.hops...)
 			return time.Since(began), err
 		},
 	}

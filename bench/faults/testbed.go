@@ -23,7 +23,7 @@ import (
 )
 
 // testbed is a cluster together with its network namespaces, disks and resolver.
-type bed struct {
+type testbed struct {
 	o   Options
 	dir string
 	lab *netns.Lab // nil without namespaces
@@ -50,7 +50,7 @@ const (
 	// diskSize is the size of a sparse disk image.
 	diskSize = 8 << 30
 	// hopDelay is the next hop's time per message, so that deliveries are in flight when a fault occurs.
-	hopTakes = 100 * time.Millisecond
+	hopDelay = 100 * time.Millisecond
 	// logKeep is small so that a node that was down soon needs a snapshot.
 	logKeep = "16MB"
 	// startWithin is the timeout for starting a testbed.
@@ -58,8 +58,8 @@ const (
 )
 
 // newTestbed starts a cluster in dir. It cleans up if that fails.
-func makeBed(ctx context.Context, o Options, dir string) (*bed, error) {
-	b := &bed{o: o, dir: dir, logRead: map[string]int64{}}
+func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
+	b := &testbed{o: o, dir: dir, logRead: map[string]int64{}}
 	starting, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	if err := b.start(starting); err != nil {
@@ -69,22 +69,22 @@ func makeBed(ctx context.Context, o Options, dir string) (*bed, error) {
 }
 
 // start creates the namespaces and disks, if available, and starts the cluster.
-func (b *bed) start(ctx context.Context) error {
+func (b *testbed) start(ctx context.Context) error {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		return err
 	}
 	for i := 1; i <= b.o.Nodes; i++ {
 		b.members = append(b.members, &member{name: "n" + strconv.Itoa(i)})
 	}
-	to := trial.Options{Binary: cmp.Or(b.o.first, b.o.Binary), Dir: filepath.Join(b.dir, "cluster"), Nodes: b.o.Nodes,
-		Sink: sink.Mode{Delay: sink.Duration(hopTakes)}, Edit: b.configure, Smarthost: b.o.Month}
-	if means(namespaces).missing(b.o.Plain) == nil {
-		if err := b.lay(ctx, &to); err != nil {
+	to := trial.Options{Binary: cmp.Or(b.o.initialBinary, b.o.Binary), Dir: filepath.Join(b.dir, "cluster"), Nodes: b.o.Nodes,
+		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: b.configure, Smarthost: b.o.Month}
+	if requirement(namespaces).missing(b.o.Plain) == nil {
+		if err := b.createNetwork(ctx, &to); err != nil {
 			return err
 		}
 	}
 	for _, m := range b.members {
-		if err := b.furnish(ctx, m); err != nil {
+		if err := b.createDisk(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -100,8 +100,8 @@ func (b *bed) start(ctx context.Context) error {
 }
 
 // createDisk gives a member its own disk image, if disk images are available.
-func (b *bed) furnish(ctx context.Context, m *member) (err error) {
-	if means(disks).missing(b.o.Plain) != nil {
+func (b *testbed) createDisk(ctx context.Context, m *member) (err error) {
+	if requirement(disks).missing(b.o.Plain) != nil {
 		return nil
 	}
 	name := fmt.Sprintf("disk-%s-%d", m.name, len(b.former)) // a lost member's name may be reused
@@ -111,7 +111,7 @@ func (b *bed) furnish(ctx context.Context, m *member) (err error) {
 
 // createNetwork creates a namespace for each node and a resolver for the next hop's name, and adds them to the
 // options.
-func (b *bed) lay(ctx context.Context, to *trial.Options) error {
+func (b *testbed) createNetwork(ctx context.Context, to *trial.Options) error {
 	var names []string
 	for _, m := range b.members {
 		names = append(names, m.name)
@@ -134,7 +134,7 @@ func (b *bed) lay(ctx context.Context, to *trial.Options) error {
 }
 
 // member returns the member with the given name, or nil.
-func (b *bed) member(name string) *member {
+func (b *testbed) member(name string) *member {
 	for _, m := range b.members {
 		if m.name == name {
 			return m
@@ -145,7 +145,7 @@ func (b *bed) member(name string) *member {
 
 // configure edits a node's configuration to use the testbed's disk and resolver, and to retry and shut down
 // quickly.
-func (b *bed) configure(node string, config []byte) []byte {
+func (b *testbed) configure(node string, config []byte) []byte {
 	m := b.member(node)
 	config = proc.KeepLog(config, logKeep)
 	for from, to := range map[string]string{
@@ -160,8 +160,8 @@ func (b *bed) configure(node string, config []byte) []byte {
 	if b.o.Nodes >= 5 && !bytes.Contains(config, []byte("replicas:")) { // older versions of init leave the default of 3
 		config = bytes.Replace(config, []byte("\ncluster:\n"), []byte("\ncluster:\n  replicas: 5\n"), 1)
 	}
-	if b.o.once {
-		config = once(config)
+	if b.o.deduplicate {
+		config = enableDeduplication(config)
 	}
 	if m.disk != nil {
 		config = bytes.Replace(config, []byte("data: data"), []byte("data: "+filepath.Join(m.disk.Dir, "data")), 1)
@@ -180,7 +180,7 @@ func (b *bed) configure(node string, config []byte) []byte {
 
 // close tears down the testbed. It thaws the disks first, because a process blocked on a frozen disk cannot be
 // killed.
-func (b *bed) close() error {
+func (b *testbed) close() error {
 	var errs []error
 	all := append(b.former, b.members...)
 	for _, m := range all {
@@ -211,7 +211,7 @@ const tempPrefix = "quorumta-faults-"
 // sweep removes the disks, namespaces and directories left by killed runs.
 func sweep() error {
 	err := inject.SweepDisks(filepath.Join(os.TempDir(), tempPrefix), func(path string) bool { return !abandoned(path) })
-	if means(namespaces).missing(false) == nil {
+	if requirement(namespaces).missing(false) == nil {
 		err = errors.Join(err, netns.Sweep())
 	}
 	left, _ := filepath.Glob(filepath.Join(os.TempDir(), tempPrefix+"*")) // the pattern is valid
