@@ -9,7 +9,7 @@
 // "bench run" combines these steps. The other commands start the servers that they measure from a built
 // binary, and clean up afterward. They print a table, and with --out also write JSON and plots:
 //
-//	go build -o quorumta ./cmd/quorumta && go build -o bench.bin ./bench
+//	deploy/build . && go build -o bench.bin ./bench
 //	./bench.bin relay --binary ./quorumta --nodes 1,3 --floor --out docs/internals/performance/relay
 //	./bench.bin peers --binary ./quorumta --all --kept docs/internals/performance/all.json
 //	./bench.bin peers --binary ./quorumta --share 0.7 --of postfix

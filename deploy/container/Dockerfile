@@ -10,8 +10,9 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-# Go reads the version from .git.
-RUN CGO_ENABLED=0 go build -trimpath -ldflags="-s -w" -o /out/ ./cmd/quorumta ./cmd/quorumta-client
+# By default, Go derives the version from .git.
+ARG VERSION=""
+RUN CGO_ENABLED=0 deploy/build /out "$VERSION"
 
 FROM busybox:musl
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/

@@ -157,7 +157,7 @@ func (j *job) copyright(program string) ([]byte, error) {
 		own = []byte("quorumta has no license yet.\n")
 	}
 	fmt.Fprintf(&b, "quorumta\n\n%s", own)
-	out, err := j.output("go", "list", "-deps", "-json=Module", "./cmd/"+program)
+	out, err := j.output("go", "list", "-tags=pebblegozstd", "-deps", "-json=Module", "./cmd/"+program)
 	if err != nil {
 		return nil, err
 	}

@@ -127,7 +127,7 @@ func (j *job) fetch() error {
 	return nil
 }
 
-// build compiles the programs, with the go that runs this one.
+// build compiles the release binaries.
 func (j *job) build() error {
 	names := []string{"quorumta", "quorumta-client"}
 	if j.Program != "" {
@@ -140,12 +140,8 @@ func (j *job) build() error {
 		}
 		names = names[1:]
 	}
-	for _, name := range names {
-		if _, err := j.output("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(j.Stage, name), "./cmd/"+name); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := j.output(filepath.Join(j.Root, "deploy/build"), append([]string{j.Stage, j.Version}, names...)...)
+	return err
 }
 
 // output runs a program in the checkout and returns what it prints.

@@ -1,18 +1,25 @@
 package console
 
-import "runtime/debug"
+import (
+	"cmp"
+	"runtime/debug"
+)
 
-// Version is the module's version, with the commit where it was built from a
-// checkout.
+// release is the version of a release build. deploy/build sets it with the linker's -X flag.
+var release string
+
+// Version returns the release version, or the module version for other builds. The commit
+// follows if the binary was built in a Git checkout.
 func Version() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return "unknown"
+		return cmp.Or(release, "unknown")
 	}
+	version := cmp.Or(release, info.Main.Version)
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return info.Main.Version + " " + s.Value[:12]
+			return version + " " + s.Value[:12]
 		}
 	}
-	return info.Main.Version
+	return version
 }

@@ -2,7 +2,8 @@
 # a Secret named after its pod. See "Kubernetes" in docs/installation.md.
 image:
   repository: quorumta
-  tag: latest
+  # The default is the chart's appVersion.
+  tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 

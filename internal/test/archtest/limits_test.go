@@ -96,7 +96,7 @@ func TestPackageLevel(t *testing.T) {
 	}
 }
 
-// checkVars allows errors, tables, compiled patterns, embedded files and
+// checkVars allows errors, tables, compiled patterns, embedded files, strings that the linker sets and
 // assertions that a type implements an interface.
 func checkVars(t *testing.T, tr tree, d *ast.GenDecl) {
 	embedded := d.Doc != nil && strings.Contains(d.Doc.Text()+rawText(d.Doc), "go:embed")
@@ -106,7 +106,8 @@ func checkVars(t *testing.T, tr tree, d *ast.GenDecl) {
 			continue
 		}
 		for i, name := range spec.Names {
-			if name.Name == "_" || (i < len(spec.Values) && constant(spec.Values[i])) {
+			setByLinker := spec.Doc != nil && strings.Contains(spec.Doc.Text(), "linker's -X flag")
+			if name.Name == "_" || setByLinker || (i < len(spec.Values) && constant(spec.Values[i])) {
 				continue
 			}
 			t.Errorf("%s: package-level variable %s is neither error, table, pattern nor embedded file", tr.at(name.Pos()), name.Name)

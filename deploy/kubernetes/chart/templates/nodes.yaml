@@ -55,7 +55,7 @@ spec:
           {{- end }}
       containers:
         - name: quorumta
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - {name: QUORUMTA_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
