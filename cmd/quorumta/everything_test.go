@@ -30,12 +30,13 @@ func TestOfferedWords(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
+	config := replaceOnce(t, string(text), "/etc/aliases.db", filepath.Join(dir, "aliases.db"))
 	cert, key := smtptest.Pair(t, "relay1.example.com")
 	for name, from := range map[string]string{"cert.pem": cert, "key.pem": key} {
 		err = errors.Join(err, os.Rename(from, filepath.Join(dir, name)))
 	}
 	for name, text := range map[string]string{
-		"quorumta.yaml": string(text), "secrets": strings.Repeat("0123456789abcdef", 2) + "\n", "aliases": "a: b@corp.example\n",
+		"quorumta.yaml": config, "aliases.db": "", "secrets": strings.Repeat("0123456789abcdef", 2) + "\n", "aliases": "a: b@corp.example\n",
 		"postgres.dsn": "postgres://relay:x@db.example/mail\n", "mysql.dsn": "relay:x@tcp(db.example:3306)/mail\n",
 		"signer.pem": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: signer})),
 		"zone":       "$ORIGIN corp.example.\n@ 3600 IN SOA ns. h. 1 1 1 1 1\n",

@@ -244,7 +244,10 @@ func TestPostmasterGetsTheMailOfAllMachines(t *testing.T) {
 
 func TestASingleNodeMayHaveMailboxes(t *testing.T) {
 	p := plan(t)
-	p.Nodes, p.Mailboxes, p.Aliases = p.Nodes[:1], true, "/etc/aliases"
+	p.Nodes, p.Mailboxes, p.Aliases = p.Nodes[:1], true, filepath.Join(t.TempDir(), "aliases")
+	if err := os.WriteFile(p.Aliases, []byte("postmaster: root\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	if err := Write(p); err != nil {
 		t.Fatal(err)
 	}
