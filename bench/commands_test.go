@@ -79,13 +79,7 @@ func TestACellIsDoneAgainAtAShare(t *testing.T) {
 
 // Each subcommand's smallest case on a cluster of one node.
 func TestCommandsOnOneNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds and runs the program; run without -short")
-	}
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := testenv.Binary(t)
 	out := filepath.Join(t.TempDir(), "docs", "out")
 	one := clusterFlags{Binary: binary, Nodes: []int{1}, Config: []string{"cluster.shards: 2"}}
 	t.Run("relay", func(t *testing.T) {

@@ -1,7 +1,6 @@
 package smtp_test
 
 import (
-	"context"
 	"crypto/tls"
 	"net"
 	netsmtp "net/smtp"
@@ -10,7 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"quorumta/internal/test/testenv"
 	"quorumta/smtp/smtptest"
@@ -98,21 +96,11 @@ func TestClientsLogIn(t *testing.T) {
 
 // TestNodemailerLogsIn gets nodemailer from npm, for Debian has none.
 func TestNodemailerLogsIn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("installs nodemailer from npm; run without -short")
-	}
-	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	install := exec.CommandContext(ctx, "npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--cache", filepath.Join(dir, "cache"), "--prefix", dir, "nodemailer@7")
-	install.WaitDelay = time.Second
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Skipf("needs nodemailer from npm: %v\n%s", err, out)
-	}
+	modules := testenv.NPM(t, "nodemailer@7")
 	cert, key := smtptest.Pair(t, "localhost")
 	logsIn(t, cert, key, func(port, _ string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "node", "-e", nodeClient, port, cert)
-		cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(dir, "node_modules"))
+		cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
 		return cmd
 	})
 }

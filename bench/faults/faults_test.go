@@ -12,22 +12,9 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// build makes the program.
-func build(t *testing.T) string {
-	t.Helper()
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return binary
-}
-
 func TestALeaderIsKilled(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
 	report, err := Run(t.Context(), Options{
-		Binary: build(t), Dir: t.TempDir(), Faults: []string{"kill-leader"}, Seed: 1, For: 5 * time.Second, Rate: 20, Plain: true,
+		Binary: testenv.Binary(t), Dir: t.TempDir(), Faults: []string{"kill-leader"}, Seed: 1, For: 5 * time.Second, Rate: 20, Plain: true,
 	}, func(line string) { t.Log(line) })
 	if err != nil {
 		t.Fatal(err)

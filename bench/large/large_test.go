@@ -11,13 +11,7 @@ import (
 
 // Each case is done, small, beside other mail that arrives, too.
 func TestSmallCases(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs nodes")
-	}
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := testenv.Binary(t)
 	c := Command{Binary: binary, Lists: []int{300}, Messages: 2, Size: 1_000_000, Domains: 60, Aliases: 1000, Reloads: 2, Wait: time.Minute}
 	r, err := c.measure(t.Context())
 	if err != nil {

@@ -11,13 +11,7 @@ import (
 )
 
 func TestAMomentsSoak(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a cluster of processes")
-	}
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := testenv.Binary(t)
 	r, err := Run(t.Context(), Options{
 		Binary: binary, Dir: t.TempDir(), Nodes: 3, Rate: 40, Sessions: 2, For: 12 * time.Second, Every: 3 * time.Second,
 		Drain: time.Minute, Seed: 1, Say: func(line string) { t.Log(line) },

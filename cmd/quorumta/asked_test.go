@@ -76,7 +76,7 @@ func TestSiteNobodyKnows(t *testing.T) {
 func TestStatusWithoutLeaders(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "cluster")
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 3})
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: dir, Nodes: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,9 +117,9 @@ func TestCheckByAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	ordinary, other := testenv.User(t, "base-passwd", "daemon"), testenv.User(t, "base-passwd", "nobody")
-	testenv.Reach(t, filepath.Dir(binary))
+	testenv.Reachable(t, filepath.Dir(binary))
 	dir := filepath.Join(t.TempDir(), "cluster")
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\ntransports:\n  - {name: boxes, maildir: {path: '\"/m\"', user: "+other.Username+"}}\n"...)
 	}})
 	if err != nil {

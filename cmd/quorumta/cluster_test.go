@@ -57,6 +57,7 @@ func try(t *testing.T, o trial.Options) *trial.Trial {
 // tryWith is try with another program.
 func tryWith(t *testing.T, program string, o trial.Options) *trial.Trial {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	o.Binary, o.Dir = program, filepath.Join(t.TempDir(), "cluster")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -73,6 +74,13 @@ func tryWith(t *testing.T, program string, o trial.Options) *trial.Trial {
 	return tr
 }
 
+// newCluster writes the configuration of a cluster that the caller starts. Under -short it skips the test.
+func newCluster(t *testing.T, o proc.Options) (*proc.Cluster, error) {
+	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
+	return proc.New(t.Context(), o)
+}
+
 // started runs a cluster of real processes until the test ends.
 func started(t *testing.T, o proc.Options) *proc.Cluster {
 	t.Helper()
@@ -83,7 +91,7 @@ func started(t *testing.T, o proc.Options) *proc.Cluster {
 func startedIn(t *testing.T, o proc.Options, prepare func(*testing.T, string)) *proc.Cluster {
 	t.Helper()
 	o.Binary, o.Dir = binary, filepath.Join(t.TempDir(), "cluster")
-	c, err := proc.New(t.Context(), o)
+	c, err := newCluster(t, o)
 	if err != nil {
 		t.Fatal(err)
 	}

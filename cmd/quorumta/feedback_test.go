@@ -21,7 +21,7 @@ func TestBouncesOfRealServers(t *testing.T) {
 	if err := os.WriteFile(key, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 1})
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,12 +19,14 @@ import (
 	"quorumta/bench/replay"
 	"quorumta/bench/trial"
 	"quorumta/internal/admin/api"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue/event"
 )
 
 // Clients are told, and next hops get, what the forecasts of changes have said.
 func TestChangesDoWhatIsForetold(t *testing.T) {
 	t.Parallel()
+	testenv.SkipIfShort(t, "starts a node")
 	c := replay.Foretold{Binary: binary, Nodes: 1, Changes: 8, Messages: 60, Seed: 3}
 	s, err := c.Measure(t.Context(), t.TempDir(), t.Output())
 	if err != nil || s.Wrong > 0 || s.Changed < 50 || s.Unknown > s.Decisions/10 {

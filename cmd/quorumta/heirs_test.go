@@ -19,7 +19,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	user := testenv.User(t, "base-passwd", "daemon")
-	testenv.Reach(t, filepath.Dir(binary))
+	testenv.Reachable(t, filepath.Dir(binary))
 	keyed := func(_ string, config []byte) []byte { return append([]byte("user: "+user.Username+"\n"), config...) }
 	old := startedIn(t, proc.Options{Nodes: 1, Smarthost: "127.0.0.1:1", Edit: keyed}, func(t *testing.T, dir string) { testenv.Reach(t, dir) })
 	if err := submit(old.Nodes[0].SMTP, "a@b.example", "c@d.example", "Subject: letter\r\n\r\nx\r\n"); err != nil {
@@ -35,7 +35,7 @@ func TestWhatRootRestoresIsTheNodes(t *testing.T) {
 	for name, edit := range map[string]func(string, []byte) []byte{"by the key user": keyed, "by systemd": nil} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "cluster")
-			c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 1, Smarthost: "127.0.0.1:1", Edit: edit})
+			c, err := newCluster(t, proc.Options{Binary: binary, Dir: dir, Nodes: 1, Smarthost: "127.0.0.1:1", Edit: edit})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -2,7 +2,6 @@ package main_test
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -18,8 +17,6 @@ import (
 	"quorumta/bench/proc"
 	"quorumta/internal/admin/api"
 )
-
-var providers = flag.Bool("providers", false, "run the test of warm-up that starts three nodes")
 
 // bigHost is a next hop that counts messages by the address that they come from, and may refuse them
 // as Gmail does.
@@ -122,9 +119,6 @@ func TestAllNodesPauseForAProvider(t *testing.T) {
 
 // Three nodes together keep a new address's limit, also after one has died and all were killed.
 func TestWarmUpOutlivesNodes(t *testing.T) {
-	if !*providers {
-		t.Skip("needs a quiet machine: run it with -providers")
-	}
 	t.Parallel()
 	host := &bigHost{from: map[string]int{}}
 	c := toBigHost(t, host, `transports: [{name: smtp, smtp: {pool: '"out"'}}]

@@ -18,6 +18,7 @@ import (
 	"quorumta/bench/load"
 	"quorumta/bench/proc"
 	"quorumta/bench/trial"
+	"quorumta/internal/test/testenv"
 )
 
 // command runs the program and returns what it printed and its exit status.
@@ -65,6 +66,7 @@ type guest struct {
 // serve runs a node of a configuration until the test ends, or it is stopped.
 func serve(t *testing.T, config string) *guest {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts a node")
 	g := &guest{name: filepath.Base(filepath.Dir(config)), config: config}
 	text, err := os.ReadFile(config)
 	if err != nil {

@@ -18,9 +18,9 @@ func TestFilesThatTheNodesUserCannotRead(t *testing.T) {
 	t.Parallel()
 	testenv.Root(t, "to become others")
 	ordinary := testenv.User(t, "base-passwd", "daemon")
-	testenv.Reach(t, filepath.Dir(binary))
+	testenv.Reachable(t, filepath.Dir(binary))
 	dir := filepath.Join(t.TempDir(), "cluster")
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: dir, Nodes: 1, Edit: func(_ string, config []byte) []byte {
 		return append(config, "\nuser: "+ordinary.Username+"\nlists: {ours: {file: ours}}\n"...)
 	}})
 	if err != nil {

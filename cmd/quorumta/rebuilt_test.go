@@ -87,7 +87,7 @@ func TestSingleNodeThatLostItsDataNeedsTheOperator(t *testing.T) {
 
 func TestBootstrapWithoutAMissingMember(t *testing.T) {
 	t.Parallel()
-	c, err := proc.New(t.Context(), proc.Options{Nodes: 3, Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster")})
+	c, err := newCluster(t, proc.Options{Nodes: 3, Binary: binary, Dir: filepath.Join(t.TempDir(), "cluster")})
 	if err != nil {
 		t.Fatal(err)
 	}

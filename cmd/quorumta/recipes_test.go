@@ -135,6 +135,7 @@ type world struct {
 // newWorld runs one until the test ends.
 func newWorld(t *testing.T) *world {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	w := &world{t: t, dir: filepath.Join(t.TempDir(), "world"), mail: &smarthost{got: map[string][]arrival{}}, published: map[string]string{}}
 	w.tokenServers = map[string]*oauthtest.Server{"login.microsoftonline.com": {}, "oauth2.googleapis.com": {}}
 	scripts, err := filepath.Abs("testdata/recipes")

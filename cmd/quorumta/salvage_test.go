@@ -93,7 +93,7 @@ func TestBackupIsRestoredAndWaits(t *testing.T) {
 	}
 
 	dir := filepath.Join(t.TempDir(), "cluster")
-	c, err := proc.New(t.Context(), proc.Options{Binary: binary, Dir: dir, Nodes: 3, Smarthost: tr.Sink.Address()})
+	c, err := newCluster(t, proc.Options{Binary: binary, Dir: dir, Nodes: 3, Smarthost: tr.Sink.Address()})
 	if err != nil {
 		t.Fatal(err)
 	}

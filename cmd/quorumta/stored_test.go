@@ -129,7 +129,7 @@ func writeStores(t *testing.T, r release, program string) {
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
 	dir := filepath.Join(t.TempDir(), "release")
-	c, err := proc.New(t.Context(), proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: listen(t, server), Edit: patient(t)})
+	c, err := newCluster(t, proc.Options{Binary: program, Dir: dir, Nodes: 3, Smarthost: listen(t, server), Edit: patient(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -327,7 +327,7 @@ func atCustoms(t *testing.T, program string, nodes int) (*customs, *proc.Cluster
 	hop.open.Store(true)
 	server := gosmtp.NewServer(hop)
 	server.Domain = "next.example"
-	c, err := proc.New(t.Context(), proc.Options{
+	c, err := newCluster(t, proc.Options{
 		Binary: program, Dir: filepath.Join(t.TempDir(), "cluster"), Nodes: nodes, Smarthost: listen(t, server), Edit: patient(t),
 	})
 	if err != nil {

@@ -118,7 +118,7 @@ func TestUnit(t *testing.T) {
 	testenv.Root(t, "to become others")
 	testenv.Program(t, "util-linux", "setpriv", "--version")
 	node, other := testenv.User(t, "base-passwd", "daemon"), testenv.User(t, "base-passwd", "nobody")
-	testenv.Reach(t, filepath.Dir(binary))
+	testenv.Reachable(t, filepath.Dir(binary))
 	for name, keyed := range map[string]bool{"unit": false, "user": true} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

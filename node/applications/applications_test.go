@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"encoding/pem"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -31,6 +32,9 @@ import (
 var binary string
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() { // no test needs the binary
+		os.Exit(m.Run())
+	}
 	dir, err := os.MkdirTemp("", "quorumta")
 	if err != nil {
 		panic(err)
@@ -117,6 +121,7 @@ type house struct {
 // inHouse runs a cluster; more is what its section api says beside the usual.
 func inHouse(t *testing.T, nodes int, more string) *house {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	return inHouseWith(t, nodes, more, "")
 }
 

@@ -27,10 +27,7 @@ type site struct {
 }
 
 func newSite(t *testing.T) *site {
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := testenv.Binary(t)
 	taker, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)

@@ -14,10 +14,7 @@ import (
 
 // A run with one kill reports each step once, in order, and ends with the tally.
 func TestChaosTimeline(t *testing.T) {
-	binary, err := testenv.Relay(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	binary := testenv.Binary(t)
 	var out strings.Builder
 	if err := Run(t.Context(), Options{Binary: binary, Nodes: 3, For: 9 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
 		t.Fatalf("%v\n%s", err, &out)

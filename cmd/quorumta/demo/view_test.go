@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"strings"
@@ -47,6 +46,7 @@ func TestMain(m *testing.M) {
 
 func stage(t *testing.T) *Stage {
 	t.Helper()
+	testenv.SkipIfShort(t, "starts nodes")
 	shared.once.Do(func() {
 		if shared.dir, shared.err = os.MkdirTemp("", "quorumta-view-"); shared.err != nil {
 			return
@@ -265,19 +265,14 @@ func theme(width int64) chromedp.Action {
 // violations are what some readers cannot use of the page, by axe-core.
 func (b *browser) violations(axe string) (all []string) {
 	b.t.Helper()
-	if axe != "" {
-		b.do(chromedp.Evaluate(axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
+	b.do(chromedp.Evaluate(axe+`; axe.run({resultTypes: ["violations"]}).then(r => r.violations.filter(v => v.impact === "serious" || v.impact === "critical")
 			.map(v => v.id + ": " + v.nodes.map(n => n.html).join(" ")))`, &all, func(p *runtime.EvaluateParams) *runtime.EvaluateParams { return p.WithAwaitPromise(true) }))
-	}
 	return all
 }
 
 // What finds nothing on the pages finds faults that are planted there.
 func TestFaultsAreFound(t *testing.T) {
 	axe := accessible(t)
-	if axe == "" {
-		t.Skip("there is no axe-core")
-	}
 	b, s := browse(t), stage(t)
 	b.enter(s)
 	for fault, plant := range map[string]string{
@@ -292,20 +287,10 @@ func TestFaultsAreFound(t *testing.T) {
 	}
 }
 
-// accessible is axe-core, whose rules tell what some readers cannot use; "" without npm.
+// accessible returns the source of axe-core, which checks pages for accessibility.
 func accessible(t *testing.T) string {
-	if testing.Short() {
-		return ""
-	}
-	dir := t.TempDir()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	install := exec.CommandContext(ctx, "npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--cache", filepath.Join(dir, "cache"), "--prefix", dir, "axe-core@4")
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Logf("accessibility is not tested without axe-core from npm: %v\n%s", err, out)
-		return ""
-	}
-	text, err := os.ReadFile(filepath.Join(dir, "node_modules/axe-core/axe.min.js"))
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(testenv.NPM(t, "axe-core@4"), "axe-core/axe.min.js"))
 	if err != nil {
 		t.Fatal(err)
 	}

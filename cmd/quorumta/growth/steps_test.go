@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"quorumta/internal/test/testenv"
 )
 
 // TestWorkGrowsWithLength: whatever is read takes steps and memory in proportion to its length, and what
@@ -14,7 +16,7 @@ func TestWorkGrowsWithLength(t *testing.T) {
 		t.Skip("it takes half a minute")
 	}
 	program := filepath.Join(t.TempDir(), "growth")
-	build := exec.Command("go", "build", "-cover", "-covermode=atomic", "-coverpkg=quorumta/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
+	build := exec.Command("go", "build", testenv.TagsFlag(), "-cover", "-covermode=atomic", "-coverpkg=quorumta/...,github.com/emersion/go-message/...,mime,slices", "-o", program, ".")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -26,6 +26,7 @@ import (
 	"quorumta/internal/dns"
 	"quorumta/internal/policy"
 	"quorumta/internal/test/sim"
+	"quorumta/internal/test/testenv"
 	"quorumta/mail"
 	"quorumta/queue"
 	"quorumta/queue/event"
@@ -118,6 +119,7 @@ type room struct {
 
 // NewCluster starts a cluster, which has as many shards as it has nodes.
 func NewCluster(t *testing.T, l layout, random *rand.Rand, log *diary) *Cluster {
+	testenv.SkipIfShort(t, "simulates a cluster")
 	c := &Cluster{t: t, random: random, clocks: l.clocks, net: sim.NewNetwork(), log: log, machines: map[string]*machine{}}
 	c.operator = &operator{cluster: c, random: rand.New(rand.NewPCG(random.Uint64(), 0)), named: l.nodes}
 	c.graph = l.graph

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"quorumta/internal/test/testenv"
 )
 
 // edit replaces a text that stands once in a file of the module. That of a bug lies within one function.
@@ -316,7 +318,7 @@ func TestMutations(t *testing.T) {
 			room := filepath.Join(moduleRoot, cmp.Or(m.room, "internal/test/sim"))
 			if binaries[room] == "" {
 				binary := filepath.Join(dir, fmt.Sprintf("%d.test", len(binaries)))
-				build := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", binary, ".")
+				build := exec.Command("go", "test", testenv.TagsFlag(), "-c", "-overlay", overlay, "-o", binary, ".")
 				build.Dir = room
 				if b, err := build.CombinedOutput(); err != nil {
 					t.Fatalf("build the mutant: %v\n%s", err, b)

@@ -19,6 +19,7 @@ import (
 // script asks for the modules of its language.
 func Program(t testing.TB, debian, name string, try ...string) string {
 	t.Helper()
+	SkipIfShort(t, "runs "+name)
 	note(t)
 	for _, dir := range []string{"", "/usr/sbin/", "/usr/local/sbin/"} {
 		path, err := exec.LookPath(dir + name)
@@ -56,8 +57,17 @@ func User(t testing.TB, debian, name string) *user.User {
 // Root is for what only root can do.
 func Root(t testing.TB, why string) {
 	t.Helper()
+	SkipIfShort(t, "needs root")
 	if os.Geteuid() != 0 {
 		Absent(t, "needs root: "+why)
+	}
+}
+
+// SkipIfShort skips the test under -short. Helpers that start clusters or other programs call it.
+func SkipIfShort(t testing.TB, reason string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip(reason + "; run without -short")
 	}
 }
 

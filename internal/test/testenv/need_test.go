@@ -30,6 +30,7 @@ func outcomeOf(t *testing.T, f func(testing.TB)) (o *outcome) {
 
 // What is there but does not work is absent too: a program without its modules.
 func TestAbsence(t *testing.T) {
+	SkipIfShort(t, "runs sh")
 	for name, f := range map[string]func(testing.TB){
 		"no program": func(t testing.TB) { Program(t, "some-package", "no-such-program") },
 		"no module":  func(t testing.TB) { Program(t, "some-package", "sh", "-c", "exit 1") },
@@ -49,6 +50,7 @@ func TestAbsence(t *testing.T) {
 }
 
 func TestPresence(t *testing.T) {
+	SkipIfShort(t, "runs sh")
 	o := outcomeOf(t, func(t testing.TB) {
 		if path := Program(t, "dash", "sh", "-c", "exit 0"); !strings.HasSuffix(path, "/sh") {
 			t.Errorf("found %q", path)
@@ -60,6 +62,7 @@ func TestPresence(t *testing.T) {
 }
 
 func TestWhoAsksIsListed(t *testing.T) {
+	SkipIfShort(t, "runs sh")
 	list := filepath.Join(t.TempDir(), "needs")
 	t.Setenv("NEED_LIST", list)
 	t.Run("part", func(t *testing.T) { Program(t, "dash", "sh") })

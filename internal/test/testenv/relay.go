@@ -5,17 +5,45 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"testing"
 )
 
-// Relay is the program under test: the one that QUORUMTA_BIN names, so that tests of many packages
-// share one, or one that is built into the folder.
+// Binary returns the path of the quorumta binary, as Relay does. Under -short it skips the test.
+func Binary(t testing.TB) string {
+	t.Helper()
+	SkipIfShort(t, "starts nodes")
+	path, err := Relay(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// Relay returns the path of the quorumta binary. QUORUMTA_BIN lets many test packages share one.
+// By default it is built in dir, which is made accessible to other users.
 func Relay(dir string) (path string, err error) {
 	if path = os.Getenv("QUORUMTA_BIN"); path != "" {
 		return path, nil
 	}
 	path = filepath.Join(dir, "quorumta")
-	if out, err := exec.Command("go", "build", "-o", path, "quorumta/cmd/quorumta").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the program: %w: %s", err, out)
+	if out, err := exec.Command("go", "build", TagsFlag(), "-o", path, "quorumta/cmd/quorumta").CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build quorumta: %w: %s", err, out)
 	}
-	return path, nil
+	return path, os.Chmod(dir, 0o755)
+}
+
+// TagsFlag returns the -tags flag for a go command that a test runs. It selects the same zstd
+// library as the test binary, so that the command finds Pebble in the build cache.
+func TagsFlag() string {
+	const tag = "pebblegozstd"
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "-tags" && strings.Contains(s.Value, tag) {
+				return "-tags=" + tag
+			}
+		}
+	}
+	return "-tags="
 }
