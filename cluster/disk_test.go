@@ -35,7 +35,7 @@ func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 
 // inHangingWorld runs f with nodes whose disks it may slow down or hang.
 func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*memDisk)) {
-	sim.Apart(t, func(int) {
+	sim.Apart(t, func() {
 		inWorld(t, 3, 1, func(w *world) {
 			disks := map[string]*memDisk{}
 			for name, m := range w.nodes {

@@ -11,7 +11,7 @@ import (
 
 // A node that is cut off while its disk has no octet left, not even those that it had kept, waits
 // for room. It takes part again when there is some.
-func TestANodeWithoutAnyRoomWaits(t *testing.T) { sim.Apart(t, func(int) { withoutAnyRoom(t) }) }
+func TestANodeWithoutAnyRoomWaits(t *testing.T) { sim.Apart(t, func() { withoutAnyRoom(t) }) }
 
 func withoutAnyRoom(t *testing.T) {
 	disks := map[string]*sim.Disk{}

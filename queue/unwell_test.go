@@ -64,7 +64,7 @@ func (w *world) once(m *member, taken []mail.MessageID) {
 
 // A node whose disk hangs takes mail all the same: the others have it on their disks.
 func TestANodeWhoseDiskHangsTakesMail(t *testing.T) {
-	sim.Apart(t, func(int) {
+	sim.Apart(t, func() {
 		inWorld(t, func(t *testing.T, w *world) {
 			time.Sleep(5 * time.Second) // of virtual time: each leads a shard
 			m := w.nodes["n1"]

@@ -2,16 +2,18 @@ package sim
 
 import (
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"quorumta/internal/test/testenv"
 )
 
 const (
@@ -23,35 +25,67 @@ const (
 	begun = "--- the attempt begins"
 )
 
-// Apart calls play in a process of its own, which runs this test alone. It is for tests in virtual
-// time whose disks are slow, hang or are full. Their time stands still when one goroutine waits for
-// the disk with a lock that another one wants. Then the test is played again if the lock is one that
-// may be held over a write, and fails with its goroutines otherwise. Attempts count from 1.
-func Apart(t *testing.T, play func(attempt int)) {
+// Apart calls play in a child process that runs only this test. It is for tests in virtual time
+// whose disks are slow, hung or full. Virtual time stalls if one goroutine waits for the disk while
+// it holds a mutex that another one needs. If that mutex may be held during a write, Apart reports
+// the stall and retries. Any other stall fails the test, and so does running out of attempts.
+func Apart(t *testing.T, play func()) {
 	t.Helper()
-	if n, err := strconv.Atoi(os.Getenv(attemptVariable)); err == nil {
-		fmt.Println(begun)
-		play(n)
-		return
+	if dump, finished := TryApart(t, attempts, play); !finished {
+		t.Errorf("virtual time stalled in all %d attempts:\n%s", attempts, dump)
 	}
-	for n := 1; ; n++ {
+}
+
+// TryApart is like Apart, but leaves it to the caller to handle a test that stalls in all of
+// maxAttempts attempts. In that case it returns false and the last goroutine dump.
+func TryApart(t *testing.T, maxAttempts int, play func()) (dump string, finished bool) {
+	t.Helper()
+	if os.Getenv(attemptVariable) != "" {
+		fmt.Println(begun)
+		play()
+		return "", true
+	}
+	testenv.SkipIfShort(t, "simulates a cluster in a child process")
+	for n := 1; n <= maxAttempts; n++ {
 		out, still, err := attempt(t, n)
 		others := othersLocks(out)
 		hangs := diskWait.MatchString(out)
 		switch {
-		case still && n < attempts && others == "" && hangs:
-			t.Log("time stood still: a disk hung under a lock; played again")
+		case still && others == "" && hangs:
+			reportStall(t, n, maxAttempts)
+			dump = out
 			continue
 		case still:
-			t.Errorf("time stood still (played %d times, a disk hangs: %v)\n%s\nWho waits for locks that nobody may hold over a write:\n%s", n, hangs, out, others)
+			t.Errorf("virtual time stalled in attempt %d (waiting for a disk: %v)\n%s\nGoroutines waiting for locks that must not be held during a write:\n%s", n, hangs, out, others)
 		case err != nil:
-			t.Errorf("%v (played %d times)\n%s", err, n, out)
+			t.Errorf("attempt %d: %v\n%s", n, err, out)
 		case !strings.Contains(out, begun):
-			t.Errorf("the test was not played:\n%s", out)
+			t.Errorf("the child process did not run the test:\n%s", out)
 		case testing.Verbose():
 			t.Log(strings.ReplaceAll(out, "\n", "\n| "))
 		}
+		return "", true
+	}
+	return dump, false
+}
+
+// reportStall logs an abandoned attempt. Since go test hides the log of a passing test, it also
+// appends it to the file that SIM_RETRY_LOG names, which the Makefile prints.
+func reportStall(t *testing.T, n, maxAttempts int) {
+	t.Helper()
+	line := fmt.Sprintf("STALLED %s: attempt %d of %d abandoned, because the store held a mutex while its disk hung", t.Name(), n, maxAttempts)
+	t.Log(line)
+	path := os.Getenv("SIM_RETRY_LOG")
+	if path == "" {
 		return
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
+	if err == nil {
+		_, err = fmt.Fprintln(f, line)
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 

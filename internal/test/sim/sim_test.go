@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,8 +15,8 @@ import (
 )
 
 var (
-	seeds     = flag.Int("seeds", 4, "how many schedules to play")
-	first     = flag.Uint64("seed", 1, "the seed of the first schedule")
+	seeds     = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")
+	first     = flag.Uint64("seed", 1, "first seed to run instead of the fixed ones")
 	lasting   = flag.Duration("lasting", 60*time.Second, "virtual time of faults in a schedule")
 	logTo     = flag.String("simlog", "", "existing folder that gets a whole log of each run")
 	sleepless = flag.Bool("sleepless", false, "no disk hangs")
@@ -26,16 +27,73 @@ var (
 // schedule of faults, not the interleaving: Raft's timers are its own. Each has a
 // process of its own: what the machines that it killed have left in memory goes with it.
 func TestSchedules(t *testing.T) {
-	for i := range *seeds {
-		seed := *first + uint64(i)
+	for _, seed := range selectedSeeds() {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			t.Parallel()
-			sim.Apart(t, func(attempt int) {
-				// With some schedules time stands still each time that their disks hang.
-				*sleepless = *sleepless || attempt > 2
-				playInVirtualTime(t, seed)
+			// Some schedules stall whenever their disks hang. The second subtest runs their other
+			// faults. It also runs if -run excludes the first, as it does in its child process.
+			finished := false
+			t.Run("all faults", func(t *testing.T) {
+				if _, finished = sim.TryApart(t, 2, func() { playInVirtualTime(t, seed) }); !finished {
+					t.Skip("virtual time stalls when this schedule's disks hang")
+				}
+			})
+			if finished {
+				return
+			}
+			t.Run("without disk hangs", func(t *testing.T) {
+				sim.Apart(t, func() {
+					*sleepless = true
+					playInVirtualTime(t, seed)
+				})
 			})
 		})
+	}
+}
+
+// fixedSeeds run by default. TestFixedSeedsCoverEveryLayout checks the choice.
+var fixedSeeds = []uint64{1, 2, 3, 4, 6, 7, 9, 12, 17}
+
+// selectedSeeds returns the range that -seed and -seeds specify, or else fixedSeeds.
+func selectedSeeds() (list []uint64) {
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "seed" || f.Name == "seeds" })
+	if !given {
+		return fixedSeeds
+	}
+	for i := range *seeds {
+		list = append(list, *first+uint64(i))
+	}
+	return list
+}
+
+// Every value of every layout field that occurs for any seed also occurs for a fixed seed.
+func TestFixedSeedsCoverEveryLayout(t *testing.T) {
+	features := func(seed uint64) (list []string) {
+		l := layoutOf(seed)
+		l.zones = l.zones[:min(len(l.zones), 3)] // the first three identify the arrangement
+		if len(l.zones) < 3 {
+			l.zones = nil
+		}
+		v := reflect.ValueOf(l)
+		for i := range v.NumField() {
+			list = append(list, fmt.Sprintf("%s=%v", v.Type().Field(i).Name, v.Field(i)))
+		}
+		return append(list, fmt.Sprint("latency=", distances(seed) != nil))
+	}
+	covered := map[string]bool{}
+	for _, seed := range fixedSeeds {
+		for _, feature := range features(seed) {
+			covered[feature] = true
+		}
+	}
+	for seed := range uint64(10_000) {
+		for _, feature := range features(seed) {
+			if !covered[feature] {
+				t.Errorf("no fixed seed has %s; seed %d does", feature, seed)
+				covered[feature] = true
+			}
+		}
 	}
 }
 
