@@ -2,78 +2,54 @@ package main_test
 
 import (
 	"context"
-	"encoding/json"
-	"io/fs"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"quorumta/bench/load"
 	"quorumta/bench/trial"
+	"quorumta/internal/test/testenv"
 	"quorumta/queue/event"
 )
 
-// buildOld builds the program as an older version of itself: with another name,
-// and not knowing the newest events.
-func buildOld(t *testing.T) string {
+// previousRelease is the commit from which TestRollingUpgradeUnderLoad upgrades.
+const previousRelease = "a2020328bd87a57148442cfacac42ce1e122e1fd"
+
+// previousBinary returns the binary that COMPAT_PROGRAM names, or else builds previousRelease.
+func previousBinary(t *testing.T) string {
 	t.Helper()
-	root, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		t.Fatal(err)
+	testenv.SkipIfShort(t, "starts nodes")
+	if path := os.Getenv("COMPAT_PROGRAM"); path != "" {
+		return path
+	}
+	run := func(dir, name string, args ...string) error {
+		cmd := exec.CommandContext(t.Context(), name, args...)
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s %s: %w\n%s", name, args[0], err, out)
+		}
+		return nil
+	}
+	if err := run("../..", "git", "cat-file", "-e", previousRelease); err != nil {
+		t.Skipf("needs commit %.8s from the Git history; run git fetch --unshallow, or set COMPAT_PROGRAM to an older binary: %v", previousRelease, err)
 	}
 	dir := t.TempDir()
-	overlay := map[string]map[string]string{"Replace": {}}
-	for name, text := range oldFiles(t, root) {
-		changed := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
-		if err := os.WriteFile(changed, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		overlay["Replace"][filepath.Join(root, name)] = changed
+	archive, old := filepath.Join(dir, "source.tar"), filepath.Join(dir, "quorumta")
+	err := run("../..", "git", "archive", "-o", archive, previousRelease)
+	if err == nil {
+		err = run(dir, "tar", "-xf", archive)
 	}
-	text, err := json.Marshal(overlay)
+	if err == nil {
+		err = run(dir, "go", "build", testenv.TagsFlag(), "-buildvcs=false", "-pgo=off", "-o", old, "./cmd/quorumta")
+	}
 	if err != nil {
 		t.Fatal(err)
-	}
-	plan, old := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "quorumta")
-	if err := os.WriteFile(plan, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-overlay", plan, "-o", old, ".").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return old
-}
-
-// oldFiles are the files in which the old program differs, by their paths in the module. Those that read
-// event.Newest are changed and not the constant, or nearly all would be compiled again.
-func oldFiles(t *testing.T, root string) map[string]string {
-	t.Helper()
-	tree, files, newest := os.DirFS(root), map[string]string{}, regexp.MustCompile(`\bevent\.Newest\b`)
-	err := fs.WalkDir(tree, ".", func(name string, _ fs.DirEntry, err error) error {
-		// The queue reads it only as the default of an option that every node sets.
-		if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == "queue/queue.go" {
-			return err
-		}
-		text, err := fs.ReadFile(tree, name)
-		if newest.Match(text) {
-			files[name] = newest.ReplaceAllString(string(text), "min(event.Newest, 1)")
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	const version, today = "cmd/quorumta/console/version.go", "return info.Main.Version"
-	text, err := fs.ReadFile(tree, version)
-	if !strings.Contains(string(text), today) {
-		t.Fatalf("%s has no %q (%v): show this test where the program gets its version", version, today, err)
-	}
-	files[version] = strings.ReplaceAll(string(text), today, `return "v0.0.1"`)
-	return files
 }
 
 // upgrade is what "cluster upgrade status --json" says.
@@ -85,13 +61,10 @@ type upgrade struct {
 	}
 }
 
-// TestRollingUpgradeUnderLoad begins with the program of the last release where COMPAT_PROGRAM names it.
+// A cluster of the previous release is upgraded one node at a time, without rejecting or losing mail.
 func TestRollingUpgradeUnderLoad(t *testing.T) {
+	old := previousBinary(t) // before t.Parallel, so that the compiler does not starve other tests
 	t.Parallel()
-	old, level := os.Getenv("COMPAT_PROGRAM"), event.Newest-1
-	if old == "" {
-		old, level = buildOld(t), 1
-	}
 	program := filepath.Join(t.TempDir(), "quorumta")
 	if err := os.Symlink(old, program); err != nil {
 		t.Fatal(err)
@@ -105,7 +78,13 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		}
 		return u
 	}
-	waitFor(t, "the old program to be known", func(context.Context) bool { u := state(); return u.Ready == level && u.Newest == level })
+	level := 0 // the previous release's format version, which may be the current one
+	waitFor(t, "the old nodes to report their format version", func(context.Context) bool {
+		u := state()
+		level = u.Newest
+		return level > 0 && u.Ready == level && u.Level == level
+	})
+	version := strings.TrimSpace(strings.TrimPrefix(must(t, "version"), "quorumta"))
 	l, err := tr.NewLoad(load.Options{Sessions: 10, Duration: 50 * time.Second, Rate: 80})
 	if err != nil {
 		t.Fatal(err)
@@ -134,13 +113,12 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		}
 		cancel()
 		waitFor(t, "the new program to be known", func(context.Context) bool {
-			known := 0
 			for _, m := range state().Members {
-				if m.Level == event.Newest && m.Version != "v0.0.1" {
-					known++
+				if m.Node == n.Name {
+					return m.Level == event.Newest && m.Version == version
 				}
 			}
-			return known == i+1
+			return false
 		})
 		if i == 0 {
 			var u upgrade
@@ -160,9 +138,5 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	}
 	if v := judge(t, tr); !v.OK() || v.SecondCopies > 0 {
 		t.Errorf("after the upgrade: %+v", v)
-	}
-	// There is no way back: the old program would stop at the new events.
-	if out, err := exec.Command(old, "serve", "--config", first.Config).CombinedOutput(); err == nil {
-		t.Errorf("the old program serves: %s", out)
 	}
 }
