@@ -4,31 +4,27 @@ import (
 	"bytes"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
+
+	"quorumta/internal/test/testenv"
 )
 
-func TestGofmt(t *testing.T) {
-	out := run(t, "gofmt", "-l", ".")
-	if out != "" {
-		t.Errorf("gofmt would change:\n%s", out)
+// CI must run the README's test command exactly as a new user types it.
+func TestCIRunsTheReadmeCommand(t *testing.T) {
+	readme, err := os.ReadFile("../../../README.md")
+	if err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestVet(t *testing.T) { run(t, "go", "vet", "-tags", allTags(t), "./...") }
-
-func TestStaticcheck(t *testing.T) {
-	if testing.Short() {
-		t.Skip("staticcheck takes its time; run without -short")
+	script, err := os.ReadFile("../../../.ci/run")
+	if err != nil {
+		t.Fatal(err)
 	}
-	// go tool ignores build flags in GOFLAGS, and would compile the standard library again.
-	run(t, "go", "run", "honnef.co/go/tools/cmd/staticcheck", "-tags", allTags(t), "./...")
-}
-
-// allTags are the build tags of GOFLAGS, and that of the tests which plant bugs.
-func allTags(t *testing.T) string {
-	t.Helper()
-	return strings.TrimSpace(run(t, "go", "list", "-f", "{{range context.BuildTags}}{{.}},{{end}}mutations", "./internal/test/archtest"))
+	command := bytes.TrimSpace(regexp.MustCompile(`(?m)^go test [^#\n]*`).Find(readme))
+	if len(command) == 0 || !strings.Contains(string(script), "\nstep "+string(command)+"\n") {
+		t.Errorf(".ci/run does not run the README's command %q", command)
+	}
 }
 
 // run runs the command in the module's root and returns what it printed.
@@ -47,7 +43,7 @@ func run(t *testing.T, name string, args ...string) string {
 // which takes a second to compile. cluster's type local tells how they are hidden.
 func TestPebbleIsCompiledOnce(t *testing.T) {
 	for pkg, want := range map[string]bool{"cluster/store": true, "queue": false, "smtp": false, "delivery": false, "internal/admin": false} {
-		object, err := os.ReadFile(strings.TrimSpace(run(t, "go", "list", "-export", "-f", "{{.Export}}", "./"+pkg)))
+		object, err := os.ReadFile(strings.TrimSpace(run(t, "go", "list", testenv.TagsFlag(), "-export", "-f", "{{.Export}}", "./"+pkg)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,5 +1,4 @@
-// Package archtest tests the shape of the code and of its pages. It holds which
-// package may import which, which are pure, and the limits on size; gofmt, go vet
-// and staticcheck have nothing to say; and what pages say of the code is there. It
-// has no other code.
+// Package archtest tests the structure of the code and the documentation: the allowed imports,
+// the purity of the core, the size limits, and that the code which the documentation mentions
+// exists. It contains only tests.
 package archtest

@@ -1,0 +1,101 @@
+# CONTRIBUTING.md describes the targets. Each of them works on its own.
+
+SHELL := bash
+.SHELLFLAGS := -euo pipefail -c
+.ONESHELL:
+.SILENT:
+.NOTPARALLEL:
+.PHONY: build test test-short lint race mutations fuzz long package smoke cross
+
+# The tag drops Pebble's C zstd library, which no store uses and which is slow to compile.
+# Release builds set it too.
+TAGS := pebblegozstd
+# Many tests start clusters, which miss their deadlines if too many packages run at once.
+TEST := go test -tags $(TAGS) -count=1 -p 2 -timeout 60m
+
+PACKAGES := ./...
+TESTFLAGS :=
+FUZZTIME := 30s
+SEEDS := 100
+SEED := $(shell date +%s)
+
+# scratch creates the temporary directory $dir. Some tests run the binary in it as another user.
+# On exit it prints the simulations that had to be retried, which go test shows only with -v.
+define scratch
+dir=$$(mktemp -d)
+chmod 755 "$$dir"
+export SIM_RETRY_LOG=$$dir/retries
+trap '[ ! -e "$$SIM_RETRY_LOG" ] || cat "$$SIM_RETRY_LOG"; rm -rf "$$dir"' EXIT
+endef
+
+# binary builds one binary for all test packages, with additional build flags in $(1).
+define binary
+$(scratch)
+export QUORUMTA_BIN=$$dir/quorumta
+go build -tags $(TAGS) $(1) -o "$$QUORUMTA_BIN" ./cmd/quorumta
+endef
+
+build:
+	go build -tags $(TAGS) -o . ./cmd/quorumta ./cmd/quorumta-client
+
+test:
+	$(call binary)
+	$(TEST) $(PACKAGES) $(TESTFLAGS)
+
+test-short:
+	go test -tags $(TAGS) -short $(PACKAGES) $(TESTFLAGS)
+
+lint:
+	unformatted=$$(gofmt -l .)
+	[ -z "$$unformatted" ] || { printf 'run gofmt -w on:\n%s\n' "$$unformatted"; exit 1; }
+	go vet -tags $(TAGS),mutations $(PACKAGES)
+	go run -tags $(TAGS) honnef.co/go/tools/cmd/staticcheck -tags $(TAGS),mutations $(PACKAGES)
+
+# A node that is killed cannot report a race through its exit status, so all reports go to files.
+race: PACKAGES := ./cluster/... ./queue/... ./delivery/... ./smtp/... ./node/...
+race:
+	$(call binary,-race)
+	mkdir -m 1777 "$$dir/races"
+	export GORACE=log_path=$$dir/races/report
+	status=0
+	$(TEST) -race $(PACKAGES) $(TESTFLAGS) || status=1
+	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --plain --fault kill-leader || status=1
+	[ -z "$$(ls "$$dir/races")" ] || { cat "$$dir"/races/*; status=1; }
+	exit $$status
+
+mutations:
+	$(scratch)
+	go test -tags $(TAGS),mutations -count=1 -timeout 60m -run '^TestMutations$$' ./internal/test/sim $(TESTFLAGS)
+
+# go test can fuzz only one target at a time.
+fuzz:
+	status=0
+	for package in $$(go list -tags $(TAGS) -f '{{.Dir}}' $(PACKAGES)); do
+		for target in $$(grep -ohsP '^func \KFuzz\w*' "$$package"/*_test.go); do
+			echo "$$target in $$package"
+			go test -tags $(TAGS) -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package" || status=1
+		done
+	done
+	exit $$status
+
+long:
+	$(call binary)
+	status=0
+	echo "simulating $(SEEDS) seeds from $(SEED)"
+	go test -tags $(TAGS) -count=1 -timeout 0 -run '^TestSchedules$$' ./internal/test/sim -seed $(SEED) -seeds $(SEEDS) || status=1
+	go run -tags $(TAGS) ./bench faults --binary "$$QUORUMTA_BIN" --all || status=1
+	make fuzz || status=1
+	exit $$status
+
+package:
+	go run ./deploy/package --to dist
+
+smoke:
+	$(scratch)
+	go run ./deploy/package --to "$$dir"
+	deploy/package/smoke "$$dir"
+	deploy/container/try
+
+cross:
+	$(scratch)
+	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -o "$$dir" ./cmd/quorumta ./cmd/quorumta-client
