@@ -54,7 +54,7 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 	caller := wire.CallerID(ctx)
 	clone := n.isClone(ctx, caller, r)
 	if clone {
-		n.clones.Add(ctx, 1)
+		n.health.clones.Add(ctx, 1)
 		n.o.Log.Error("rejected a second process that uses the name of a running member", "member", control.NameOf(caller))
 	}
 	return pingResponse{Report: n.report(), Clone: clone}, nil

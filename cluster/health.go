@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+
+	"go.opentelemetry.io/otel/metric"
 )
 
 // health records whether the node has failed, and why.
@@ -11,6 +13,7 @@ type health struct {
 	failed    atomic.Pointer[error] // why the node has stopped acknowledging writes
 	ended     atomic.Pointer[error] // why the node shut itself down; returned by Run
 	closePort atomic.Pointer[context.CancelFunc]
+	clones    metric.Int64Counter // rejected clones of other members
 }
 
 // close closes the cluster port, which makes Run return.

@@ -12,7 +12,6 @@ import (
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
-	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
 
 	"quorumta/cluster/controller"
@@ -42,7 +41,6 @@ type Node struct {
 	disk       *disk.Watch
 	health     health
 	first      firstStart
-	clones     metric.Int64Counter
 	serving
 	hosted
 }
@@ -119,7 +117,7 @@ func Open(o Options) (*Node, error) {
 	}
 	n.clusterMap = newMapCache(m)
 	n.prepareFirstStart()
-	if n.clones, err = newCloneCounter(o.Meter); err != nil {
+	if n.health.clones, err = newCloneCounter(o.Meter); err != nil {
 		return nil, err
 	}
 	if n.digests, err = n.newComparer(); err != nil {

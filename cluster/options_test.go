@@ -27,10 +27,10 @@ func TestReplicasOfANewCluster(t *testing.T) {
 
 func TestOptionsThatMakeNoSense(t *testing.T) {
 	for want, tune := range map[string]func(*cluster.Options){
-		"4 replicas":   func(o *cluster.Options) { o.Replication = 4 },
+		"replicas 4":   func(o *cluster.Options) { o.Replication = 4 },
 		"-1 bytes":     func(o *cluster.Options) { o.TrailingBytes = -1 },
-		"-1 shards":    func(o *cluster.Options) { o.Shards = -1 },
-		"5000 shards":  func(o *cluster.Options) { o.Shards = 5000 },
+		"shards -1":    func(o *cluster.Options) { o.Shards = -1 },
+		"shards 5000":  func(o *cluster.Options) { o.Shards = 5000 },
 		"among the me": func(o *cluster.Options) { o.Members, o.ClusterID = map[string]string{"n2": "", "n3": ""}, "c" },
 	} {
 		o := cluster.Options{Name: "n1", FS: vfs.NewMem()}

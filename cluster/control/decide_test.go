@@ -53,7 +53,7 @@ func TestWhoMayJoinAndLeave(t *testing.T) {
 		{"a new one", "", join(m, member("n4", "d", 2), dead(""))},
 		{"a bad name", "without slash", join(m, member("n/4", "d", 2), dead(""))},
 		{"without an incarnation", "an incarnation", join(m, member("n4", "", 2), dead(""))},
-		{"an address that is taken", "n1 has the address", join(m, taken, dead(""))},
+		{"an address that is taken", "n1 already has the address", join(m, taken, dead(""))},
 		{"a name that is alive", "alive", join(m, member("n2", "x", 2), dead(""))},
 		{"a name that is dead", "", join(m, member("n2", "x", 2), dead("n2"))},
 		{"a member again", "", join(m, member("n2", "b", 2), dead(""))},
@@ -141,8 +141,8 @@ func TestASkipNeedsEvidence(t *testing.T) {
 		force   bool
 		refusal string // "": it is decided
 	}{
-		{nil, false, "no replica of shard 1 that answers has stopped"},
-		{map[string]uint64{"n3": 8, "n2": 9}, false, "has stopped at entry 7, but n2 at entry 9, n3 at entry 8"},
+		{nil, false, "no reachable replica of shard 1 has stopped"},
+		{map[string]uint64{"n3": 8, "n2": 9}, false, "has stopped at entry 7 (stopped: n2 at entry 9, n3 at entry 8)"},
 		{map[string]uint64{"n3": 7, "n2": 9}, false, ""},
 		{nil, true, ""},
 	} {

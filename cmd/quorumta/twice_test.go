@@ -16,7 +16,7 @@ func TestStartedTwice(t *testing.T) {
 	t.Parallel()
 	n := started(t, proc.Options{Nodes: 1}).Nodes[0]
 	said, err := exec.Command(binary, "serve", "--config", n.Config).CombinedOutput()
-	want := fmt.Sprintf("is in use: another quorumta runs on it (process %d: %s serve ", n.PID(), binary)
+	want := fmt.Sprintf("is in use: another quorumta process is running on it (process %d: %s serve ", n.PID(), binary)
 	if err == nil || !strings.Contains(string(said), want) {
 		t.Errorf("%v: %s, want %q", err, said, want)
 	}

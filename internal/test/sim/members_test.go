@@ -125,7 +125,7 @@ func (o *operator) order(except string, f func(ctx context.Context, node *cluste
 func (o *operator) anyone(except string) *process {
 	var all []*process
 	for _, name := range o.cluster.names {
-		if p := o.cluster.process(name); p != nil && name != except {
+		if p := o.cluster.process(name); p != nil && name != except && p.node.Waiting() == nil {
 			all = append(all, p)
 		}
 	}
