@@ -45,6 +45,7 @@ func (b *blobRewrites) garbageRatio() float64 {
 	return 1
 }
 
+// inRound reports whether a round of rewrites is running.
 func (b *blobRewrites) inRound() bool { return b.written.Load() < b.roundEnd.Load() }
 
 // count records a finished rewrite. One that freed nothing stops rewriting until the next
@@ -57,6 +58,7 @@ func (b *blobRewrites) count(i pebble.BlobFileRewriteInfo) {
 	}
 }
 
+// stop ends the round and disables rewriting until the next pass.
 func (b *blobRewrites) stop() {
 	b.roundEnd.Store(0)
 	b.throttled.Store(false)

@@ -13,23 +13,23 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// ErrDamaged: what this node has of the shard was found damaged, or something that
-// was synced is missing from it. Nothing of this replica can be relied on: take it
-// out of the shard's configuration, Drop it, and have it made anew from the
-// others. The node's other shards are not concerned.
+// ErrDamaged means that this node's data for the shard is corrupt or has lost something that was synced. The
+// replica cannot be trusted: remove it from the shard's configuration, Drop it, and rebuild it from the
+// others. The node's other shards are unaffected.
 var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from the other replicas")
 
-// ErrForgotten is ErrDamaged where the log has lost a term or a vote that was
-// synced, so that the replica could vote twice.
+// ErrForgotten is an ErrDamaged for a log that has lost a synced term or vote, so that the replica could vote
+// twice.
 var ErrForgotten = fmt.Errorf("the log has lost a vote: %w", ErrDamaged)
 
-// unknown is the name of the note about damage of which nobody knows the shard.
+// unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
 const unknown = "unknown"
 
+// damageRecords returns the directory of damage records.
 func (s *Store) notes() notes { return notes{fs: s.o.FS, dir: s.path("damaged")} }
 
-// Damaged is nil, or what an earlier run has found of the shard, wrapping
-// ErrDamaged. Log and State refuse a damaged shard until Drop.
+// Damaged returns an error wrapping ErrDamaged if damage has been recorded for the shard. Log and State refuse
+// such a shard until Drop.
 func (s *Store) Damaged(shard uint16) error {
 	text, ok := s.notes().read(strconv.Itoa(int(shard)))
 	if !ok {
@@ -38,14 +38,13 @@ func (s *Store) Damaged(shard uint16) error {
 	return fmt.Errorf("shard %d: %w (%s)", shard, ErrDamaged, text)
 }
 
-// noteDamage has the next start refuse the shard.
+// recordDamage durably records that the shard is damaged, so that the next start refuses it.
 func (s *Store) noteDamage(shard uint16, found error) error {
 	return s.notes().write(strconv.Itoa(int(shard)), found.Error())
 }
 
-// failRead is fail for what was read of a shard. Damage, unlike a disk that does
-// not answer, is there at the next start too and would stop the node again: a note
-// has that start refuse the shard instead.
+// failRead fails the store after a read error in a shard. Unlike an I/O error, corruption would stop the node
+// again after a restart, so it is also recorded, and the next start refuses only that shard.
 func (s *Store) failRead(what string, shard uint16, err error) error {
 	err = s.named(what, err)
 	if damaged(err) {
@@ -56,10 +55,9 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 	return s.fail(err)
 }
 
-// failBackground is fail for a flush or a compaction, which stops the node, unless
-// the damage that it has found was noted before: what a refused shard has on disk
-// stops nobody until it is dropped. Where a table is of several shards, the next
-// start finds out which one is concerned.
+// failBackground fails the store after an error in a flush or compaction. Corruption is only logged if damage
+// has already been recorded, because a refused shard's files remain until it is dropped. If the damaged table
+// spans several shards, the next start determines which one is affected.
 func (s *Store) failBackground(what string, err error) {
 	err = s.named(what, fmt.Errorf("%s: work in the background: %w", what, err))
 	if !damaged(err) {
@@ -86,9 +84,8 @@ func (s *Store) failBackground(what string, err error) {
 	_ = s.fail(err)
 }
 
-// inspect reads every shard when damage was noted of which nobody knows the shard.
-// Where nothing is found it is in what nobody reads, and the note remains: the
-// compaction that finds it stops the node no more.
+// findDamagedShards verifies every shard if unattributed damage was recorded. If it finds none, the damage is
+// in unused data, and the record is kept so that compactions that hit it do not stop the node.
 func (s *Store) inspect() error {
 	text, ok := s.notes().read(unknown)
 	if !ok {
@@ -110,14 +107,13 @@ func (s *Store) inspect() error {
 	return s.notes().remove(unknown)
 }
 
-// damaged reports whether the error is of what was read, and not of the reading.
+// isCorruption reports whether err indicates corrupt data rather than an I/O failure.
 func damaged(err error) bool {
 	return pebble.IsCorruptionError(err) || errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, filesystem.ErrDamaged) || errors.Is(err, rows.ErrDamaged)
 }
 
-// verify reads everything of a shard's log and state and says what is damaged,
-// naming the file. Unlike a read that is in the way of the mail it stops nothing:
-// it notes what it found, and the shard is refused.
+// verifyShard reads a shard's entire log and state and returns an error that names any damaged file. It
+// records the damage, so that the shard is refused, but does not fail the store.
 func (s *Store) verify(shard uint16) error {
 	for _, part := range []struct {
 		what string

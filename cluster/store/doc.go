@@ -1,55 +1,59 @@
-// Package store keeps a node's Raft logs and replicated states: two Pebbles,
-// one with a synced WAL for the logs and votes of all shards, one without a WAL
-// for their states, which are rebuilt from the logs.
+// Package store persists a node's Raft logs and replicated states in two Pebble databases.
 //
-// What holds:
+// One has a synced WAL and holds the logs and votes of all shards. The other has no WAL and holds their
+// states, whose unflushed part is rebuilt from the logs. A Store is safe for concurrent use.
 //
-//   - A write to a Log has reached the disk when it returns without an error.
-//   - A State's applied index, term and running digest are in the same batch
-//     as the effects, so that whatever a crash leaves is a true earlier state;
-//     entries at or below it are not applied again.
-//   - A State is durable up to what it had applied when FlushState was called.
-//   - A Mark never lies above the log, except by damage to the log.
-//   - After the first failed write, sync or read of our own files the Store is
-//     dead: Options.Fatal was called, every later write fails with ErrDead, and
-//     nothing is acknowledged any more.
-//   - What is read is what was written, or there is an error that names the file.
+// # Invariants
 //
-// The last one in full. Blocks of tables and blobs, records of WAL and MANIFEST,
-// labels, marks and streams carry checksums. What no checksum tells is a file
-// that ends too early, or seems to: Pebble takes the first record that makes no
-// sense in its newest WAL and its MANIFEST for the end. filesystem.Check reads
-// both before Pebble does, and marks in files of their own remember how far they
-// went: for a log the newest entry and the number of terms and votes, for a
-// MANIFEST its length. A mark follows the sync that it is about within 100 ms
-// (mark.Lag) and the time of its own sync. So the unguarded window is this: what
-// was synced in the last 100 ms before a crash, if the end of the newest WAL, or
-// of the MANIFEST, is damaged as well; after a clean Close there is none. And a
-// mark whose newer slot was damaged falls back to the one before.
+//   - A write to a Log is durable when it returns without an error, except where its method says otherwise.
+//   - A State's applied index, term and running digest are written in the same batch as the effects. A crash
+//     therefore leaves a valid earlier state, and entries at or below its index are not applied again.
+//   - A State is durable up to the index that it had applied when FlushState was called.
+//   - A Mark is never ahead of the log, unless the log is damaged.
+//   - After the first failed write, sync or read of its files, the Store is dead: it has called Options.Fatal,
+//     every later write fails with ErrDead, and nothing more is acknowledged.
+//   - A read returns what was written, or an error that names the file.
 //
-// Damage of a WAL, a MANIFEST or a mark is found at the start, which is refused.
-// Damage of a table or a blob is found by a read, or by a compaction: the node
-// stops, and the next start, which finds out which shard is concerned, refuses
-// that shard alone (Damaged) until Drop has made room for a new replica. It is not
-// rebuilt from this node's log, even where that is whole: the log does not go back
-// to the beginning. After damage whose shard is not known the next start reads all of them.
+// # Detecting damage
 //
-// Words: shard (one Raft group; both Pebbles give each a key prefix), label
-// (index and term of a snapshot), marker (a snapshot without data: the state
-// itself, flushed up to the label), received (a snapshot that came from another
-// member, with its data), lineage (what tells a state from that of a restored
-// backup), mark (the high-water mark of a log in a file of its own).
+// Table and blob blocks, WAL and MANIFEST records, snapshot metadata, marks and streams have checksums.
+// Checksums cannot detect real or apparent truncation: Pebble treats the first invalid record in its MANIFEST
+// or newest WAL as the end of the file. So filesystem.Check reads both before Pebble does, and high-water
+// marks in separate files record how far they went: the newest entry and the number of term and vote writes
+// for a log, and the length for a MANIFEST.
 //
-// Below it, from the disk upwards:
+// A mark trails the sync that it records by at most 100 ms (mark.Lag) plus its own sync. Loss goes undetected
+// only for data synced in the last 100 ms before a crash, and only if the end of the newest WAL or MANIFEST is
+// also damaged. After a clean Close there is no such window. A mark whose newer slot is damaged falls back to
+// the older one.
 //
-//   - filesystem: what lies between the Pebbles and the disk: a full disk, damage that
-//     Pebble does not see.
-//   - mark: the files of marks.
-//   - rows: how a state's rows are kept, and the files of large values.
+// Damage to a WAL, MANIFEST or mark is found at startup, which then fails. Damage to a table or blob file is
+// found by a read or a compaction, which stops the node. The next start refuses only the affected shard (see
+// Store.Damaged) until Drop makes way for a new replica; if the shard is unknown, it first reads all of them.
+// The state is not rebuilt from the local log, even an intact one, because that log does not go back to the
+// first entry.
+//
+// # Terms
+//
+//   - shard: one Raft group, with its own key prefix in both databases.
+//   - label: a snapshot's metadata, including its index and term.
+//   - marker: a metadata-only snapshot. Its data is the state itself, flushed up to the label.
+//   - received snapshot: a snapshot from another member, with its data.
+//   - lineage: an ID that distinguishes a state from one restored from a backup.
+//   - mark: the high-water mark of a log, kept in a separate file.
+//   - bulk file: a file of large values, shared by log entries and state rows.
+//
+// # Subpackages
+//
+// The store is built on these packages, from the disk up:
+//
+//   - filesystem: layers under Pebble that handle a full disk and detect damage that Pebble misses.
+//   - mark: high-water mark files.
+//   - rows: the state's key layout and the bulk files.
 //   - raftlog: a shard's log and votes.
-//   - stream: the form in which a state travels.
-//   - snapshot: labels and received data, for Raft.
+//   - stream: the serialized form of a state.
+//   - snapshot: Raft's snapshot store.
 //
-// Beside it, for those who use it: transfer (a snapshot in chunks, fetched beforehand),
-// backup (the file that a cluster's states are kept in), throttle (how fast both copy).
+// Its users also need transfer (resumable, chunked snapshot downloads), backup (the backup file format) and
+// throttle (a bandwidth limit for both).
 package store

@@ -13,19 +13,17 @@ import (
 	"quorumta/cluster/store/snapshot"
 )
 
-// ErrDropped: the shard's data was deleted while somebody still held its Log,
-// State or Mark. Open them anew.
+// ErrDropped means that the shard was dropped while the caller still held its Log, State or Mark. The caller
+// must reopen them.
 var ErrDropped = raftlog.ErrDropped
 
-// Drop deletes everything of a shard: log, votes, state, snapshots and mark. It
-// is durable when it returns, works at run time beside other shards, and on a
-// shard that cannot be read. The shard's group must have stopped; its Log, State
-// and Mark refuse writes from then on, and opening them again begins anew.
+// Drop durably deletes a shard's log, votes, state, snapshots and mark. It works while other shards are
+// running, and on an unreadable shard. The shard's Raft group must have stopped. Its Log, State and Mark then
+// refuse writes, and reopening them yields an empty shard.
 //
-// A replica that votes may be dropped only once a configuration without it is
-// committed: what it has promised is forgotten. A crash on the way leaves the
-// mark until last, so that what remains is refused and not taken for new; Drop
-// is then called again.
+// A voting replica may be dropped only after a configuration without it has been committed, since its votes
+// are forgotten. The mark is deleted last, so the remains of an interrupted Drop are refused rather than
+// mistaken for a new shard. Call Drop again in that case.
 func (s *Store) Drop(shard uint16) error {
 	s.mu.Lock()
 	if l := s.logs[shard]; l != nil {
@@ -40,7 +38,7 @@ func (s *Store) Drop(shard uint16) error {
 	s.logCount.Store(int64(len(s.logs)))
 	s.mu.Unlock()
 	if st != nil {
-		st.mu.Lock() // who was writing has ended, and nobody begins any more
+		st.mu.Lock() // waits for the current writer; no new one can start
 		st.changes.Clear()
 		st.mu.Unlock()
 	}
@@ -58,8 +56,8 @@ func (s *Store) Drop(shard uint16) error {
 		return err
 	}
 	s.excise("log", s.log, shard)
-	// Pebble excises what its snapshots still show. Those that are opened from here
-	// on show nothing.
+	// Excise also affects open Pebble snapshots, so skip it while a view is open. Views opened from now on are
+	// empty.
 	if st == nil || st.views.Load() == 0 {
 		s.excise("state", s.state, shard)
 	}
@@ -75,7 +73,7 @@ func (s *Store) Drop(shard uint16) error {
 	return nil
 }
 
-// clear deletes a shard from a Pebble.
+// deleteShardKeys deletes all of a shard's keys from one database.
 func (s *Store) clear(what string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
 	from, to := rows.Span(shard)
 	batch := db.NewBatch()
@@ -85,9 +83,8 @@ func (s *Store) clear(what string, db *pebble.DB, shard uint16, o *pebble.WriteO
 	return s.commit("drop "+what, batch, o)
 }
 
-// excise takes what is deleted out of the files at once: the disk has the room
-// back, and no compaction reads what may be damaged. Where it cannot, or is not
-// called, the compactions of the days to come do it.
+// excise immediately removes a shard's deleted keys from the database's files, which frees the space and keeps
+// compactions from reading damaged data. If it fails or is skipped, later compactions do the same.
 func (s *Store) excise(what string, db *pebble.DB, shard uint16) {
 	from, to := rows.Span(shard)
 	err := db.Excise(context.Background(), pebble.KeyRange{Start: from, End: to})

@@ -2,10 +2,10 @@ package store
 
 import "github.com/cockroachdb/pebble/v2"
 
-// formats are Pebble's formats of files, by the level of the cluster's format from which on
-// they are written: a program with an older library cannot read a newer one, and until the
-// upgrade is finished each node can go back to it. When the library has a new format that is
-// worth having, it gets a line with the next level; a line never changes.
+// formats maps cluster format versions to the Pebble file format that may be written from that version on. A
+// binary with an older Pebble cannot read a newer format, and every node must be able to downgrade until the
+// upgrade is finalized. To adopt a new Pebble format, add an entry for the next version. Never change an
+// entry.
 var formats = []format{
 	{0, pebble.FormatValueSeparation},
 }
@@ -15,9 +15,10 @@ type format struct {
 	pebble pebble.FormatMajorVersion
 }
 
-// formatAt is the format that may be written at the level.
+// formatAt returns the Pebble format allowed at a cluster format version.
 func formatAt(level int) pebble.FormatMajorVersion { return formatOf(formats, level) }
 
+// selectFormat returns the last format in all that is allowed at level, or else the first.
 func formatOf(all []format, level int) pebble.FormatMajorVersion {
 	newest := all[0].pebble
 	for _, f := range all {

@@ -11,34 +11,32 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// ErrNotEmpty: the shard has a log or a snapshot already. A backup is restored
-// into new data directories, before their first start.
+// ErrNotEmpty means that the shard already has a log or a snapshot. A backup can be restored only into a new
+// data directory, before its first start.
 var ErrNotEmpty = errors.New("the shard already has data; restore into an empty data directory")
 
-// ErrUnfounded: Found was cut off in this shard. Restore the backup again, into an
-// empty data directory.
+// ErrUnfounded means that Found was interrupted in this shard. Restore the backup again into an empty data
+// directory.
 var ErrUnfounded = errors.New("a backup was only partly restored into the shard; restore it again into an empty data directory")
 
-// Founding says how a shard of a new cluster begins; every field is needed.
+// Founding describes how to bootstrap a shard of a new cluster. Every field is required.
 type Founding struct {
-	// Cluster is the id of the new cluster.
+	// Cluster is the ID of the new cluster.
 	Cluster string
-	// Configuration is the shard's first, the same on all its members.
+	// Configuration is the shard's initial Raft configuration, identical on all members.
 	Configuration raft.Configuration
-	// Lineage tells the state from that of the cluster which the backup is of
-	// (PROTOCOL 4): backup.Lineage makes one.
+	// Lineage distinguishes the state from that of the cluster that was backed up (PROTOCOL 4). See
+	// backup.Lineage.
 	Lineage [16]byte
 }
 
-// Found begins a shard of a new cluster with the state of a stream, which may be
-// of another cluster but must be of the same shard: message ids name it. Each
-// founding member does the same with the same stream before its first start.
+// Found bootstraps a shard of a new cluster from a snapshot stream. The stream may come from another cluster,
+// but must be of the same shard, because message IDs include the shard. Every initial member calls it with the
+// same stream before its first start.
 //
-// The shard's log is empty and begins behind a snapshot whose index and term are
-// those that the stream has applied, so that neither ever goes back and nobody
-// can replay the log onto an empty state. All is durable when Found returns.
-// After an error or a crash the shard is refused at its start (ErrUnfounded), and
-// Found may be called again.
+// The log starts empty, after a snapshot at the stream's applied index and term. Thus neither goes backward,
+// and the log can never be replayed onto an empty state. Everything is durable when Found returns. After an
+// error or crash, the shard is refused at startup with ErrUnfounded, and Found may be called again.
 func (s *Store) Found(shard uint16, f Founding, r io.Reader) error {
 	if err := s.found(shard, f, r); err != nil {
 		return fmt.Errorf("found shard %d: %w", shard, err)
@@ -46,6 +44,7 @@ func (s *Store) Found(shard uint16, f Founding, r io.Reader) error {
 	return nil
 }
 
+// bootstrapFromStream implements Found.
 func (s *Store) found(shard uint16, f Founding, r io.Reader) error {
 	log, err := s.Log(shard)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// openLarge opens the files of large values; the Pebbles are open.
+// openLarge opens the bulk files. The databases must already be open.
 func (s *Store) openLarge() error {
 	files, err := rows.OpenFiles(s.o.FS, s.path("bulk"), s.o.MemoryBytes, filesystem.KeptOpen())
 	if err != nil {
@@ -184,7 +184,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 	return nil
 }
 
-// owner is a state as the owner of its rows.
+// lockableState adapts a State to rows.State.
 type owner struct{ *State }
 
 func (o owner) Lock()   { o.mu.Lock() }

@@ -9,15 +9,14 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// observables are read at each scrape; those of a Pebble carry store="log" or
-// store="state", the size of the files of large values store="large".
+// observables are the store's metrics, read at each scrape. Per-database metrics have the label store="log" or
+// store="state", and the size of the bulk files has store="large".
 type observables struct {
 	size, memtables, debt, written       metric.Int64Observable
 	cache, free, reserve, stalls, filled metric.Int64Observable
 }
 
-// PublishMetrics has the meter's readers measure the store at each scrape, until stop is
-// called, which comes before the store is closed.
+// PublishMetrics registers the store's metrics with m. Call stop before closing the store.
 func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 	var errs []error
 	var all []metric.Observable
@@ -55,6 +54,7 @@ func (s *Store) PublishMetrics(m metric.Meter) (stop func() error, err error) {
 	return registration.Unregister, nil
 }
 
+// observe reports the values in u to the observer.
 func (o observables) observe(to metric.Observer, u Usage) {
 	for name, p := range map[string]PebbleUsage{"log": u.Log, "state": u.State} {
 		which := metric.WithAttributes(attribute.String("store", name))

@@ -8,17 +8,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// longestNote is how much of a note is read.
+// maxRecordBytes is the maximum number of bytes read from a record.
 const longestNote = 4096
 
-// notes are short texts about damage for the next start of the process, each in a file of
-// its own. The directory exists. They may be used from any goroutine.
+// damageRecords is an existing directory of short files that describe damage for the next start of the
+// process. It is safe for concurrent use.
 type notes struct {
 	fs  vfs.FS
 	dir string
 }
 
-// write writes a note, durably.
+// write durably stores a record.
 func (n notes) write(name, text string) error {
 	f, err := n.fs.Create(n.file(name), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -31,8 +31,7 @@ func (n notes) write(name, text string) error {
 	return nil
 }
 
-// read returns a note, and whether there is one. What cannot be read is there,
-// and says why it cannot.
+// read returns a record's text and whether it exists. For an unreadable record, the text is the error.
 func (n notes) read(name string) (text string, ok bool) {
 	f, err := n.fs.Open(n.file(name))
 	if err != nil {
@@ -46,13 +45,13 @@ func (n notes) read(name string) (text string, ok bool) {
 	return string(b), true
 }
 
-// exist reports whether there is a note.
+// exist reports whether there are any records.
 func (n notes) exist() bool {
 	names, err := n.fs.List(n.dir)
 	return err == nil && len(names) > 0
 }
 
-// remove removes a note, durably, if it is there.
+// remove durably deletes a record, if it exists.
 func (n notes) remove(name string) error {
 	if _, err := n.fs.Stat(n.file(name)); err != nil {
 		return nil
@@ -63,8 +62,10 @@ func (n notes) remove(name string) error {
 	return nil
 }
 
+// path returns the file name of a record.
 func (n notes) file(name string) string { return n.fs.PathJoin(n.dir, name) }
 
+// sync syncs the directory.
 func (n notes) sync() error {
 	dir, err := n.fs.OpenDir(n.dir)
 	if err != nil {

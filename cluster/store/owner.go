@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// ownerPatience is for how long a process waits for another one that may be ending: with
-	// drain_grace at its default that takes ten seconds and a little. ownerPause is
-	// between two looks.
+	// lockTimeout is how long to wait for another process that may be exiting, which takes just over ten
+	// seconds with the default drain_grace. lockPollInterval is the time between checks.
 	ownerPatience = 20 * time.Second
 	ownerPause    = 50 * time.Millisecond
 )
 
-// AwaitOwner returns when no other process has the data directory. It waits for one that ends, and
-// fails after twenty seconds with an error that names it. Nothing in the directory may be read
-// before: the other process still writes.
+// AwaitOwner waits until no other process has locked the data directory. After 20 seconds it fails with an
+// error that names that process. Nothing in the directory may be read before it returns, since the other
+// process is still writing.
 func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 	owner, has := ownerOf(dir)
 	if !has {
@@ -45,17 +44,17 @@ func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 	}
 }
 
-// inUse is the error of a directory that another process has.
+// inUseError returns the error for a data directory that another process has locked.
 func inUse(dir string) error {
 	owner, _ := ownerOf(dir)
 	return fmt.Errorf("%s is in use: another quorumta process is running on it (%s); stop that process first", dir, owner)
 }
 
-// ownerOf is the process that has locked the Pebble of the logs.
+// lockHolder describes the process that holds the lock on the log database, if there is one.
 func ownerOf(dir string) (owner string, has bool) {
 	f, err := os.Open(filepath.Join(dir, "log", "LOCK"))
 	if err != nil {
-		return "", false // nobody has ever run here
+		return "", false // the directory has never been used
 	}
 	defer f.Close()
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
@@ -65,7 +64,7 @@ func ownerOf(dir string) (owner string, has bool) {
 	if lock.Pid <= 0 {
 		return "in another container or on another machine", true
 	}
-	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", lock.Pid)) // it may have ended
+	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", lock.Pid)) // it may have exited
 	words := strings.Fields(strings.ReplaceAll(string(command), "\x00", " "))
 	return strings.TrimSpace(fmt.Sprintf("process %d: %s", lock.Pid, strings.Join(words, " "))), true
 }

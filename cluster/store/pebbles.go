@@ -14,24 +14,23 @@ import (
 	"quorumta/cluster/store/mark"
 )
 
-// The marks of the Pebbles' own files, in "marks/files": the number and the
-// synced length of a MANIFEST, and the number of the WAL that the last start has
-// made.
+// Slots in the mark file "marks/files". They record the number and synced length of each MANIFEST, and the
+// number of the WAL created by the last start.
 const (
 	logManifest   = 0
 	stateManifest = 1
 	logWAL        = 2
 )
 
-// openPebbles opens both Pebbles after it has read what they would take for good
-// though it is damaged (package filesystem).
+// openPebbles opens both databases and the bulk files, after checking for damage that Pebble would miss (see
+// package filesystem).
 func (s *Store) openPebbles() (err error) {
 	path := s.path("marks", "files")
 	s.files, err = mark.Open(mark.Options{FS: s.o.FS, Path: path, Log: s.o.Log, Fail: s.fail})
 	if err != nil {
 		return err
 	}
-	var created atomic.Uint64 // the newest WAL of the log
+	var created atomic.Uint64 // number of the log's newest WAL
 	options := s.logOptions()
 	s.erasure.wals = filesystem.NewWALs(options.FS, s.path("log"))
 	options.FS = s.erasure.wals
@@ -44,7 +43,7 @@ func (s *Store) openPebbles() (err error) {
 	if s.log, err = s.openPebble("log", options, logManifest, wal); err != nil {
 		return err
 	}
-	// Nothing has been written to it yet, so that those before it are done with.
+	// Opening has flushed all older WALs, so the next check can skip them.
 	if err := since.Lower(created.Load(), 0); err != nil {
 		return err
 	}
@@ -57,7 +56,7 @@ func (s *Store) openPebbles() (err error) {
 	return s.inspect()
 }
 
-// openPebble opens one Pebble.
+// openPebble checks and opens one database, and keeps the mark of its MANIFEST up to date.
 func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal uint64) (*pebble.DB, error) {
 	dir := s.path(what)
 	m, err := s.files.Shard(manifest, false)
@@ -71,7 +70,7 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 	}
 	o.FS = filesystem.Watch(o.FS, func(l filesystem.Length) { m.Raise(l.Number, uint64(l.Bytes)) })
 	db, err := s.openOrGiveUp(dir, o)
-	if errors.Is(err, syscall.EAGAIN) { // of its lock
+	if errors.Is(err, syscall.EAGAIN) { // the directory is locked
 		return nil, inUse(s.o.Dir)
 	}
 	if err != nil {
@@ -80,11 +79,13 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 	return db, nil
 }
 
-// ErrNoFlush says that a store was given up while it was opened. It keeps its lock until the process ends.
+// ErrNoFlush means that opening the store was abandoned because a flush failed. The directory stays locked
+// until the process exits.
 var ErrNoFlush = errors.New("failed to flush the newest log entries to a table")
 
-// openOrGiveUp is pebble.Open, which waits for a flush and repeats it for ever where it fails. That
-// cannot be called off: so the goroutine of the flush is ended, and the one that waits is left behind.
+// openOrGiveUp is like pebble.Open, but returns ErrNoFlush if the initial flush fails. Pebble would retry that
+// flush forever and cannot be canceled, so this ends the flush's goroutine and leaks the one that waits for
+// it.
 func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) {
 	type result struct {
 		db  *pebble.DB
@@ -92,8 +93,7 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	}
 	var opened atomic.Bool
 	done := make(chan result, 1)
-	// The error of a flush is a failure if it comes to BackgroundError too: one that had nothing to write has
-	// an error as well.
+	// A flush has failed only if its error also reaches BackgroundError: an empty flush reports an error too.
 	var flushErr atomic.Pointer[error]
 	flushErr.Store(new(error))
 	o.EventListener.FlushEnd = func(i pebble.FlushInfo) { flushErr.Store(&i.Err) }
@@ -109,7 +109,7 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 		db, err := pebble.Open(dir, o)
 		opened.Store(true)
 		if errors.Is(err, syscall.ENOSPC) {
-			// It may still read a table that it has just written, and panics if the cache is closed.
+			// Pebble may still be reading a table that it has just written, and panics if the cache is closed.
 			time.Sleep(time.Second)
 		}
 		o.FileCache.Unref()
@@ -119,9 +119,9 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 	return r.db, r.err
 }
 
-// Raise has files written in the format of the level from now on, which older programs may
-// not read. It is called when an upgrade is finished; a level that needs nothing new costs
-// nothing.
+// Raise upgrades both databases to the file format of the given cluster format version, which older binaries
+// may be unable to read. It is called when an upgrade is finalized, and does nothing if the format is
+// unchanged.
 func (s *Store) Raise(level int) error {
 	want := formatAt(level)
 	for _, db := range []*pebble.DB{s.log, s.state} {
@@ -135,9 +135,9 @@ func (s *Store) Raise(level int) error {
 	return nil
 }
 
-// closePebbles closes what openPebbles has opened, also after it has failed.
+// closePebbles closes whatever openPebbles has opened, even if that failed.
 func (s *Store) closePebbles() (err error) {
-	if s.wedged.Load() { // closing would wait for ever
+	if s.wedged.Load() { // closing would block forever
 		return errors.Join(s.Err(), s.files.Close())
 	}
 	if s.state != nil {
@@ -155,8 +155,9 @@ func (s *Store) closePebbles() (err error) {
 	return err
 }
 
+// closePebble closes one database and converts a panic into an error.
 func (s *Store) closePebble(what string, db *pebble.DB) (err error) {
-	// After a read that has failed Pebble may believe that somebody still reads.
+	// After a failed read, Pebble may panic because it thinks that a reader is still open.
 	defer func() {
 		if p := recover(); p != nil {
 			err = errors.Join(fmt.Errorf("close %s: %v", what, p), s.Err())
@@ -168,8 +169,8 @@ func (s *Store) closePebble(what string, db *pebble.DB) (err error) {
 	return nil
 }
 
-// named adds the damaged file to an error of the Pebble in the directory, where
-// it tells which one.
+// withDamagedPath adds the damaged file's path to an error from the database in dir, if the error identifies
+// one.
 func (s *Store) named(dir string, err error) error {
 	return filesystem.Named(s.o.FS, s.path(dir), err)
 }

@@ -11,16 +11,15 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// restoreBatch is about how many bytes of pairs are committed at once.
+// restoreBatch is the approximate number of bytes committed at once.
 const restoreBatch = 1 << 20
 
-// Restore replaces the state by a snapshot stream. It first makes "restoring"
-// durable and removes it last, together with the new applied index (PROTOCOL
-// 3); the whole is durable when it returns. A stream of the same lineage that
-// has applied no more than the state is verified and left: the state has all of
-// it. A stream that is not whole is stream.ErrBad, one of another shard
-// ErrForeign. On an error after the header the state may be "restoring", and another
-// Restore is the only way on. No Update may be open.
+// Restore durably replaces the state with a snapshot stream. It first syncs a "restoring" flag, and clears it
+// last, together with the new applied index (PROTOCOL 3). A stream of the same lineage that is not ahead of
+// the state is only verified, since the state already includes it.
+//
+// It fails with stream.ErrBad for a damaged stream and with ErrForeign for one of another shard. After an
+// error past the header, the flag may remain set, and only another Restore clears it. No Update may be open.
 func (st *State) Restore(r io.Reader) error {
 	err := st.restore(stream.NewReader(r))
 	if err == nil {
@@ -32,6 +31,7 @@ func (st *State) Restore(r io.Reader) error {
 	return fmt.Errorf("restore shard %d: %w", st.shard, err)
 }
 
+// restore implements Restore.
 func (st *State) restore(in *stream.Reader) error {
 	h, err := in.Header()
 	if err != nil {
@@ -50,7 +50,7 @@ func (st *State) restore(in *stream.Reader) error {
 	return st.replace(in, rows.Head{Cluster: h.Cluster, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain})
 }
 
-// replace replaces the state by the rest of the stream and gives it the head.
+// replace replaces the state with the rest of the stream and sets its head to now.
 func (st *State) replace(in *stream.Reader, now rows.Head) error {
 	if err := st.beginRestore(*st.head.Load()); err != nil {
 		return err
@@ -61,7 +61,7 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 	return st.endRestore(now)
 }
 
-// Foreign fails with ErrForeign if the stream is not of this shard.
+// Foreign returns ErrForeign if the stream belongs to another shard or cluster.
 func (st *State) Foreign(h stream.Header) error {
 	if cluster := st.head.Load().Cluster; h.Shard != st.shard || h.Cluster != cluster {
 		return fmt.Errorf("the snapshot belongs to shard %d of cluster %q, not to shard %d of cluster %q: %w", h.Shard, h.Cluster, st.shard, cluster, ErrForeign)
@@ -69,7 +69,7 @@ func (st *State) Foreign(h stream.Header) error {
 	return nil
 }
 
-// beginRestore empties the state and marks it, durably.
+// beginRestore durably empties the state and sets the restoring flag.
 func (st *State) beginRestore(old rows.Head) error {
 	batch := st.store.state.NewBatch()
 	err := rows.Restoring(batch, st.shard, true)
@@ -88,7 +88,7 @@ func (st *State) beginRestore(old rows.Head) error {
 	return st.store.FlushState()
 }
 
-// fill writes the pairs of the stream.
+// writePairs writes the stream's pairs to the state in batches.
 func (st *State) fill(in *stream.Reader) error {
 	var batch *pebble.Batch
 	commit := func() error {
@@ -120,7 +120,7 @@ func (st *State) fill(in *stream.Reader) error {
 	return errors.Join(err, commit())
 }
 
-// endRestore gives the state its new head, durably.
+// endRestore durably clears the restoring flag and writes the new head.
 func (st *State) endRestore(now rows.Head) error {
 	batch := st.store.state.NewBatch()
 	if err := rows.Restoring(batch, st.shard, false); err != nil {

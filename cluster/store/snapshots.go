@@ -13,10 +13,9 @@ import (
 // Snapshots is one shard's raft.SnapshotStore.
 type Snapshots = snapshot.Store
 
-// Snapshots opens the snapshots of a shard and removes what a crash has left
-// half-done. It fails with snapshot.ErrLineage when the state is not the one that a
-// marker speaks of, and with ErrDamaged when a snapshot is
-// damaged or missing. An earlier Snapshots of the shard must not be used any more.
+// Snapshots opens a shard's snapshot store and cleans up after a crash. It fails with snapshot.ErrLineage if
+// the state does not match its marker, and with ErrDamaged if a snapshot is damaged or missing. Any Snapshots
+// returned earlier for the shard must no longer be used.
 func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 	n, err := s.openSnapshots(shard, state)
 	if err != nil {
@@ -32,6 +31,7 @@ func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 	return n, nil
 }
 
+// openSnapshots opens a shard's snapshot store without checking it against the state.
 func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
 	n, err := snapshot.New(snapshot.Options{
 		Shard:  shard,
@@ -52,11 +52,12 @@ func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
 	return n, nil
 }
 
+// snapshotDir returns the directory of a shard's snapshots.
 func (s *Store) snapshotsOf(shard uint16) string {
 	return s.path("snapshots", strconv.Itoa(int(shard)))
 }
 
-// live is the state as it is now.
+// liveStream returns a snapshot stream of the current state.
 func (st *State) live() (now snapshot.Stream, err error) {
 	view := st.View()
 	if now.Size, err = view.Size(); err != nil {
@@ -68,7 +69,7 @@ func (st *State) live() (now snapshot.Stream, err error) {
 	return now, nil
 }
 
-// verify reads a stream of the shard.
+// verifyStream reads a whole stream and checks that it is intact and belongs to this shard.
 func (st *State) verify(r io.Reader) (snapshot.Header, error) {
 	in := stream.NewReader(r)
 	h, err := in.Header()
@@ -81,12 +82,13 @@ func (st *State) verify(r io.Reader) (snapshot.Header, error) {
 	return headerOf(h), err
 }
 
+// snapshotHeader converts a stream header for package snapshot.
 func headerOf(h stream.Header) snapshot.Header {
 	return snapshot.Header{Applied: h.Applied, Lineage: h.Lineage}
 }
 
-// nothingLost fails where there must be a snapshot, and is none: a log is cut only
-// behind one, and a state that came from elsewhere came with one.
+// checkNoSnapshotNeeded returns an error if a shard without a snapshot should have one: a log is compacted
+// only behind a snapshot, and a restored state always comes with one.
 func (s *Store) nothingLost(shard uint16, state *State) error {
 	if state.Lineage() != [16]byte{} {
 		return ErrUnfounded

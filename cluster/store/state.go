@@ -12,28 +12,28 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// State is one shard's replicated state. Update is for one goroutine at a
-// time; everything else may be called from any.
+// State is one shard's replicated state. Only one goroutine at a time may use Update. All other methods are
+// safe for concurrent use.
 type State struct {
 	store  *Store
 	shard  uint16
 	writes raftlog.Stopwatch
-	gone   atomic.Bool  // the shard was dropped
-	views  atomic.Int64 // how many are open
+	gone   atomic.Bool  // dropped is set by Store.Drop
+	views  atomic.Int64 // number of open views
 
 	head    atomic.Pointer[rows.Head] // replaced under mu
-	durable uint64                    // what applied was at the last flush; guarded by store.mu
+	durable uint64                    // applied index at the last flush; guarded by store.mu
 
-	mu sync.Mutex // serialises commits, and guards the rest
-	// changes are those that the Pebble was not told yet; ahead says that it knows an
-	// older head (see writeChanges).
+	mu sync.Mutex // serializes commits and guards the fields below
+	// changes are buffered and not yet in Pebble. ahead means that the head in Pebble is out of date; see
+	// writeChanges.
 	changes rows.Changes
 	ahead   bool
 }
 
-// State opens the state of a shard. cluster and shard are written into a new
-// state and compared with an old one's (PROTOCOL 4): ErrForeign. It fails with
-// ErrDamaged where Damaged does. All calls for one shard return the same State.
+// State opens a shard's state. A new state records cluster, and an existing one must match it or State fails
+// with ErrForeign (PROTOCOL 4). It fails with ErrDamaged if Damaged does. All calls for one shard return the
+// same State.
 func (s *Store) State(shard uint16, cluster string) (*State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,7 +54,7 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 	return st, nil
 }
 
-// load reads the head from disk.
+// loadHead reads the state's head from disk, or creates one for a new state.
 func (st *State) load(cluster string) error {
 	h, err := st.store.large.Head(st.store.state, st.shard)
 	if damaged(err) {
@@ -64,7 +64,7 @@ func (st *State) load(cluster string) error {
 		return err
 	}
 	if h == nil {
-		// A new state says nothing on disk before its first batch.
+		// A new state has nothing on disk until its first batch.
 		h = &rows.Head{Cluster: cluster}
 	}
 	st.head.Store(h)
@@ -72,31 +72,29 @@ func (st *State) load(cluster string) error {
 	return nil
 }
 
-// Applied is the index and term of the last entry whose effects the state has;
-// zeros while it is being restored.
+// Applied returns the index and term of the last applied entry, or zeros during a restore.
 func (st *State) Applied() (index, term uint64) {
 	h := st.head.Load()
 	return h.Applied, h.Term
 }
 
-// Chain is the running digest after the entry Applied.
+// Chain returns the running digest after the last applied entry.
 func (st *State) Chain() [32]byte { return st.head.Load().Chain }
 
-// Lineage tells the state from that of a restored backup; zeros in a state
-// that began empty.
+// Lineage returns the ID that distinguishes this state from other restores of a backup. It is zero for a state
+// that started empty.
 func (st *State) Lineage() [16]byte { return st.head.Load().Lineage }
 
-// Restoring reports whether a Restore was begun and not finished.
+// Restoring reports whether a Restore has started and not finished.
 func (st *State) Restoring() bool { return st.head.Load().Restoring }
 
-// Oldest is how long the oldest commit under way has been waiting, in
-// nanoseconds; 0 if none is (PROTOCOL 30).
+// Oldest returns the age in nanoseconds of the oldest commit in progress, or 0 if there is none (PROTOCOL 30).
 func (st *State) Oldest() int64 { return int64(st.writes.Oldest()) }
 
-// OldestRead is how long the oldest read of a file has been waiting, for whichever shard; 0 if none is.
+// OldestRead returns the age of the oldest file read in progress for any shard, or 0 if there is none.
 func (st *State) OldestRead() time.Duration { return st.store.reads.Oldest() }
 
-// Durable is the index that the state survives a crash with at least.
+// Durable returns an applied index that is guaranteed to survive a crash.
 func (st *State) Durable() uint64 {
 	st.store.mu.Lock()
 	defer st.store.mu.Unlock()
@@ -110,11 +108,9 @@ func (st *State) DiskBytes() (int64, error) {
 	return int64(n), err
 }
 
-// RaiseApplied sets applied to an index that has no effects, which Raft kept
-// from the fold: a barrier, a no-op, a configuration (PROTOCOL 1). Lower
-// indexes change nothing. The caller makes sure that every entry up to index
-// that has effects was committed, and that none is between Update and Commit
-// with an index below it.
+// RaiseApplied advances the applied index over entries that Raft does not pass to the state machine: barriers,
+// no-ops and configurations (PROTOCOL 1). It ignores lower indexes. The caller must ensure that every entry
+// with effects up to index has been committed, and that no Update for a lower index is open.
 func (st *State) RaiseApplied(index, term uint64) error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -126,8 +122,8 @@ func (st *State) RaiseApplied(index, term uint64) error {
 	return st.advanceLocked(h)
 }
 
-// Get reads a key of the shard as it is now, for who reads no other with it; the value may
-// be kept, and must not be changed.
+// Get returns the current value of one key. Use a View to read several keys consistently. The value may be
+// retained but not modified.
 func (st *State) Get(key []byte) ([]byte, bool) {
 	defer st.store.large.Readers.Leave(st.store.large.Readers.Enter())
 	st.mu.Lock()
@@ -139,7 +135,8 @@ func (st *State) Get(key []byte) ([]byte, bool) {
 	return get(st.store, st.store.state, rows.Name(st.shard, rows.Shared, key))
 }
 
-// value is that of a row in memory; false if it was deleted. It panics as get does.
+// resolveRow returns the value of a buffered row, reading it from a bulk file if necessary, or false for a
+// deleted row. It panics on a read error.
 func (st *State) value(row []byte) ([]byte, bool) {
 	if row == nil {
 		return nil, false
@@ -151,13 +148,14 @@ func (st *State) value(row []byte) ([]byte, bool) {
 	return v, true
 }
 
-// snapshot is the state as it is now, and its head, which is nil in a new one.
+// snapshot writes the buffered changes and returns a Pebble snapshot with its head. The head may be nil if
+// none is on disk.
 func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 	st.mu.Lock()
 	_ = st.writeChangesLocked()
 	snap, h := st.store.state.NewSnapshot(), st.head.Load()
 	st.mu.Unlock()
-	// What is in memory is not what a dead store shows, nor one from which the shard is gone.
+	// If the store is dead or the shard was dropped, the in-memory head may not match the snapshot.
 	var err error
 	if st.store.Err() != nil || st.gone.Load() {
 		h, err = st.store.large.Head(snap, st.shard)
@@ -165,7 +163,8 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 	return snap, h, err
 }
 
-// get returns a value, which the caller may keep. It panics when the store cannot be read.
+// mustGet returns the value of a key, which the caller may retain. On a read error it fails the store and
+// panics.
 func get(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	v, ok, err := s.large.Get(r, key)
 	if err != nil {
@@ -174,8 +173,8 @@ func get(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	return v, ok
 }
 
-// scan calls f for the keys of a kind in [lo, hi), without their prefix, until
-// it returns false. It panics as get does.
+// mustScan calls f for the keys in [from, to), without their prefix, until f returns false. It panics as
+// mustGet does.
 func scan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
 	if err := s.large.Scan(r, from, to, f); err != nil {
 		panic(s.failRead("state", rows.ShardOf(from), fmt.Errorf("read state: %w", err)))

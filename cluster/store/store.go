@@ -19,70 +19,66 @@ import (
 )
 
 var (
-	// ErrDead: a write, sync or read of this store has failed before. Stop the
-	// process; its data is judged anew when it starts.
+	// ErrDead means that an earlier write, sync or read has failed. The process must exit; its data is checked
+	// again at the next start.
 	ErrDead = errors.New("the store has failed; restart the node")
-	// ErrForeign: the data belongs to another cluster or shard. Give the node
-	// its own data directory.
+	// ErrForeign means that the data belongs to another cluster or shard. The node needs its own data
+	// directory.
 	ErrForeign = errors.New("the data directory belongs to another cluster or shard")
 )
 
-// recentShare is the part of Options.MemoryBytes that recent entries get; the rest
-// is for the Pebbles (tuning.go), whose cache has at least minCache bytes. What
-// states keep from their Pebble has a heldShare beside it.
+// Recent log entries get 1/recentShare of Options.MemoryBytes. The rest, at least minCache, goes to Pebble's
+// cache (see tuning.go). Entry data held by buffered state changes may use another 1/heldShare.
 const (
 	recentShare = 8
 	minCache    = 1 << 20
 	heldShare   = 2
 )
 
-// Options says where and how the store lives; every field but Ballast is needed.
+// Options configures a Store. Every field is required, except Ballast and those with a documented default.
 type Options struct {
-	// Dir is the data directory; "log", "state", "bulk", "snapshots" and "marks"
-	// are made in it.
+	// Dir is the data directory. Open creates its subdirectories.
 	Dir string
 	FS  vfs.FS
-	// MemoryBytes bounds memtables and caches of both Pebbles and the recent entries that
-	// the logs keep decoded. What states keep from their Pebble is half as much again at most.
+	// MemoryBytes limits the memtables and caches of both databases and the logs' cache of recent entries.
+	// Buffered state changes may hold up to half as much again.
 	MemoryBytes int64
-	// Ballast is how many bytes of disk are kept for the moment at which it is
-	// full, so that outcomes are recorded beyond it; 0 keeps none.
+	// Ballast is the number of bytes reserved for when the disk is full, so that delivery outcomes can still
+	// be recorded. 0 disables it.
 	Ballast int64
 	Log     *slog.Logger
-	// Apart reports whether large values may be kept in files of their own, which
-	// older programs cannot read; nil: they may.
+	// Apart reports whether large values may be stored in bulk files, which older binaries cannot read. If it
+	// is nil, they may.
 	Apart func() bool
-	// Level is that of the cluster's format: files are written in no newer one. nil: the
-	// newest that this program knows.
+	// Level returns the cluster's format version, which limits the file formats written. If it is nil, the
+	// newest is used.
 	Level func() int
-	// Synced is called with the duration of each sync of the logs, from the goroutine that
-	// syncs; nil: nobody wants to know.
+	// Synced, if not nil, is called with the duration of each log sync, on the syncing goroutine.
 	Synced func(time.Duration)
-	// Fatal is called once, when a write, a sync or a read of our own data has
-	// failed. Locks of the store are held during the call, so it must not call
-	// the store. The process should end there; where it does not (a test), the
-	// store refuses every write from then on and Close still works.
+	// Fatal is called once, when a write, sync or read of the store's data fails. Store locks are held during
+	// the call, so it must not call the store. It should end the process. If it returns, as in tests, the
+	// store refuses all further writes, and Close still works.
 	Fatal func(error)
 }
 
-// Store is the pair of Pebbles of one node. Its methods may be called from any
-// goroutine; Close comes after every other call has returned.
+// Store holds the logs and states of all shards on one node. Its methods are safe for concurrent use, but
+// Close must be called after all others have returned.
 type Store struct {
 	o     Options
 	cache *pebble.Cache
 	log   *pebble.DB
 	state *pebble.DB
-	marks *mark.File // of the logs
-	files *mark.File // of the Pebbles' own files
+	marks *mark.File // high-water marks of the logs
+	files *mark.File // high-water marks of the MANIFEST and WAL files
 
 	failure
 	stalls atomic.Int64
 	reads  raftlog.Stopwatch
-	// syncing are the commits that nobody waits for.
+	// syncing tracks the commits whose sync runs in the background.
 	syncing sync.WaitGroup
 
 	ballast *filesystem.Ballast
-	large   *rows.Rows // the files of large values
+	large   *rows.Rows // the state's rows and the bulk files
 	erasure erasure
 
 	opened
@@ -90,31 +86,30 @@ type Store struct {
 
 // failure records that the store has failed.
 type failure struct {
-	cause  atomic.Pointer[error] // why the store is dead; nil while it lives
+	cause  atomic.Pointer[error] // why the store is dead; nil until then
 	dead   chan struct{}         // closed when cause is set
-	wedged atomic.Bool           // a commit panicked; Pebble keeps its lock
+	wedged atomic.Bool           // a commit panicked, so Pebble's lock is never released
 }
 
-// opened is what has been asked for.
+// openShards holds the logs and states that have been opened.
 type opened struct {
 	mu       sync.Mutex // guards states and logs
 	states   map[uint16]*State
 	logs     map[uint16]*Log
 	logCount atomic.Int64
-	// mended has the notes about damage that went with their shards in this run: what
-	// Pebble does in the background may come upon those files for a little longer.
+	// droppedDamage holds the damage records of shards dropped in this run. Pebble's background work may still
+	// hit those files for a short time.
 	mended sync.Map
 }
 
-// get is what is open of a shard.
+// get returns a shard's log and state, each nil unless it is open.
 func (o *opened) get(shard uint16) (*Log, *State) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.logs[shard], o.states[shard]
 }
 
-// Open opens or makes the store. An error names the damaged file where Pebble
-// tells it.
+// Open opens or creates the store. The error names the damaged file if Pebble identifies one.
 func Open(o Options) (*Store, error) {
 	if o.Apart == nil {
 		o.Apart = func() bool { return true }
@@ -145,7 +140,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s.o.FS = filesystem.TimeReads(s.ballast.FS(), s.reads.Start)
 	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recent(), minCache))
-	defer s.cache.Unref() // the Pebbles hold their own references
+	defer s.cache.Unref() // the databases hold their own references
 	if err := s.openPebbles(); err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
@@ -160,18 +155,18 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// recent is how many bytes of decoded entries all logs keep together.
+// recentBytes returns the total cache size for the recent entries of all logs.
 func (s *Store) recent() int64 { return s.o.MemoryBytes / recentShare }
 
-// FS is the file system of the store: writes take the ballast's room when the disk is full, and then
-// wait for some.
+// FS returns the store's file system. When the disk is full, its writes use up the ballast and then wait for
+// free space.
 func (s *Store) FS() vfs.FS { return s.o.FS }
 
-// Hurry has writes fail that wait for room on a full disk: the process is to end.
+// Hurry makes writes fail instead of waiting for free space, so that the process can exit.
 func (s *Store) Hurry() { s.ballast.Hurry() }
 
-// Close writes the marks, flushes the state and closes both Pebbles. Views and
-// snapshot streams must be closed before.
+// Close writes the marks, flushes the state and closes both databases. All views and snapshot streams must be
+// closed first.
 func (s *Store) Close() error {
 	s.Hurry()
 	if s.Err() == nil {
@@ -184,7 +179,7 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.closePebbles())
 }
 
-// FlushState makes the states of all shards durable as they are now.
+// FlushState makes the current states of all shards durable.
 func (s *Store) FlushState() error {
 	if err := s.Err(); err != nil {
 		return err
@@ -214,7 +209,7 @@ func (s *Store) FlushState() error {
 	}
 	s.mu.Lock()
 	for st, h := range before {
-		// What was flushed says nothing of a state that is being replaced.
+		// The flush does not cover a state whose restore has started since.
 		if st.head.Load().Era == h.Era {
 			st.durable = max(st.durable, h.Applied)
 		}
@@ -223,7 +218,7 @@ func (s *Store) FlushState() error {
 	return nil
 }
 
-// Err is nil while the store lives, and wraps ErrDead and the cause afterwards.
+// Err returns nil until the store fails, and then an error that wraps ErrDead and the cause.
 func (s *Store) Err() error {
 	if cause := s.cause.Load(); cause != nil {
 		return fmt.Errorf("%w (%w)", ErrDead, *cause)
@@ -231,8 +226,8 @@ func (s *Store) Err() error {
 	return nil
 }
 
-// fail marks the store dead and reports to Options.Fatal, both once. The
-// marking comes first: whoever is woken by the failure already finds it dead.
+// fail marks the store dead, calls Options.Fatal, and returns Err. Only the first call has an effect. The
+// store is marked first, so that any goroutine woken by the failure finds it dead.
 func (s *Store) fail(err error) error {
 	if s.cause.CompareAndSwap(nil, &err) {
 		close(s.dead)
@@ -248,36 +243,35 @@ func (s *Store) commit(what string, b *pebble.Batch, o *pebble.WriteOptions) (er
 	return s.commits(what, func() error { return b.Commit(o) })
 }
 
-// commitLog is commit for a batch of the log.
+// commitLog is like commit for a batch of the log database. It first waits for any WAL switch.
 func (s *Store) commitLog(what string, b *pebble.Batch, o *pebble.WriteOptions) error {
 	s.erasure.awaitWAL()
 	return s.commit(what, b, o)
 }
 
-// commitSoon commits a batch of the log, whose changes can be read when it returns
-// without an error. Then it calls synced when they are, or with commit's error, and
-// closes the batch.
+// commitLogAsync commits a log batch without waiting for its sync. If it returns nil, the changes are
+// readable, and another goroutine later closes the batch and calls synced with the result of the sync.
 func (s *Store) commitSoon(what string, b *pebble.Batch, synced func(error)) error {
 	s.erasure.awaitWAL()
 	if err := s.commits(what, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
-		return err // Pebble may have it still
+		return err // Pebble may still be using the batch, so do not close it
 	}
 	s.syncing.Go(func() {
 		err := s.commits(what, b.SyncWait)
-		_ = b.Close() // of a batch that is committed
+		_ = b.Close() // the batch is already committed
 		synced(err)
 	})
 	return nil
 }
 
-// commits carries out a step of a commit. Pebble's answer alone proves nothing:
-// after a failed sync its logger's Fatalf was called and the commit "succeeds".
+// runCommitStep runs one step of a commit, and fails the store on an error or panic. It also checks the store
+// afterward, because after a failed sync Pebble calls its logger's Fatalf and reports success.
 func (s *Store) commits(what string, step func() error) (err error) {
 	if err := s.Err(); err != nil {
 		return err
 	}
 	defer s.erasure.writes.Add(1)
-	// A commit that comes between a failed sync and its Fatalf panics.
+	// A commit that runs between a failed sync and its Fatalf panics.
 	defer func() {
 		if r := recover(); r != nil {
 			s.wedged.Store(true)
@@ -293,8 +287,8 @@ func (s *Store) commits(what string, step func() error) (err error) {
 // Log is one shard's log, term and vote (package raftlog).
 type Log = raftlog.Log
 
-// Log opens the log of a shard. It fails with ErrDamaged where Damaged does. All
-// calls for one shard return the same Log.
+// Log opens a shard's log. It fails with ErrDamaged if Damaged does. All calls for one shard return the same
+// Log.
 func (s *Store) Log(shard uint16) (*Log, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -324,8 +318,8 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 // Mark is one shard's high-water mark (package mark, PROTOCOL 7).
 type Mark = mark.Mark
 
-// Mark opens the mark of a shard. It fails with ErrDamaged when a mark was there
-// before and cannot be read, and with ErrForgotten when the log has lost a vote. All calls for one shard return the same Mark.
+// Mark opens a shard's high-water mark. It fails with ErrDamaged if an existing mark is missing or unreadable,
+// and with ErrForgotten if the log has lost a vote. All calls for one shard return the same Mark.
 func (s *Store) Mark(shard uint16) (*Mark, error) {
 	l, err := s.Log(shard)
 	if err != nil {
@@ -352,12 +346,12 @@ func (s *Store) Mark(shard uint16) (*Mark, error) {
 	return m, l.Guard()
 }
 
-// path is a name in the data directory.
+// path joins names to the data directory.
 func (s *Store) path(names ...string) string {
 	return s.o.FS.PathJoin(append([]string{s.o.Dir}, names...)...)
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir makes a directory's entries durable.
 func (s *Store) syncDir(dir string) error {
 	d, err := s.o.FS.OpenDir(dir)
 	if err != nil {

@@ -16,48 +16,43 @@ import (
 	"quorumta/cluster/store/filesystem"
 )
 
-// How Options.MemoryBytes is spent, but for recentShare. One block cache serves both Pebbles, and
-// they reserve their memtables in it: what the memtables do not use caches
-// blocks, and the sum stays below its size. A memtable gets up to
-// an eighth: the longer the state's is, the more mail comes and goes without being
-// flushed. Three of each may be under way before writes wait, so that at most
-// 3/4 are memtables.
+// These constants divide Options.MemoryBytes, less the recent entries. Both databases share one block cache
+// and reserve their memtables in it, so the total stays within its size. A memtable gets up to an eighth: the
+// larger the state's is, the more mail comes and goes without being flushed. Each database may have three
+// before writes stall, so memtables use at most 3/4.
 const (
 	share        = 8
 	memtables    = 3
 	minMemtable  = 256 << 10
 	maxMemtable  = 64 << 20
-	logMemtable  = 8 << 20 // at most
-	separateFrom = 1024    // bytes of value that move it out of the tables
+	logMemtable  = 8 << 20 // maximum size of the log's memtable
+	separateFrom = 1024    // values of this size or more go to blob files
 
-	// overlaps is how many overlapping flushes are read beside each other,
-	// counted twice as Pebble does, before they are merged. Their tables hold
-	// keys alone, so they are small and their filters answer most reads, while
-	// each merge rewrites what lies below: at Pebble's usual 4 every flush of
-	// the state was one, and they took a quarter of the node's time.
+	// l0Threshold is the number of overlapping flushes, which Pebble counts twice, that triggers a compaction.
+	// Their tables hold only keys, so they are small and filters serve most reads, whereas each compaction
+	// rewrites the level below. With Pebble's default of 4, every state flush caused a compaction, which took
+	// a quarter of the node's time.
 	overlaps = 20
-	// dense is the share of a table's blocks that must be full of tombstones for
-	// it to be merged at once. Every flush of a busy state passes Pebble's 0.1,
-	// since mail comes and goes within it: each then rewrote what lay below, a
-	// tenth of the node's time. What drains a backlog passes this.
+	// tombstoneDensity is the fraction of a table's blocks that must be full of tombstones to trigger a
+	// compaction. Every flush of a busy state exceeds Pebble's default of 0.1, because mail comes and goes
+	// within it, and those compactions took a tenth of the node's time. Draining a backlog exceeds this value.
 	dense = 0.5
-	// stateTable is the size of the state's youngest tables, in bytes; the next
-	// level's are twice as large, and so on. A flush is cut where a table would
-	// span ten times its size of what lies below. New mail has a few narrow
-	// places in the key space, one for each kind of row: tables that reach from
-	// one to the next have each merge rewrite what is queued between them. At
-	// Pebble's 2 MB that took a quarter of a node's time beside a million messages.
+	// stateTable is the target size in bytes of the state's L0 tables; it doubles with each level. A flush is
+	// split where a table would overlap ten times its size in the level below. New mail occupies a few narrow
+	// key ranges, one per kind of row, and a table that spans two of them makes each compaction rewrite the
+	// queued mail in between. With Pebble's default of 2 MB and a million queued messages, that took a quarter
+	// of a node's time.
 	stateTable = 512 << 10
-	// logTable is the size of the log's youngest tables, in bytes, with what they
-	// refer to: one for each flush. Each takes a file for its keys and one for its
-	// values, and to make a file takes a millisecond of ext4 where many were deleted
-	// just now: at Pebble's 2 MB a fifth of all files that large messages made.
+	// logTable is the target size in bytes of the log's L0 tables, including their blob values, so that each
+	// flush makes one table. A table needs one file for keys and one for values, and creating a file on ext4
+	// takes a millisecond right after many deletions. With Pebble's default of 2 MB, these were a fifth of all
+	// files created for large messages.
 	logTable = maxMemtable
 	// maxManifest is the size at which a MANIFEST is rotated. Every erase pass adds to it.
 	maxManifest = 4 << 20
 )
 
-// common are the options that both Pebbles have; what is "log" or "state".
+// commonOptions returns the options shared by both databases. what is "log" or "state".
 func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 	failed := func(err error) { s.failBackground(what, err) }
 	o := &pebble.Options{
@@ -75,14 +70,14 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 		Logger:                      pebbleLog{store: s, what: what},
 		EventListener: &pebble.EventListener{
 			BackgroundError: func(err error) {
-				if errors.Is(err, syscall.ENOSPC) { // Pebble tries again, and the disk's alarm tells
+				if errors.Is(err, syscall.ENOSPC) { // Pebble retries, and the disk alert reports it
 					s.o.Log.Debug("not enough disk space to write a table; retrying", "store", what, "err", err)
 					return
 				}
 				failed(err)
 			},
 			BlobFileRewriteEnd: blobs.count,
-			// Whoever came upon it gets an error too, and decides.
+			// The reader also gets an error and handles it.
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
 				s.o.Log.Error("a file is damaged", "store", what, "path", i.Path)
 			},
@@ -93,8 +88,7 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 		},
 	}
 	o.Experimental.TombstoneDenseCompactionThreshold = dense
-	// Entries and content are written once and deleted soon: kept beside the
-	// tables they are not rewritten by compactions.
+	// Entries and content are written once and deleted soon. In blob files, compactions do not rewrite them.
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{
 			Enabled:               true,
@@ -106,26 +100,24 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 	return o
 }
 
-// uneven is a memtable's size, between 3/5 of the most it may be and that. Replicas
-// take in the same, and with memtables of one size all of them flush at the same moment:
-// then there is no majority that is free to answer.
+// jitteredSize returns a random memtable size between 3/5 of limit and limit. Replicas receive the same
+// writes, so with equal sizes all would flush at once and leave no quorum free to respond.
 func uneven(most int64) uint64 { return uint64(most - rand.Int64N(most*2/5)) }
 
-// logOptions are those of the Pebble of logs, votes and terms.
+// logOptions returns the options for the database of logs, votes and terms.
 func (s *Store) logOptions() *pebble.Options {
 	o := s.common("log", &s.erasure.logBlobs)
-	// What it writes is read again by chance only.
+	// The log's files are rarely read again.
 	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.ForgetBlobs(o.FS), s.o.Synced))
-	// An entry is written to a table whatever the size, since the log is cut long after.
-	// Small memtables are soon used again, and memory that the machine has not given yet
-	// costs a writer milliseconds.
+	// Entries reach a table with any memtable size, since the log is compacted much later. Small memtables are
+	// reused sooner, and faulting in fresh memory costs a writer milliseconds.
 	o.MemTableSize = min(o.MemTableSize, uneven(logMemtable))
 	o.TargetFileSizes[0] = logTable
 	return o
 }
 
-// stateOptions are those of the Pebble of states: no WAL, and filters, since most reads
-// of a fold ask for a key that may not be there.
+// stateOptions returns the options for the database of states. It has no WAL, and has Bloom filters because
+// most reads during apply are for keys that may not exist.
 func (s *Store) stateOptions() *pebble.Options {
 	o := s.common("state", &s.erasure.stateBlobs)
 	o.DisableWAL = true
@@ -137,8 +129,8 @@ func (s *Store) stateOptions() *pebble.Options {
 	return o
 }
 
-// pebbleLog hands Pebble's log to ours. Fatalf must not return in Pebble's
-// eyes; where it does, the store is dead already and refuses what follows.
+// pebbleLog adapts Pebble's logger to slog. Pebble expects Fatalf not to return. If it does, the store is
+// already dead and refuses further work.
 type pebbleLog struct {
 	store *Store
 	what  string

@@ -10,32 +10,31 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// Ref says where the data of a log's entry are kept.
+// Ref locates the data of a log entry in a bulk file.
 type Ref = rows.Ref
 
-// Update is one batch of effects: it reads its own writes. It is used by one
-// goroutine and ends with Commit or Discard.
+// Update is a batch of changes to a State, which reads its own writes. It is used by one goroutine and ends
+// with Commit or Discard.
 type Update struct {
 	state   *State
 	changes rows.Changes
-	// batch has the changes from when they are scanned, or deleted in a range; nil
-	// before.
+	// batch replaces changes after the first Scan or DeleteRange. It is nil before that.
 	batch *pebble.Batch
-	refs  rows.References // of batch
-	data  *rows.Data      // of the entry at hand; nil: not known
+	refs  rows.References // bulk file references in batch
+	data  *rows.Data      // data of the entry being applied; nil if unknown
 	epoch uint64          // see rows.Readers
 	ended bool
 }
 
-// Update begins a batch.
+// Update starts a batch of changes.
 func (st *State) Update() *Update { return &Update{state: st, epoch: st.store.large.Readers.Enter()} }
 
-// From says that values are made of an entry's data from now on, which must not be
-// changed, and where those are kept: zeros if they are not. What is Set of them is not
-// written again.
+// From declares that subsequent values may be slices of data, the entry stored at the bulk file location at
+// (zero if none). Large slices are then stored by reference instead of being written again. data must not be
+// modified.
 func (u *Update) From(data []byte, at Ref) { u.data = &rows.Data{Bytes: data, At: at} }
 
-// Get reads a key of the shard; the value may be kept, and must not be changed.
+// Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
 		return get(u.state.store, u.batch, rows.Name(u.state.shard, rows.Shared, key))
@@ -46,20 +45,20 @@ func (u *Update) Get(key []byte) ([]byte, bool) {
 	return u.state.Get(key)
 }
 
-// Scan reads the keys in [lo, hi), ascending; a nil hi stands for the end of
-// the shard. f sees what the batch was when Scan was called and may change it.
+// Scan calls f for the keys in [lo, hi) in ascending order. A nil hi means the end of the shard. f sees the
+// batch as it was when Scan was called, and may modify it.
 func (u *Update) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
 	scan(u.state.store, u.indexed(), from, to, f)
 }
 
-// Set sets a key.
+// Set sets the value of a key.
 func (u *Update) Set(key, value []byte) { u.set(key, value, false) }
 
-// Insert sets a key that the state does not have. Where it is deleted soon the disk never
-// hears of it.
+// Insert sets a key that must not exist. If it is deleted soon, it is never written to disk.
 func (u *Update) Insert(key, value []byte) { u.set(key, value, true) }
 
+// set implements Set and, if fresh is true, Insert.
 func (u *Update) set(key, value []byte, fresh bool) {
 	if u.batch == nil {
 		u.changes.Set(key, value, fresh, u.data)
@@ -78,8 +77,7 @@ func (u *Update) Delete(key []byte) {
 	u.must(u.batch.Delete(rows.Name(u.state.shard, rows.Shared, key), nil))
 }
 
-// DeleteRange deletes the keys in [lo, hi); a nil hi stands for the end of the
-// shard.
+// DeleteRange deletes the keys in [lo, hi). A nil hi means the end of the shard.
 func (u *Update) DeleteRange(lo, hi []byte) {
 	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
 	if bytes.Compare(from, to) < 0 {
@@ -87,25 +85,25 @@ func (u *Update) DeleteRange(lo, hi []byte) {
 	}
 }
 
-// indexed has the changes in a batch from now on, over a Pebble that knows all others.
+// indexedBatch returns the update's indexed Pebble batch. The first call writes the state's buffered changes
+// to Pebble and moves the update's changes into the batch.
 func (u *Update) indexed() *pebble.Batch {
 	if u.batch == nil {
-		_ = u.state.writeChanges() // what a dead store shows comes to nothing
+		_ = u.state.writeChanges() // if the store is dead, the update has no effect anyway
 		u.batch = u.state.store.state.NewIndexedBatch()
 		u.must(u.changes.Write(u.state.store.large, u.batch, u.state.shard, &u.refs))
 	}
 	return u.batch
 }
 
-// must stops on what a batch in memory cannot fail with.
+// must fails the store and panics on err, which an in-memory batch should never return.
 func (u *Update) must(err error) {
 	if err != nil {
 		panic(u.state.store.fail(fmt.Errorf("write state: %w", err)))
 	}
 }
 
-// Len is about the bytes of the batch: one that grows beyond a few MiB should
-// be committed.
+// Len returns the approximate size of the batch in bytes. A batch of more than a few MiB should be committed.
 func (u *Update) Len() int {
 	if u.batch != nil {
 		return u.batch.Len()
@@ -113,10 +111,9 @@ func (u *Update) Len() int {
 	return u.changes.Size()
 }
 
-// Commit makes the batch visible together with the applied index and term and
-// the running digest (PROTOCOL 23): chain is the digest after the last entry.
-// On a dead store, or when the shard was dropped, it has no effect. It panics when the
-// index goes back, for then the caller does not apply in log order.
+// Commit makes the batch visible atomically with the applied index and term and with chain, the running digest
+// after the last entry (PROTOCOL 23). It has no effect if the store is dead or the shard was dropped. It
+// panics if the index decreases, since entries must be applied in log order.
 func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	st := u.state
 	st.mu.Lock()
@@ -127,7 +124,7 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	}
 	h.Applied, h.Term, h.Chain = index, term, chain
 	u.end()
-	// Errors need no answer: a dead store acknowledges no entry, and the log has this one.
+	// Errors can be ignored: a dead store acknowledges no entries, and this one is in the log.
 	if batch := u.batch; batch != nil {
 		u.must(u.refs.Write(batch, st.shard, index))
 		u.batch = nil
@@ -144,7 +141,7 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 	}
 }
 
-// Discard gives the batch up; after Commit it does nothing.
+// Discard abandons the batch. After Commit it does nothing.
 func (u *Update) Discard() {
 	if u.batch != nil {
 		_ = u.batch.Close()
@@ -153,6 +150,7 @@ func (u *Update) Discard() {
 	u.end()
 }
 
+// end deregisters the update as a reader of bulk files. It is idempotent.
 func (u *Update) end() {
 	if !u.ended {
 		u.ended = true
@@ -160,7 +158,7 @@ func (u *Update) end() {
 	}
 }
 
-// advanceLocked gives the state another head, which the Pebble hears of later.
+// advanceLocked replaces the state's head in memory. It is written to Pebble later.
 func (st *State) advanceLocked(h rows.Head) error {
 	if st.gone.Load() {
 		return fmt.Errorf("shard %d: %w", st.shard, ErrDropped)
@@ -173,10 +171,10 @@ func (st *State) advanceLocked(h rows.Head) error {
 	return nil
 }
 
-// writeChanges tells the Pebble what it was not told yet. Updates leave their changes in memory
-// for a while: most rows of mail that leaves at once go as they have come, and were half of
-// what a fold costs. Whoever reads the Pebble, or flushes it, calls this before; a crash
-// takes no more than what the Pebble has not flushed either.
+// writeChanges writes the buffered changes and the head to Pebble. Updates are buffered because most rows of
+// promptly delivered mail are soon deleted again, and writing them was half the cost of applying. It must
+// precede any snapshot, scan or flush of the database. In a crash, buffered changes are no worse than Pebble's
+// unflushed ones.
 func (st *State) writeChanges() error {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -205,7 +203,7 @@ func (st *State) writeChangesLocked() error {
 	return nil
 }
 
-// commitLocked commits a batch together with the head that it leads to.
+// commitLocked writes the buffered changes, commits batch together with the head h, and makes h current.
 func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
 	if err := st.writeChangesLocked(); err != nil {
 		return errors.Join(err, batch.Close())
@@ -217,7 +215,7 @@ func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
 	return nil
 }
 
-// writeLocked writes a batch and the head into the Pebble.
+// writeLocked adds the head to batch and commits it without a sync.
 func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
 	defer st.writes.Start()()
 	if st.gone.Load() {

@@ -2,53 +2,50 @@ package store
 
 import "github.com/cockroachdb/pebble/v2"
 
-// Usage is what the store takes of the machine. All but Stalls and Full are bytes.
+// Usage is the store's resource usage. All values but Stalls and Full are in bytes.
 type Usage struct {
 	Log, State PebbleUsage
-	// Large is what large values take on disk, in files of their own.
+	// Large is the size of the bulk files.
 	Large int64
-	// Cache is what blocks take in memory beside the memtables.
+	// Cache is the size of the cached blocks, excluding memtables.
 	Cache int64
 	// Stalls counts how often writes had to wait for flushes or compactions.
 	Stalls int64
-	// Full counts how often a write has found the disk full; the ballast is gone
-	// then.
+	// Full counts the writes that found the disk full, which removes the ballast.
 	Full int64
-	// Free is what is left of the Total that the data directory's disk holds, both
-	// 0 where the file system cannot tell.
+	// Free and Total describe the data directory's file system. Both are 0 if unknown.
 	Free, Total uint64
-	// Reserve is what must be free for the store to go on with outcomes and
-	// removals when nothing new is accepted: no floor of free disk may lie below
-	// it.
+	// Reserve is the free space needed to keep recording outcomes and deletions while no mail is accepted. The
+	// minimum free space must not be set below it.
 	Reserve uint64
 }
 
-// PebbleUsage is the share of one Pebble, bytes.
+// PebbleUsage is the usage of one database, in bytes.
 type PebbleUsage struct {
-	// Disk is what its files take.
+	// Disk is the size of its files.
 	Disk uint64
-	// Memtables is what is written and not flushed yet, and its room.
+	// Memtables is the memory allocated to memtables.
 	Memtables uint64
-	// WAL, Flushed and Compacted were written to disk since the store was
-	// opened.
+	// WAL, Flushed and Compacted count the bytes written since the store was opened.
 	WAL, Flushed, Compacted uint64
-	// Debt is what compactions still have to read and write.
+	// Debt estimates the pending compaction work.
 	Debt uint64
 }
 
-// What one compaction is taken to write at least and at most.
+// Bounds on the assumed output size of one compaction.
 const (
 	leastMerge = 64 << 20
 	mostMerge  = 1 << 30
 )
 
-// Full reports whether a write has found the disk full, and there has been no room since.
+// Full reports whether a write has found the disk full and space has not been freed since.
 func (s *Store) Full() bool { return s.ballast.Lacking() }
 
-// Waits reports whether a write waits until the disk, which is full, has room.
+// Waits reports whether a write is blocked on a full disk.
 func (s *Store) Waits() bool { return s.ballast.Waits() }
 
-// Usage measures the store; it is meant for scrapes, not for each message.
+// Usage returns the store's resource usage. It is meant for metric scrapes, and is too slow to call per
+// message.
 func (s *Store) Usage() Usage {
 	log, state := s.log.Metrics(), s.state.Metrics()
 	u := Usage{
@@ -59,7 +56,7 @@ func (s *Store) Usage() Usage {
 		Stalls: s.stalls.Load(),
 		Full:   s.ballast.Full(),
 	}
-	u.State.WAL = 0 // Pebble derives the figure, but there is none
+	u.State.WAL = 0 // Pebble derives this value, but there is no WAL
 	if disk, err := s.o.FS.GetDiskUsage(s.o.Dir); err == nil {
 		u.Free, u.Total = disk.AvailBytes, disk.TotalBytes
 	}
@@ -68,6 +65,7 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
+// pebbleUsage extracts one database's usage from its metrics.
 func usageOf(m *pebble.Metrics) PebbleUsage {
 	u := PebbleUsage{
 		Disk:      m.DiskSpaceUsage(),
@@ -83,9 +81,9 @@ func usageOf(m *pebble.Metrics) PebbleUsage {
 	return u
 }
 
-// reserve is what must be free for the Pebble to go on: its memtables, of the size at
-// most, become tables, with WAL on the way, and two compactions write what they
-// read once more before that goes.
+// reserve returns the free space that the database needs to make progress: enough to flush memtables of the
+// given total size, including the WAL, and for two compactions to write their output before their input is
+// deleted.
 func (u PebbleUsage) reserve(memtables uint64) uint64 {
 	return memtables + 2*max(leastMerge, min(u.Debt, mostMerge))
 }

@@ -11,20 +11,19 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// View is a consistent, read-only view of a state. Close it soon: it keeps
-// what is deleted meanwhile on disk. It may be read from several goroutines.
+// View is a consistent, read-only snapshot of a state. Close it promptly, because it keeps deleted data on
+// disk. It may be read concurrently.
 type View struct {
 	store *Store
 	state *State
 	shard uint16
-	snap  *pebble.Snapshot // nil: the state was being restored; the view is empty
+	snap  *pebble.Snapshot // nil if closed, or empty because of a restore
 	head  rows.Head
 	epoch uint64 // see rows.Readers
 }
 
-// View opens a view of the state as it is now, with what it has applied. While
-// a Restore is under way, or after one that was cut off, the view is empty and
-// has applied nothing.
+// View opens a view of the current state. During a Restore, or after an interrupted one, the view is empty and
+// its applied index is 0.
 func (st *State) View() *View {
 	st.views.Add(1)
 	epoch := st.store.large.Readers.Enter()
@@ -43,7 +42,7 @@ func (st *State) View() *View {
 	return v
 }
 
-// Get reads a key of the shard; the value may be kept, and must not be changed.
+// Get returns the value of a key. The value may be retained but not modified.
 func (v *View) Get(key []byte) ([]byte, bool) {
 	if v.snap == nil {
 		return nil, false
@@ -51,7 +50,7 @@ func (v *View) Get(key []byte) ([]byte, bool) {
 	return get(v.store, v.snap, rows.Name(v.shard, rows.Shared, key))
 }
 
-// Scan reads the keys in [lo, hi), ascending; a nil hi stands for the end of
+// Scan calls f for the keys in [lo, hi) in ascending order, until it returns false. A nil hi means the end of
 // the shard.
 func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	if v.snap == nil {
@@ -61,20 +60,19 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	scan(v.store, v.snap, from, to, f)
 }
 
-// Applied is the index and term of the view.
+// Applied returns the view's applied index and term.
 func (v *View) Applied() (index, term uint64) { return v.head.Applied, v.head.Term }
 
-// Chain is the running digest of the view.
+// Chain returns the view's running digest.
 func (v *View) Chain() [32]byte { return v.head.Chain }
 
-// header is what the stream of the view begins with.
+// header returns the header of the view's snapshot stream.
 func (v *View) header() stream.Header {
 	h := v.head
 	return stream.Header{Cluster: h.Cluster, Shard: v.shard, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
 }
 
-// WriteTo writes the view as a snapshot stream (package stream). Size tells its
-// exact length beforehand.
+// WriteTo writes the view as a snapshot stream (package stream). Size returns its exact length in advance.
 func (v *View) WriteTo(w io.Writer) (int64, error) {
 	if v.snap == nil {
 		return 0, fmt.Errorf("shard %d: the state is being restored", v.shard)
@@ -91,8 +89,8 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 	return n, nil
 }
 
-// WriteFrames writes the stream's frames from the key that one begins with to the
-// last, without the trailer (package transfer).
+// WriteFrames writes the stream's frames, without header or trailer, starting with the one whose first key is
+// from. See package transfer.
 func (v *View) WriteFrames(w io.Writer, from []byte) error {
 	if v.snap == nil {
 		return fmt.Errorf("shard %d: the state is being restored", v.shard)
@@ -104,7 +102,8 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 	return out.Flush()
 }
 
-// pairs calls f for the pairs from the key on, as they are on disk.
+// eachPair calls f for each key and value, starting at from. It reads large values from disk, not from the
+// cache.
 func (v *View) pairs(from []byte, f func(key, value []byte) error) error {
 	return v.walk(from, func(it *pebble.Iterator) error {
 		value, err := it.ValueAndErr()
@@ -118,7 +117,7 @@ func (v *View) pairs(from []byte, f func(key, value []byte) error) error {
 	})
 }
 
-// Size is the exact length of what WriteTo writes. It reads no large values.
+// Size returns the exact length of what WriteTo writes, without reading large values.
 func (v *View) Size() (int64, error) {
 	size := stream.NewSizer(v.header())
 	err := v.walk(nil, func(it *pebble.Iterator) error {
@@ -129,7 +128,7 @@ func (v *View) Size() (int64, error) {
 	return size.Total(), err
 }
 
-// walk calls f at each replicated key from the given one on, until it fails.
+// walk calls f with the iterator at each replicated key, starting at lo, until f fails.
 func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 	if v.snap == nil {
 		return nil
@@ -145,8 +144,8 @@ func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 	return err
 }
 
-// SHA256 is the digest of the replicated pairs, in order, without keys that
-// are the node's own: that of a snapshot stream.
+// SHA256 returns the digest of the replicated pairs, excluding node-local keys. It equals the digest in the
+// view's snapshot stream.
 func (v *View) SHA256() [32]byte {
 	d := stream.NewDigest()
 	v.Scan(nil, nil, func(key, value []byte) bool {
@@ -156,7 +155,7 @@ func (v *View) SHA256() [32]byte {
 	return d.Sum()
 }
 
-// Close ends the view.
+// Close releases the view. It is idempotent.
 func (v *View) Close() {
 	if v.snap == nil {
 		return

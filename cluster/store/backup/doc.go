@@ -1,19 +1,19 @@
-// Package backup is the file that a backup of a cluster's queue is: the states
-// of its shards, each as a snapshot stream (package stream) of one moment.
+// Package backup reads and writes backup files, which hold a snapshot stream (package stream) for each shard
+// of a cluster.
 //
-//	header   magic 4 · version 2 · made at, ns since 1970 8 · length of cluster 2 ·
+// The layout, with sizes in bytes, is:
+//
+//	header   magic 4 · version 2 · creation time, Unix ns 8 · length of cluster 2 ·
 //	         cluster · CRC32C 4
-//	kept     length 4 · CRC32C 4 · what the cluster keeps for its members, as its
-//	         owner writes it · CRC32C 4; in version 2 alone
+//	kept     length 4 · CRC32C 4 · opaque cluster metadata · CRC32C 4; version 2 only
 //	section  'S' 1 · length of stream 8 · CRC32C 4 · stream
-//	trailer  'E' 1 · number of sections 4 · SHA-256 of all before it 32
+//	trailer  'E' 1 · number of sections 4 · SHA-256 of all preceding bytes 32
 //
-// Version 1 is written where nothing is kept. Numbers are big-endian; a checksum covers what follows the one before it, or
-// the stream before it. Magic and version stay where they are for ever. Nothing
-// may follow the trailer.
+// Version 1 is written if there is no metadata. Numbers are big-endian. Each checksum covers the bytes since
+// the previous checksum or stream. The positions of magic and version never change. Nothing may follow the
+// trailer.
 //
-// A backup is whole or refused: Verify reads it to the end before anybody
-// restores from it. Shards are copied one after the other, each at an applied
-// index of its own: no message lies in two shards, so that the moments need not
-// agree.
+// A backup is restored completely or not at all: Verify reads it to the end first. Shards are copied in turn,
+// each at its own applied index. That is safe because no message spans two shards. A Reader or Writer is not
+// safe for concurrent use.
 package backup

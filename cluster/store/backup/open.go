@@ -8,9 +8,8 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// Open reads what a backup has, to look into it where it lies: an index for each shard. It sees a
-// file that is cut short. An index panics with an error at what is damaged, and Verify finds all
-// damage.
+// Open returns a backup's header and an index of each shard, for random access without restoring it. It
+// detects truncation. An index panics with an error when it reads damaged data; only Verify finds all damage.
 func Open(r io.ReaderAt, size int64) (Header, []*stream.Index, error) {
 	in, err := NewReader(io.NewSectionReader(r, 0, size))
 	if err != nil {

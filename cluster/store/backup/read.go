@@ -13,33 +13,33 @@ import (
 	"time"
 )
 
-// ErrBad: the file is not a backup, not a whole one, or has been damaged. Use
-// another copy; nothing of this one can be relied on.
+// ErrBad means that the file is not a backup, or is truncated or damaged. No part of it can be trusted.
 var ErrBad = errors.New("the backup is damaged or incomplete; use another copy of it")
 
-// Header is what a backup begins with.
+// Header describes a backup.
 type Header struct {
 	Cluster string
 	Made    time.Time
-	// Kept is what the cluster keeps beside its shards, as Options have it.
+	// Kept is the cluster metadata from Options.Kept.
 	Kept string
 }
 
-// Reader reads a backup, section by section. It is used by one goroutine. All
-// errors of its own wrap ErrBad.
+// Reader reads a backup one section at a time. It is not safe for concurrent use. Errors for damaged data wrap
+// ErrBad.
 type Reader struct {
 	r        *bufio.Reader
 	hash     hash.Hash
 	header   Header
 	sections uint32
-	rest     *io.LimitedReader // of the section that is being read
+	rest     *io.LimitedReader // the unread part of the current section
 }
 
+// badf returns a formatted error that wraps ErrBad.
 func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBad, fmt.Errorf(format, args...))
 }
 
-// NewReader reads the header.
+// NewReader reads and checks the backup's header.
 func NewReader(r io.Reader) (*Reader, error) {
 	in := &Reader{r: bufio.NewReaderSize(r, 64<<10), hash: sha256.New()}
 	fixed := make([]byte, headerFixed)
@@ -66,6 +66,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return in, nil
 }
 
+// readMetadata reads the cluster metadata of a version 2 backup.
 func (in *Reader) kept() (string, error) {
 	length, err := in.checked(nil, 4)
 	if err != nil {
@@ -79,11 +80,11 @@ func (in *Reader) kept() (string, error) {
 	return string(b), err
 }
 
-// full reads what cannot be absent.
+// readFull fills b and adds it to the digest. End of file is an error.
 func (in *Reader) full(b []byte) error {
 	_, err := io.ReadFull(in.r, b)
 	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF // io.EOF would say that the backup is whole
+		return io.ErrUnexpectedEOF // io.EOF would signal a complete backup
 	}
 	if err != nil {
 		return err
@@ -92,7 +93,7 @@ func (in *Reader) full(b []byte) error {
 	return nil
 }
 
-// checked reads n bytes and their checksum, which also covers before.
+// readChecked reads n bytes and verifies the following checksum, which covers before and those bytes.
 func (in *Reader) checked(before []byte, n int) ([]byte, error) {
 	b := make([]byte, n+sumSize)
 	if err := in.full(b); err != nil {
@@ -104,13 +105,12 @@ func (in *Reader) checked(before []byte, n int) ([]byte, error) {
 	return b[:n], nil
 }
 
-// Header says what the backup is of.
+// Header returns the backup's header.
 func (in *Reader) Header() Header { return in.header }
 
-// Next is the stream of the next shard; it is valid until the next call and
-// need not be read to its end, in which case its damage may go unnoticed until
-// the trailer. It returns io.EOF behind the last one, when the trailer agrees
-// with all that was read.
+// Next returns the next shard's stream, which is valid until the next call. If it is not read to the end, its
+// damage may go unnoticed until the trailer. After the last stream, Next verifies the trailer and returns
+// io.EOF.
 func (in *Reader) Next() (io.Reader, error) {
 	if in.rest != nil {
 		if _, err := io.Copy(io.Discard, in.rest); err != nil {
@@ -140,7 +140,7 @@ func (in *Reader) Next() (io.Reader, error) {
 	return nil, bad("a section of the kind %d", mark[0])
 }
 
-// trailer returns io.EOF if the trailer agrees.
+// checkTrailer reads the trailer and returns io.EOF if it matches the data read.
 func (in *Reader) trailer() error {
 	count := make([]byte, 4)
 	if err := in.full(count); err != nil {
@@ -166,8 +166,8 @@ func (in *Reader) trailer() error {
 	return io.EOF
 }
 
-// Verify reads a backup to its end and says what it has. Nothing is to be
-// restored from one that was not verified.
+// Verify reads a whole backup and returns its header and sections. A backup must be verified before it is
+// restored.
 func Verify(r io.Reader) (Header, []Section, error) {
 	in, err := NewReader(r)
 	if err != nil {
@@ -195,9 +195,8 @@ func Verify(r io.Reader) (Header, []Section, error) {
 	}
 }
 
-// Lineage is what a shard's state is given when it is restored into a cluster:
-// the same on all members that restore the same backup, another one for each
-// cluster and backup.
+// Lineage returns the lineage for a shard restored into cluster. It is the same on all members that restore
+// the same backup, and differs between clusters and between backups.
 func Lineage(cluster string, s Section) (lineage [16]byte) {
 	b := append([]byte("quorumta lineage\x00"), cluster...)
 	b = append(b, 0)

@@ -20,63 +20,63 @@ import (
 const (
 	magic        = "QTBK"
 	plainVersion = 1
-	keptVersion  = 2 // has what is kept beside the shards
+	keptVersion  = 2 // adds the cluster metadata
 	headerFixed  = 4 + 2 + 8 + 2
 	sectionMark  = 'S'
 	sectionSize  = 1 + 8
 	trailerMark  = 'E'
 	sumSize      = 4
-	mostKept     = 256 << 20 // bytes: it is read into memory
+	mostKept     = 256 << 20 // maxMetadata is in bytes; it is read into memory
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// appendSum appends the CRC32C of b to b.
 func appendSum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// Source is one shard's state at one moment: a store's View, or a file that was
-// fetched from another member. It is used by one goroutine.
+// Source is a snapshot of one shard's state: a store.View, or a file fetched from another member. It is used
+// by one goroutine.
 type Source interface {
-	// Size is the exact length of what WriteTo writes.
+	// Size returns the exact length of what WriteTo writes.
 	Size() (int64, error)
 	// WriteTo writes a snapshot stream.
 	WriteTo(w io.Writer) (int64, error)
 }
 
-// Options say what a backup is of; every field but Rate is needed.
+// Options configures a Writer. Rate and Kept are optional.
 type Options struct {
 	Cluster string
-	// Made is when the backup was begun, for its reader.
+	// Made is the time at which the backup started, for information only.
 	Made time.Time
-	// Rate is how many bytes a second are written; 0 sets no limit.
+	// Rate limits writing to this many bytes per second; 0 means unlimited.
 	Rate int64
-	// Kept is what the cluster keeps beside its shards; "" where it keeps nothing.
+	// Kept is opaque cluster metadata to store with the shards, or "".
 	Kept string
 }
 
-// Section is what a backup has of one shard.
+// Section describes one shard in a backup.
 type Section struct {
 	stream.Header
 	// Size is the length of the stream in bytes.
 	Size int64
-	// Pairs is the number of the state's keys, Digest their SHA-256
-	// (stream.Digest): that which `cluster digest --deep` shows.
+	// Pairs is the number of keys, and Digest the stream.Digest of the pairs, as shown by `cluster digest
+	// --deep`.
 	Pairs  uint64
 	Digest [32]byte
 }
 
-// Writer writes a backup. It is used by one goroutine; after an error the backup
-// is good for nothing.
+// Writer writes a backup. It is not safe for concurrent use. After an error, the backup is unusable.
 type Writer struct {
-	w        io.Writer // what it is written to, throttled
+	w        io.Writer // the throttled destination
 	hash     hash.Hash
 	cluster  string
 	sections []Section
 	err      error
 }
 
-// NewWriter writes the header. ctx bounds the whole backup.
+// NewWriter writes the header and returns a Writer. ctx applies to the whole backup.
 func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	out := &Writer{w: throttle.NewWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
 	if len(o.Cluster) > math.MaxUint16 {
@@ -102,14 +102,14 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	return out
 }
 
+// write writes b and adds it to the digest, unless an earlier write has failed.
 func (w *Writer) write(b []byte) {
 	if w.err == nil {
 		_, w.err = io.MultiWriter(w.hash, w.w).Write(b)
 	}
 }
 
-// Add writes one shard. What the source gives is verified while it passes, so
-// that no backup is made of what cannot be restored.
+// Add writes one shard. It verifies the stream while copying it, so that the backup is known to be restorable.
 func (w *Writer) Add(source Source) (Section, error) {
 	if w.err != nil {
 		return Section{}, w.err
@@ -123,6 +123,7 @@ func (w *Writer) Add(source Source) (Section, error) {
 	return section, nil
 }
 
+// add implements Add.
 func (w *Writer) add(source Source) (Section, error) {
 	size, err := source.Size()
 	if err != nil {
@@ -151,11 +152,12 @@ func (w *Writer) add(source Source) (Section, error) {
 	return section, nil
 }
 
+// hasShard reports whether sections includes the shard.
 func has(sections []Section, shard uint16) bool {
 	return slices.ContainsFunc(sections, func(s Section) bool { return s.Shard == shard })
 }
 
-// verifier reads a stream while it is copied elsewhere.
+// verifier checks a stream while it is being copied.
 type verifier struct {
 	pipe    *io.PipeWriter
 	done    chan struct{}
@@ -163,6 +165,7 @@ type verifier struct {
 	err     error
 }
 
+// startVerifier starts a goroutine that verifies the stream written to the verifier's pipe.
 func verify() *verifier {
 	r, w := io.Pipe()
 	v := &verifier{pipe: w, done: make(chan struct{})}
@@ -174,14 +177,14 @@ func verify() *verifier {
 	return v
 }
 
-// verdict ends the copying, which has failed with err or not at all.
+// finish closes the pipe with the copy's error, if any, and returns the result of the verification.
 func (v *verifier) verdict(err error) (Section, error) {
 	_ = v.pipe.CloseWithError(err) // never fails
 	<-v.done
 	return v.section, v.err
 }
 
-// readSection reads a stream to its end and keeps nothing.
+// readSection verifies a whole stream and returns its header, pair count and digest.
 func readSection(r io.Reader) (s Section, err error) {
 	in := stream.NewReader(r)
 	if s.Header, err = in.Header(); err != nil {
@@ -194,8 +197,8 @@ func readSection(r io.Reader) (s Section, err error) {
 	return s, nil
 }
 
-// Close writes the trailer and returns what the backup has. It does not close or
-// sync what it was written to. Without it the backup is not whole.
+// Close writes the trailer, without which the backup is incomplete, and returns the sections. It neither syncs
+// nor closes the destination.
 func (w *Writer) Close() ([]Section, error) {
 	b := binary.BigEndian.AppendUint32([]byte{trailerMark}, uint32(len(w.sections)))
 	w.write(b)

@@ -12,39 +12,38 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BallastOptions say how much is kept; every field is needed.
+// BallastOptions configures a Ballast. Every field is required.
 type BallastOptions struct {
 	FS   vfs.FS
 	Path string
-	// Bytes is the length of the file; 0 removes it.
+	// Bytes is the size of the file; 0 removes it.
 	Bytes int64
 	Log   *slog.Logger
 }
 
-// refillEvery is how often is looked whether there is room again.
+// refillEvery is the minimum interval between attempts to recreate the ballast.
 const refillEvery = 10 * time.Second
 
-// Ballast is a file whose room is given up when the disk is full. It is removed then, and
-// the write that had no room is tried again: outcomes and removals go on being recorded,
-// where the store would have to stop. Nothing new is accepted long before, so that a disk
-// is full by somebody else's doing. When that room is used up as well, writes wait. The file is
-// made again when there is room. A quota that is used up counts as a full disk.
+// Ballast is a file that reserves disk space. When the disk is full, it is deleted and the failed write is
+// retried, so that the store can keep recording outcomes and deletions instead of stopping. The node stops
+// accepting mail much earlier, so only other programs can fill the disk. If the freed space runs out too,
+// writes block. The file is recreated when there is space again. An exhausted quota counts as a full disk.
 type Ballast struct {
 	o       BallastOptions
 	dropped atomic.Int64
-	// lacking: there has been no room for the file since.
+	// lacking is set while the file is missing for lack of space.
 	lacking atomic.Bool
-	// fullAt is when a write last found no room, and toldAt when the log last said so, Unix
+	// fullAt is when a write last found the disk full, and loggedAt when that was last logged, in Unix
 	// nanoseconds.
 	fullAt, toldAt atomic.Int64
 	patience
 
-	mu    sync.Mutex // held while the file is made again
-	tried time.Time  // when that was last tried
+	mu    sync.Mutex // held while the file is being recreated
+	tried time.Time  // time of the last attempt
 }
 
-// OpenBallast makes the file, or what is missing of it. Where the disk has not twice the
-// room it goes on without.
+// OpenBallast creates the ballast file unless it already has the right size. If free space is less than twice
+// that size, it continues without the file.
 func OpenBallast(o BallastOptions) (*Ballast, error) {
 	b := &Ballast{o: o, patience: patience{over: make(chan struct{})}}
 	if o.Bytes <= 0 {
@@ -65,14 +64,14 @@ func OpenBallast(o BallastOptions) (*Ballast, error) {
 	return b, nil
 }
 
-// roomy reports whether the disk has twice the room of the file, as far as can be told.
+// hasSpace reports whether free space is at least twice the ballast's size, or unknown.
 func (b *Ballast) roomy() bool {
 	usage, err := b.o.FS.GetDiskUsage(b.o.FS.PathDir(b.o.Path))
 	return err != nil || usage.AvailBytes >= 2*uint64(b.o.Bytes)
 }
 
-// Lacking reports whether the disk was full and there has been no room for the ballast
-// since. From time to time it tries to make it.
+// Lacking reports whether the ballast is missing because the disk was full. It also tries to recreate the
+// file, at most every refillEvery.
 func (b *Ballast) Lacking() bool {
 	if !b.lacking.Load() || !b.mu.TryLock() {
 		return b.lacking.Load()
@@ -94,8 +93,8 @@ func (b *Ballast) Lacking() bool {
 	return false
 }
 
-// fill makes the file: a hole would hold no room. Where the file system can set room
-// aside, nothing is written.
+// create creates the file with all its blocks allocated, using fallocate if possible and writing zeros
+// otherwise.
 func (b *Ballast) fill() error {
 	f, err := b.o.FS.Create(b.o.Path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -111,6 +110,7 @@ func (b *Ballast) fill() error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
+// remove deletes the file if it exists.
 func (b *Ballast) remove() error {
 	if _, err := b.o.FS.Stat(b.o.Path); err != nil {
 		return nil // there is none
@@ -121,14 +121,14 @@ func (b *Ballast) remove() error {
 	return nil
 }
 
-// FS is the file system whose writes, when the disk is full, throw the ballast
-// off and are tried once more. After Wait they then wait for room.
+// FS returns a file system whose writes delete the ballast and retry once when the disk is full. After Wait
+// has been called, they then block until there is space.
 func (b *Ballast) FS() vfs.FS { return patient{vfs.OnDiskFull(quota{b.o.FS}, b.drop), b} }
 
-// tellAgain is how often the log says that the disk is full.
+// fullLogInterval is the minimum interval between log messages about a full disk.
 const tellAgain = time.Minute
 
-// drop is called when a write has found no room, from any goroutine.
+// drop deletes the ballast after a write has found the disk full. It is safe for concurrent use.
 func (b *Ballast) drop() {
 	now := time.Now().UnixNano()
 	b.dropped.Add(1)
@@ -141,5 +141,5 @@ func (b *Ballast) drop() {
 	}
 }
 
-// Full is how often a write has found no room.
+// Full returns the number of writes that have found the disk full.
 func (b *Ballast) Full() int64 { return b.dropped.Load() }

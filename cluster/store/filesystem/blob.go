@@ -7,13 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// lastWords is how long a write of a blob file that has failed is held: the node
-// is being stopped for it, and Pebble v2.1.7 panics when it is told at the
-// file's end (blob.FileWriter.Close aborts what it has just finished).
+// blobFailureDelay is how long a failed blob file write is blocked, while the node shuts down. Pebble v2.1.7
+// panics on an error at the end of the file, because blob.FileWriter.Close aborts a file that it has just
+// finished.
 const lastWords = 10 * time.Second
 
-// ReportBlobs is the file system, which reports writes of blob files that fail before
-// Pebble is told.
+// ReportBlobs returns a file system that calls failed when writing a blob file fails, before Pebble sees the
+// error.
 func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobs{fs, failed} }
 
 type blobs struct {
@@ -33,7 +33,7 @@ func (b blobs) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 // Unwrap implements vfs.FS.
 func (b blobs) Unwrap() vfs.FS { return b.FS }
 
-// blob is a blob file that is being written.
+// reportingBlobFile is a blob file that is being written.
 type blob struct {
 	vfs.File
 	failed func(error)
@@ -54,6 +54,7 @@ func (b blob) SyncData() error { return b.report(b.File.SyncData()) }
 // Close implements vfs.File.
 func (b blob) Close() error { return b.report(b.File.Close()) }
 
+// report passes a non-nil err to the callback and sleeps for blobFailureDelay. It returns err.
 func (b blob) report(err error) error {
 	if err != nil {
 		b.failed(err)

@@ -14,20 +14,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/wal"
 )
 
-// ErrDamaged: a file of Pebble is not what was synced. Nothing of the store can
-// be relied on; the node rejoins as new.
+// ErrDamaged means that a Pebble file differs from what was synced. The store cannot be trusted, and the node
+// must rejoin as new.
 var ErrDamaged = errors.New("the file is damaged; let the node rejoin as new: empty its data directory, then quorumta cluster join")
 
-// Known is what is known of a Pebble from another place than its own files.
+// Known holds facts about a Pebble database that were recorded outside its files.
 type Known struct {
-	// Manifest is what Watch has told last.
+	// Manifest is the last length reported by Watch.
 	Manifest Length
-	// WAL is the number of the WAL that was made when the Pebble was opened last.
-	// What is in older ones has been moved to tables.
+	// WAL is the number of the WAL created when the database was last opened. Older ones have been flushed to
+	// tables.
 	WAL uint64
 }
 
-// Length is how much of a MANIFEST has been synced: its number and its bytes.
+// Length is a MANIFEST's file number and synced length.
 type Length struct {
 	Number uint64
 	Bytes  int64
@@ -36,19 +36,18 @@ type Length struct {
 const (
 	manifestPrefix = "MANIFEST-"
 	markerName     = "manifest"
-	// A WAL's trailer is a chunk's header, of this many bytes at least.
+	// A WAL's trailer is a chunk header of at least this many bytes.
 	trailerSize = 11
 )
 
-// Check reads the MANIFEST and the WALs in the directory of a Pebble, before Pebble does,
-// and changes nothing. Errors name the file; those of what it has found wrap ErrDamaged:
+// Check verifies the MANIFEST and WALs in a database directory before Pebble opens it, and changes nothing.
+// Errors name the file, and wrap ErrDamaged if one of these rules is violated:
 //
-//   - The MANIFEST must be whole up to the length that was synced last, which Watch tells
-//     and a mark in a file of its own remembers.
-//   - Every WAL but the newest must end with Pebble's trailer, for it was closed before the
-//     next one was begun.
-//   - The newest WAL must not be damaged before a place that it says to have synced. What
-//     is missing from its very end is not seen here: the marks of the logs tell it.
+//   - The MANIFEST must be intact up to its last synced length, which Watch reports and a mark records.
+//   - Every WAL but the newest must end with Pebble's trailer, since it was closed before the next was
+//     started.
+//   - The newest WAL must not be damaged before an offset that it records as synced. Data missing from its
+//     very end is detected by the logs' marks instead.
 func Check(fs vfs.FS, dir string, known Known) error {
 	if err := checkManifest(fs, dir, known.Manifest); err != nil {
 		return err
@@ -56,7 +55,7 @@ func Check(fs vfs.FS, dir string, known Known) error {
 	return checkWALs(fs, dir, known.WAL)
 }
 
-// checkManifest reads the MANIFEST that counts.
+// checkManifest verifies that the current MANIFEST is intact up to its synced length.
 func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	name, err := atomicfs.ReadMarker(fs, dir, markerName)
 	if err != nil {
@@ -82,12 +81,11 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	case number == synced.Number && m.good < synced.Bytes:
 		return fmt.Errorf("%s has %d valid bytes, but %d were synced: %w", path, m.good, synced.Bytes, ErrDamaged)
 	}
-	// What is torn behind that was being written when the node ended: nobody has
-	// acted on it.
+	// Anything torn beyond that was still being written at the crash, so nothing depends on it.
 	return nil
 }
 
-// checkWALs reads the WALs from the number on.
+// checkWALs verifies the WALs numbered since or higher.
 func checkWALs(fs vfs.FS, dir string, since uint64) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -102,7 +100,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 		}
 	}
 	slices.Sort(numbers)
-	open := "" // the newest that lacks its trailer
+	open := "" // the newest WAL so far without a trailer
 	for _, n := range numbers {
 		path := paths[n]
 		f, err := read(fs, path, n)
@@ -120,14 +118,14 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 	return nil
 }
 
-// file is what was found in a file of records.
+// recordScan is the result of scanning a WAL or MANIFEST.
 type file struct {
-	good    int64 // where the last good record ends
-	closed  bool  // it has a trailer
-	damaged bool  // what follows shows that more had been synced
+	good    int64 // end offset of the last valid record
+	closed  bool  // the file has a trailer
+	damaged bool  // later data shows that more had been synced
 }
 
-// read reads a file of records to its end.
+// scanRecords reads a WAL or MANIFEST to its end and reports how much of it is valid.
 func read(fs vfs.FS, path string, number uint64) (found file, err error) {
 	f, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
@@ -151,7 +149,7 @@ func read(fs vfs.FS, path string, number uint64) (found file, err error) {
 	switch {
 	case errors.Is(err, io.EOF):
 		found.closed = info.Size()-found.good >= trailerSize
-	case errors.Is(err, record.ErrUnexpectedEOF): // torn, or cut
+	case errors.Is(err, record.ErrUnexpectedEOF): // torn or truncated
 	case errors.Is(err, record.ErrInvalidChunk), errors.Is(err, record.ErrZeroedChunk):
 		found.damaged = true
 	default:
@@ -160,7 +158,7 @@ func read(fs vfs.FS, path string, number uint64) (found file, err error) {
 	return found, nil
 }
 
-// records calls Pebble's constructor, whose type of numbers has no name outside.
+// newRecordReader calls Pebble's record reader constructor, whose file number type is internal to Pebble.
 func records[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
 	return make(r, N(number))
 }

@@ -1,19 +1,18 @@
-// Package filesystem is what lies between the Pebbles of a node and its disk.
+// Package filesystem provides the file system layers between a node's Pebble databases and its disk.
 //
-// Most of it are layers, each a vfs.FS around another, for what Pebble or the disk does
-// not do by itself. From the disk upwards:
+// Each layer is a vfs.FS that wraps another. From the disk up:
 //
-//   - Reserve has files for the storage when clients have used up all that may be open.
-//   - Ballast.FS gives up a file that is kept for it when the disk is full, and tries again.
-//   - TimeReads tells when a read hangs.
-//   - ReportBlobs tells of a blob file that cannot be written before Pebble panics.
-//   - ForgetBlobs keeps what is hardly read again out of the page cache (log only).
-//   - WriteAhead makes the syncs of a write-ahead log cheaper (log only).
-//   - Watch tells how long a MANIFEST is, and refuses blob files that are damaged.
+//   - Reserve keeps spare file descriptors for when clients have used up the rest.
+//   - Ballast.FS deletes a reserved file when the disk is full, and retries.
+//   - TimeReads detects hung reads.
+//   - ReportBlobs reports a failed blob file write before Pebble panics.
+//   - ForgetBlobs evicts rarely read files from the page cache (log only).
+//   - TimeSyncs measures WAL syncs (log only).
+//   - WriteAhead makes WAL syncs cheaper (log only).
+//   - WALs deletes obsolete WALs instead of recycling them (log only).
+//   - Watch reports a MANIFEST's length and refuses to open damaged blob files.
 //
-// And Check, which reads a Pebble's files before it is opened: Pebble reads its MANIFEST
-// and WALs until something does not make sense, and what lies behind that counts as never
-// written. That is right for the tail that a crash has torn, and wrong for everything else:
-// a flipped byte in the MANIFEST makes a store that forgets tables, a cut WAL one that
-// forgets votes.
+// Check verifies a database before it is opened. Pebble reads its MANIFEST and WALs up to the first invalid
+// record and treats the rest as never written. That is right only for a tail torn by a crash: a flipped byte
+// in the MANIFEST would lose tables, and a truncated WAL would lose votes.
 package filesystem

@@ -7,10 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ForgetBlobs is the file system, which has the kernel forget a blob file's pages when the
-// file is complete. The entries of a log in it are read again only by a replica that is
-// far behind; left in the page cache they would push out what others need, and
-// each new page costs the machine more than one that was just given back.
+// ForgetBlobs returns a file system that evicts each blob file from the page cache once it is written. Only a
+// replica that is far behind reads log entries again. Cached, they would displace more useful pages, and a
+// fresh page costs more than a recently freed one.
 func ForgetBlobs(fs vfs.FS) vfs.FS { return forgetting{fs} }
 
 type forgetting struct{ vfs.FS }
@@ -24,8 +23,8 @@ func (fs forgetting) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 	return forgotten{f}, nil
 }
 
-// forgotten is a file whose pages go when it is closed. Pebble has synced it
-// by then; a page that is still dirty stays, and nothing is lost by it.
+// evictingFile evicts its pages when it is closed. Pebble has synced it by then, and any dirty page stays, so
+// no data is lost.
 type forgotten struct{ vfs.File }
 
 // Close implements vfs.File.

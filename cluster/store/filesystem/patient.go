@@ -13,45 +13,46 @@ import (
 )
 
 const (
-	// tablePause is how long after a write without room the next table is begun.
+	// tablePause is the delay between a write that found the disk full and the creation of the next table.
 	tablePause = time.Second
-	// roomPause is how long a write that waits for room does between two tries.
+	// spaceRetryInterval is the time between retries of a write on a full disk.
 	roomPause = 200 * time.Millisecond
 )
 
-// patience is for how long writes wait for room.
+// spaceWait controls whether writes wait for free space.
 type patience struct {
 	begun   atomic.Bool
 	waiting atomic.Int64
 	once    sync.Once
-	over    chan struct{} // closed when none may wait any more
+	over    chan struct{} // closed when writes may no longer wait
 }
 
-// Wait has writes that find no room wait for it from now on: who opens a store on a full disk
-// had better hear of that.
+// Wait makes writes block on a full disk from now on. Until then they fail, so that opening a store on a full
+// disk reports an error.
 func (p *patience) Wait() { p.begun.Store(true) }
 
-// Hurry ends that: what waits fails, so that the process can end.
+// Hurry makes current and future writes fail instead of waiting, so that the process can exit.
 func (p *patience) Hurry() { p.once.Do(func() { close(p.over) }) }
 
-// Waits reports whether a write waits for room.
+// Waits reports whether a write is waiting for free space.
 func (p *patience) Waits() bool { return p.waiting.Load() > 0 }
 
-// patient is the file system whose writes wait while the disk is full. It holds no lock meanwhile.
-// Tables do not wait: Pebble gives up what it has written of them, which makes room, and begins
-// again. It would do so at once, for as long as it fails. Neither do the data of snapshots, which are
-// fetched again. A sync that fails is never repeated: what it was for may be lost.
+// waitingFS is a file system whose writes block, holding no lock, while the disk is full. Table writes fail
+// instead: Pebble then deletes the partial table, which frees space, and would retry in a tight loop without
+// tablePause. Snapshot data fails too, and is fetched again. A failed sync is never retried, because its data
+// may be lost.
 type patient struct {
 	vfs.FS
 	ballast *Ballast
 }
 
-// repeated reports whether whoever writes a file tries again by himself.
+// writerRetries reports whether the writer of the named file retries by itself: true for tables and snapshot
+// data.
 func repeated(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".data")
 }
 
-// await calls do until it does not fail for want of room, or nothing may wait.
+// retryWhileFull calls do until it stops failing with ENOSPC, or writes may not wait.
 func await(b *Ballast, do func() error) error {
 	err := do()
 	if !errors.Is(err, syscall.ENOSPC) || !b.begun.Load() {
@@ -106,6 +107,8 @@ func (p patient) MkdirAll(dir string, perm os.FileMode) error {
 	return await(p.ballast, func() error { return p.FS.MkdirAll(dir, perm) })
 }
 
+// open opens a file for writing. Unless its writer retries by itself, both the open and later writes wait for
+// free space.
 func (p patient) open(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
 	if repeated(name) {
 		return open()
@@ -117,11 +120,11 @@ func (p patient) open(name string, open func() (vfs.File, error)) (f vfs.File, e
 	return patientFile{f, p.ballast, strings.HasSuffix(name, ".log")}, nil
 }
 
-// patientFile is a file whose writes wait.
+// waitingFile is a file whose writes wait for free space.
 type patientFile struct {
 	vfs.File
 	ballast *Ballast
-	// ahead: only zeros are written at an offset, and can be done without (WriteAhead).
+	// ahead is set for a WAL, where WriteAt writes only optional zeros (see WriteAhead).
 	ahead bool
 }
 

@@ -9,11 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// quota has a quota that is used up look like a disk that is full, which is all that
-// Pebble's watch over full disks knows.
+// quota makes an exhausted quota look like a full disk, the only condition that vfs.OnDiskFull detects.
 type quota struct{ vfs.FS }
 
-// full is the error in the words of a full disk.
+// quotaToENOSPC converts EDQUOT to ENOSPC and returns other errors unchanged.
 func full(err error) error {
 	if errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("the disk quota is used up: %w", syscall.ENOSPC)
@@ -21,6 +20,7 @@ func full(err error) error {
 	return err
 }
 
+// wrapQuotaFile applies quotaToENOSPC to the result of an open and to the file's later writes.
 func bounded(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, full(err)

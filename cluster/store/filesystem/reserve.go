@@ -13,24 +13,23 @@ import (
 )
 
 const (
-	// reserved is how many files are kept open for the storage alone.
+	// reserved is the number of file descriptors set aside for storage.
 	reserved = 32
-	// filePatience is how long the storage waits for a file once those are used up, and filePause how
-	// long it does between two tries.
+	// fileTimeout is how long storage waits for a descriptor once the reserve is empty, and filePause the time
+	// between retries.
 	filePatience = time.Minute
 	filePause    = 10 * time.Millisecond
-	// againEvery is how often the reserve is filled again.
+	// refillInterval is the minimum time between refills of the reserve.
 	againEvery = time.Second
 )
 
-// keptOpen is how many files of one kind the storage keeps open to read them again, and openShare the
-// part of all files that this is at most.
+// Each cache of open files holds at most keptOpen files, and at most 1/openShare of the process's limit.
 const (
 	keptOpen  = 1000
 	openShare = 16
 )
 
-// KeptOpen is how many files of one kind the storage keeps open to read them again.
+// KeptOpen returns the maximum size of each of the storage's caches of open files.
 func KeptOpen() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
@@ -39,16 +38,16 @@ func KeptOpen() int {
 	return int(min(l.Cur/openShare, keptOpen))
 }
 
-// Reserve has some files open that it closes when the process or the machine may open no more. So
-// whoever else uses them up, as many clients do, does not end the storage. What needs more than those
-// waits until others have closed theirs.
+// Reserve returns a file system that holds spare file descriptors and releases them when the process or
+// machine runs out, so that a flood of clients cannot make storage fail. Once they are used up, opening a file
+// waits for others to be closed.
 func Reserve(fs vfs.FS, log *slog.Logger) vfs.FS {
 	r := &reserve{log: log}
 	r.fill()
 	return reserving{fs, r}
 }
 
-// reserve are the files that are kept.
+// reserve holds the spare file descriptors.
 type reserve struct {
 	log *slog.Logger
 
@@ -58,7 +57,7 @@ type reserve struct {
 	lacks bool
 }
 
-// fill opens those that are missing, as far as it may.
+// fill replenishes the reserve as far as possible, at most every refillInterval.
 func (r *reserve) fill() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,7 +78,7 @@ func (r *reserve) fill() {
 	}
 }
 
-// give closes one; it reports whether there was one.
+// releaseOne closes one spare descriptor and reports whether there was one.
 func (r *reserve) give() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,12 +95,13 @@ func (r *reserve) give() bool {
 	return true
 }
 
-// usedUp reports whether no more files may be open.
+// outOfDescriptors reports whether err is EMFILE or ENFILE.
 func usedUp(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// opened is what open returns, once a file may be opened for it.
+// openWithReserve calls open. While descriptors are exhausted, it releases spare ones and retries for up to
+// fileTimeout.
 func opened[T any](r *reserve, open func() (T, error)) (T, error) {
 	f, err := open()
 	if !usedUp(err) {
@@ -109,14 +109,14 @@ func opened[T any](r *reserve, open func() (T, error)) (T, error) {
 		return f, err
 	}
 	for began := time.Now(); usedUp(err) && time.Since(began) < filePatience; f, err = open() {
-		if !r.give() { // somebody else may have taken the last one
+		if !r.give() { // another goroutine may have taken the freed one
 			time.Sleep(filePause)
 		}
 	}
 	return f, err
 }
 
-// reserving is the file system with the reserve.
+// reservingFS is the file system that Reserve returns.
 type reserving struct {
 	vfs.FS
 	reserve *reserve
@@ -151,7 +151,7 @@ func (r reserving) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.
 	if !usedUp(err) {
 		return f, err
 	}
-	return r.OpenReadWrite(to, c) // it has its new name already
+	return r.OpenReadWrite(to, c) // the file has already been renamed
 }
 
 // Lock implements vfs.FS.

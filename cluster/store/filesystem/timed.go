@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TimeSyncs is the file system, which calls took with the duration of each sync of a WAL that
-// succeeded, from the goroutine that syncs.
+// TimeSyncs returns a file system that calls took with the duration of each successful WAL sync, on the
+// syncing goroutine.
 func TimeSyncs(fs vfs.FS, took func(time.Duration)) vfs.FS { return timing{fs, took} }
 
 type timing struct {
@@ -25,12 +25,13 @@ func (t timing) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return t.wrap(name, f, err)
 }
 
-// ReuseForWrite implements vfs.FS: Pebble uses its WALs again.
+// ReuseForWrite implements vfs.FS. Pebble uses it to recycle WALs.
 func (t timing) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := t.FS.ReuseForWrite(from, to, c)
 	return t.wrap(to, f, err)
 }
 
+// wrap adds sync timing to a successfully opened WAL, and leaves other files unchanged.
 func (t timing) wrap(name string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil || !strings.HasSuffix(name, ".log") {
 		return f, err
@@ -49,6 +50,7 @@ func (f timed) Sync() error { return f.time(f.File.Sync) }
 // SyncData implements vfs.File.
 func (f timed) SyncData() error { return f.time(f.File.SyncData) }
 
+// timeSync calls sync and reports its duration if it succeeds.
 func (f timed) time(sync func() error) error {
 	began := time.Now()
 	err := sync()
@@ -58,8 +60,8 @@ func (f timed) time(sync func() error) error {
 	return err
 }
 
-// TimeReads is the file system, which calls start before it opens a file or reads at an offset, and what
-// that returns afterwards.
+// TimeReads returns a file system that calls start before each Open and ReadAt, and the returned stop function
+// afterward.
 func TimeReads(fs vfs.FS, start func() (stop func())) vfs.FS { return timedReads{fs, start} }
 
 type timedReads struct {

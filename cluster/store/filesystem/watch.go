@@ -12,9 +12,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// The end of a blob file, of which the last bytes never change:
+// The footer of a blob file, whose last bytes are the same in every version:
 //
-//	CRC32C of the rest, masked as in LevelDB, 4 LE · places and formats 26 · magic 8
+//	CRC32C of the rest, masked as in LevelDB, 4 LE · offsets and formats 26 · magic 8
 const (
 	footerSize = 38
 	footerSum  = 4
@@ -24,10 +24,9 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Watch is the file system with two additions. synced is called whenever a
-// MANIFEST has been synced, with its number and length, from whatever goroutine
-// did it. And a blob file whose end is damaged cannot be opened: Pebble v2.1.7
-// notices it too, but panics when it wants to say so.
+// Watch returns a file system that calls synced with a MANIFEST's number and length after each of its syncs,
+// on the syncing goroutine. It also refuses to open a blob file with a damaged footer: Pebble v2.1.7 detects
+// that too, but panics while reporting it.
 func Watch(fs vfs.FS, synced func(Length)) vfs.FS { return watching{fs, synced} }
 
 type watching struct {
@@ -64,7 +63,7 @@ func (w watching) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	return f, nil
 }
 
-// checkBlob reads the end of a blob file.
+// checkBlob verifies the magic and checksum in a blob file's footer.
 func checkBlob(f vfs.File) error {
 	info, err := f.Stat()
 	if err != nil {
@@ -84,7 +83,7 @@ func checkBlob(f vfs.File) error {
 	return nil
 }
 
-// manifest counts what is written.
+// manifest is a MANIFEST file that tracks its length.
 type manifest struct {
 	vfs.File
 	number uint64
@@ -105,8 +104,9 @@ func (m *manifest) Sync() error { return m.sync(m.File.Sync) }
 // SyncData implements vfs.File.
 func (m *manifest) SyncData() error { return m.sync(m.File.SyncData) }
 
+// sync calls the given sync function and, if it succeeds, reports the synced length.
 func (m *manifest) sync(sync func() error) error {
-	n := m.bytes.Load() // what is written meanwhile may not be synced
+	n := m.bytes.Load() // later writes may not be covered by this sync
 	err := sync()
 	if err == nil {
 		m.synced(Length{Number: m.number, Bytes: n})

@@ -7,18 +7,17 @@ import (
 )
 
 const (
-	// step is how far ahead the zeros go, in bytes.
+	// step is the number of zero bytes written ahead.
 	step = 1 << 20
-	// page is written at once: what the page cache takes as one piece counts as
-	// written when any of it is.
+	// page is the size of each write. The page cache marks a larger unit as dirty when any part of it is
+	// written.
 	page = 4 << 10
 )
 
-// WriteAhead is the file system, which writes zeros ahead of each new WAL's end, before the
-// WAL needs them. A sync of bytes that a file has already is one write to the disk; where
-// the file grows, its inode must be written too, or a journal, and the sync takes half as
-// long again at best. Pebble reads a WAL up to the zeros; it uses its files again when they are done with, so that
-// this is for the first two or three after a start.
+// WriteAhead returns a file system that writes zeros ahead of the end of each new WAL. Syncing existing bytes
+// takes one disk write, whereas a growing file also needs an inode or journal write and takes at least 50%
+// longer. Pebble stops reading a WAL at the zeros. It recycles WALs, so this matters only for the first two or
+// three after a start.
 func WriteAhead(fs vfs.FS) vfs.FS { return writingAhead{fs} }
 
 type writingAhead struct{ vfs.FS }
@@ -35,11 +34,11 @@ func (fs writingAhead) Create(name string, category vfs.DiskWriteCategory) (vfs.
 	return &walFile{File: f}, nil
 }
 
-// walFile is a new file. It is written by one goroutine at a time.
+// walFile is a newly created WAL. It is written by one goroutine at a time.
 type walFile struct {
 	vfs.File
-	end   int64 // of what was written
-	ready int64 // the size, with the zeros
+	end   int64 // end of the written data
+	ready int64 // file size, including the zeros
 }
 
 // Write implements vfs.File.
@@ -52,8 +51,8 @@ func (f *walFile) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// extend writes zeros from the first whole page behind the offset on. Where it
-// fails nothing is lost: a sync takes longer.
+// extend writes zeros from the first page boundary at or after from. Errors are ignored, since they only make
+// syncs slower.
 func (f *walFile) extend(from int64) {
 	f.ready = from + step
 	zeros := make([]byte, page)

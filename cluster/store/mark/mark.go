@@ -1,7 +1,9 @@
-// Package mark remembers how far each shard's log was synced, so that a log that
-// lost its end is noticed. A small checksummed file apart from the log has, for
-// each shard, term and index of the newest entry that this node has synced, and
-// how often it has synced a term or a vote.
+// Package mark keeps high-water marks (watermarks) of how far each shard's log was synced, so that the loss of
+// a log's tail is detected.
+//
+// A small checksummed file outside the log records, for each shard, the term and index of the newest synced
+// entry and the number of synced term and vote writes. Marks are raised asynchronously and lowered
+// synchronously. All methods are safe for concurrent use.
 package mark
 
 import (
@@ -17,18 +19,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Lag is how far the file may lie behind Raise.
+// Lag is the delay between Raise and the write to the file.
 const Lag = 100 * time.Millisecond
 
-// The file has two slots of 4 KiB for each shard, at (2·shard + slot)·4096.
-// They are written in turn, so that one that was torn by a crash leaves the one
-// before it:
+// The file has two 4 KiB slots per shard, at offset (2·shard + slot)·4096. They are written alternately, so a
+// write torn by a crash leaves the previous one intact:
 //
 //	magic 4 · version 2 · shard 2 · sequence 8 · term 8 · index 8 · ballots 8 · CRC32C 4
 //
-// Numbers are big-endian; the checksum covers what is before it. Version 1 had no
-// ballots. The valid slot with the greater sequence counts. A slot that was never written is all zeros,
-// or beyond the end.
+// Numbers are big-endian, and the checksum covers all preceding bytes. Version 1 had no ballots. The valid
+// slot with the higher sequence number is current. An unused slot is all zeros or beyond the end of the file.
 const (
 	magic    = "QTMK"
 	version  = 2
@@ -39,22 +39,21 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrDamaged: a shard's mark was there before and cannot be read, so that a
-// lost tail of its log could go unnoticed. Let the replica rejoin as new.
+// ErrDamaged means that a shard's mark is missing or unreadable, so the loss of its log's tail could go
+// unnoticed. The replica must rejoin as new.
 var ErrDamaged = errors.New("the high-water mark is damaged or missing; let the node rejoin as new")
 
-// Options says where the marks live; every field is needed.
+// Options configures a File. Every field is required.
 type Options struct {
 	FS   vfs.FS
 	Path string
 	Log  *slog.Logger
-	// Fail is told what a read, write or sync has failed with, from any
-	// goroutine. Nothing is written after it.
+	// Fail is called, from any goroutine, with the error of a failed read, write or sync. Nothing is written
+	// after a failed write or sync.
 	Fail func(error) error
 }
 
-// File is the file of the marks of all shards, and the goroutine that writes
-// what was raised: one sync serves all of them.
+// File holds the marks of all shards. A background goroutine writes the raised marks with one shared sync.
 type File struct {
 	o    Options
 	file vfs.File
@@ -62,13 +61,13 @@ type File struct {
 	stop chan struct{}
 	done chan struct{}
 
-	write  sync.Mutex // serialises writing; guards failed and the sequences
+	write  sync.Mutex // serializes writes; guards failed and each Mark.seq
 	failed error
 	mu     sync.Mutex // guards marks and the values in them
 	marks  map[uint16]*Mark
 }
 
-// Mark is the mark of one shard. Its methods may be called from any goroutine.
+// Mark is one shard's high-water mark. It is safe for concurrent use.
 type Mark struct {
 	file   *File
 	shard  uint16
@@ -79,11 +78,12 @@ type Mark struct {
 
 type value struct{ term, index, ballots uint64 }
 
+// less orders marks by term and then index.
 func (v value) less(w value) bool {
 	return v.term < w.term || v.term == w.term && v.index < w.index
 }
 
-// Open opens or makes the file. Close ends what Open starts.
+// Open opens or creates the file and starts its writer, which Close stops.
 func Open(o Options) (*File, error) {
 	f, err := o.FS.OpenReadWrite(o.Path, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -121,7 +121,7 @@ func (f *File) run() {
 	}
 }
 
-// Written reports whether everything that was raised is on disk.
+// Written reports whether all raised marks are on disk.
 func (f *File) Written() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -133,7 +133,7 @@ func (f *File) Written() bool {
 	return true
 }
 
-// Close writes what was raised.
+// Close stops the writer, writes any raised marks and closes the file.
 func (f *File) Close() error {
 	close(f.stop)
 	<-f.done
@@ -155,8 +155,7 @@ func (f *File) writeRaised() error {
 	return f.syncLocked(changed)
 }
 
-// syncLocked writes the values and returns when they are synced. After an
-// error nothing on this disk is believed.
+// syncLocked writes and syncs the values. After one error, every call fails.
 func (f *File) syncLocked(values map[*Mark]value) error {
 	if len(values) == 0 || f.failed != nil {
 		return f.failed
@@ -180,10 +179,12 @@ func (f *File) syncLocked(values map[*Mark]value) error {
 	return nil
 }
 
+// slotOffset returns the file offset of the slot for a shard's sequence number.
 func offset(shard uint16, seq uint64) int64 {
 	return (2*int64(shard) + int64(seq%2)) * slotSize
 }
 
+// encode returns the contents of a slot.
 func encode(shard uint16, seq uint64, v value) []byte {
 	b := append(make([]byte, 0, size), magic...)
 	b = binary.BigEndian.AppendUint16(b, version)
@@ -194,7 +195,7 @@ func encode(shard uint16, seq uint64, v value) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decode reads a slot.
+// decode parses a slot. ok is false if it is invalid or belongs to another shard.
 func decode(b []byte, shard uint16) (seq uint64, v value, ok bool) {
 	if len(b) < 8 || string(b[:4]) != magic || binary.BigEndian.Uint16(b[6:]) != shard {
 		return 0, value{}, false
@@ -217,9 +218,8 @@ func decode(b []byte, shard uint16) (seq uint64, v value, ok bool) {
 	return binary.BigEndian.Uint64(b[8:]), v, true
 }
 
-// Shard opens the mark of a shard. expected says that there was one before, and
-// makes its absence ErrDamaged: without it a lost file would look like a new
-// one. All calls for one shard return the same Mark.
+// Shard opens or creates a shard's mark. If expected is true, a missing mark is ErrDamaged; otherwise a lost
+// file would look like a new one. All calls for one shard return the same Mark.
 func (f *File) Shard(shard uint16, expected bool) (*Mark, error) {
 	f.write.Lock()
 	defer f.write.Unlock()
@@ -247,7 +247,7 @@ func (f *File) Shard(shard uint16, expected bool) (*Mark, error) {
 	return m, nil
 }
 
-// loadLocked reads both slots.
+// loadLocked reads both slots and adopts the newer valid one, if there is one.
 func (m *Mark) loadLocked() (found bool, err error) {
 	damaged := false
 	for slot := range uint64(2) {
@@ -274,8 +274,7 @@ func (m *Mark) loadLocked() (found bool, err error) {
 	return found, nil
 }
 
-// Drop forgets the mark of a shard, durably, as if there had never been one. Its
-// Mark refuses to be lowered from then on.
+// Drop durably erases a shard's mark. Lower on the old Mark fails from then on.
 func (f *File) Drop(shard uint16) error {
 	f.write.Lock()
 	defer f.write.Unlock()
@@ -297,15 +296,15 @@ func (f *File) Drop(shard uint16) error {
 	return f.failed
 }
 
-// Value is the mark as it is on disk.
+// Value returns the mark as it is on disk.
 func (m *Mark) Value() (term, index uint64) {
 	m.file.mu.Lock()
 	defer m.file.mu.Unlock()
 	return m.onDisk.term, m.onDisk.index
 }
 
-// Raise notes a synced entry; the file follows within Lag. What is not above
-// the mark, by term and then index, changes nothing.
+// Raise records a synced entry, and the file is written after Lag. An entry that is not above the mark, by
+// term and then index, is ignored.
 func (m *Mark) Raise(term, index uint64) {
 	m.raise(func(v *value) {
 		if v.less(value{term: term, index: index}) {
@@ -314,20 +313,20 @@ func (m *Mark) Raise(term, index uint64) {
 	})
 }
 
-// Ballots is the count of synced terms and votes as it is on disk.
+// Ballots returns the number of synced term and vote writes, as it is on disk.
 func (m *Mark) Ballots() uint64 {
 	m.file.mu.Lock()
 	defer m.file.mu.Unlock()
 	return m.onDisk.ballots
 }
 
-// CountBallots notes how many terms and votes have been synced; the file follows
-// within Lag. The count never goes back.
+// CountBallots records the number of synced term and vote writes, and the file is written after Lag. The count
+// never decreases.
 func (m *Mark) CountBallots(n uint64) {
 	m.raise(func(v *value) { v.ballots = max(v.ballots, n) })
 }
 
-// raise changes what the file is to say, and has it written.
+// raise applies change to the pending value and wakes the writer if it differs.
 func (m *Mark) raise(change func(*value)) {
 	m.file.mu.Lock()
 	before := m.want
@@ -339,12 +338,12 @@ func (m *Mark) raise(change func(*value)) {
 	}
 	select {
 	case m.file.kick <- struct{}{}:
-	default: // a kick is waiting already
+	default: // the writer has already been woken
 	}
 }
 
-// Lower sets the entry of the mark and returns when it is synced: before every
-// legal shortening of the log.
+// Lower sets the mark's term and index and waits for the sync. It must precede every legitimate truncation of
+// the log's tail.
 func (m *Mark) Lower(term, index uint64) error {
 	m.file.write.Lock()
 	defer m.file.write.Unlock()

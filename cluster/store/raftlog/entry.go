@@ -10,17 +10,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An entry's value in the log. Its index is in the key.
+// The encoding of a log entry, whose index is in the key:
 //
 //	+---------+------+----------+-------------+-----------+-----+------+
 //	| version | type | term     | appended at | extension | ext | data |
 //	| 1       | 1    | 8 BE     | 8 BE, ns    | uvarint   | ... | ...  |
 //	+---------+------+----------+-------------+-----------+-----+------+
 //
-// version is the first byte for ever: 1, or 2 where the data are kept apart and data is
-// their length, 4 BE, and a Ref to them; type is raft.LogType; appended at counts from
-// 1970 and is 0 where the entry has no such time; extension is the length of ext;
-// data is the rest. Blocks and WAL carry their own checksums.
+// The version is always the first byte. It is 1 for inline data, or 2 if the data is in a bulk file, in which
+// case data holds its length (4 BE) and a Ref. type is a raft.LogType. "appended at" is Unix time, or 0 if
+// unset. extension is the length of ext, and data is the rest. There is no checksum, because Pebble's blocks
+// and WAL have their own.
 const (
 	inline = 1
 	apart  = 2
@@ -29,18 +29,19 @@ const (
 	referred = 4 + len(Ref{})
 )
 
-// Data of so many bytes are kept apart, unless the extension is long: the row of such
-// an entry is a short one.
+// Data of at least apartFrom bytes goes to a bulk file, unless the extension is long, so the row of such an
+// entry is always short.
 const (
 	apartFrom    = 16 << 10
-	shortestData = 1 << 10 // no row of an entry that is kept apart is as long
+	shortestData = 1 << 10 // maxRefRow exceeds the size of every row that refers to a bulk file
 )
 
-// large reports whether the entry's data are kept apart.
+// isLarge reports whether the entry's data qualifies for a bulk file.
 func large(l *raft.Log) bool { return len(l.Data) >= apartFrom && len(l.Extensions) <= shortestData/2 }
 
-// sumOf is the XXH64 of an entry's data. It is in the extension, 8 BE, or else computed and
-// put there: so the leader's goes to its followers, and TLS vouches for it as for the data.
+// dataChecksum returns the XXH64 of an entry's data. It uses the one in the extension (8 BE), or computes it
+// and stores it there if the extension is empty. Followers thus reuse the leader's checksum, which TLS
+// protects along with the data.
 func sumOf(l *raft.Log) uint64 {
 	if len(l.Extensions) == 8 {
 		return binary.BigEndian.Uint64(l.Extensions)
@@ -52,25 +53,25 @@ func sumOf(l *raft.Log) uint64 {
 	return sum
 }
 
-// ErrDecode: the bytes are not an entry, or a newer program wrote them.
+// ErrDecode means that the bytes are not an entry, or were written by a newer version.
 var ErrDecode = errors.New("log entry cannot be decoded")
 
-// sizeOf is the length of the encoded entry with its data.
+// encodedSize returns the length of the entry when encoded with inline data.
 func sizeOf(l *raft.Log) int {
 	return fixed + uvarintLen(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
 }
 
-// put encodes the entry into b, which is sizeOf long.
+// encodeInline encodes the entry with its data into b, whose length must be encodedSize(l).
 func put(b []byte, l *raft.Log) { copy(b[putHead(b, inline, l):], l.Data) }
 
-// putApart encodes an entry whose data are at r.
+// encodeWithRef encodes an entry whose data is in a bulk file at r.
 func putApart(l *raft.Log, r Ref) []byte {
 	b := make([]byte, sizeOf(l)-len(l.Data), shortestData)
 	b = binary.BigEndian.AppendUint32(b[:putHead(b, apart, l)], uint32(len(l.Data)))
 	return append(b, r[:]...)
 }
 
-// putHead encodes what comes before the data, and returns its length.
+// encodeHeader encodes everything before the data into b and returns its length.
 func putHead(b []byte, version byte, l *raft.Log) int {
 	b[0], b[1] = version, byte(l.Type)
 	binary.BigEndian.PutUint64(b[2:], l.Term)
@@ -83,7 +84,7 @@ func putHead(b []byte, version byte, l *raft.Log) int {
 	return n + copy(b[n:], l.Extensions)
 }
 
-// RefOf is where the data of an encoded entry are kept apart; false if they are not.
+// RefOf returns the bulk file reference in an encoded entry, or false if its data is inline.
 func RefOf(b []byte) (Ref, bool) {
 	if len(b) < fixed+1+referred || b[0] != apart {
 		return Ref{}, false
@@ -91,7 +92,7 @@ func RefOf(b []byte) (Ref, bool) {
 	return Ref(b[len(b)-len(Ref{}):]), true
 }
 
-// lengthOf is what sizeOf says of an encoded entry.
+// inlineSize returns the size that an encoded entry would have with its data inline.
 func lengthOf(b []byte) int {
 	if _, ok := RefOf(b); !ok {
 		return len(b)
@@ -99,8 +100,8 @@ func lengthOf(b []byte) int {
 	return len(b) - referred + int(binary.BigEndian.Uint32(b[len(b)-referred:]))
 }
 
-// decode fills the entry with copies of what is in b. The data of one that is kept
-// apart are an encoded reference.
+// decode parses b into l, copying the bytes. If the data is in a bulk file, l.Data holds the encoded
+// reference.
 func decode(b []byte, index uint64, l *raft.Log) error {
 	if len(b) < fixed {
 		return fmt.Errorf("%w: entry %d has %d bytes", ErrDecode, index, len(b))
@@ -128,7 +129,7 @@ func decode(b []byte, index uint64, l *raft.Log) error {
 	return nil
 }
 
-// uvarintLen is the length of the number as a uvarint.
+// uvarintLen returns the encoded length of v as a uvarint.
 func uvarintLen(v uint64) int {
 	n := 1
 	for ; v >= 0x80; v >>= 7 {

@@ -8,36 +8,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Ref says where the data of a large entry are kept, in words of Bulk's own.
+// Ref locates the data of a large entry. Only Bulk interprets it.
 type Ref = [24]byte
 
-// Bulk keeps the data of large entries. It is called from many goroutines.
+// Bulk stores the data of large entries. It must be safe for concurrent use.
 type Bulk interface {
-	// Append appends values, whose XXH64 are sums. They can be read when it returns, and
-	// are on disk when synced returns without an error, with all that was appended before.
-	// It is called once, when the log refers to them: until then nobody looks for who
-	// does. The values are not changed afterwards. again says that they will be read
-	// again soon.
+	// Append appends values, whose XXH64 checksums are sums. They are readable when it returns, and durable,
+	// along with all earlier ones, when synced returns nil. The log calls synced once, after its rows refer to
+	// the values; until then their file must not be collected. The values are never modified afterward. again
+	// hints that they will be read soon.
 	Append(values [][]byte, sums []uint64, again bool) (refs []Ref, synced func() error, err error)
-	// Read is a value, which is not changed. It fails if that is not what was appended.
+	// Read returns a value, which the caller does not modify. It fails if the value is damaged.
 	Read(Ref) ([]byte, error)
-	// Whole reports whether a value is on disk as it was appended: power may have failed
-	// before.
+	// Whole reports whether a value is intact on disk, which it may not be after a power failure.
 	Whole(Ref) (bool, error)
 }
 
-// uncertain is how many bytes at the end of a log may hold entries whose data have
-// not reached the disk though their rows have: more than is ever under way.
+// uncertainTail is the number of bytes at the end of a log in which an entry's row may be on disk without its
+// data. It exceeds the amount that is ever unsynced.
 const uncertain = 32 << 20
 
-// pending are entries on their way into a batch.
+// pending describes entries that are about to be added to a batch.
 type pending struct {
-	refs   map[uint64]Ref // by index, of those whose data are kept apart
-	bytes  int            // of the batch, about
-	synced func() error   // see Bulk.Append; reports to Options.Fail
+	refs   map[uint64]Ref // bulk file references, by log index
+	bytes  int            // approximate size of the batch
+	synced func() error   // see Bulk.Append; it reports errors to Options.Fail
 }
 
-// keep keeps the data of large entries apart.
+// storeLarge appends the data of large entries to Bulk and returns their references.
 func (l *Log) keep(logs []*raft.Log, again bool) (pending, error) {
 	r := pending{synced: func() error { return nil }}
 	var indexes []uint64
@@ -73,7 +71,7 @@ func (l *Log) keep(logs []*raft.Log, again bool) (pending, error) {
 	return r, nil
 }
 
-// set puts an entry into the batch.
+// set adds an entry to the batch, by reference if its data is in a bulk file.
 func (r pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
 	if ref, ok := r.refs[e.Index]; ok {
 		return b.Set(indexKey(shard, kindEntry, e.Index), putApart(e, ref), nil)
@@ -84,8 +82,8 @@ func (r pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
 	return op.Finish()
 }
 
-// length is the length of the entry to which the iterator points, as sizeOf tells it, and
-// where its data are, if they are kept apart. It reads no long rows.
+// inspectEntry returns the encodedSize of the entry at the iterator, and its reference if its data is in a
+// bulk file. It does not read long rows.
 func length(it *pebble.Iterator) (n int, r Ref, apart bool, err error) {
 	if v := it.LazyValue(); v.Len() > shortestData {
 		return v.Len(), r, false, nil
@@ -97,16 +95,15 @@ func length(it *pebble.Iterator) (n int, r Ref, apart bool, err error) {
 	return lengthOf(row), r, apart, err
 }
 
-// trim cuts the entries from the end whose data did not reach the disk before the
-// power failed: their rows did, and nobody was told that they are stored. Where
-// somebody was, the log is below its mark afterwards, and refused for that.
+// trimTornTail truncates the log at the first entry whose row survived a power failure but whose data did not.
+// Such an entry was never acknowledged. If it was, the log ends up below its mark and is refused.
 func (l *Log) trim() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return l.o.Fail(fmt.Errorf("read log: %w", err))
 	}
-	var first, last uint64 // to be cut
+	var first, last uint64 // the range to delete
 	seen := 0
 	for ok := it.Last(); ok && err == nil && seen < uncertain; ok = it.Prev() {
 		n, ref, apart, failed := length(it)
@@ -128,31 +125,29 @@ func (l *Log) trim() error {
 	return l.delete(first, last, pebble.Sync)
 }
 
-// RefOf is where the data of an entry are kept apart; false if they are not.
+// RefOf returns the bulk file location of an entry's data, or false if it has none.
 func (l *Log) RefOf(entry *raft.Log) (Ref, bool) {
 	if !large(entry) {
 		return Ref{}, false
 	}
 	row, closer, err := l.o.DB.Get(indexKey(l.shard, kindEntry, entry.Index))
 	if err != nil {
-		return Ref{}, false // its data are given, so nothing is lost
+		return Ref{}, false // the caller has the data anyway
 	}
 	ref, ok := RefOf(row)
 	return ref, closer.Close() == nil && ok
 }
 
-// oldest is what is known of the oldest entry whose data are kept apart: its index and
-// where they are, or, unless it was found, that none comes before the index. What was
-// known is void when entries were cut from the end: others may come in their place.
+// oldest caches the oldest entry with data in a bulk file. If found is false, no such entry precedes index.
+// Truncating the log's tail invalidates it, because other entries may take those indexes.
 type oldest struct {
 	index uint64
 	ref   Ref
 	found bool
-	cuts  int // how often that happened
+	cuts  int // number of invalidations
 }
 
-// OldestRef is the oldest reference of the log to data that are kept apart; false if there is
-// none.
+// OldestRef returns the log's oldest reference to a bulk file, or false if there is none.
 func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	l.mu.RLock()
 	first, known := l.first, l.oldestRef
@@ -160,7 +155,7 @@ func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	if known.found && known.index >= first {
 		return known.ref, true, nil
 	}
-	now, err := l.findOldest(known.index) // what is being cut is there until it is not
+	now, err := l.findOldest(known.index) // includes entries whose deletion is in progress
 	if err != nil {
 		return r, false, l.o.Fail(fmt.Errorf("read log: %w", err))
 	}
@@ -173,8 +168,8 @@ func (l *Log) OldestRef() (r Ref, ok bool, err error) {
 	return now.ref, now.found, nil
 }
 
-// findOldest looks for the first entry from lo on whose data are kept apart. It sees those that
-// are just being appended as well: their rows are there before Bulk hears that they are.
+// findOldest returns the first entry at or after lo with data in a bulk file. It also sees entries that are
+// being appended, since their rows are written before Bulk's synced function is called.
 func (l *Log) findOldest(lo uint64) (n oldest, err error) {
 	_, end := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: indexKey(l.shard, kindEntry, lo), UpperBound: end})

@@ -1,5 +1,5 @@
-// Package raftlog is Raft's log store and stable store on a Pebble that it shares
-// with other shards: appends of all of them are synced together.
+// Package raftlog implements Raft's log store and stable store on a Pebble database shared by all shards, so
+// that their appends share syncs. One goroutine at a time may append to a Log.
 package raftlog
 
 import (
@@ -14,40 +14,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Options say what a log is kept in; every field is needed.
+// Options connects a Log to its storage. Every field is required.
 type Options struct {
 	DB *pebble.DB
-	// Commit commits a batch and closes it. Its error means that nothing is to be
-	// believed any more.
+	// Commit commits a batch and closes it. An error means that the store has failed.
 	Commit func(what string, b *pebble.Batch, o *pebble.WriteOptions) error
-	// Soon commits a batch, whose changes can be read when it returns without an
-	// error. Then it calls synced when they are, or with Commit's error, from
-	// another goroutine, and closes the batch.
+	// Soon commits a batch without waiting for its sync. If it returns nil, the changes are readable, and
+	// another goroutine later closes the batch and calls synced.
 	Soon func(what string, b *pebble.Batch, synced func(error)) error
-	// Fail is told of a read that has failed, or found what cannot be, and makes
-	// it the end of the node's work; what it returns is passed on.
+	// Fail is called when a read fails or finds invalid data, and stops the node. Its result is returned to
+	// the caller.
 	Fail func(error) error
-	// Recent is how many bytes of decoded entries this log may keep.
+	// Recent returns the size limit of this log's entry cache, in bytes.
 	Recent func() int64
-	// Bulk keeps the data of large entries; Apart reports whether it may, for older
-	// programs cannot read such a log.
+	// Bulk stores the data of large entries. Apart reports whether it may be used, since older binaries cannot
+	// read such a log.
 	Bulk  Bulk
 	Apart func() bool
 }
 
-// Log is one shard's raft.LogStore, raft.StableStore and
-// raft.MonotonicLogStore. StoreLogs, Set and SetUint64 return when synced, and with
-// them all that was stored before.
-// Entries that were given to it or came from it must not be changed.
+// Log is one shard's raft.LogStore, raft.StableStore and raft.MonotonicLogStore. StoreLogs, Set and SetUint64
+// return once they and all earlier writes are synced. Entries passed to or returned by it must not be
+// modified.
 type Log struct {
 	o        Options
 	shard    uint16
 	appended atomic.Int64
 	writes   Stopwatch
-	gone     atomic.Bool // the shard was dropped
+	gone     atomic.Bool // dropped is set by Retire
 	ballots  ballots
 	unsynced unsynced
-	// rewriting is a lock that orders deletions and Inline. It is held during writes.
+	// rewriting is a lock that serializes deletions and Inline. It is held during their writes.
 	rewriting chan struct{}
 
 	mu        sync.RWMutex // guards the rest; never held during a write
@@ -64,19 +61,18 @@ var (
 	_ raft.StableStore       = (*Log)(nil)
 	_ raft.MonotonicLogStore = (*Log)(nil)
 
-	// ErrDropped: the shard's data was deleted while somebody still held its Log.
-	// Open it anew.
+	// ErrDropped means that the shard was dropped while the caller still held its Log.
 	ErrDropped = errors.New("the shard's data has been deleted")
 
-	// ErrDamaged: what is on disk cannot be what was written.
+	// ErrDamaged means that the data on disk differs from what was written.
 	ErrDamaged = errors.New("the log is damaged")
 
 	// raft compares this text.
 	errNotFound = errors.New("not found")
 )
 
-// pointDeletes is up to how many entries are deleted one by one: a range
-// tombstone costs every later read a little until it is compacted.
+// pointDeletes is the largest number of entries that are deleted one by one. A range tombstone slows every
+// later read until it is compacted.
 const pointDeletes = 64
 
 // Open opens the log of a shard.
@@ -88,7 +84,7 @@ func Open(shard uint16, o Options) (*Log, error) {
 	return l, nil
 }
 
-// load finds out what the log holds.
+// load reads the log's bounds and size points.
 func (l *Log) load() error {
 	if err := l.ends(); err != nil || l.first == 0 {
 		return err
@@ -109,7 +105,7 @@ func (l *Log) load() error {
 	return err
 }
 
-// ends reads the first and last index from the log.
+// loadBounds reads the log's first and last index and its last term.
 func (l *Log) ends() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
@@ -119,7 +115,7 @@ func (l *Log) ends() error {
 	if it.First() {
 		l.first = keyIndex(it.Key())
 	}
-	err = it.Error() // the next move forgets it
+	err = it.Error() // the next seek clears it
 	if err == nil && it.Last() {
 		l.last = keyIndex(it.Key())
 	}
@@ -137,8 +133,8 @@ func (l *Log) ends() error {
 	return nil
 }
 
-// measure is the total at the index last: that of the newest size point and
-// the lengths of the entries behind it.
+// totalSizeAt returns the cumulative size at index last: the total of point plus the sizes of the entries
+// after it.
 func (l *Log) measure(point sizePoint, last uint64) (uint64, error) {
 	total := point.Total
 	from, to := indexKey(l.shard, kindEntry, point.Index+1), indexKey(l.shard, kindEntry, last+1)
@@ -150,7 +146,7 @@ func (l *Log) measure(point sizePoint, last uint64) (uint64, error) {
 	return total, err
 }
 
-// scan calls f at each key from lo, included, to hi, excluded.
+// scan calls f with the iterator at each key in [lo, hi).
 func (l *Log) scan(lo, hi []byte, f func(*pebble.Iterator) error) error {
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
@@ -179,7 +175,7 @@ func (l *Log) LastIndex() (uint64, error) {
 	return l.last, nil
 }
 
-// Tail is index and term of the last entry; zeros if the log is empty.
+// Tail returns the index and term of the last entry, or zeros if the log is empty.
 func (l *Log) Tail() (index, term uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -197,19 +193,20 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 		*log = e
 		return nil
 	case !held:
-		// Pebble may show an entry whose sync has not returned yet.
+		// Pebble may already show an entry whose sync has not finished.
 		return raft.ErrLogNotFound
 	}
 	return l.read(index, log)
 }
 
-// Uncache gives up the memory of the entries up to the index. They are read from disk then.
+// Uncache evicts the entries up to index from the cache.
 func (l *Log) Uncache(index uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recent.Cut(index+1, l.last)
 }
 
+// holds reports whether index is within the log.
 func (l *Log) holds(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -232,7 +229,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 	if err == nil {
 		decoded := decode(v, index, log)
 		data, large := RefOf(v)
-		// Pebble answers a damaged blob by an empty value, and tells so at the end.
+		// Pebble returns an empty value for a damaged blob and reports the error on Close.
 		if err = closer.Close(); err == nil {
 			err = decoded
 		}
@@ -242,7 +239,7 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 			}
 		}
 	}
-	if err != nil && !l.holds(index) { // deleted meanwhile, and its data with it
+	if err != nil && !l.holds(index) { // deleted meanwhile, along with its data
 		return raft.ErrLogNotFound
 	}
 	if err != nil {
@@ -266,9 +263,8 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// add appends entries by commit, which closes the batch. The data of large entries are
-// on disk when data, which it must call after that, returns without an error. again is
-// for Bulk.
+// appendEntries builds a batch of entries and passes it to commit. commit must close the batch and then call
+// data, which waits for the bulk files to sync. again is passed to Bulk.Append.
 func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
 	l.mu.RLock()
 	last, point, total := l.last, l.sizes.Last(), l.sizes.Total
@@ -309,7 +305,7 @@ func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, dat
 	return nil
 }
 
-// stored makes entries visible.
+// publish makes appended entries visible to readers.
 func (l *Log) stored(logs []*raft.Log, points []sizePoint, total uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -331,10 +327,9 @@ func (l *Log) commit(what string, batch *pebble.Batch, o *pebble.WriteOptions) e
 	return l.o.Commit(what, batch, o)
 }
 
-// DeleteRange implements raft.LogStore: it deletes from the beginning, from
-// the end, or everything. From the beginning, and everything, it may delete
-// while another goroutine appends; what that appends is above hi and stays. What is deleted from the end is gone for good when
-// it returns; what is deleted from the beginning may return after a crash.
+// DeleteRange implements raft.LogStore for a prefix, a suffix or the whole log. Except for a suffix, it may
+// run concurrently with an append, whose entries are above hi and are kept. Deleting a suffix is durable on
+// return, but a deleted prefix may reappear after a crash.
 func (l *Log) DeleteRange(lo, hi uint64) error {
 	l.mu.RLock()
 	first, last := l.first, l.last
@@ -353,7 +348,7 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	return fmt.Errorf("shard %d: entries %d to %d cannot be deleted from the middle of %d to %d", l.shard, lo, hi, first, last)
 }
 
-// Drop deletes the whole log, synced: it disagrees with a snapshot.
+// Drop durably deletes all entries. It is used when they conflict with a snapshot.
 func (l *Log) Drop() error {
 	l.mu.Lock()
 	l.clearLocked()
@@ -370,15 +365,14 @@ func (l *Log) Drop() error {
 	return l.commit("drop log", batch, pebble.Sync)
 }
 
-// clearLocked forgets what was known of the entries.
+// clearLocked resets the in-memory state to that of an empty log.
 func (l *Log) clearLocked() {
 	l.first, l.last, l.lastTerm = 0, 0, 0
 	l.recent.Clear()
 	l.sizes, l.oldestRef = sizes{}, oldest{cuts: l.oldestRef.cuts + 1}
 }
 
-// empty deletes [lo, hi], which was all there is. Entries may be appended
-// meanwhile: they stay.
+// deleteAll deletes [lo, hi], which was the whole log. Entries appended meanwhile are kept.
 func (l *Log) empty(lo, hi uint64) error {
 	l.mu.Lock()
 	if l.last != hi {
@@ -390,8 +384,7 @@ func (l *Log) empty(lo, hi uint64) error {
 	return l.delete(lo, hi, pebble.Sync)
 }
 
-// cutHead deletes [lo, hi] from the beginning. The entries leave the sight of
-// readers before they leave the disk.
+// cutHead deletes the prefix [lo, hi]. It hides the entries from readers before deleting them on disk.
 func (l *Log) cutHead(lo, hi uint64) error {
 	l.mu.Lock()
 	if l.first == 0 || l.last <= hi { // dropped meanwhile
@@ -405,7 +398,7 @@ func (l *Log) cutHead(lo, hi uint64) error {
 	return l.delete(lo, hi, pebble.NoSync)
 }
 
-// cutTail deletes [lo, hi] from the end. Only what appends may call it.
+// cutTail deletes the suffix [lo, hi]. Only the appending goroutine may call it.
 func (l *Log) cutTail(lo, hi uint64) error {
 	var tail raft.Log
 	if err := l.GetLog(lo-1, &tail); err != nil {
@@ -438,7 +431,7 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 	return l.commit("cut log", batch, o)
 }
 
-// deletes puts the deletion of [lo, hi] into the batch.
+// addDeletes adds the deletion of the entries and size points in [lo, hi] to the batch.
 func (l *Log) deletes(batch *pebble.Batch, lo, hi uint64) error {
 	sizesFrom, sizesTo := indexKey(l.shard, kindSize, lo), indexKey(l.shard, kindSize, hi+1)
 	if hi-lo >= pointDeletes {
@@ -460,12 +453,12 @@ func (l *Log) deletes(batch *pebble.Batch, lo, hi uint64) error {
 	return err
 }
 
-// IsMonotonic implements raft.MonotonicLogStore: after a snapshot was
-// installed raft drops the log whole.
+// IsMonotonic implements raft.MonotonicLogStore. It makes Raft delete the whole log after installing a
+// snapshot.
 func (l *Log) IsMonotonic() bool { return true }
 
-// EntriesWithin is how many of the newest entries make up about the number of
-// bytes, at least one: what raft's TrailingLogs is set to.
+// EntriesWithin estimates how many of the newest entries fit in bytes, and returns at least 1. It is used for
+// Raft's TrailingLogs.
 func (l *Log) EntriesWithin(bytes int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -475,16 +468,14 @@ func (l *Log) EntriesWithin(bytes int64) uint64 {
 	return l.sizes.Within(uint64(max(bytes, 0)), l.first, l.last)
 }
 
-// Retire has the log refuse every write from now on: its shard is dropped.
+// Retire makes all further writes fail with ErrDropped.
 func (l *Log) Retire() {
 	defer l.lockRewriting()()
 	l.gone.Store(true)
 }
 
-// Size is about the bytes of log appended since the store was opened: growth
-// since the last snapshot is what triggers the next.
+// Size returns the approximate bytes appended since the log was opened. Its growth triggers snapshots.
 func (l *Log) Size() int64 { return l.appended.Load() }
 
-// Oldest is how long the oldest write under way has been waiting, in
-// nanoseconds; 0 if none is (PROTOCOL 30).
+// Oldest returns the age in nanoseconds of the oldest write in progress, or 0 (PROTOCOL 30).
 func (l *Log) Oldest() int64 { return int64(l.writes.Oldest()) }

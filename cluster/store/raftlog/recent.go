@@ -2,15 +2,14 @@ package raftlog
 
 import "github.com/hashicorp/raft"
 
-// recent keeps the newest entries decoded, without a gap: replication to
-// followers that keep up and apply read from it. It is not safe for concurrent use.
+// recent caches a contiguous run of the newest entries, for apply and for replication to up-to-date followers.
+// It is not safe for concurrent use.
 type recent struct {
 	entries []raft.Log
 	bytes   int64
 }
 
-// Add appends the entries that were stored, then lets the oldest go until no
-// more than limit bytes are kept.
+// Add appends stored entries and evicts the oldest until at most limit bytes remain.
 func (r *recent) Add(logs []*raft.Log, limit int64) {
 	if n := len(r.entries); n > 0 && r.entries[n-1].Index+1 != logs[0].Index {
 		r.Clear()
@@ -24,7 +23,7 @@ func (r *recent) Add(logs []*raft.Log, limit int64) {
 	}
 }
 
-// Get is the entry of the index if it is kept.
+// Get returns the entry at index if it is cached.
 func (r *recent) Get(index uint64) (raft.Log, bool) {
 	if len(r.entries) == 0 || index < r.entries[0].Index {
 		return raft.Log{}, false
@@ -36,7 +35,7 @@ func (r *recent) Get(index uint64) (raft.Log, bool) {
 	return r.entries[at], true
 }
 
-// Cut forgets the entries outside [first, last].
+// Cut evicts the entries outside [first, last].
 func (r *recent) Cut(first, last uint64) {
 	for len(r.entries) > 0 && r.entries[0].Index < first {
 		r.drop()
@@ -48,11 +47,12 @@ func (r *recent) Cut(first, last uint64) {
 	}
 }
 
+// evictOldest removes the oldest entry from the cache.
 func (r *recent) drop() {
 	r.bytes -= int64(sizeOf(&r.entries[0]))
-	r.entries[0] = raft.Log{} // what follows in the array must not keep it alive
+	r.entries[0] = raft.Log{} // let the garbage collector free its data
 	r.entries = r.entries[1:]
 }
 
-// Clear forgets every entry.
+// Clear empties the cache.
 func (r *recent) Clear() { *r = recent{} }

@@ -2,29 +2,26 @@ package raftlog
 
 import "sort"
 
-// spacing is how many bytes of log lie between two size points.
+// spacing is the number of log bytes between size points.
 const spacing = 256 << 10
 
-// sizes tells about how many bytes lie between two places of a log, by points
-// that are taken every 256 KiB and stored beside the entries. It is not safe
-// for concurrent use.
+// sizes estimates the bytes between two log indexes from cumulative size points, which are taken every 256 KiB
+// and stored with the entries. It is not safe for concurrent use.
 type sizes struct {
 	points []sizePoint // ascending
-	// Total is the bytes of all entries ever appended, less those cut from the
-	// end.
+	// Total is the size of all entries ever appended, less those truncated from the end.
 	Total uint64
 }
 
-// sizePoint says that all entries up to Index, included, have Total bytes.
+// sizePoint records the Total size of all entries through Index.
 type sizePoint struct {
 	Index, Total uint64
 }
 
-// Due reports whether a point should follow p where the total has been
-// reached.
+// Due reports whether a new point should follow p at the given cumulative size.
 func (p sizePoint) Due(total uint64) bool { return total-p.Total >= spacing }
 
-// Last is the newest point; zeros if there is none.
+// Last returns the newest point, or zero if there is none.
 func (s *sizes) Last() sizePoint {
 	if len(s.points) == 0 {
 		return sizePoint{}
@@ -32,8 +29,8 @@ func (s *sizes) Last() sizePoint {
 	return s.points[len(s.points)-1]
 }
 
-// Cut forgets the points outside [first, last]. One before first is kept: the
-// total at first cannot be told without it.
+// Cut discards the points outside [first, last], except for one before first, which is needed to estimate the
+// total at first.
 func (s *sizes) Cut(first, last uint64) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Index >= first })
 	s.points = s.points[max(n-1, 0):]
@@ -41,14 +38,14 @@ func (s *sizes) Cut(first, last uint64) {
 	s.points = s.points[:n]
 }
 
-// Within is how many of the newest entries of a log [first, last] have about
-// the number of bytes: at least one, at most all.
+// Within estimates how many of the newest entries in [first, last] fit in bytes. The result is at least one
+// and at most all.
 func (s *sizes) Within(bytes, first, last uint64) uint64 {
 	all := last - first + 1
 	if s.Total <= bytes {
 		return all
 	}
-	target := s.Total - bytes // what is above it counts
+	target := s.Total - bytes // entries above this total are counted
 	lower, upper := s.around(target, first, last)
 	if lower.Total >= target {
 		return all
@@ -60,8 +57,8 @@ func (s *sizes) Within(bytes, first, last uint64) uint64 {
 	return min(max(last-min(index, last), 1), all)
 }
 
-// around is the points below and at or above the total. Below the first point
-// lies the beginning of the log, whose total can only be guessed.
+// surroundingPoints returns the points just below, and at or above, total. Before the first point it uses the
+// start of the log, with an estimated total.
 func (s *sizes) around(total, first, last uint64) (lower, upper sizePoint) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Total >= total })
 	lower, upper = sizePoint{Index: first - 1}, sizePoint{last, s.Total}

@@ -9,15 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// ballots counts what is written to the stable store, so that a vote which was
-// lost with the end of the log is missed.
+// ballots counts the writes to the stable store, so that a vote lost with the end of the WAL is detected.
 type ballots struct {
-	sync.Mutex // guards the rest, and serialises the writing
+	sync.Mutex // guards the fields below and serializes writes
 	n          uint64
-	note       func(uint64) // nil: nobody wants to know
+	note       func(uint64) // onSync receives each new count; may be nil
 }
 
-// loadBallots reads the count.
+// loadBallots reads the number of stable store writes from disk.
 func (l *Log) loadBallots() error {
 	v, closer, err := l.o.DB.Get(nameKey(l.shard, kindBallot, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -35,21 +34,21 @@ func (l *Log) loadBallots() error {
 	return nil
 }
 
-// Ballots is how often the stable store has been written, ever.
+// Ballots returns the number of writes to the stable store in the shard's lifetime.
 func (l *Log) Ballots() uint64 {
 	l.ballots.Lock()
 	defer l.ballots.Unlock()
 	return l.ballots.n
 }
 
-// CountBallots has note told each count from now on, after its sync.
+// CountBallots registers note to be called with the new count after each stable store write is synced.
 func (l *Log) CountBallots(note func(uint64)) {
 	l.ballots.Lock()
 	defer l.ballots.Unlock()
 	l.ballots.note = note
 }
 
-// Guarded reports whether Guard was called, ever.
+// Guarded reports whether Guard has ever been called for the shard.
 func (l *Log) Guarded() (bool, error) {
 	_, closer, err := l.o.DB.Get(nameKey(l.shard, kindGuard, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -64,8 +63,8 @@ func (l *Log) Guarded() (bool, error) {
 	return true, nil
 }
 
-// Guard notes durably that the shard has a mark: without it a lost mark would look
-// like a new one.
+// Guard durably records that the shard has a high-water mark, so that a lost mark is not mistaken for a new
+// one.
 func (l *Log) Guard() error {
 	batch := l.o.DB.NewBatch()
 	if err := batch.Set(nameKey(l.shard, kindGuard, nil), nil, nil); err != nil {
@@ -74,12 +73,12 @@ func (l *Log) Guard() error {
 	return l.commit("write mark's guard", batch, pebble.Sync)
 }
 
-// Raft writes a vote in two steps: the term, then for whom.
+// Raft writes a vote in two steps: the term, and then the candidate.
 const voteTerm, voteFor = "LastVoteTerm", "LastVoteCand"
 
-// Set implements raft.StableStore. A new term of a vote takes the old vote away: if the
-// process ends between the two steps, Raft would take that for one of the new term, and give
-// it again to a candidate that may lack entries.
+// Set implements raft.StableStore. Setting a vote's term also deletes the old candidate. Otherwise, after a
+// crash between the two steps, Raft would take the old vote for one in the new term, and grant it again to a
+// candidate that may lack entries.
 func (l *Log) Set(key, value []byte) error {
 	defer l.writes.Start()()
 	l.ballots.Lock()
@@ -105,8 +104,7 @@ func (l *Log) Set(key, value []byte) error {
 	return nil
 }
 
-// Get implements raft.StableStore. The error of an absent key reads "not
-// found".
+// Get implements raft.StableStore. For a missing key, the error text is "not found".
 func (l *Log) Get(key []byte) ([]byte, error) {
 	v, closer, err := l.o.DB.Get(nameKey(l.shard, kindStable, key))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -116,7 +114,7 @@ func (l *Log) Get(key []byte) ([]byte, error) {
 		return nil, l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
 	}
 	v = append([]byte{}, v...)
-	if err := closer.Close(); err != nil { // what was read is nothing then
+	if err := closer.Close(); err != nil { // v is invalid in that case
 		return nil, l.o.Fail(fmt.Errorf("shard %d: read term or vote: %w", l.shard, err))
 	}
 	return v, nil

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// Stopwatch knows how long the oldest operation under way has been waiting. Its
-// methods may be called from any goroutine; the zero value is ready.
+// Stopwatch tracks the age of the oldest operation in progress. It is safe for concurrent use, and the zero
+// value is ready to use.
 type Stopwatch struct {
 	mu    sync.Mutex // guards the rest
 	next  uint64
 	since map[uint64]time.Time
 }
 
-// Start notes an operation; the function it returns ends it.
+// Start registers an operation and returns the function that ends it.
 func (w *Stopwatch) Start() (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -30,7 +30,7 @@ func (w *Stopwatch) Start() (stop func()) {
 	}
 }
 
-// Oldest is 0 when nothing is under way.
+// Oldest returns the age of the oldest operation in progress, or 0 if there is none.
 func (w *Stopwatch) Oldest() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()

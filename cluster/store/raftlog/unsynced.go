@@ -11,24 +11,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// unsyncedLimit is how many bytes a log is ahead of the disk at most: on a disk
-// that hangs it would else grow, in memory alone, until somebody else leads.
+// unsyncedLimit is the number of unsynced bytes at which appends block. Without it, a log on a hung disk would
+// grow in memory until leadership moved.
 const unsyncedLimit = 256 << 10
 
-// ErrStopped: nobody waits any more.
+// ErrStopped means that Settle was canceled.
 var ErrStopped = errors.New("the wait for the log sync was canceled")
 
-// StoreSoon stores entries, which can be read when it returns. They are synced when
-// done is called, from another goroutine; where that fails it never is, and nothing
-// is to be believed any more. Until then Synced is before them, and Await waits.
-// It waits itself where too much is not synced yet.
-// One goroutine at a time appends, by this or by StoreLogs.
+// StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
+// goroutine calls done once they are synced, or never if the sync fails, which is fatal. Until then, Synced
+// stays below them and Await blocks. StoreSoon itself blocks while too much is unsynced. Only one goroutine at
+// a time may call StoreSoon or StoreLogs.
 func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 	if err := l.unsynced.await(nil, func(under []span) bool { return bytesOf(under) <= unsyncedLimit }); err != nil {
 		return err
 	}
 	stop := l.writes.Start()
-	// Only a leader has the time for this, and soon works with what it has appended.
+	// Only a leader appends this way, and it soon reads these entries again.
 	err := l.add(logs, true, func(b *pebble.Batch, data func() error) error {
 		if l.gone.Load() {
 			return errors.Join(fmt.Errorf("shard %d: append to log: %w", l.shard, ErrDropped), b.Close(), data())
@@ -54,38 +53,38 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 	return err
 }
 
-// Await waits until the entries up to the index are synced that StoreSoon has
-// stored. An error means that they never will be.
+// Await waits until the entries stored by StoreSoon are synced up to index. An error means that they never
+// will be.
 func (l *Log) Await(index uint64) error {
 	return l.unsynced.await(nil, func(under []span) bool { return len(under) == 0 || under[0].first > index })
 }
 
-// Settle waits until all entries are synced, or the channel is closed: ErrStopped.
+// Settle waits until all entries are synced. It returns ErrStopped if stop is closed first.
 func (l *Log) Settle(stop <-chan struct{}) error {
 	return l.unsynced.await(stop, func(under []span) bool { return len(under) == 0 })
 }
 
-// Synced is the index up to which all entries are synced; the largest number where
-// all are.
+// Synced returns the index up to which all entries are synced, or math.MaxUint64 if none is pending.
 func (l *Log) Synced() uint64 { return l.unsynced.before() }
 
-// unsynced are the appends whose sync is under way; safe for concurrent use.
+// unsynced tracks the appends whose sync is in progress. It is safe for concurrent use.
 type unsynced struct {
 	mu sync.Mutex // guards the rest
-	// ended is closed when one has ended; nil while nobody waits.
+	// ended is closed when a sync ends. It is nil while there are no waiters.
 	ended chan struct{}
-	// under are they, in order.
+	// inFlight lists the unsynced appends in order.
 	under []span
-	// err is why one has failed.
+	// err is the error of any failed sync.
 	err error
 }
 
-// span is entries from first to last, and their size in bytes.
+// span is a range of entries and their size in bytes.
 type span struct {
 	first, last uint64
 	bytes       int
 }
 
+// spanOf returns the index range and size of logs.
 func spanOf(logs []*raft.Log) span {
 	s := span{first: logs[0].Index, last: logs[len(logs)-1].Index}
 	for _, l := range logs {
@@ -94,6 +93,7 @@ func spanOf(logs []*raft.Log) span {
 	return s
 }
 
+// totalBytes returns the total size of spans.
 func bytesOf(spans []span) int {
 	n := 0
 	for _, s := range spans {
@@ -102,14 +102,15 @@ func bytesOf(spans []span) int {
 	return n
 }
 
+// add registers an append whose sync has started.
 func (u *unsynced) add(s span) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.under = append(u.under, s)
 }
 
-// synced ends one. Those before it are synced as well: the WAL has an order, and so
-// have the files of large data.
+// finish records the result of s's sync and wakes the waiters. Success also covers all earlier spans, because
+// the WAL and the bulk files are synced in order.
 func (u *unsynced) synced(s span, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -123,6 +124,7 @@ func (u *unsynced) synced(s span, err error) {
 	}
 }
 
+// syncedIndex returns the index before the first unsynced entry, or math.MaxUint64 if there is none.
 func (u *unsynced) before() uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -132,7 +134,7 @@ func (u *unsynced) before() uint64 {
 	return u.under[0].first - 1
 }
 
-// await waits until few enough are under way, or one has failed, or stop is closed.
+// await waits until enough returns true for the unsynced appends, a sync has failed, or stop is closed.
 func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) error {
 	for {
 		ended, err := u.next(enough)
@@ -147,8 +149,8 @@ func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) e
 	}
 }
 
-// next is closed when it is time to look again; nil when there is nothing to wait
-// for, and err is why one has failed.
+// waitChannel returns a channel that is closed when the next sync ends. It returns nil if enough is already
+// true, or with the error if a sync has failed.
 func (u *unsynced) next(enough func(under []span) bool) (ended <-chan struct{}, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -9,40 +9,40 @@ import (
 )
 
 const (
-	// changeOverhead is about what a change takes beside its key and value, in bytes.
+	// changeOverhead is the approximate memory per change, in bytes, excluding key and value.
 	changeOverhead = 96
-	// mostChanges bounds the memory of changes without that of the entries of which they
-	// have pieces, in bytes: to write more at once would take too long.
+	// maxChangeBytes limits the size of buffered changes, excluding the entry data that they share. Writing
+	// more at once would take too long.
 	mostChanges = 4 << 20
 )
 
-// Changes are what has become of a state's rows while its Pebble was not told: the last
-// word on each. A row that is new to the Pebble and goes again is never written. Changes
-// are used by one goroutine at a time; the zero value is empty and ready.
+// Changes buffers the latest change to each row that has not been written to Pebble yet. A row that is
+// inserted and deleted again within the buffer is never written. Changes is not safe for concurrent use, and
+// the zero value is ready to use.
 type Changes struct {
-	last map[string]*change // by key, without what comes before the name
+	last map[string]*change // by key, without the shard and kind prefix
 	size int
-	data int // bytes of entries' data that pieces keep in memory
-	// spent are where those entries are kept whose last piece has gone, since Release.
+	data int // bytes of entry data kept alive by values that are slices of it
+	// spent locates the entries whose last slice was replaced or deleted since Release.
 	spent []Ref
 }
 
 type change struct {
-	row   []byte // the value, or what refers to it; nil: there is no such row any more
-	data  *Data  // of which the value is a piece; nil: of none
-	fresh bool   // the Pebble has no such row
+	row   []byte // the value or a reference to it; nil for a deletion
+	data  *Data  // the entry of which row is a slice, or nil
+	fresh bool   // the row does not exist in Pebble
 }
 
-// Data are those of an entry, which values are made of.
+// Data is the data of a log entry, of which values may be slices.
 type Data struct {
 	Bytes []byte
-	// At is where they are kept; zeros if they are not.
+	// At is its location in a bulk file, or zero if it has none.
 	At     Ref
-	pieces int // that are in Changes
+	pieces int // number of its slices in Changes
 }
 
-// Set sets a row. fresh: the state has none of that key. A long value is not copied if it
-// is a piece of d, which may be nil.
+// Set buffers a row's new value. fresh means that the key does not exist in the state. A large value is not
+// copied if it is a slice of d, which may be nil.
 func (c *Changes) Set(key, value []byte, fresh bool, d *Data) {
 	n := change{fresh: fresh}
 	inside := false
@@ -57,9 +57,10 @@ func (c *Changes) Set(key, value []byte, fresh bool, d *Data) {
 	c.put(key, n)
 }
 
-// Delete deletes a row.
+// Delete buffers the deletion of a row.
 func (c *Changes) Delete(key []byte) { c.put(key, change{}) }
 
+// put buffers a change, replacing any earlier one for the key.
 func (c *Changes) put(key []byte, n change) {
 	if old := c.last[string(key)]; old != nil {
 		c.replace(string(key), old, &n)
@@ -68,7 +69,7 @@ func (c *Changes) put(key []byte, n change) {
 	c.add(string(key), new(n)) // so n itself stays on the stack
 }
 
-// add has a change of a row that has not changed.
+// add buffers a change for a key that has none.
 func (c *Changes) add(key string, n *change) {
 	if c.last == nil {
 		c.last = map[string]*change{}
@@ -78,7 +79,7 @@ func (c *Changes) add(key string, n *change) {
 	c.count(n, 1)
 }
 
-// replace has a later change in place of one.
+// replace overwrites the change old with n. Deleting a fresh row removes the change entirely.
 func (c *Changes) replace(key string, old, n *change) {
 	c.count(old, -1)
 	if d := old.data; d != nil && d.pieces == 0 && d != n.data {
@@ -94,7 +95,8 @@ func (c *Changes) replace(key string, old, n *change) {
 	c.count(old, 1)
 }
 
-// count adds the value of a change, 1, or takes it away, -1. A piece keeps all of its entry.
+// account adds (sign 1) or subtracts (sign -1) a change's value in the memory totals. A slice keeps its whole
+// entry alive.
 func (c *Changes) count(n *change, sign int) {
 	if n.data == nil {
 		c.size += sign * len(n.row)
@@ -107,7 +109,7 @@ func (c *Changes) count(n *change, sign int) {
 	}
 }
 
-// Get is a row that was changed, nil if it was deleted. It reports whether it was changed.
+// Get returns the buffered row for key, which is nil for a deletion, and whether there is one.
 func (c *Changes) Get(key []byte) (row []byte, changed bool) {
 	if n := c.last[string(key)]; n != nil {
 		return n.row, true
@@ -115,21 +117,22 @@ func (c *Changes) Get(key []byte) (row []byte, changed bool) {
 	return nil, false
 }
 
-// Size is about the memory that is taken, in bytes, but for entries' data.
+// Size returns the approximate memory used, in bytes, excluding entry data.
 func (c *Changes) Size() int { return c.size }
 
-// Full reports whether it is time to write them.
+// Full reports whether the changes should be written now.
 func (c *Changes) Full() bool { return c.size > mostChanges }
 
-// Release has the files forget entries whose pieces have all gone: their mail has left.
+// Release evicts from f's cache the entries that no buffered value uses anymore, because their mail has been
+// delivered.
 func (c *Changes) Release(f *Files) {
 	f.forget(c.spent)
 	c.spent = c.spent[:0]
 }
 
-// Shed lets go of entries when they take more than room bytes: their pieces refer to the
-// files from then on. The older ones go, until half of the room is free. Most pieces go by
-// themselves before, and nobody needs their checksums.
+// Shed frees entry data once it exceeds room bytes. Starting with the oldest, it replaces slices with bulk
+// file references until half of room is free. This is deferred because most slices are deleted first and never
+// need a checksum.
 func (c *Changes) Shed(r *Rows, room int64) {
 	if int64(c.data) <= room {
 		return
@@ -151,14 +154,14 @@ func (c *Changes) Shed(r *Rows, room int64) {
 	}
 }
 
-// Append adds what has become of rows since then, and empties it.
+// Append merges later into c and empties later.
 func (c *Changes) Append(later *Changes) {
 	if len(c.last) == 0 {
 		*c, *later = *later, *c
 		return
 	}
 	c.spent, later.spent = append(c.spent, later.spent...), nil
-	for _, n := range later.last { // each entry counts here or there
+	for _, n := range later.last { // each entry is accounted in only one of the two
 		later.count(n, -1)
 	}
 	for key, n := range later.last {
@@ -171,15 +174,15 @@ func (c *Changes) Append(later *Changes) {
 	later.Clear()
 }
 
-// Clear empties the changes.
+// Clear discards all changes.
 func (c *Changes) Clear() {
 	clear(c.last)
 	c.size, c.data = 0, 0
 }
 
-// Write puts the changes into a batch of the shard, and what they refer to into refs.
+// Write adds the changes to a batch for the shard, and records their bulk file references in refs.
 func (c *Changes) Write(r *Rows, b *pebble.Batch, shard uint16, refs *References) error {
-	for _, key := range slices.Sorted(maps.Keys(c.last)) { // Pebble finds their places faster
+	for _, key := range slices.Sorted(maps.Keys(c.last)) { // Pebble inserts sorted keys faster
 		name := []byte(key)
 		n := c.last[key]
 		var err error

@@ -10,19 +10,19 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// State is a shard's state.
+// State is the part of a shard's state that Rows.Inline needs.
 type State interface {
 	sync.Locker // held while a row is changed
-	// Write commits a batch, unless the state was dropped. It is locked.
+	// Write commits a batch, unless the state was dropped. The caller holds the lock.
 	Write(b *pebble.Batch) error
-	// Fail is told of what cannot be read; what it returns is passed on.
+	// Fail is called with a read error. Its result is returned to the caller.
 	Fail(error) error
 }
 
 // ErrInUse is returned for a bulk file that has live values which may not be moved.
 var ErrInUse = errors.New("the bulk file is still in use")
 
-// Shards calls f for each shard that has something in the Pebble.
+// Shards calls f for each shard that has keys in db.
 func Shards(db *pebble.DB, f func(shard uint16) error) error {
 	it, err := db.NewIter(&pebble.IterOptions{UpperBound: tagKey})
 	if err != nil {
@@ -47,6 +47,7 @@ func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64,
 	return moved, err
 }
 
+// inline implements Inline. It visits the keys listed for the files and then deletes those lists.
 func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved int64, err error) {
 	lo, hi := listKey(shard, 0, 0), listKey(shard, file, math.MaxUint64)
 	it, err := r.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
@@ -103,7 +104,8 @@ func (r *Rows) inlineRow(key, was []byte, ref Ref, state State) error {
 	return state.Write(batch)
 }
 
-// read is a row that refers to a value, and that; zeros for any other row, and none.
+// readRef returns the row at key and its bulk file reference. It returns zero values if the row is missing or
+// inline.
 func (r *Rows) read(key []byte) (row []byte, ref Ref, err error) {
 	v, closer, err := r.DB.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {

@@ -12,19 +12,18 @@ import (
 )
 
 const (
-	// page is what memory, places in files and lengths are multiples of in a direct write.
+	// page is the alignment of addresses, offsets and lengths in a direct write.
 	page = 4 << 10
-	// stagedMost is how many bytes are copied to be written at once. Of more each value is
-	// written from where it lies.
+	// maxStaged is the largest total that is copied into one buffer and written at once. Above it, each value
+	// is written in place.
 	stagedMost = 128 << 10
 )
 
-// openDirect opens a file to write to it past the machine's page cache; nil where that
-// cannot be. What a log appends is hardly read again from the disk, and the pages for it
-// were a quarter of what a replica costs.
+// openDirect reopens a file with O_DIRECT, or returns nil if that is not possible. Log data is rarely read
+// back from disk, and caching it was a quarter of a replica's cost.
 func openDirect(f vfs.File, path string) *os.File {
 	if f.Fd() == vfs.InvalidFd {
-		return nil // it is not on a disk
+		return nil // not a real file
 	}
 	d, err := os.OpenFile(path, os.O_WRONLY|unix.O_DIRECT, 0)
 	if err != nil {
@@ -33,13 +32,13 @@ func openDirect(f vfs.File, path string) *os.File {
 	return d
 }
 
-// places are where values begin behind the first size bytes, and where the last one ends:
-// one after the other, or in pages of their own for direct writes.
+// layOut returns the offsets of values appended to a file of the given size, and the new size. Values are
+// contiguous, except that direct writes in place give each its own pages.
 func places(values [][]byte, size int64, direct bool) (at []int64, end int64) {
 	at = make([]int64, len(values))
 	apart := direct && !staged(values)
 	for i, v := range values {
-		if apart { // as it lies in a page of memory, so it does in the file
+		if apart { // keep the same offset within a page as in memory
 			size = pageUp(size) + int64(addressOf(v)%page)
 		}
 		at[i] = size
@@ -51,6 +50,7 @@ func places(values [][]byte, size int64, direct bool) (at []int64, end int64) {
 	return at, size
 }
 
+// fitsStagingBuffer reports whether values total at most maxStaged bytes.
 func staged(values [][]byte) bool {
 	total := 0
 	for _, v := range values {
@@ -59,19 +59,21 @@ func staged(values [][]byte) bool {
 	return total <= stagedMost
 }
 
+// pageUp rounds n up to a multiple of page.
 func pageUp(n int64) int64 { return (n + page - 1) &^ (page - 1) }
 
+// addressOf returns the memory address of b's first byte.
 func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(b))) }
 
-// pages are n pages of memory.
+// alignedPages allocates n page-aligned pages.
 func pages(n int) []byte {
 	b := make([]byte, (n+1)*page)
 	skip := (page - int(addressOf(b)%page)) % page
 	return b[skip:][:n*page]
 }
 
-// writeDirect writes values at their places. stages has pages into which they are copied to be written
-// at once.
+// writeDirect writes values at the offsets at with direct I/O. Small values are first copied into a buffer
+// from stages.
 func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) error {
 	if !staged(values) {
 		for i, v := range values {
@@ -92,11 +94,11 @@ func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) er
 	for i, v := range values {
 		copy(all[at[i]-at[0]:], v)
 	}
-	clear(all[end:]) // nothing of an earlier write goes into this file
+	clear(all[end:]) // keep data of an earlier write out of this file
 	return writePages(to, at[0], all)
 }
 
-// writeInPlace writes a value from where it lies, but for the pages that it has in part.
+// writeInPlace writes a value with direct I/O, copying only its partial first and last pages.
 func writeInPlace(to *os.File, v []byte, at int64) error {
 	if len(v) == 0 {
 		return nil
@@ -120,6 +122,7 @@ func writeInPlace(to *os.File, v []byte, at int64) error {
 	return writePages(to, at, parts...)
 }
 
+// writePages writes page-aligned buffers at offset at with one pwritev call.
 func writePages(to *os.File, at int64, parts ...[]byte) error {
 	total := 0
 	for _, p := range parts {

@@ -1,18 +1,16 @@
-// Package rows keeps the states of shards as rows of their Pebble, and large values in
-// files beside it.
+// Package rows is the state database layer: it stores the shards' states as rows in Pebble, and large values
+// in bulk files next to it.
 //
-// A large value is in a file beside the Pebbles, once: the log appends the data of its
-// large entries to such files (Files), and the row of a state that is a piece of an
-// entry refers to the piece. Values are synced together with what others append at that
-// moment. A Ref says where a value is, and has its checksum: what power loss has left of
-// a value that was not synced is told from a value, and so is damage.
+// A large value is stored only once. The log appends the data of large entries to the bulk files (Files), and
+// a state row that is a slice of such an entry refers to that slice. Concurrent appends share a sync. A Ref
+// holds a value's location and checksum, which reveals both damage and values torn by a power failure.
 //
-// Values are never overwritten, and a file is removed as a whole. Values that are still live
-// at that point move into their rows first (Rows.Inline). To find them, each state lists the
-// keys of the rows that refer to a file:
+// Values are never overwritten, and a file is removed as a whole. Values that are still live at that point
+// move into their rows first (Rows.Inline). To find them, each state lists the keys of the rows that refer to
+// a file:
 //
 //	+-------+------+---------+
-//	| large | file | applied |    value: each key, with its length before it as uvarint
+//	| large | file | applied |    value: each key, preceded by its length as a uvarint
 //	| 5     | 8 BE | 8 BE    |
 //	+-------+------+---------+
 package rows

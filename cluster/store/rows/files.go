@@ -12,68 +12,69 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A file gets about an eighth of the memory, in bytes, within these bounds. It is kept
-// until nobody needs anything in it. Of the newest values half as much stays in memory,
-// most of which the logs have there as well.
+// A bulk file grows to about an eighth of the node's memory, within these bounds in bytes, and is kept until
+// nothing refers to it. The cache of recent values is half that size, and mostly shares memory with the logs'
+// caches.
 const (
 	leastFile = 1 << 20
 	mostFile  = 64 << 20
 )
 
-// mostSpares is how many files that nobody needs any more are kept to be written again: as
-// many as become free at once at full speed. Their blocks need neither be freed nor found
-// anew, so that a sync has nothing but data to write: sustained mail of 1 MB gains a tenth.
+// maxSpares is the number of obsolete files kept for reuse: as many as become free at once under full load.
+// Reuse avoids freeing and allocating blocks, so a sync writes only data. This gains 10% for sustained 1 MB
+// mail.
 const mostSpares = 32
 
-// suffix ends the name of a file, and spareSuffix that of a spare one; its number is before
-// it.
+// The name of a bulk file is its number followed by suffix, or by spareSuffix for a spare.
 const (
 	suffix      = ".bulk"
 	spareSuffix = ".spare"
 )
 
+// fileName returns the name of the bulk file with the given number.
 func name(number uint64) string { return fmt.Sprintf("%06d%s", number, suffix) }
 
-// Files are the files of large values in a directory. Their methods may be called from any
-// goroutine; Close comes after every other call has returned.
+// Files manages the bulk files in a directory. Its methods are safe for concurrent use, but Close must be
+// called after all others have returned.
 type Files struct {
 	fs   vfs.FS
 	dir  string
-	most int64 // bytes of a file after which it gets nothing more
-	kept int   // how many full files stay open to be read again
-	// stages are for writeDirect.
+	most int64 // sealSize is the size in bytes at which a file is sealed
+	kept int   // maxOpen limits the descriptors kept open for sealed files
+	// stages holds the buffers for writeDirect.
 	stages sync.Pool
 
 	mu     sync.Mutex // guards the rest
 	files  map[uint64]*file
-	newest *file // nil before the first Append
+	newest *file // the file being appended to, or nil
 	last   uint64
 	recent recent
 	spares []spare
 	// recycleFrom is the first file that may become a spare. Older ones predate the last Seal.
 	recycleFrom uint64
-	cached      bool // new files are written through the page cache: past it a write has failed
+	cached      bool // a direct write has failed, so new files use the page cache
 }
 
-// spare is a file to be written again: its name and size.
+// spare is an obsolete file that is kept for reuse.
 type spare struct {
 	name string
 	size int64
 }
 
-// file is one file. It is opened when it is first needed.
+// file is one bulk file. It is opened on first use.
 type file struct {
 	number uint64
 	size   int64     // appended so far; guarded by Files.mu
-	owed   int       // appends that are not synced yet; guarded by Files.mu
+	owed   int       // unsynced counts appends awaiting a sync; guarded by Files.mu
 	sealed time.Time // when it stopped being the newest; guarded by Files.mu
 	syncs  sharedSync
 
-	use sync.RWMutex // held for reading while the file is used
+	use sync.RWMutex // read-locked while the file is in use
 	vfs.File
-	direct *os.File // the same for appends; nil where they go through the page cache
+	direct *os.File // O_DIRECT descriptor for appends; nil if they use the page cache
 }
 
+// close closes both of the file's descriptors.
 func (f *file) close() (err error) {
 	if f.direct != nil {
 		err = f.direct.Close()
@@ -83,8 +84,8 @@ func (f *file) close() (err error) {
 	return err
 }
 
-// OpenFiles finds the files of a directory, which must be there. The first Append begins
-// a new one. memory is that of the node, in bytes, and kept how many full files stay open.
+// OpenFiles lists the bulk files in the existing directory dir. The first Append starts a new one. memory is
+// the node's memory budget in bytes, and kept limits the descriptors kept open for sealed files.
 func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -111,12 +112,10 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 	return f, nil
 }
 
-// Append appends values, whose XXH64 are sums. They can be read when it returns; they, and
-// all that was appended before, are synced when synced returns without an error. It is
-// called once, when somebody refers to the values: until then their file is not Sealed. After
-// an error of either nothing is to be believed any more. The values must not be changed
-// afterwards. again says that they will be read again soon: the newest of those stay in
-// memory.
+// Append appends values, whose XXH64 checksums are sums. They are readable when it returns, and durable, along
+// with all earlier ones, when synced returns nil. Call synced once, after recording the references; until
+// then, Sealed omits their file. An error from either is fatal. The values must not be modified afterward. If
+// again is true, they are cached for reading.
 func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, synced func() error, err error) {
 	to, at, err := f.write(values, again)
 	if err != nil {
@@ -139,9 +138,9 @@ func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, 
 	}, nil
 }
 
-// write writes values, and tells where. What cannot be written past the page cache is
-// written through it, which tells why, and so is all that comes later. That is in another
-// file: one that is written in both ways may fail its syncs.
+// write writes values and returns their file and offsets. If a direct write fails, it and all later writes go
+// through the page cache, which reports the real cause. They use a new file, because mixing both modes in one
+// file can make syncs fail.
 func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 	to, at, err := f.reserve(values, again)
 	if err != nil {
@@ -153,7 +152,7 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 		}
 		f.mu.Lock()
 		f.cached = true
-		to.owed-- // nobody will refer to what it has of them
+		to.owed-- // nothing will refer to the partial write
 		f.mu.Unlock()
 		if to, at, err = f.reserve(values, again); err != nil {
 			return nil, nil, err
@@ -167,14 +166,14 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 	return to, at, nil
 }
 
-// sync syncs a file, and before it those in which something older is not synced yet: who
-// has heard of the end of a later append counts on the earlier ones.
+// sync syncs a file and all older files with unsynced appends, because a synced append implies that all
+// earlier ones are durable.
 func (f *Files) sync(to *file) error {
 	f.mu.Lock()
 	var owed []*file
 	for _, each := range f.files {
 		if each.number <= to.number && each.owed > 0 {
-			each.use.RLock() // so that it stays open
+			each.use.RLock() // keep it open
 			owed = append(owed, each)
 		}
 	}
@@ -189,7 +188,8 @@ func (f *Files) sync(to *file) error {
 	return err
 }
 
-// reserve finds the places of values.
+// reserve allocates space for values in the newest file, starting a new one if necessary. If again is true, it
+// also caches them.
 func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -209,15 +209,15 @@ func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 	return f.newest, at, nil
 }
 
-// begin begins a new file; mu is held. The name is durable before anybody refers to
-// the file.
+// startFileLocked starts a new file, reusing a spare if possible. It syncs the directory before anything can
+// refer to the file.
 func (f *Files) begin() error {
 	if err := f.makeRoomLocked(); err != nil {
 		return err
 	}
 	n := &file{number: f.last + 1}
 	if last := len(f.spares) - 1; last >= 0 {
-		// Where it cannot be had the file is a new one.
+		// If the rename fails, a new file is created instead.
 		_ = f.fs.Rename(f.fs.PathJoin(f.dir, f.spares[last].name), f.path(n.number))
 		f.spares = f.spares[:last]
 	}
@@ -242,8 +242,8 @@ func (f *Files) begin() error {
 
 func (f *Files) path(number uint64) string { return f.fs.PathJoin(f.dir, name(number)) }
 
-// Read is a value, which must not be changed: it may come from memory, as it was
-// appended. An error that is not ErrDamaged is the disk's.
+// Read returns a value, possibly from the cache. The caller must not modify it. Any error other than
+// ErrDamaged is an I/O error.
 func (f *Files) Read(r Ref) ([]byte, error) {
 	f.mu.Lock()
 	b, ok := f.recent.get(r)
@@ -254,7 +254,7 @@ func (f *Files) Read(r Ref) ([]byte, error) {
 	return f.Stored(r)
 }
 
-// forget gives up the memory of whole values that nobody is going to read.
+// evict removes whole values from the cache.
 func (f *Files) forget(values []Ref) {
 	if len(values) == 0 {
 		return
@@ -266,7 +266,7 @@ func (f *Files) forget(values []Ref) {
 	}
 }
 
-// Stored is Read for who wants to know what is on disk.
+// Stored is like Read, but always reads from disk and verifies the checksum.
 func (f *Files) Stored(r Ref) ([]byte, error) {
 	from, err := f.open(FileOf(r))
 	if err != nil {
@@ -280,7 +280,7 @@ func (f *Files) Stored(r Ref) ([]byte, error) {
 	return b, check(r, b)
 }
 
-// Whole reports whether a value is on disk as it was appended. An error is the disk's.
+// Whole reports whether a value is intact on disk. An error is an I/O error.
 func (f *Files) Whole(r Ref) (bool, error) {
 	_, err := f.Stored(r)
 	if errors.Is(err, ErrDamaged) {
@@ -289,7 +289,7 @@ func (f *Files) Whole(r Ref) (bool, error) {
 	return err == nil, err
 }
 
-// open finds a file and has it open for reading until its use is unlocked.
+// acquire returns the file, open for reading and with its use lock read-locked. The caller must unlock it.
 func (f *Files) open(number uint64) (*file, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -306,12 +306,12 @@ func (f *Files) open(number uint64) (*file, error) {
 			return nil, fmt.Errorf("open large values: %w", err)
 		}
 	}
-	from.use.RLock() // nobody waits here: Remove locks what is not found any more
+	from.use.RLock() // never blocks: Remove locks a file only after unlisting it
 	return from, nil
 }
 
-// makeRoomLocked closes a full file that nobody uses, if many are open: a long queue has more of them
-// than a process may have open.
+// closeIdleLocked closes unused sealed files while too many are open. A long queue has more files than the
+// process has descriptors.
 func (f *Files) makeRoomLocked() error {
 	var idle []*file
 	open := 0
@@ -345,7 +345,7 @@ func (f *Files) makeRoomLocked() error {
 	return nil
 }
 
-// Size is what all files take, in bytes.
+// Size returns the total size of all bulk files, including spares.
 func (f *Files) Size() (total int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -358,8 +358,8 @@ func (f *Files) Size() (total int64) {
 	return total
 }
 
-// Remove removes a file that nobody refers to, when those who read it have ended. It may be
-// written again, under another number.
+// Remove deletes an unreferenced file once its readers have finished. The file may be kept as a spare and
+// reused under another number.
 func (f *Files) Remove(number uint64) error {
 	f.mu.Lock()
 	gone := f.files[number]
@@ -380,7 +380,7 @@ func (f *Files) Remove(number uint64) error {
 	return nil
 }
 
-// free makes a closed file a spare one, or removes it.
+// recycleOrRemove keeps a closed file as a spare, or deletes it.
 func (f *Files) free(gone *file) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

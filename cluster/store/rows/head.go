@@ -8,18 +8,16 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Local names of a state: one has its head, and the other is there while a restore was
-// begun and not ended.
+// Node-local keys of a state: its head, and a flag that exists while a restore is unfinished.
 const (
 	headName      = "head"
 	restoringName = "restoring"
 )
 
-// Head is what a state says of itself. It is written with every batch and never changed
-// in place.
+// Head is a state's metadata. It is written with every batch and never modified in place.
 type Head struct {
-	Restoring bool // is a key of its own
-	Era       int  // how many restores this process has begun; not stored
+	Restoring bool // stored under a separate key
+	Era       int  // number of restores started by this process; not stored
 	Cluster   string
 	Lineage   [16]byte
 	Applied   uint64
@@ -27,21 +25,21 @@ type Head struct {
 	Chain     [32]byte
 }
 
-// The encoded head:
+// The encoding of a head:
 //
 //	+---------+---------+------+-------+---------+---------+
 //	| version | applied | term | chain | lineage | cluster |
 //	| 1       | 8 BE    | 8 BE | 32    | 16      | ...     |
 //	+---------+---------+------+-------+---------+---------+
 //
-// version is the first byte for ever and 2 here, which stands for the machine's
-// rows and its running digest too; the rest is the cluster's id.
+// The version is always the first byte. It is currently 2, and also covers the state machine's rows and
+// running digest. The cluster ID takes up the rest.
 const (
 	headVersion = 2
 	headFixed   = 1 + 8 + 8 + 32 + 16
 )
 
-// Head reads the head of a state; nil if it is new.
+// Head reads a shard's head. It returns nil for a new state.
 func (r *Rows) Head(from pebble.Reader, shard uint16) (*Head, error) {
 	b, ok, err := r.Get(from, Name(shard, Local, []byte(headName)))
 	if err != nil || !ok {
@@ -55,13 +53,13 @@ func (r *Rows) Head(from pebble.Reader, shard uint16) (*Head, error) {
 	return &h, err
 }
 
-// Write puts the head into a batch of the state; whether it is being restored changes by
-// Restoring alone.
+// Write adds the head to a batch. The restoring flag is changed only by the function Restoring.
 func (h Head) Write(b *pebble.Batch, shard uint16) error {
 	return b.Set(Name(shard, Local, []byte(headName)), h.encode(), nil)
 }
 
-// Restoring puts into a batch that a restore begins, which empties the state, or that it ends.
+// Restoring adds the start or end of a restore to a batch. The start sets the restoring flag and deletes all
+// replicated rows, and the end clears the flag.
 func Restoring(b *pebble.Batch, shard uint16, begins bool) error {
 	key := Name(shard, Local, []byte(restoringName))
 	if !begins {

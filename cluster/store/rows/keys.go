@@ -2,40 +2,39 @@ package rows
 
 import "encoding/binary"
 
-// Keys begin with the shard and a kind, so that a shard is one range, as it is in
-// the log (package raftlog):
+// Keys start with the shard and a kind, so each shard is one contiguous range, as in package raftlog:
 //
 //	+-------+------+------+
 //	| shard | kind | name |
 //	| 2 BE  | 1    |      |
 //	+-------+------+------+
 //
-// Kinds are never given a second meaning. What a state replicates lies in one
-// kind of its own, so that the node's keys stay out of digests and streams.
+// A kind's value is never reused. Replicated keys have their own kind, which keeps node-local keys out of
+// digests and streams.
 const (
-	Local  byte = 1 // the node's own
+	Local  byte = 1 // node-local
 	Shared byte = 2 // replicated
 
-	// PrefixLen is the length of shard and kind.
+	// PrefixLen is the length of the shard and kind prefix.
 	PrefixLen = 3
 )
 
-// Append appends the key of a name.
+// Append appends the Pebble key for a name to b.
 func Append(b []byte, shard uint16, kind byte, name []byte) []byte {
 	b = append(binary.BigEndian.AppendUint16(b, shard), kind)
 	return append(b, name...)
 }
 
-// Name is the key of a name.
+// Name returns the Pebble key for a name of the given shard and kind.
 func Name(shard uint16, kind byte, name []byte) []byte {
 	return Append(make([]byte, 0, PrefixLen+len(name)), shard, kind, name)
 }
 
-// ShardOf is the shard of a key.
+// ShardOf returns the shard of a Pebble key.
 func ShardOf(key []byte) uint16 { return binary.BigEndian.Uint16(key) }
 
-// Bounds is the range of the kind from lo, included, to hi, excluded; nil
-// stands for the beginning and the end of the kind.
+// Bounds returns the Pebble key range for the names in [lo, hi). A nil lo or hi means the start or end of the
+// kind.
 func Bounds(shard uint16, kind byte, lo, hi []byte) (from, to []byte) {
 	from = Name(shard, kind, lo)
 	if hi == nil {
@@ -44,7 +43,7 @@ func Bounds(shard uint16, kind byte, lo, hi []byte) (from, to []byte) {
 	return from, Name(shard, kind, hi)
 }
 
-// Span is the range of everything of a shard, in both Pebbles.
+// Span returns the range of all of a shard's keys, in either database.
 func Span(shard uint16) (from, to []byte) {
 	from = binary.BigEndian.AppendUint16(nil, shard)
 	if shard == 1<<16-1 {

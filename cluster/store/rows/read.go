@@ -7,8 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Get is the value of a key, which may be kept and must not be changed; false if there is
-// none.
+// Get returns the value of a key, or false if it does not exist. The value may be retained but not modified.
 func (r *Rows) Get(from pebble.Reader, key []byte) ([]byte, bool, error) {
 	row, closer, err := from.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -18,7 +17,7 @@ func (r *Rows) Get(from pebble.Reader, key []byte) ([]byte, bool, error) {
 		return nil, false, err
 	}
 	row = bytes.Clone(row)
-	// Pebble answers a damaged blob by an empty value, and tells so here.
+	// Pebble returns an empty value for a damaged blob and reports the error on Close.
 	if err := closer.Close(); err != nil {
 		return nil, false, err
 	}
@@ -40,7 +39,7 @@ func (r *Rows) Scan(from pebble.Reader, lo, hi []byte, f func(name, value []byte
 	return errors.Join(failed, err)
 }
 
-// Walk calls f at each key in [lo, hi) until it returns false.
+// Walk calls f with the iterator at each key in [lo, hi), until f returns false.
 func Walk(from pebble.Reader, lo, hi []byte, f func(*pebble.Iterator) bool) error {
 	it, err := from.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
@@ -52,7 +51,8 @@ func Walk(from pebble.Reader, lo, hi []byte, f func(*pebble.Iterator) bool) erro
 	return it.Close()
 }
 
-// ReadThrough reads a shard in a Pebble, with the large values that find finds.
+// ReadThrough reads all of a shard's rows in db, and the bulk values that find extracts from them, to detect
+// damage.
 func (f *Files) ReadThrough(db *pebble.DB, shard uint16, find func(row []byte) (Ref, bool)) error {
 	var failed error
 	from, to := Span(shard)

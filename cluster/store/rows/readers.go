@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// Readers tell when nobody reads any more what could be read at a moment. Time is cut into
-// epochs: one cannot end before those who began to read in the one before have ended.
+// Readers uses epochs to determine when all reads that were in progress at some moment have ended. An epoch
+// cannot end until the readers of the previous one have left.
 type Readers struct {
 	epoch   atomic.Uint64
-	reading [2]atomic.Int64 // in even epochs, and in odd ones
+	reading [2]atomic.Int64 // readers in even and odd epochs
 }
 
-// Enter begins to read. Leave is given what it returns.
+// Enter registers a reader and returns the epoch to pass to Leave.
 func (r *Readers) Enter() (epoch uint64) {
 	for {
 		epoch = r.epoch.Load()
@@ -21,16 +21,16 @@ func (r *Readers) Enter() (epoch uint64) {
 		if r.epoch.Load() == epoch {
 			return epoch
 		}
-		r.reading[epoch%2].Add(-1) // it may have been over before we were counted
+		r.reading[epoch%2].Add(-1) // the epoch may have ended before we were counted
 	}
 }
 
-// Leave ends to read.
+// Leave deregisters a reader.
 func (r *Readers) Leave(epoch uint64) { r.reading[epoch%2].Add(-1) }
 
-// Epoch is the newest epoch; it begins the next one if nobody reads from the one before. When
-// it is two later than at some moment, all who were reading then have ended. One
-// goroutine at a time calls it.
+// Epoch advances the epoch if the previous one has no readers, and returns the current one. Once it has
+// advanced by two since some moment, all reads of that moment have ended. Only one goroutine at a time may
+// call it.
 func (r *Readers) Epoch() uint64 {
 	epoch := r.epoch.Load()
 	if r.reading[(epoch+1)%2].Load() == 0 {

@@ -5,33 +5,33 @@ import (
 	"sort"
 )
 
-// recent keeps the newest values by reference, of those that are read again soon: mail
-// is delivered a moment after it came. It is not safe for concurrent use.
+// recent caches the newest values by location, since mail is usually delivered right after it arrives. It is
+// not safe for concurrent use.
 type recent struct {
 	most   int64 // bytes
 	bytes  int64
-	values []placed // in the order in which they lie
+	values []placed // ordered by file and offset
 }
 
-// placed is a value and where it begins.
+// placed is a value with its location.
 type placed struct {
 	file   uint64
 	offset uint32
 	value  []byte
 }
 
-// add keeps a value that lies behind all others, and lets the oldest go.
+// add caches a value located after all others, and evicts the oldest beyond the limit.
 func (r *recent) add(p placed) {
 	r.values = append(r.values, p)
 	r.bytes += int64(len(p.value))
 	for r.bytes > r.most {
 		r.bytes -= int64(len(r.values[0].value))
-		r.values[0] = placed{} // what follows in the array must not keep it alive
+		r.values[0] = placed{} // let the garbage collector free the value
 		r.values = r.values[1:]
 	}
 }
 
-// find is the place of the last value that begins at ref or before it, in the same file.
+// find returns the index of the last cached value that starts at or before ref in the same file.
 func (r *recent) find(ref Ref) (int, bool) {
 	file, offset := FileOf(ref), offsetOf(ref)
 	behind := sort.Search(len(r.values), func(i int) bool {
@@ -41,7 +41,7 @@ func (r *recent) find(ref Ref) (int, bool) {
 	return behind - 1, behind > 0 && r.values[behind-1].file == file
 }
 
-// forget lets a whole value go, if it is kept.
+// evict removes the value that starts at ref, if it is cached.
 func (r *recent) forget(ref Ref) {
 	if i, ok := r.find(ref); ok && r.values[i].offset == offsetOf(ref) {
 		r.bytes -= int64(len(r.values[i].value))
@@ -49,7 +49,7 @@ func (r *recent) forget(ref Ref) {
 	}
 }
 
-// get is the value, or the piece of one, if it is kept.
+// get returns the bytes that ref refers to, if they lie within a cached value.
 func (r *recent) get(ref Ref) ([]byte, bool) {
 	i, ok := r.find(ref)
 	if !ok {

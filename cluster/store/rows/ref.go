@@ -9,10 +9,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// ErrDamaged: what is in a file is not what was appended, or the file is missing.
+// ErrDamaged means that a bulk file is missing or differs from what was appended.
 var ErrDamaged = errors.New("a large value is damaged")
 
-// Ref says where a large value is. Its form may never change:
+// Ref locates a value in a bulk file. Its layout must never change:
 //
 //	+------+--------+--------+--------------------+
 //	| file | offset | length | XXH64 of the value |
@@ -20,6 +20,7 @@ var ErrDamaged = errors.New("a large value is damaged")
 //	+------+--------+--------+--------------------+
 type Ref = [24]byte
 
+// makeRef encodes a Ref.
 func refTo(file uint64, offset, length uint32, sum uint64) (r Ref) {
 	binary.BigEndian.PutUint64(r[:], file)
 	binary.BigEndian.PutUint32(r[8:], offset)
@@ -28,27 +29,28 @@ func refTo(file uint64, offset, length uint32, sum uint64) (r Ref) {
 	return r
 }
 
-// FileOf is the number of the file that has the value. Files are numbered from 1, in the
-// order in which they are made.
+// FileOf returns the number of the value's file. Files are numbered from 1 in order of creation.
 func FileOf(r Ref) uint64 { return binary.BigEndian.Uint64(r[:]) }
 
-// SumOf is the XXH64 of the value.
+// SumOf returns the XXH64 of the value.
 func SumOf(r Ref) uint64 { return binary.BigEndian.Uint64(r[16:]) }
 
+// offsetOf returns the value's offset in its file.
 func offsetOf(r Ref) uint32 { return binary.BigEndian.Uint32(r[8:]) }
 
+// lengthOf returns the value's length.
 func lengthOf(r Ref) uint32 { return binary.BigEndian.Uint32(r[12:]) }
 
-// offsetIn is where a piece begins in the whole, where it is a part of it in memory; false
-// where it is not.
+// offsetIn returns the offset of piece in whole, or false if it is not a subslice of whole.
 func offsetIn(whole, piece []byte) (uint32, bool) {
-	// A piece that begins before the whole is far behind it in this arithmetic.
+	// If piece starts before whole, the unsigned difference wraps around and is out of range.
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(piece))) - uintptr(unsafe.Pointer(unsafe.SliceData(whole)))
 	inside := len(piece) > 0 && at < uintptr(len(whole)) && uintptr(len(piece)) <= uintptr(len(whole))-at
 	return uint32(at), inside
 }
 
-// pieceOf refers to a piece of the value that r refers to; false where it is none.
+// sliceRef returns a Ref to piece, given that r refers to whole. It returns false if piece is not a subslice
+// of whole.
 func pieceOf(r Ref, whole, piece []byte) (Ref, bool) {
 	at, inside := offsetIn(whole, piece)
 	if !inside {
@@ -57,7 +59,7 @@ func pieceOf(r Ref, whole, piece []byte) (Ref, bool) {
 	return refTo(FileOf(r), offsetOf(r)+at, uint32(len(piece)), xxhash.Sum64(piece)), true
 }
 
-// check fails with ErrDamaged if b is not the value.
+// verifyChecksum returns ErrDamaged if b does not match the checksum in r.
 func check(r Ref, b []byte) error {
 	if xxhash.Sum64(b) != SumOf(r) {
 		return fmt.Errorf("%w: %d bytes at %d of file %s", ErrDamaged, len(b), offsetOf(r), name(FileOf(r)))

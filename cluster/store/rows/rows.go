@@ -9,24 +9,23 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// leastLarge is the length from which on a value may be a reference: a short one costs as much
-// where it is.
+// minReferenced is the minimum length of a value stored by reference. A shorter one is as cheap to store
+// inline.
 const leastLarge = 4 << 10
 
-// tagKey is where the Pebble keeps its tag. It is behind every shard.
+// tagKey is the key of the database's tag. It sorts after all shards.
 var tagKey = []byte{0xff, 0xff, 0xff}
 
-// Rows are the rows of the states' Pebble. Their methods may be called from any
-// goroutine.
+// Rows reads the state database and resolves references to bulk files. It is safe for concurrent use.
 type Rows struct {
 	DB    *pebble.DB
 	Files *Files
-	// Readers are those who read rows, from before until after.
+	// Readers tracks the reads in progress, so that their bulk files are not removed.
 	Readers Readers
 	tag     tag
 }
 
-// Open reads the tag by which the Pebble tells its references.
+// Open returns the Rows for db. It loads the tag that marks references, or generates one for a new database.
 func Open(db *pebble.DB, files *Files) (*Rows, error) {
 	r := &Rows{DB: db, Files: files}
 	row, closer, err := db.Get(tagKey)
@@ -38,14 +37,14 @@ func Open(db *pebble.DB, files *Files) (*Rows, error) {
 		return nil, err
 	}
 	_, _ = rand.Read(r.tag[:])
-	// It is flushed no later than the first row that has it.
+	// The tag is flushed no later than the first row that uses it.
 	return r, db.Set(tagKey, r.tag[:], pebble.NoSync)
 }
 
-// Ref is what a row refers to; false if it is the value itself.
+// Ref returns the reference in a row, or false if the row holds the value itself.
 func (r *Rows) Ref(row []byte) (Ref, bool) { return r.tag.parse(row) }
 
-// Value is the value of a row.
+// Value returns a row's value, reading it from a bulk file if the row is a reference.
 func (r *Rows) Value(row []byte) ([]byte, error) {
 	if ref, ok := r.tag.parse(row); ok {
 		return r.Files.Read(ref)
@@ -53,8 +52,7 @@ func (r *Rows) Value(row []byte) ([]byte, error) {
 	return row, nil
 }
 
-// Length is that of the value of the row to which the iterator points. It reads no large
-// value.
+// Length returns the length of the value at the iterator, without reading a large value.
 func (r *Rows) Length(it *pebble.Iterator) (int, error) {
 	v := it.LazyValue()
 	if v.Len() != referenceLength {
@@ -67,15 +65,15 @@ func (r *Rows) Length(it *pebble.Iterator) (int, error) {
 	return len(row), err
 }
 
-// References are what the rows of a batch refer to. It is used by one goroutine; the zero value refers to
-// nothing.
+// References collects the keys in a batch that refer to bulk files. It is not safe for concurrent use, and the
+// zero value is empty.
 type References struct {
-	// keys are those of the values in each file, as they are listed.
+	// keys holds the encoded list of keys for each file.
 	keys map[uint64][]byte
 }
 
-// Row is the row in which a key has the value, which may be a piece of d; d may be nil. It
-// may be given the row as well.
+// Row returns the row to store for value, and records key if that row is a reference. value may be a slice of
+// d, which may be nil, or already a reference.
 func (s *References) Row(r *Rows, key, value []byte, d *Data) []byte {
 	row := r.row(value, d)
 	ref, ok := r.tag.parse(row)
@@ -90,7 +88,8 @@ func (s *References) Row(r *Rows, key, value []byte, d *Data) []byte {
 	return row
 }
 
-// row is the row for a value, which refers to it where it is a long piece of d.
+// rowFor returns a reference if value is a large slice of d and d is in a bulk file. Otherwise it returns
+// value.
 func (r *Rows) row(value []byte, d *Data) []byte {
 	if d == nil || FileOf(d.At) == 0 || len(value) < leastLarge {
 		return value
@@ -101,7 +100,7 @@ func (r *Rows) row(value []byte, d *Data) []byte {
 	return value
 }
 
-// Write puts the lists of keys into the batch, which leads the shard to the index.
+// Write adds the key lists to a batch that advances the shard to index.
 func (s *References) Write(b *pebble.Batch, shard uint16, index uint64) error {
 	for file, list := range s.keys {
 		if err := b.Set(listKey(shard, file, index), list, nil); err != nil {
@@ -111,12 +110,13 @@ func (s *References) Write(b *pebble.Batch, shard uint16, index uint64) error {
 	return nil
 }
 
+// listKey returns the key of the list of rows written at index that refer to file.
 func listKey(shard uint16, file, index uint64) []byte {
 	name := binary.BigEndian.AppendUint64([]byte("large"), file)
 	return Name(shard, Local, binary.BigEndian.AppendUint64(name, index))
 }
 
-// each calls f for each key in a list.
+// eachListedKey calls f for each key in an encoded list.
 func each(list []byte, f func(key []byte) error) error {
 	for len(list) > 0 {
 		n, size := binary.Uvarint(list)

@@ -52,6 +52,7 @@ func (f *Files) Seal() error {
 	return errors.Join(errs...)
 }
 
+// sealNewestLocked stops appending to the newest file and records the time.
 func (f *Files) sealNewestLocked() {
 	if f.newest != nil {
 		f.newest.sealed, f.newest = time.Now(), nil

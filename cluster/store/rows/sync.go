@@ -2,21 +2,20 @@ package rows
 
 import "sync"
 
-// sharedSync lets those who want a file synced share a sync: all that ask while one is
-// under way get the next one together.
+// sharedSync implements group commit for a file: all requests made during one sync share the next.
 type sharedSync struct {
 	mu      sync.Mutex // guards the rest
 	running bool
-	waiting *oneSync // the next one; nil while nobody wants it
+	waiting *oneSync // the next sync; nil until it is requested
 }
 
-// oneSync is a sync.
+// oneSync is one sync call and its result.
 type oneSync struct {
 	over chan struct{}
 	err  error // set before over is closed
 }
 
-// next begins a sync as soon as none is under way. The answer waits for its end.
+// request schedules a sync to start once none is running, and returns a function that waits for it.
 func (s *sharedSync) next(sync func() error) (wait func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,8 +33,7 @@ func (s *sharedSync) next(sync func() error) (wait func() error) {
 	}
 }
 
-// run syncs as long as somebody wants it. It ends when the last one that waits has
-// its answer.
+// run performs syncs until no more are requested.
 func (s *sharedSync) run(sync func() error) {
 	for {
 		s.mu.Lock()

@@ -2,20 +2,19 @@ package rows
 
 import "bytes"
 
-// tag tells rows that refer to values from those that are values. It is drawn at random
-// for each Pebble and never leaves it: a part of a message may be anything that its
-// sender likes, but not what nobody outside can know.
+// tag is the prefix that distinguishes references from inline values. It is random for each database and never
+// leaves it, so a sender cannot craft content that looks like a reference.
 type tag [16]byte
 
-// referenceLength is the length of what a row holds in place of a value.
+// referenceLength is the length of a row that holds a reference.
 const referenceLength = len(tag{}) + len(Ref{})
 
-// reference is what a row holds in place of the value that r refers to: the tag, and r.
+// reference returns the row that stands for the value at r: the tag followed by r.
 func (t tag) reference(r Ref) []byte {
 	return append(append(make([]byte, 0, referenceLength), t[:]...), r[:]...)
 }
 
-// parse reads a reference; false: the row holds the value itself.
+// parse returns the reference in a row, or false if the row holds the value itself.
 func (t tag) parse(row []byte) (r Ref, ok bool) {
 	if len(row) != referenceLength || !bytes.HasPrefix(row, t[:]) {
 		return r, false

@@ -1,5 +1,7 @@
-// Package snapshot keeps the snapshots of one shard, as Raft asks for them, in a
-// directory: labels, and the data of those that came from another member.
+// Package snapshot implements Raft's snapshot store for one shard, as a directory of metadata files (labels)
+// and the data of snapshots received from other members.
+//
+// Only the newest snapshot is kept. A Store is safe for concurrent use.
 package snapshot
 
 import (
@@ -16,8 +18,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// dir is the directory of one shard. It is not safe for concurrent use, except
-// for Newest, OpenData, Incoming, Fetched, Take and what Receive returns.
+// dir is one shard's snapshot directory. It is not safe for concurrent use, except for Newest, OpenData,
+// Incoming, Fetched, Take and the result of Receive.
 type dir struct {
 	fs     vfs.FS
 	path   string
@@ -25,12 +27,11 @@ type dir struct {
 	newest atomic.Pointer[Label] // nil: none
 }
 
-// incomingName is the file that a snapshot is fetched to.
+// incomingName is the file to which a snapshot is downloaded.
 const incomingName = "incoming"
 
-// openDir opens or makes the directory and removes everything but the newest
-// snapshot and one that is being fetched: what a crash has left half-done, and
-// what was replaced.
+// openDir opens or creates the directory. It removes everything but the newest snapshot and a partial
+// download, which cleans up replaced snapshots and crash leftovers.
 func openDir(fs vfs.FS, path string) (*dir, error) {
 	d := &dir{fs: fs, path: path}
 	if err := fs.MkdirAll(path, 0o700); err != nil {
@@ -42,7 +43,7 @@ func openDir(fs vfs.FS, path string) (*dir, error) {
 	return d, nil
 }
 
-// Remove removes the directory of a shard, durably, whatever is in it.
+// Remove durably deletes a shard's snapshot directory.
 func Remove(fs vfs.FS, path string) error {
 	if err := fs.RemoveAll(path); err != nil {
 		return fmt.Errorf("remove snapshots: %w", err)
@@ -50,7 +51,7 @@ func Remove(fs vfs.FS, path string) error {
 	return syncDir(fs, fs.PathDir(path))
 }
 
-// load finds the newest label and removes every file that is not of it.
+// load reads the newest label and deletes all other files, except its data and a partial download.
 func (d *dir) load() error {
 	names, err := d.fs.List(d.path)
 	if err != nil {
@@ -59,7 +60,7 @@ func (d *dir) load() error {
 	id := ""
 	for _, name := range names {
 		if other, ok := strings.CutSuffix(name, labelSuffix); ok {
-			id = max(id, other) // the sequence comes first
+			id = max(id, other) // IDs start with the sequence number
 		}
 	}
 	keep := map[string]bool{incomingName: true}
@@ -84,9 +85,10 @@ func (d *dir) load() error {
 	return nil
 }
 
+// file returns the path of a file in the directory.
 func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
-// read reads the label of an id.
+// readLabel reads the label with the given ID and checks that it matches its file name.
 func (d *dir) read(id string) (*Label, error) {
 	f, err := d.fs.Open(d.file(id + labelSuffix))
 	if err != nil {
@@ -107,18 +109,18 @@ func (d *dir) read(id string) (*Label, error) {
 	return l, nil
 }
 
-// Newest is the newest label; nil if there is none. It must not be changed.
-// It does not wait while the next one is written.
+// Newest returns the newest label, or nil. The caller must not modify it. It does not block while a label is
+// being written.
 func (d *dir) Newest() *Label { return d.newest.Load() }
 
-// Next is the sequence of a new snapshot.
+// Next returns the sequence number for a new snapshot.
 func (d *dir) Next() uint64 {
 	d.seq++
 	return d.seq
 }
 
-// Keep makes the label the newest and durable. What it replaces is removed
-// afterwards; left is what could not be, and goes at the next Open.
+// Keep durably makes l the newest label and then deletes the previous snapshot. left is any error from that
+// deletion, which openDir will repeat.
 func (d *dir) Keep(l *Label) (left, err error) {
 	if err := d.write(l); err != nil {
 		return nil, fmt.Errorf("write snapshot label: %w", err)
@@ -136,7 +138,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 	return left, nil
 }
 
-// write replaces a label's file.
+// writeLabel atomically and durably writes a label's file.
 func (d *dir) write(l *Label) error {
 	path := d.file(l.ID() + labelSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
@@ -156,10 +158,10 @@ func (d *dir) write(l *Label) error {
 	return syncDir(d.fs, d.path)
 }
 
-// Incoming is the path of the file that a snapshot is fetched to.
+// Incoming returns the path of the download file.
 func (d *dir) Incoming() string { return d.file(incomingName) }
 
-// Fetched is the length of the file Incoming; 0 if there is none.
+// Fetched returns the size of the download file, or 0 if there is none.
 func (d *dir) Fetched() int64 {
 	info, err := d.fs.Stat(d.Incoming())
 	if err != nil {
@@ -168,8 +170,8 @@ func (d *dir) Fetched() int64 {
 	return info.Size()
 }
 
-// Take makes the file Incoming, which is synced, the data of a snapshot. An error
-// means that this disk cannot be trusted.
+// Take durably renames the download file, which must be synced, to the data file of snapshot id. An error
+// means that the disk cannot be trusted.
 func (d *dir) Take(id string) error {
 	if err := d.fs.Rename(d.Incoming(), d.file(id+dataSuffix)); err != nil {
 		return fmt.Errorf("take what was fetched: %w", err)
@@ -177,13 +179,13 @@ func (d *dir) Take(id string) error {
 	return syncDir(d.fs, d.path)
 }
 
-// data is a received stream that knows its file, to be named when it is damaged.
+// data is a received stream with its path, for error messages.
 type data struct {
 	io.ReadCloser
 	path string
 }
 
-// Name is the path of the file.
+// Name returns the path of the file.
 func (d data) Name() string { return d.path }
 
 // OpenData opens the data of a received snapshot.
@@ -193,7 +195,7 @@ func (d *dir) OpenData(id string) (data, error) {
 	return data{f, path}, err
 }
 
-// syncDir makes the names in a directory durable.
+// syncDir makes a directory's entries durable.
 func syncDir(fs vfs.FS, path string) error {
 	d, err := fs.OpenDir(path)
 	if err != nil {

@@ -8,19 +8,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// incoming is the data of a snapshot while it arrives, and is verified. It is
-// used by one goroutine and ends with Finish or Cancel.
+// incoming writes and verifies a snapshot's data as it arrives. It is used by one goroutine and ends with
+// Finish or Cancel.
 type incoming struct {
 	dir    *dir
 	path   string
 	size   int64
 	file   vfs.File       // nil after Finish
-	pipe   *io.PipeWriter // nil once the verdict is in
+	pipe   *io.PipeWriter // nil after Verdict
 	result chan error
 }
 
-// Receive begins a snapshot with data. verify is given the data as it arrives,
-// on a goroutine of its own, and returns when it has seen the end or an error.
+// Receive creates the data file of snapshot id. verify runs on its own goroutine and reads the data as it
+// arrives, until the end or an error.
 func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error) {
 	path := d.file(id + dataSuffix)
 	f, err := d.fs.Create(path, vfs.WriteCategoryUnspecified)
@@ -31,8 +31,7 @@ func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error
 	in := &incoming{
 		dir:  d,
 		path: path,
-		// What is written reaches the disk bit by bit: one large sync at the
-		// end would hold up those of the log.
+		// Sync incrementally, because one large sync at the end would delay the log's syncs.
 		file:   vfs.NewSyncingFile(f, vfs.SyncingFileOptions{BytesPerSync: 1 << 20}),
 		pipe:   w,
 		result: make(chan error, 1),
@@ -47,7 +46,7 @@ func (d *dir) Receive(id string, verify func(io.Reader) error) (*incoming, error
 
 // Write implements io.Writer. It fails as soon as verify does.
 func (in *incoming) Write(b []byte) (int, error) {
-	// The reader comes first: the file may change what it is given.
+	// Verify first, because the file's Write may modify b.
 	if _, err := in.pipe.Write(b); err != nil {
 		return 0, fmt.Errorf("receive snapshot: %w", err)
 	}
@@ -59,8 +58,7 @@ func (in *incoming) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// Verdict ends the writing and returns what verify did, and the length of the
-// data.
+// Verdict ends the input, waits for verification, and returns the data's length.
 func (in *incoming) Verdict() (int64, error) {
 	_ = in.pipe.Close() // never fails
 	in.pipe = nil
@@ -70,8 +68,8 @@ func (in *incoming) Verdict() (int64, error) {
 	return in.size, nil
 }
 
-// Finish makes the data durable; it comes after Verdict. An error means that
-// this disk cannot be trusted.
+// Finish syncs and closes the data file. It must follow Verdict. An error means that the disk cannot be
+// trusted.
 func (in *incoming) Finish() error {
 	f := in.file
 	in.file = nil
@@ -81,7 +79,7 @@ func (in *incoming) Finish() error {
 	return syncDir(in.dir.fs, in.dir.path)
 }
 
-// Cancel removes the data.
+// Cancel stops verification and deletes the data file.
 func (in *incoming) Cancel() error {
 	if in.pipe != nil {
 		_ = in.pipe.CloseWithError(io.ErrUnexpectedEOF) // never fails

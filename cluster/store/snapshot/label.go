@@ -9,15 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Label says what a snapshot is; a snapshot without one does not exist. Its
-// file, "<id>.label":
+// Label is a snapshot's metadata. A snapshot exists only once its label does. The file "<id>.label" contains:
 //
 //	magic 4 · version 2 · kind 1 · snapshot version 2 · index 8 · term 8 ·
 //	configuration index 8 · size of the data 8 · lineage 16 · configuration
 //	(as raft encodes it) · CRC32C 4
 //
-// Numbers are big-endian; the checksum covers what is before it. The id is the
-// sequence of the snapshot's creation in 16 hexadecimal digits, term and index.
+// Numbers are big-endian, and the checksum covers all preceding bytes. The ID consists of the snapshot's
+// sequence number in 16 hexadecimal digits, its term and its index.
 type Label struct {
 	Seq         uint64
 	Kind        Kind
@@ -29,17 +28,17 @@ type Label struct {
 	Lineage     [16]byte
 }
 
-// ErrDamaged: the newest label cannot be read, so that nobody knows what the state
-// must have. Let the replica be made anew.
+// ErrDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
+// must be rebuilt.
 var ErrDamaged = errors.New("the snapshot metadata is damaged")
 
-// Kind is what a snapshot consists of.
+// Kind distinguishes snapshots with and without data.
 type Kind byte
 
 const (
-	// Marker: the state itself is durable up to the label; there is no data.
+	// Marker is a metadata-only snapshot. The state itself is durable up to its index.
 	Marker Kind = 1
-	// Received: the data came from another member.
+	// Received is a snapshot with data from another member.
 	Received Kind = 2
 )
 
@@ -52,10 +51,10 @@ const (
 	tempSuffix   = ".tmp"
 )
 
-// ID is how raft names the snapshot.
+// ID returns the snapshot's ID for Raft.
 func (l *Label) ID() string { return fmt.Sprintf("%016x-%d-%d", l.Seq, l.Term, l.Index) }
 
-// Meta is the label as raft has it. The size of a marker is not known here.
+// Meta converts the label to Raft's metadata. For a marker, Size is 0.
 func (l *Label) Meta() *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
 		Version:            l.Version,
@@ -68,6 +67,7 @@ func (l *Label) Meta() *raft.SnapshotMeta {
 	}
 }
 
+// encode returns the contents of the label's file.
 func (l *Label) encode() []byte {
 	b := append(make([]byte, 0, 512), labelMagic...)
 	b = binary.BigEndian.AppendUint16(b, labelVersion)
@@ -81,7 +81,7 @@ func (l *Label) encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decode is the inverse of encode; the sequence comes from the name.
+// decode is the inverse of encode. It leaves Seq unset, since that comes from the file name.
 func decode(b []byte) (l *Label, err error) {
 	n := len(b) - 4
 	switch {
@@ -90,7 +90,7 @@ func decode(b []byte) (l *Label, err error) {
 	case binary.BigEndian.Uint16(b[4:]) != labelVersion || Kind(b[6]) != Marker && Kind(b[6]) != Received:
 		return nil, errors.New("the snapshot metadata requires a newer version of quorumta")
 	}
-	// Bytes with a good checksum are what raft encoded, but it panics on others.
+	// Raft panics on an invalid configuration, which a good checksum should rule out.
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("the snapshot metadata has no valid Raft configuration: %v", r)

@@ -6,23 +6,22 @@ import (
 	"io"
 )
 
-// sink is a raft.SnapshotSink; it is used by one goroutine. Without a byte
-// written it makes a marker; the first byte makes it a received one.
+// sink is a raft.SnapshotSink for use by one goroutine. It creates a marker, unless it gets data through Write
+// or Take.
 type sink struct {
 	snapshots *Store
 	label     *Label
-	data      *incoming // nil: nothing was written
-	header    Header    // of data; set by verify before its verdict
-	fetched   int64     // the length of data that Take was told of
+	data      *incoming // nil until the first Write
+	header    Header    // header of the data; set by verify or Take
+	fetched   int64     // size passed to Take
 	closed    bool
 }
 
-// Taker is what the sinks of a Store are besides raft.SnapshotSink.
+// Taker is implemented by the sinks that Store.Create returns.
 type Taker interface {
-	// Take makes the file Incoming, which is whole and synced (package transfer),
-	// the data of the snapshot in place of what would be written. It comes before
-	// Close, which may fail as if it had been written; Restore reads and verifies
-	// it as ever. It is of this shard.
+	// Take uses the download at Store.Incoming (see package transfer) as the snapshot's data, instead of calls
+	// to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
+	// does for written data. Restore verifies the data as usual.
 	Take(h Header, size int64) error
 }
 
@@ -31,8 +30,7 @@ var _ Taker = (*sink)(nil)
 // ID implements raft.SnapshotSink.
 func (s *sink) ID() string { return s.label.ID() }
 
-// Write implements raft.SnapshotSink. It fails as soon as the stream is seen to
-// be wrong.
+// Write implements raft.SnapshotSink. It fails as soon as the stream turns out to be invalid.
 func (s *sink) Write(b []byte) (int, error) {
 	if s.closed {
 		return 0, errors.New("the snapshot is closed")
@@ -64,14 +62,13 @@ func (s *sink) Take(h Header, size int64) error {
 	return nil
 }
 
-// verify reads the stream while it arrives.
+// verify checks the stream as it arrives and stores its header.
 func (s *sink) verify(r io.Reader) (err error) {
 	s.header, err = s.snapshots.o.Verify(r)
 	return err
 }
 
-// Close implements raft.SnapshotSink: the snapshot is durable, or nothing of it
-// is left.
+// Close implements raft.SnapshotSink. It makes the snapshot durable or, on failure, discards it.
 func (s *sink) Close() error {
 	if s.closed {
 		return nil
@@ -87,7 +84,7 @@ func (s *sink) Close() error {
 	return s.snapshots.keep(s.label)
 }
 
-// closeMarker checks that the state is what the marker will say.
+// closeMarker checks that the state is durable up to the marker's index, and stores the marker.
 func (s *sink) closeMarker() error {
 	state := s.snapshots.o.State
 	if durable := state.Durable(); state.Restoring() || durable < s.label.Index {
@@ -97,7 +94,7 @@ func (s *sink) closeMarker() error {
 	return s.snapshots.keep(s.label)
 }
 
-// closeReceived checks the stream and syncs it.
+// closeReceived checks the received data, makes it durable, and updates the label.
 func (s *sink) closeReceived() error {
 	size := s.fetched
 	if s.data != nil {
@@ -121,7 +118,7 @@ func (s *sink) closeReceived() error {
 	return nil
 }
 
-// Cancel implements raft.SnapshotSink: nothing is left.
+// Cancel implements raft.SnapshotSink. It deletes any data written.
 func (s *sink) Cancel() error {
 	if s.closed {
 		return nil

@@ -12,14 +12,14 @@ import (
 )
 
 var (
-	// ErrLineage: the state and its snapshot come from different histories of
-	// the shard. Remove the replica's data and let it rejoin as new.
+	// ErrLineage means that the state and its snapshot come from different histories of the shard. Delete the
+	// replica's data and let it rejoin as new.
 	ErrLineage = errors.New("the state and its snapshot come from different backups; let the replica rejoin as new")
-	// ErrBehind: a received stream has applied less than its label says.
+	// ErrBehind means that a received stream's applied index is lower than its label's.
 	ErrBehind = errors.New("the snapshot data is older than its metadata")
 )
 
-// State is the state that snapshots are of, as the store's State has it.
+// State is the part of store.State that snapshots need.
 type State interface {
 	Applied() (index, term uint64)
 	Durable() uint64
@@ -27,49 +27,48 @@ type State interface {
 	Lineage() [16]byte
 }
 
-// Stream is a state as it travels.
+// Stream is an open snapshot stream with its header and size.
 type Stream struct {
 	io.ReadCloser
 	Header
 	Size int64 // bytes
 }
 
-// Header is what a stream says of its state.
+// Header holds the fields of a stream header that this package needs.
 type Header struct {
 	Applied uint64
 	Lineage [16]byte
 }
 
-// Options says what snapshots are of; every field is needed.
+// Options configures a Store. Every field is required.
 type Options struct {
 	Shard uint16
 	State State
-	// Live is the state as it is now.
+	// Live returns a stream of the current state.
 	Live func() (Stream, error)
-	// Verify reads a stream to its end. It fails if it is not whole, or not of this shard.
+	// Verify reads a whole stream. It fails if the stream is damaged or of another shard.
 	Verify func(io.Reader) (Header, error)
 	FS     vfs.FS
 	// Path is the directory of the shard's snapshots.
 	Path string
 	Log  *slog.Logger
-	// Fail is told of a write that has failed; what it returns is passed on.
+	// Fail is called with the error of a failed write. Its result is returned to the caller.
 	Fail func(error) error
 }
 
-// Store is one shard's raft.SnapshotStore, of two kinds: a marker is local
-// and has no data, since the state itself is durable up to it; a received one
-// came from another member and keeps its data until it is restored. Only the
-// newest is kept.
+// Store is one shard's raft.SnapshotStore, and keeps only the newest snapshot. A local snapshot is a marker
+// without data, since the state itself is durable up to it. A snapshot received from another member keeps its
+// data until it has been restored.
 type Store struct {
 	o  Options
-	mu sync.Mutex // is held by who changes dir, over its syncs
+	mu sync.Mutex // held while dir is changed, including its syncs
 
 	dir *dir
 }
 
 var _ raft.SnapshotStore = (*Store)(nil)
 
-// New opens the snapshots and removes what a crash has left half-done.
+// New opens the snapshot directory and cleans up after a crash.
 func New(o Options) (*Store, error) {
 	dir, err := openDir(o.FS, o.Path)
 	if err != nil {
@@ -78,8 +77,8 @@ func New(o Options) (*Store, error) {
 	return &Store{o: o, dir: dir}, nil
 }
 
-// Resume goes on after a restart. It reports whether there is a snapshot, and fails with
-// ErrLineage when the state is not the one that a marker speaks of.
+// Resume reconciles the newest snapshot with the state after a restart, and reports whether there is one. It
+// fails with ErrLineage if the state does not match a marker.
 func (s *Store) Resume() (some bool, err error) {
 	l := s.dir.Newest()
 	switch {
@@ -87,7 +86,7 @@ func (s *Store) Resume() (some bool, err error) {
 		return false, nil
 	case s.pending(l):
 		return true, nil
-	case l.Kind == Received: // restored, but the crash came before Restored
+	case l.Kind == Received: // restored, but the node crashed before calling Restored
 		return true, s.Restored(l.ID())
 	case !s.o.State.Restoring() && s.o.State.Lineage() != l.Lineage:
 		return true, ErrLineage
@@ -95,7 +94,7 @@ func (s *Store) Resume() (some bool, err error) {
 	return true, nil
 }
 
-// Found makes the first snapshot of a shard whose state came from a backup.
+// Found creates the initial marker for a shard whose state came from a backup.
 func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [16]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,8 +110,7 @@ func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [1
 	})
 }
 
-// pending reports whether the label is of a received snapshot that the state
-// does not have yet.
+// awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
 func (s *Store) pending(l *Label) bool {
 	if l.Kind != Received {
 		return false
@@ -121,10 +119,9 @@ func (s *Store) pending(l *Label) bool {
 	return s.o.State.Restoring() || l.Index > applied || s.o.State.Lineage() != l.Lineage
 }
 
-// Create implements raft.SnapshotStore. The sink becomes a marker if nothing is
-// written to it before Close, which the state must be durable for: RaiseApplied
-// and FlushState come first. Otherwise it becomes a received snapshot, whose
-// stream is verified while it is written.
+// Create implements raft.SnapshotStore. If nothing is written to the sink, Close creates a marker, for which
+// the state must be durable: call RaiseApplied and FlushState first. Otherwise it creates a received snapshot,
+// whose stream is verified as it is written.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
 		return nil, fmt.Errorf("unsupported snapshot version %d", version)
@@ -142,8 +139,8 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	}}, nil
 }
 
-// List implements raft.SnapshotStore: the newest, if there is one. The size of
-// a marker is known only to Open.
+// List implements raft.SnapshotStore. It returns only the newest snapshot, if any. A marker's size is reported
+// only by Open.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	l := s.dir.Newest()
 	if l == nil {
@@ -152,10 +149,9 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{l.Meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. For a marker it streams the state as it
-// is now, which may be newer than the label: replay skips what is at or below
-// applied (PROTOCOL 5). The size is exact. The reader must be closed; it pins
-// what the state deletes meanwhile.
+// Open implements raft.SnapshotStore. For a marker it streams the current state, which may be newer than the
+// label; replay skips entries at or below the applied index (PROTOCOL 5). The size is exact. The reader must
+// be closed, because it keeps deleted data on disk.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	l := s.dir.Newest()
 	if l == nil || l.ID() != id {
@@ -181,12 +177,12 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, now, nil
 }
 
-// Incoming is where a snapshot is fetched to before it is installed (package
-// transfer). What is there outlives a restart.
+// Incoming returns the file to which a snapshot is downloaded before it is installed (see package transfer).
+// The file survives a restart.
 func (s *Store) Incoming() (vfs.FS, string) { return s.o.FS, s.dir.Incoming() }
 
-// Received is the newest received snapshot that was not restored yet, if its
-// label is above what the state has applied or a restore was cut off.
+// Received returns the newest snapshot if it was received and still has to be restored, because the state is
+// behind it, has another lineage, or had its restore interrupted.
 func (s *Store) Received() (id string, index, term uint64, ok bool) {
 	l := s.dir.Newest()
 	if l == nil || !s.pending(l) {
@@ -195,16 +191,15 @@ func (s *Store) Received() (id string, index, term uint64, ok bool) {
 	return l.ID(), l.Index, l.Term, true
 }
 
-// HasData reports whether the newest snapshot is the named one and was
-// received, and its data are still here: it may be restored, whatever the state
-// has applied. A leader that missed the answer sends it once more.
+// HasData reports whether id is the newest snapshot and still has its received data. It can then be restored
+// regardless of the state's applied index, as when a leader missed the response and sends it again.
 func (s *Store) HasData(id string) bool {
 	l := s.dir.Newest()
 	return l != nil && l.ID() == id && l.Kind == Received
 }
 
-// Restored says that a received snapshot is in the state: it becomes a marker,
-// and its data goes.
+// Restored converts a received snapshot that the state now durably contains into a marker, and deletes its
+// data.
 func (s *Store) Restored(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -222,7 +217,7 @@ func (s *Store) Restored(id string) error {
 	return s.keepLocked(&m)
 }
 
-// Label is index and term of the newest snapshot; zeros if there is none.
+// Label returns the index and term of the newest snapshot, or zeros if there is none.
 func (s *Store) Label() (index, term uint64) {
 	l := s.dir.Newest()
 	if l == nil {
@@ -231,8 +226,8 @@ func (s *Store) Label() (index, term uint64) {
 	return l.Index, l.Term
 }
 
-// keep makes the label the newest, durably. A marker behind the newest label
-// says nothing new: a snapshot was received while it was made.
+// saveLabel durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
+// awaits restore, which happens when one is received while the marker is being created.
 func (s *Store) keep(l *Label) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,6 +238,7 @@ func (s *Store) keep(l *Label) error {
 	return s.keepLocked(l)
 }
 
+// saveLabelLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
 func (s *Store) keepLocked(l *Label) error {
 	left, err := s.dir.Keep(l)
 	if err != nil {

@@ -10,32 +10,32 @@ import (
 )
 
 const (
-	// keyLook is how much of a frame is read to learn its first key; a longer key is read on its own.
+	// keyPeek is the number of bytes read from a frame to find its first key. A longer key needs a second
+	// read.
 	keyLook = 128
-	// keptFrames is how many bytes of frames are remembered.
+	// frameCacheBytes is the size of the cache of decoded frames.
 	keptFrames = 32 << 20
 )
 
-// Index finds pairs in a stream that lies in a file, without reading all of it: it knows with which
-// key each frame begins. Its methods may be called from many goroutines. Get and Scan panic with an
-// ErrBad at a frame that is damaged.
+// Index gives random access to the pairs of a stream in a file, using the first key of each frame. It is safe
+// for concurrent use. Get and Scan panic with an ErrBad error on a damaged frame.
 type Index struct {
 	Header
 	r      io.ReaderAt
 	frames []frame
 
-	mu   sync.Mutex // guards kept
-	kept []*read    // the frames that were read last, the newest at the end
+	mu   sync.Mutex // guards cache
+	kept []*read    // cache holds the recently used frames, the newest last
 }
 
-// frame is where the pairs of a frame begin and how long they are, and its first key.
+// frame holds the first key of a frame, and the offset and length of its pairs.
 type frame struct {
 	key []byte
 	at  int64
 	n   uint32
 }
 
-// read is a frame in memory.
+// decodedFrame is a frame in memory.
 type read struct {
 	nth   int
 	bytes int
@@ -44,8 +44,8 @@ type read struct {
 
 type pair struct{ key, value []byte }
 
-// NewIndex reads the header of a stream of the size, and where its frames begin. Its errors are
-// ErrBad. It sees a stream that is cut short; Reader sees all damage.
+// NewIndex reads the header and frame positions of a stream of the given size. Its errors wrap ErrBad. It
+// detects truncation, but only Reader detects all damage.
 func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	head, err := NewReader(io.NewSectionReader(r, 0, size)).Header()
 	if err != nil {
@@ -77,6 +77,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	}
 }
 
+// firstKey returns the first key of f, given the leading bytes of its pairs.
 func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
 	n, w := binary.Uvarint(look)
 	if w <= 0 || n > uint64(f.n) {
@@ -91,7 +92,7 @@ func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
 	return key, nil
 }
 
-// Get is the value of a key. It may be kept, and must not be changed.
+// Get returns the value of a key. The value may be retained but not modified.
 func (x *Index) Get(key []byte) ([]byte, bool) {
 	nth, begins := slices.BinarySearchFunc(x.frames, key, func(f frame, k []byte) int { return bytes.Compare(f.key, k) })
 	if !begins {
@@ -108,11 +109,12 @@ func (x *Index) Get(key []byte) ([]byte, bool) {
 	return pairs[i].value, true
 }
 
+// searchPairs does a binary search for key in sorted pairs.
 func find(pairs []pair, key []byte) (int, bool) {
 	return slices.BinarySearchFunc(pairs, key, func(p pair, k []byte) int { return bytes.Compare(p.key, k) })
 }
 
-// Scan calls f for the pairs in [lo, hi), ascending, until it returns false; a nil hi is the end.
+// Scan calls f for the pairs in [lo, hi) in ascending order, until it returns false. A nil hi means the end.
 func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	nth, begins := slices.BinarySearchFunc(x.frames, lo, func(f frame, k []byte) int { return bytes.Compare(f.key, k) })
 	if !begins {
@@ -129,7 +131,7 @@ func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	}
 }
 
-// pairs are those of a frame, whose checksum agrees.
+// framePairs returns the pairs of the nth frame, using the cache. It panics if the frame is damaged.
 func (x *Index) pairs(nth int) []pair {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -153,6 +155,7 @@ func (x *Index) pairs(nth int) []pair {
 	return r.pairs
 }
 
+// loadFrame reads, verifies and decodes the nth frame.
 func (x *Index) load(nth int) (*read, error) {
 	f := x.frames[nth]
 	b := make([]byte, 4+int(f.n)+sumSize)

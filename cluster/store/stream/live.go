@@ -2,21 +2,21 @@ package stream
 
 import "io"
 
-// View is a state that is written as a stream.
+// View is a snapshot of a state that can write itself as a stream.
 type View interface {
 	// WriteTo writes the whole stream.
 	WriteTo(w io.Writer) (int64, error)
-	// Close ends the view; it comes after WriteTo.
+	// Close releases the view. It is called after WriteTo.
 	Close()
 }
 
-// live is a stream of a view that is written while it is read.
+// live pipes a view's stream to a reader.
 type live struct {
 	*io.PipeReader
 	done chan struct{}
 }
 
-// Live is the stream of a view, written while it is read. Closing it closes the
+// Live returns a reader of the view's stream, which is generated as it is read. Closing the reader closes the
 // view.
 func Live(view View) io.ReadCloser {
 	r, w := io.Pipe()
@@ -30,7 +30,7 @@ func Live(view View) io.ReadCloser {
 	return l
 }
 
-// Close ends the writing.
+// Close stops the writer and waits until the view is closed.
 func (l *live) Close() error {
 	err := l.PipeReader.Close()
 	<-l.done

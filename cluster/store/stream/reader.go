@@ -10,11 +10,11 @@ import (
 	"io"
 )
 
-// ErrBad: what was read is not a stream, or not a whole one. Fetch it again.
+// ErrBad means that the data is not a stream, or is truncated or damaged. Fetch it again.
 var ErrBad = errors.New("bad snapshot stream")
 
-// Reader reads a stream and believes nothing that it was not shown a checksum
-// for. All errors of its own wrap ErrBad.
+// Reader reads a stream and returns only data whose checksum it has verified. All of its own errors wrap
+// ErrBad.
 type Reader struct {
 	r      *bufio.Reader
 	part   bytes.Buffer
@@ -23,18 +23,18 @@ type Reader struct {
 	digest *Digest
 }
 
-// NewReader reads from r, which ends where the stream does.
+// NewReader returns a Reader for r, which must end where the stream does.
 func NewReader(r io.Reader) *Reader {
 	return &Reader{r: bufio.NewReaderSize(r, 64<<10), digest: NewDigest()}
 }
 
+// badf returns a formatted error that wraps ErrBad.
 func bad(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBad, fmt.Errorf(format, args...))
 }
 
-// checked reads n bytes and their checksum, which also covers before. Memory
-// grows with what has arrived, not with what was announced. What it returns is
-// valid until the next call.
+// readChecked reads n bytes and verifies the following checksum, which covers before and those bytes. Memory
+// grows with the data received, not with n. The result is valid until the next call.
 func (r *Reader) checked(what string, before []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+sumSize); err != nil {
@@ -47,7 +47,7 @@ func (r *Reader) checked(what string, before []byte, n int) ([]byte, error) {
 	return b[:n], nil
 }
 
-// Header reads the header. It comes first.
+// Header reads the stream's header. It must be called first.
 func (r *Reader) Header() (Header, error) {
 	b := make([]byte, headerFixed)
 	if _, err := io.ReadFull(r.r, b); err != nil {
@@ -73,9 +73,8 @@ func (r *Reader) Header() (Header, error) {
 	}, nil
 }
 
-// Body calls f for every pair of each frame whose checksum agrees, and returns
-// nil when the trailer agrees with all of them and nothing follows it. Key and
-// value are valid during the call only. An error of f ends it.
+// Body calls f for every pair, after verifying its frame's checksum. It returns nil if the trailer matches and
+// nothing follows it, and stops at the first error from f. Key and value are valid only during the call.
 func (r *Reader) Body(f func(key, value []byte) error) error {
 	for {
 		var length [4]byte
@@ -99,16 +98,15 @@ func (r *Reader) Body(f func(key, value []byte) error) error {
 	}
 }
 
-// Verify reads the rest of the stream and keeps nothing.
+// Verify reads and checks the rest of the stream, discarding the pairs.
 func (r *Reader) Verify() error {
 	return r.Body(func(_, _ []byte) error { return nil })
 }
 
-// Sum is the number of the pairs and their SHA-256, once Body or Verify has
-// returned nil.
+// Sum returns the number of pairs and their digest. It is valid once Body or Verify has returned nil.
 func (r *Reader) Sum() (pairs uint64, digest [32]byte) { return r.pairs, r.digest.Sum() }
 
-// split takes the pairs of a frame apart.
+// parseFrame calls f for each pair in a frame, checking the key order and updating the digest.
 func (r *Reader) split(b []byte, f func(key, value []byte) error) error {
 	for len(b) > 0 {
 		var pair [2][]byte
@@ -133,6 +131,7 @@ func (r *Reader) split(b []byte, f func(key, value []byte) error) error {
 	return nil
 }
 
+// checkTrailer verifies the trailer's count and digest, and that nothing follows it.
 func (r *Reader) trailer(zero []byte) error {
 	b, err := r.checked("trailer", zero, trailerSize)
 	if err != nil {

@@ -1,7 +1,7 @@
-// Package stream is the form in which a state travels to another member.
+// Package stream defines the serialized form of a shard's state, used for snapshots and backups.
 //
-// A stream is a header, frames of pairs in ascending order of their keys, and a
-// trailer:
+// A stream consists of a header, frames of key-value pairs in ascending key order, and a trailer. Sizes are in
+// bytes:
 //
 //	header   magic 4 · version 2 · shard 2 · applied 8 · term 8 · chain 32 ·
 //	         lineage 16 · length of cluster 2 · cluster · CRC32C 4
@@ -9,8 +9,8 @@
 //	pair     uvarint length of key · key · uvarint length of value · value
 //	trailer  0 4 · number of pairs 8 · SHA-256 of the pairs 32 · CRC32C 4
 //
-// Numbers are big-endian. A checksum covers what follows the one before it. The
-// SHA-256 is a Digest. Magic and version stay where they are for ever.
+// Numbers are big-endian. Each checksum covers the bytes since the previous one. The SHA-256 is computed by
+// Digest. The positions of magic and version never change. Only Index is safe for concurrent use.
 package stream
 
 import (
@@ -27,27 +27,26 @@ const (
 	magic       = "QTSS"
 	version     = 2
 	headerFixed = 4 + 2 + 2 + 8 + 8 + 32 + 16 + 2
-	frameFull   = 256 << 10 // a frame is ended when its pairs reach this
-	frameMax    = 64 << 20  // what a reader takes
+	frameFull   = 256 << 10 // a frame ends when its pairs reach this size
+	frameMax    = 64 << 20  // the largest frame that a reader accepts
 	trailerSize = 8 + 32
 	sumSize     = 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Header says what a stream is of.
+// Header identifies the state in a stream.
 type Header struct {
 	Cluster string
 	Shard   uint16
-	// Lineage tells the state from that of a restored backup.
+	// Lineage distinguishes the state from other restores of a backup.
 	Lineage [16]byte
-	// Applied and Term are of the last entry in the state, Chain is the running
-	// digest after it.
+	// Applied and Term identify the last applied entry, and Chain is the running digest after it.
 	Applied, Term uint64
 	Chain         [32]byte
 }
 
-// Encode is the header as a stream begins with it.
+// Encode returns the header as it appears in a stream.
 func (h Header) Encode() ([]byte, error) {
 	if len(h.Cluster) > math.MaxUint16 {
 		return nil, fmt.Errorf("invalid cluster ID length %d", len(h.Cluster))
@@ -63,19 +62,19 @@ func (h Header) Encode() ([]byte, error) {
 	return appendSum(append(b, h.Cluster...)), nil
 }
 
-// appendSum appends the checksum of b.
+// appendSum appends the CRC32C of b to b.
 func appendSum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// Digest sums pairs up: each enters as the lengths of key and value, 4 bytes
-// big-endian each, then both.
+// Digest computes the SHA-256 of a sequence of pairs. Each contributes its key and value lengths, as 4
+// big-endian bytes each, and then its key and value.
 type Digest struct {
 	hash    hash.Hash
 	lengths [8]byte
 }
 
-// NewDigest is the digest of nothing.
+// NewDigest returns an empty Digest.
 func NewDigest() *Digest { return &Digest{hash: sha256.New()} }
 
 // Add adds a pair.
@@ -87,21 +86,21 @@ func (d *Digest) Add(key, value []byte) {
 	_, _ = d.hash.Write(value)
 }
 
-// Sum is the SHA-256 of the pairs so far.
+// Sum returns the SHA-256 of the pairs so far.
 func (d *Digest) Sum() [32]byte { return [32]byte(d.hash.Sum(nil)) }
 
-// Sizer tells the exact length of a stream from the lengths of its pairs.
+// Sizer computes the exact length of a stream from the lengths of its pairs.
 type Sizer struct {
 	total int64
 	frame int64
 }
 
-// NewSizer begins with the header.
+// NewSizer returns a Sizer for a stream with header h.
 func NewSizer(h Header) *Sizer {
 	return &Sizer{total: int64(headerFixed + len(h.Cluster) + sumSize)}
 }
 
-// Add adds a pair of the lengths, in the order of Writer.Pair.
+// Add adds a pair with the given key and value lengths. Pairs must be added in stream order.
 func (s *Sizer) Add(key, value int) {
 	s.frame += pairSize(key, value)
 	if s.frame >= frameFull {
@@ -109,7 +108,7 @@ func (s *Sizer) Add(key, value int) {
 	}
 }
 
-// Total is the length of the stream of the pairs so far.
+// Total returns the length of a complete stream of the pairs so far.
 func (s *Sizer) Total() int64 {
 	total := s.total + 4 + trailerSize + sumSize
 	if s.frame > 0 {
@@ -118,10 +117,12 @@ func (s *Sizer) Total() int64 {
 	return total
 }
 
+// pairSize returns the encoded size of a pair with the given key and value lengths.
 func pairSize(key, value int) int64 {
 	return int64(uvarintLen(uint64(key)) + key + uvarintLen(uint64(value)) + value)
 }
 
+// uvarintLen returns the encoded length of v as a uvarint.
 func uvarintLen(v uint64) int {
 	n := 1
 	for ; v >= 0x80; v >>= 7 {
@@ -135,16 +136,16 @@ type Writer struct {
 	w      io.Writer
 	n      int64
 	err    error
-	frame  []byte // room for the length, then pairs
+	frame  []byte // four bytes for the length, then pairs
 	pairs  uint64
-	digest *Digest // nil where there will be no trailer
+	digest *Digest // nil if no trailer will be written
 }
 
-// Resume writes frames only, from a pair that began one: what a NewWriter wrote
-// from there on. Flush ends them; there is no trailer.
+// Resume returns a Writer of frames only, without header or trailer. Starting at the first pair of a frame, it
+// reproduces the bytes of the full stream. Finish with Flush, not Close.
 func Resume(w io.Writer) *Writer { return &Writer{w: w} }
 
-// NewWriter writes the header.
+// NewWriter writes the header and returns a Writer for the pairs.
 func NewWriter(w io.Writer, h Header) *Writer {
 	out := &Writer{w: w, digest: NewDigest()}
 	b, err := h.Encode()
@@ -154,6 +155,7 @@ func NewWriter(w io.Writer, h Header) *Writer {
 	return out
 }
 
+// write writes b unless an earlier write has failed.
 func (w *Writer) write(b []byte) {
 	if w.err != nil {
 		return
@@ -162,8 +164,7 @@ func (w *Writer) write(b []byte) {
 	w.n, w.err = w.n+int64(n), err
 }
 
-// Pair writes a pair; its key is above the one before. Key and value are not
-// kept.
+// Pair writes a pair, whose key must be greater than the previous one. It does not retain key or value.
 func (w *Writer) Pair(key, value []byte) error {
 	if w.err == nil && pairSize(len(key), len(value)) > frameMax-frameFull {
 		w.err = fmt.Errorf("key %q has a value of %d bytes, which exceeds the limit of a snapshot stream", key, len(value))
@@ -186,7 +187,7 @@ func (w *Writer) Pair(key, value []byte) error {
 	return w.err
 }
 
-// Flush ends the frame.
+// Flush writes the current frame, if it is not empty.
 func (w *Writer) Flush() error {
 	if len(w.frame) == 0 {
 		return w.err
@@ -198,10 +199,10 @@ func (w *Writer) Flush() error {
 	return w.err
 }
 
-// Close writes the trailer and returns the length of the stream. It does not
-// close what it writes to.
+// Close writes the last frame and the trailer, and returns the stream's length. It does not close the
+// destination.
 func (w *Writer) Close() (int64, error) {
-	_ = w.Flush() // is kept
+	_ = w.Flush() // the error is kept in w.err
 	b := binary.BigEndian.AppendUint64(make([]byte, 4, 4+trailerSize+sumSize), w.pairs)
 	sum := w.digest.Sum()
 	w.write(appendSum(append(b, sum[:]...)))

@@ -1,5 +1,5 @@
-// Package throttle slows down what copies in bulk, so that it does not take the
-// disk or the line from the mail.
+// Package throttle limits the bandwidth of bulk copies, so that they do not starve mail of disk or network
+// capacity.
 package throttle
 
 import (
@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	piece = 64 << 10 // written at once
+	piece = 64 << 10 // bytes per write
 	grace = time.Second
 )
 
-// writer is used by one goroutine.
+// writer is a rate-limited io.Writer. It is not safe for concurrent use.
 type writer struct {
 	ctx  context.Context
 	w    io.Writer
 	rate int64
-	free time.Time // when the next piece may go
+	free time.Time // when the next piece may be written
 }
 
-// NewWriter returns a writer to w that lets rate bytes a second through, without
-// a limit where rate is 0, and fails with the context's error once it has ended.
+// NewWriter returns a writer to w that is limited to rate bytes per second, or unlimited if rate is 0. It
+// fails with ctx.Err() once ctx is done.
 func NewWriter(ctx context.Context, w io.Writer, rate int64) io.Writer {
 	return &writer{ctx: ctx, w: w, rate: rate}
 }
@@ -44,8 +44,7 @@ func (t *writer) Write(b []byte) (n int, err error) {
 	return n, t.ctx.Err()
 }
 
-// wait waits until n bytes may go. Time that passed unused is made up for
-// within the grace only.
+// wait blocks until n bytes may be written. Unused time counts as credit only if it is at most grace.
 func (t *writer) wait(n int) error {
 	if t.rate <= 0 {
 		return t.ctx.Err()

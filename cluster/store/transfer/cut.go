@@ -10,16 +10,15 @@ import (
 	"io"
 )
 
-// cutter cuts a stream into chunks while it is written through it, and keeps
-// what each of them is made again from. The stream's writer gives it the header,
-// each frame and the trailer in one piece.
+// chunker splits the stream written to it into chunks, and keeps enough to regenerate each one. The header,
+// each frame and the trailer must arrive in one Write each.
 type cutter struct {
 	head   []byte   // the header
 	starts [][]byte // the first key of each chunk
 	tail   []byte   // the trailer
 	chunks []Chunk
 
-	size int64 // of the chunk under way
+	size int64 // size of the current chunk
 	hash hash.Hash
 }
 
@@ -47,17 +46,17 @@ func (c *cutter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// end ends the chunk.
+// endChunk records the size and digest of the current chunk and starts a new one.
 func (c *cutter) end() {
 	if len(c.starts) == len(c.chunks) {
-		c.starts = append(c.starts, nil) // no frame: the trailer alone
+		c.starts = append(c.starts, nil) // the chunk has only the trailer
 	}
 	c.chunks = append(c.chunks, Chunk{Size: c.size, Digest: [32]byte(c.hash.Sum(nil))})
 	c.size = 0
 	c.hash.Reset()
 }
 
-// firstKey is the key of a frame's first pair.
+// firstKey returns the key of a frame's first pair.
 func firstKey(frame []byte) ([]byte, error) {
 	length, n := binary.Uvarint(frame[4:])
 	if n <= 0 || length > uint64(len(frame)-4-n) {
@@ -66,13 +65,13 @@ func firstKey(frame []byte) ([]byte, error) {
 	return bytes.Clone(frame[4+n:][:length]), nil
 }
 
-// again makes a chunk of the same view.
+// regenerate rebuilds chunk i from the same view and verifies its digest.
 func (c *cutter) again(view View, i int) ([]byte, error) {
 	chunk := c.chunks[i]
 	b := limited{room: int(chunk.Size)}
 	b.Grow(int(chunk.Size))
 	if i == 0 {
-		_, _ = b.Write(c.head) // has room
+		_, _ = b.Write(c.head) // always fits
 	}
 	if i == len(c.chunks)-1 {
 		b.room -= len(c.tail)
@@ -84,7 +83,7 @@ func (c *cutter) again(view View, i int) ([]byte, error) {
 	}
 	if i == len(c.chunks)-1 {
 		b.room += len(c.tail)
-		_, _ = b.Write(c.tail) // has room
+		_, _ = b.Write(c.tail) // always fits
 	}
 	if sha256.Sum256(b.Bytes()) != chunk.Digest {
 		return nil, fmt.Errorf("snapshot chunk %d has changed since it was first read; the state's files may be damaged", i)
@@ -92,10 +91,10 @@ func (c *cutter) again(view View, i int) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// errFull ends the writing of frames that belong to the next chunk.
+// errFull stops the view from writing frames that belong to the next chunk.
 var errFull = errors.New("the chunk is full")
 
-// limited takes up to room bytes.
+// limitedBuffer is a buffer that returns errFull once it reaches or would exceed room bytes.
 type limited struct {
 	bytes.Buffer
 	room int

@@ -9,20 +9,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Download is a stream that arrives in chunks, in a file. It is used by one
-// goroutine and ends with Finish, Close or Remove.
+// Download writes the chunks of a stream to a file. It is used by one goroutine and ends with Finish, Close or
+// Remove.
 type Download struct {
 	fs       vfs.FS
 	path     string
 	manifest *Manifest
-	file     vfs.File // nil once it has ended
-	have     int      // chunks that are there, from the first one
-	size     int64    // their bytes
+	file     vfs.File // nil once closed
+	have     int      // number of leading chunks in the file
+	size     int64    // their total size
 }
 
-// Resume opens the file, or makes it, and finds out which chunks are there
-// already: what a transfer that was cut off, or a crash, has left is read and
-// believed by its digest only.
+// Resume opens or creates the download file and determines which chunks it already has. Data left by an
+// interrupted transfer or a crash is trusted only if its digest matches.
 func Resume(fs vfs.FS, path string, m *Manifest) (*Download, error) {
 	d := &Download{fs: fs, path: path, manifest: m}
 	if err := d.open(); err != nil {
@@ -31,10 +30,11 @@ func Resume(fs vfs.FS, path string, m *Manifest) (*Download, error) {
 	return d, nil
 }
 
+// open opens the file and counts the leading chunks that match the manifest.
 func (d *Download) open() error {
 	info, err := d.fs.Stat(d.path)
 	if err == nil && info.Size() > d.manifest.Size() {
-		// It is of another stream, and would be too long for ever.
+		// The file is from another stream, and overwriting would not shorten it.
 		if err := d.fs.Remove(d.path); err != nil {
 			return err
 		}
@@ -57,13 +57,13 @@ func (d *Download) open() error {
 	return nil
 }
 
-// Next is the number of the chunk to fetch now; ok is false when all are there.
+// Next returns the index of the next chunk to fetch. ok is false if the download is complete.
 func (d *Download) Next() (i int, ok bool) {
 	return d.have, d.have < len(d.manifest.Chunks)
 }
 
-// Add writes the chunk Next. It fails with ErrBad when it is not what the
-// manifest says: fetch it again.
+// Add writes the chunk requested by Next. It fails with ErrBad if b does not match the manifest, and the chunk
+// must then be fetched again.
 func (d *Download) Add(b []byte) error {
 	i, ok := d.Next()
 	if !ok {
@@ -76,8 +76,7 @@ func (d *Download) Add(b []byte) error {
 	if _, err := d.file.WriteAt(b, d.size); err != nil {
 		return fmt.Errorf("write chunk %d to %s: %w", i, d.path, err)
 	}
-	// What is written reaches the disk bit by bit: one large sync at the end
-	// would hold up those of the log.
+	// Sync incrementally, because one large sync at the end would delay the log's syncs.
 	if _, err := d.file.SyncTo(d.size + c.Size); err != nil {
 		return fmt.Errorf("sync %s: %w", d.path, err)
 	}
@@ -86,8 +85,8 @@ func (d *Download) Add(b []byte) error {
 	return nil
 }
 
-// Finish makes the data durable under its path, all chunks of which are there;
-// again it does nothing. An error of the disk means that it cannot be trusted.
+// Finish syncs and closes the file, which must have all chunks. It is idempotent. An I/O error means that the
+// disk cannot be trusted.
 func (d *Download) Finish() error {
 	if i, ok := d.Next(); ok {
 		return fmt.Errorf("%w: chunk %d is missing", ErrBad, i)
@@ -103,7 +102,7 @@ func (d *Download) Finish() error {
 	return nil
 }
 
-// Close keeps what is there for another Resume; after Finish it does nothing.
+// Close closes the file and keeps it for a later Resume. After Finish it does nothing.
 func (d *Download) Close() error {
 	if d.file == nil {
 		return nil
@@ -113,7 +112,7 @@ func (d *Download) Close() error {
 	return f.Close()
 }
 
-// Remove gives the transfer up and removes what is there.
+// Remove abandons the download and deletes the file.
 func (d *Download) Remove() error {
 	return errors.Join(d.Close(), d.fs.Remove(d.path))
 }

@@ -1,8 +1,8 @@
-// Package transfer moves a snapshot between members in chunks (PROTOCOL 5). The
-// sender pins a view and makes a manifest of its stream; the receiver fetches the
-// chunks in whatever time they take, and after a break those that it lacks. Nothing is
-// copied on the sender's disk: a chunk begins with a key, from which it is made
-// again whenever it is asked for.
+// Package transfer copies a snapshot between members in resumable chunks (PROTOCOL 5).
+//
+// The sender pins a view and computes a manifest of its stream. The receiver fetches the chunks at its own
+// pace, and after an interruption only the missing ones. The sender makes no copy on disk: it regenerates each
+// chunk on request from the chunk's first key.
 package transfer
 
 import (
@@ -16,13 +16,13 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// A manifest on the wire:
+// The wire format of a manifest:
 //
 //	magic 4 · version 2 · id 16 · length of header 4 · header · number of chunks 4 ·
 //	chunks (length 4 · SHA-256 32, each) · CRC32C 4
 //
-// Numbers are big-endian; header is that of the stream; the checksum covers what
-// is before it. Magic and version stay where they are for ever.
+// Numbers are big-endian, header is the stream's header, and the checksum covers all preceding bytes. The
+// positions of magic and version never change.
 const (
 	magic     = "QTSM"
 	version   = 1
@@ -30,42 +30,40 @@ const (
 	chunkHead = 4 + 32
 	sumSize   = 4
 
-	// chunkFull is about how long a chunk is: it ends with the frame that reaches
-	// this.
+	// chunkFull is the target chunk size. A chunk ends with the frame that reaches it.
 	chunkFull = 1 << 20
-	// chunkMost is what a receiver takes: a chunk and the largest frame.
+	// maxChunk is the largest chunk that a receiver accepts. It allows for a full chunk plus the largest
+	// frame.
 	chunkMost = 80 << 20
-	// ManifestMost is the length of the longest manifest, bytes: that of some
-	// 400 GB of state.
+	// ManifestMost is the maximum size of a manifest in bytes, enough for about 400 GB of state.
 	ManifestMost = 16 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ErrBad: what was read is not a manifest, or a chunk is not what the manifest
-// says. Fetch it again.
+// ErrBad means that a manifest is invalid or a chunk does not match it. Fetch it again.
 var ErrBad = errors.New("bad transfer")
 
-// ID names a pinned view.
+// ID identifies a pinned view.
 type ID [16]byte
 
-// String is the id in hexadecimal.
+// String returns the ID in hexadecimal.
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// Manifest says what a stream is made of.
+// Manifest lists the chunks of a stream.
 type Manifest struct {
 	ID     ID
 	Header stream.Header
-	Chunks []Chunk // in the order of the stream
+	Chunks []Chunk // in stream order
 }
 
-// Chunk is a piece of a stream.
+// Chunk describes one piece of a stream.
 type Chunk struct {
 	Size   int64 // bytes
 	Digest [32]byte
 }
 
-// Size is the length of the whole stream, bytes.
+// Size returns the length of the whole stream in bytes.
 func (m *Manifest) Size() (n int64) {
 	for _, c := range m.Chunks {
 		n += c.Size
@@ -73,7 +71,7 @@ func (m *Manifest) Size() (n int64) {
 	return n
 }
 
-// Encode is the manifest as it travels.
+// Encode returns the manifest in its wire format.
 func (m *Manifest) Encode() ([]byte, error) {
 	header, err := m.Header.Encode()
 	if err != nil {
@@ -94,8 +92,7 @@ func (m *Manifest) Encode() ([]byte, error) {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), nil
 }
 
-// IsManifest reports whether what begins with b, 4 bytes at least, is a manifest
-// and not a stream.
+// IsManifest reports whether b, of at least 4 bytes, starts a manifest rather than a stream.
 func IsManifest(b []byte) bool { return bytes.HasPrefix(b, []byte(magic)) }
 
 // Decode is the inverse of Encode.

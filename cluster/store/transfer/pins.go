@@ -14,50 +14,45 @@ import (
 	"quorumta/cluster/store/throttle"
 )
 
-// ErrReleased: the view is not pinned any more, by time, or because a newer one
-// has taken its place. Ask for a manifest again.
+// ErrReleased means that the view has expired or been replaced. Request a new manifest.
 var ErrReleased = errors.New("the snapshot has been released; restart the transfer")
 
 const (
-	// Idle is how long a view stays pinned when nobody asks for a chunk.
+	// Idle is how long a view stays pinned without a chunk request.
 	Idle = 2 * time.Minute
-	// Life is how long a view stays pinned at most: it keeps on disk what the state
-	// deletes.
+	// Life is the longest time that a view stays pinned, since it keeps deleted data on disk.
 	Life = 2 * time.Hour
 )
 
-// View is a consistent view of a state: a store's. It may be read from several
-// goroutines.
+// View is a consistent snapshot of a state, such as store.View. It may be read concurrently.
 type View interface {
-	// WriteTo writes the whole stream: header, frames and trailer by one Write
-	// each.
+	// WriteTo writes the whole stream, with one Write each for the header, every frame and the trailer.
 	WriteTo(w io.Writer) (int64, error)
-	// WriteFrames writes the frames from the key on, which one begins with.
+	// WriteFrames writes the frames, starting with the one whose first key is from.
 	WriteFrames(w io.Writer, from []byte) error
-	// Close ends the view.
+	// Close releases the view.
 	Close()
 }
 
-// Pins are the views that are pinned for members which fetch them: one for each
-// shard at most. Its methods may be called from any goroutine.
+// Pins holds the views that other members are fetching, at most one per shard. It is safe for concurrent use.
 type Pins struct {
 	mu      sync.Mutex // guards the rest
 	pins    map[uint16]*pin
 	closed  bool
 	served  time.Time      // when a chunk was last requested
-	reading sync.WaitGroup // what uses a view
+	reading sync.WaitGroup // goroutines that are using a view
 }
 
 // pin is a pinned view.
 type pin struct {
 	shard    uint16
 	view     View
-	manifest *Manifest // nil: it is being measured, or that has failed
+	manifest *Manifest // nil while it is being computed, or if that failed
 	err      error
 	cut      *cutter
 	ready    chan struct{}
 
-	users    int // guarded by Pins.mu, like the rest
+	users    int // guarded by Pins.mu, as are the fields below
 	released bool
 	idle     *time.Timer
 	life     *time.Timer
@@ -66,12 +61,10 @@ type pin struct {
 // NewPins returns an empty set.
 func NewPins() *Pins { return &Pins{pins: map[uint16]*pin{}} }
 
-// Pin returns the manifest of a view that has applied index at least. The view
-// that is pinned already serves again where it can, so that a transfer that was
-// cut off goes on; otherwise open is called, and its view, which pins what the
-// state deletes meanwhile, is read once, at rate bytes a second (0: as fast as
-// can be). It is released when nobody has asked for a chunk for Idle, and after
-// Life, whatever comes.
+// Pin returns the manifest of a view of the shard. It reuses the pinned view if that has applied at least
+// index, so that an interrupted transfer can resume. Otherwise it calls open and reads the new view once, at
+// rate bytes per second (0 means unlimited). A view keeps deleted data on disk, so it is released after Idle
+// without a chunk request, and at the latest after Life.
 func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, open func() View) (*Manifest, error) {
 	for {
 		p.mu.Lock()
@@ -99,8 +92,8 @@ func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, 
 	}
 }
 
-// serves reports whether a measured pin can serve again, and lets it go
-// otherwise.
+// reuseOrRelease reports whether the pin n is valid and has applied index. If so it resets the idle timer, and
+// otherwise it releases the pin.
 func (p *Pins) serves(n *pin, index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -112,10 +105,10 @@ func (p *Pins) serves(n *pin, index uint64) bool {
 	return false
 }
 
-// measure reads the view once.
+// buildManifest opens a view for n, reads it once to compute its manifest, and starts the expiry timers.
 func (p *Pins) measure(ctx context.Context, n *pin, rate int64, open func() View) (*Manifest, error) {
 	view, cut := open(), newCutter()
-	// What sets the pace stands beside the cutter, which is given whole frames.
+	// Throttle a parallel writer, because the chunker needs whole frames.
 	_, err := view.WriteTo(io.MultiWriter(cut, throttle.NewWriter(ctx, io.Discard, rate)))
 	m := &Manifest{Chunks: cut.chunks}
 	_, _ = rand.Read(m.ID[:]) // never fails
@@ -141,14 +134,14 @@ func (p *Pins) measure(ctx context.Context, n *pin, rate int64, open func() View
 	return n.manifest, n.err
 }
 
-// expire releases a pin whose time has come.
+// expire releases a pin when one of its timers fires.
 func (p *Pins) expire(n *pin) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.releaseLocked(n)
 }
 
-// Chunk is a chunk of a pinned view.
+// Chunk returns chunk i of a pinned view. It fails with ErrReleased if the view is no longer pinned.
 func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 	p.mu.Lock()
 	n := p.pins[shard]
@@ -176,7 +169,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 	return b, err
 }
 
-// Release ends a pin before its time: its receiver has all.
+// Release releases a pin early, once its receiver has all chunks.
 func (p *Pins) Release(shard uint16, id ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -205,7 +198,7 @@ func (p *Pins) LastTransfer(shard uint16) time.Time {
 	return p.served
 }
 
-// Drop ends the pin of a shard, whatever its id.
+// Drop releases the shard's pin, whatever its ID.
 func (p *Pins) Drop(shard uint16) {
 	p.mu.Lock()
 	if n := p.pins[shard]; n != nil {
@@ -214,7 +207,7 @@ func (p *Pins) Drop(shard uint16) {
 	p.mu.Unlock()
 }
 
-// releaseLocked takes the pin away; the last that reads it closes the view.
+// releaseLocked removes the pin. Its view is closed now, or by its last reader.
 func (p *Pins) releaseLocked(n *pin) {
 	if n.released {
 		return
@@ -232,7 +225,7 @@ func (p *Pins) releaseLocked(n *pin) {
 	}
 }
 
-// leaveLocked ends a reading.
+// leaveLocked ends one use of the pin, and closes the view if it was the last use of a released pin.
 func (p *Pins) leaveLocked(n *pin) {
 	n.users--
 	if n.released && n.users == 0 {
