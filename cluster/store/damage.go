@@ -23,15 +23,17 @@ var ErrDamaged = errors.New("this replica is damaged and must be rebuilt from th
 var ErrForgotten = fmt.Errorf("the log has lost a vote: %w", ErrDamaged)
 
 // unknownShard is the name of the damage record for damage that cannot be attributed to a shard.
-const unknown = "unknown"
+const unknownShard = "unknown"
 
 // damageRecords returns the directory of damage records.
-func (s *Store) notes() notes { return notes{fs: s.o.FS, dir: s.path("damaged")} }
+func (s *Store) damageRecords() damageRecords {
+	return damageRecords{fs: s.o.FS, dir: s.path("damaged")}
+}
 
 // Damaged returns an error wrapping ErrDamaged if damage has been recorded for the shard. Log and State refuse
 // such a shard until Drop.
 func (s *Store) Damaged(shard uint16) error {
-	text, ok := s.notes().read(strconv.Itoa(int(shard)))
+	text, ok := s.damageRecords().read(strconv.Itoa(int(shard)))
 	if !ok {
 		return nil
 	}
@@ -39,16 +41,16 @@ func (s *Store) Damaged(shard uint16) error {
 }
 
 // recordDamage durably records that the shard is damaged, so that the next start refuses it.
-func (s *Store) noteDamage(shard uint16, found error) error {
-	return s.notes().write(strconv.Itoa(int(shard)), found.Error())
+func (s *Store) recordDamage(shard uint16, found error) error {
+	return s.damageRecords().write(strconv.Itoa(int(shard)), found.Error())
 }
 
 // failRead fails the store after a read error in a shard. Unlike an I/O error, corruption would stop the node
 // again after a restart, so it is also recorded, and the next start refuses only that shard.
 func (s *Store) failRead(what string, shard uint16, err error) error {
-	err = s.named(what, err)
-	if damaged(err) {
-		if e := s.noteDamage(shard, err); e != nil {
+	err = s.withDamagedPath(what, err)
+	if isCorruption(err) {
+		if e := s.recordDamage(shard, err); e != nil {
 			s.o.Log.Warn("failed to record the damage for the next start", "shard", shard, "err", e)
 		}
 	}
@@ -59,18 +61,18 @@ func (s *Store) failRead(what string, shard uint16, err error) error {
 // has already been recorded, because a refused shard's files remain until it is dropped. If the damaged table
 // spans several shards, the next start determines which one is affected.
 func (s *Store) failBackground(what string, err error) {
-	err = s.named(what, fmt.Errorf("%s: work in the background: %w", what, err))
-	if !damaged(err) {
+	err = s.withDamagedPath(what, fmt.Errorf("%s: work in the background: %w", what, err))
+	if !isCorruption(err) {
 		_ = s.fail(err)
 		return
 	}
-	if s.notes().exist() {
+	if s.damageRecords().exist() {
 		s.o.Log.Error("a compaction read a file that is already known to be damaged", "err", err)
 		return
 	}
 	if info := pebble.ExtractDataCorruptionInfo(err); info != nil && len(info.Bounds.Start) >= rows.PrefixLen && len(info.Bounds.End.Key) >= rows.PrefixLen {
 		if shard := rows.ShardOf(info.Bounds.Start); rows.ShardOf(info.Bounds.End.Key) == shard {
-			if text, ok := s.mended.Load(shard); ok && strings.Contains(text.(string), info.Path) {
+			if text, ok := s.droppedDamage.Load(shard); ok && strings.Contains(text.(string), info.Path) {
 				s.o.Log.Info("a damaged file was removed together with its shard", "shard", shard, "err", err)
 				return
 			}
@@ -78,7 +80,7 @@ func (s *Store) failBackground(what string, err error) {
 			return
 		}
 	}
-	if e := s.notes().write(unknown, err.Error()); e != nil {
+	if e := s.damageRecords().write(unknownShard, err.Error()); e != nil {
 		s.o.Log.Warn("failed to record the damage for the next start", "err", e)
 	}
 	_ = s.fail(err)
@@ -86,15 +88,15 @@ func (s *Store) failBackground(what string, err error) {
 
 // findDamagedShards verifies every shard if unattributed damage was recorded. If it finds none, the damage is
 // in unused data, and the record is kept so that compactions that hit it do not stop the node.
-func (s *Store) inspect() error {
-	text, ok := s.notes().read(unknown)
+func (s *Store) findDamagedShards() error {
+	text, ok := s.damageRecords().read(unknownShard)
 	if !ok {
 		return nil
 	}
 	s.o.Log.Warn("reading all shards to find the damaged one", "found", text)
 	found := false
 	for shard := range 1 << 16 {
-		err := s.verify(uint16(shard))
+		err := s.verifyShard(uint16(shard))
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			return err
 		}
@@ -104,17 +106,17 @@ func (s *Store) inspect() error {
 		s.o.Log.Error("a file is damaged in a part that no shard uses; let the node rejoin as new when convenient", "found", text)
 		return nil
 	}
-	return s.notes().remove(unknown)
+	return s.damageRecords().remove(unknownShard)
 }
 
 // isCorruption reports whether err indicates corrupt data rather than an I/O failure.
-func damaged(err error) bool {
+func isCorruption(err error) bool {
 	return pebble.IsCorruptionError(err) || errors.Is(err, raftlog.ErrDamaged) || errors.Is(err, filesystem.ErrDamaged) || errors.Is(err, rows.ErrDamaged)
 }
 
 // verifyShard reads a shard's entire log and state and returns an error that names any damaged file. It
 // records the damage, so that the shard is refused, but does not fail the store.
-func (s *Store) verify(shard uint16) error {
+func (s *Store) verifyShard(shard uint16) error {
 	for _, part := range []struct {
 		what string
 		db   *pebble.DB
@@ -124,9 +126,9 @@ func (s *Store) verify(shard uint16) error {
 		if err == nil {
 			continue
 		}
-		err = fmt.Errorf("shard %d: verify %s: %w", shard, part.what, s.named(part.what, err))
-		if damaged(err) {
-			err = errors.Join(fmt.Errorf("%w: %w", ErrDamaged, err), s.noteDamage(shard, err))
+		err = fmt.Errorf("shard %d: verify %s: %w", shard, part.what, s.withDamagedPath(part.what, err))
+		if isCorruption(err) {
+			err = errors.Join(fmt.Errorf("%w: %w", ErrDamaged, err), s.recordDamage(shard, err))
 		}
 		return err
 	}

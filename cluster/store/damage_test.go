@@ -427,9 +427,9 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 		t.Errorf("a damaged replica was opened: %v", err)
 	}
 	everything := func() error {
-		return errors.Join(s.verify(0), s.verify(2))
+		return errors.Join(s.verifyShard(0), s.verifyShard(2))
 	}
-	if err := errors.Join(everything(), s.Drop(1), everything(), s.verify(1)); err != nil {
+	if err := errors.Join(everything(), s.Drop(1), everything(), s.verifyShard(1)); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {

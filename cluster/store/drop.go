@@ -31,7 +31,7 @@ func (s *Store) Drop(shard uint16) error {
 	}
 	st := s.states[shard]
 	if st != nil {
-		st.gone.Store(true)
+		st.dropped.Store(true)
 	}
 	delete(s.logs, shard)
 	delete(s.states, shard)
@@ -43,13 +43,13 @@ func (s *Store) Drop(shard uint16) error {
 		st.mu.Unlock()
 	}
 
-	if err := s.clear("log", s.log, shard, pebble.Sync); err != nil {
+	if err := s.deleteShardKeys("log", s.log, shard, pebble.Sync); err != nil {
 		return err
 	}
-	if err := snapshot.Remove(s.o.FS, s.snapshotsOf(shard)); err != nil {
+	if err := snapshot.Remove(s.o.FS, s.snapshotDir(shard)); err != nil {
 		return s.fail(fmt.Errorf("drop shard %d: %w", shard, err))
 	}
-	if err := s.clear("state", s.state, shard, pebble.NoSync); err != nil {
+	if err := s.deleteShardKeys("state", s.state, shard, pebble.NoSync); err != nil {
 		return err
 	}
 	if err := s.FlushState(); err != nil {
@@ -64,17 +64,17 @@ func (s *Store) Drop(shard uint16) error {
 	if err := s.marks.Drop(shard); err != nil {
 		return err
 	}
-	if text, ok := s.notes().read(strconv.Itoa(int(shard))); ok {
-		s.mended.Store(shard, text)
+	if text, ok := s.damageRecords().read(strconv.Itoa(int(shard))); ok {
+		s.droppedDamage.Store(shard, text)
 	}
-	if err := s.notes().remove(strconv.Itoa(int(shard))); err != nil {
+	if err := s.damageRecords().remove(strconv.Itoa(int(shard))); err != nil {
 		return s.fail(fmt.Errorf("drop shard %d: %w", shard, err))
 	}
 	return nil
 }
 
 // deleteShardKeys deletes all of a shard's keys from one database.
-func (s *Store) clear(what string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
+func (s *Store) deleteShardKeys(what string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
 	from, to := rows.Span(shard)
 	batch := db.NewBatch()
 	if err := batch.DeleteRange(from, to, nil); err != nil {

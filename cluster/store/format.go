@@ -16,10 +16,10 @@ type format struct {
 }
 
 // formatAt returns the Pebble format allowed at a cluster format version.
-func formatAt(level int) pebble.FormatMajorVersion { return formatOf(formats, level) }
+func formatAt(level int) pebble.FormatMajorVersion { return selectFormat(formats, level) }
 
 // selectFormat returns the last format in all that is allowed at level, or else the first.
-func formatOf(all []format, level int) pebble.FormatMajorVersion {
+func selectFormat(all []format, level int) pebble.FormatMajorVersion {
 	newest := all[0].pebble
 	for _, f := range all {
 		if f.level <= level {

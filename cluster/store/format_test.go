@@ -30,7 +30,7 @@ func TestRaiseTheFormatOfFiles(t *testing.T) {
 func TestTheFormatWaitsForTheUpgrade(t *testing.T) {
 	all := []format{{0, 24}, {9, 26}, {12, 27}}
 	for level, want := range map[int]pebble.FormatMajorVersion{0: 24, 8: 24, 9: 26, 11: 26, 12: 27, 99: 27} {
-		if got := formatOf(all, level); got != want {
+		if got := selectFormat(all, level); got != want {
 			t.Errorf("level %d: format %d, want %d", level, got, want)
 		}
 	}

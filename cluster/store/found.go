@@ -38,14 +38,14 @@ type Founding struct {
 // and the log can never be replayed onto an empty state. Everything is durable when Found returns. After an
 // error or crash, the shard is refused at startup with ErrUnfounded, and Found may be called again.
 func (s *Store) Found(shard uint16, f Founding, r io.Reader) error {
-	if err := s.found(shard, f, r); err != nil {
+	if err := s.bootstrapFromStream(shard, f, r); err != nil {
 		return fmt.Errorf("found shard %d: %w", shard, err)
 	}
 	return nil
 }
 
 // bootstrapFromStream implements Found.
-func (s *Store) found(shard uint16, f Founding, r io.Reader) error {
+func (s *Store) bootstrapFromStream(shard uint16, f Founding, r io.Reader) error {
 	log, err := s.Log(shard)
 	if err != nil {
 		return err

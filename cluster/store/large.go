@@ -21,7 +21,7 @@ func (s *Store) openLarge() error {
 		return err
 	}
 	if s.large, err = rows.Open(s.state, files); err != nil {
-		return fmt.Errorf("read state: %w", s.named("state", err))
+		return fmt.Errorf("read state: %w", s.withDamagedPath("state", err))
 	}
 	return nil
 }
@@ -71,7 +71,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 	slices.Sort(ids)
 	complete = true
 	for _, id := range slices.Compact(ids) {
-		switch log, state := s.opened.get(id); {
+		switch log, state := s.openShards.get(id); {
 		case s.Damaged(id) != nil: // its values are never read again
 		case log == nil || state == nil:
 			complete = false
@@ -153,7 +153,7 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 		if err := shard.state.writeChanges(); err != nil {
 			return total, err
 		}
-		moved, err := s.large.Inline(shard.id, owner{shard.state}, file, moveRows)
+		moved, err := s.large.Inline(shard.id, lockableState{shard.state}, file, moveRows)
 		if total += moved; err != nil {
 			return total, err
 		}
@@ -170,7 +170,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 	if err := s.FlushState(); err != nil {
 		return err
 	}
-	if err := s.commits("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
+	if err := s.runCommitStep("sync log", func() error { return s.log.LogData([]byte("cut"), pebble.Sync) }); err != nil {
 		return err
 	}
 	if !s.large.Readers.Wait(ctx, readerWait) {
@@ -185,17 +185,17 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 }
 
 // lockableState adapts a State to rows.State.
-type owner struct{ *State }
+type lockableState struct{ *State }
 
-func (o owner) Lock()   { o.mu.Lock() }
-func (o owner) Unlock() { o.mu.Unlock() }
+func (o lockableState) Lock()   { o.mu.Lock() }
+func (o lockableState) Unlock() { o.mu.Unlock() }
 
 // Fail implements rows.State.
-func (o owner) Fail(err error) error { return o.store.failRead("state", o.shard, err) }
+func (o lockableState) Fail(err error) error { return o.store.failRead("state", o.shard, err) }
 
 // Write implements rows.State.
-func (o owner) Write(b *pebble.Batch) error {
-	if o.gone.Load() {
+func (o lockableState) Write(b *pebble.Batch) error {
+	if o.dropped.Load() {
 		return b.Close()
 	}
 	return o.store.commit("write state", b, pebble.NoSync)

@@ -235,7 +235,7 @@ func TestADamagedLargeValueStopsTheNode(t *testing.T) {
 	o.Fatal = func(err error) { failed = err }
 	s = openWith(t, o)
 	defer func() { _ = s.Close() }()
-	err := s.verify(1)
+	err := s.verifyShard(1)
 	if !errors.Is(err, rows.ErrDamaged) || !errors.Is(err, ErrDamaged) || failed != nil {
 		t.Errorf("verify: %v, failed %v", err, failed)
 	}

@@ -15,43 +15,43 @@ import (
 const (
 	// lockTimeout is how long to wait for another process that may be exiting, which takes just over ten
 	// seconds with the default drain_grace. lockPollInterval is the time between checks.
-	ownerPatience = 20 * time.Second
-	ownerPause    = 50 * time.Millisecond
+	lockTimeout      = 20 * time.Second
+	lockPollInterval = 50 * time.Millisecond
 )
 
 // AwaitOwner waits until no other process has locked the data directory. After 20 seconds it fails with an
 // error that names that process. Nothing in the directory may be read before it returns, since the other
 // process is still writing.
 func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
-	owner, has := ownerOf(dir)
+	owner, has := lockHolder(dir)
 	if !has {
 		return nil
 	}
-	log.Warn("the data directory is in use; wait for the other process to exit", "dir", dir, "owner", owner, "at_most", ownerPatience)
-	ctx, cancel := context.WithTimeout(ctx, ownerPatience)
+	log.Warn("the data directory is in use; wait for the other process to exit", "dir", dir, "owner", owner, "at_most", lockTimeout)
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
-	tick := time.NewTicker(ownerPause)
+	tick := time.NewTicker(lockPollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return inUse(dir)
+			return inUseError(dir)
 		}
-		if _, has := ownerOf(dir); !has {
+		if _, has := lockHolder(dir); !has {
 			return nil
 		}
 	}
 }
 
 // inUseError returns the error for a data directory that another process has locked.
-func inUse(dir string) error {
-	owner, _ := ownerOf(dir)
+func inUseError(dir string) error {
+	owner, _ := lockHolder(dir)
 	return fmt.Errorf("%s is in use: another quorumta process is running on it (%s); stop that process first", dir, owner)
 }
 
 // lockHolder describes the process that holds the lock on the log database, if there is one.
-func ownerOf(dir string) (owner string, has bool) {
+func lockHolder(dir string) (owner string, has bool) {
 	f, err := os.Open(filepath.Join(dir, "log", "LOCK"))
 	if err != nil {
 		return "", false // the directory has never been used

@@ -53,7 +53,7 @@ func (s *Store) openPebbles() (err error) {
 	if err := s.openLarge(); err != nil {
 		return err
 	}
-	return s.inspect()
+	return s.findDamagedShards()
 }
 
 // openPebble checks and opens one database, and keeps the mark of its MANIFEST up to date.
@@ -71,10 +71,10 @@ func (s *Store) openPebble(what string, o *pebble.Options, manifest uint16, wal 
 	o.FS = filesystem.Watch(o.FS, func(l filesystem.Length) { m.Raise(l.Number, uint64(l.Bytes)) })
 	db, err := s.openOrGiveUp(dir, o)
 	if errors.Is(err, syscall.EAGAIN) { // the directory is locked
-		return nil, inUse(s.o.Dir)
+		return nil, inUseError(s.o.Dir)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open %s in %s: %w", what, dir, s.named(what, err))
+		return nil, fmt.Errorf("open %s in %s: %w", what, dir, s.withDamagedPath(what, err))
 	}
 	return db, nil
 }
@@ -171,6 +171,6 @@ func (s *Store) closePebble(what string, db *pebble.DB) (err error) {
 
 // withDamagedPath adds the damaged file's path to an error from the database in dir, if the error identifies
 // one.
-func (s *Store) named(dir string, err error) error {
+func (s *Store) withDamagedPath(dir string, err error) error {
 	return filesystem.Named(s.o.FS, s.path(dir), err)
 }

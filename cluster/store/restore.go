@@ -55,7 +55,7 @@ func (st *State) replace(in *stream.Reader, now rows.Head) error {
 	if err := st.beginRestore(*st.head.Load()); err != nil {
 		return err
 	}
-	if err := st.fill(in); err != nil {
+	if err := st.writePairs(in); err != nil {
 		return err
 	}
 	return st.endRestore(now)
@@ -89,7 +89,7 @@ func (st *State) beginRestore(old rows.Head) error {
 }
 
 // writePairs writes the stream's pairs to the state in batches.
-func (st *State) fill(in *stream.Reader) error {
+func (st *State) writePairs(in *stream.Reader) error {
 	var batch *pebble.Batch
 	commit := func() error {
 		if batch == nil {
@@ -97,7 +97,7 @@ func (st *State) fill(in *stream.Reader) error {
 		}
 		b := batch
 		batch = nil
-		if st.gone.Load() {
+		if st.dropped.Load() {
 			return errors.Join(ErrDropped, b.Close())
 		}
 		return st.store.commit("restore state", b, pebble.NoSync)

@@ -23,7 +23,7 @@ func (s *Store) Snapshots(shard uint16, state *State) (*Snapshots, error) {
 	}
 	some, err := n.Resume()
 	if err == nil && !some {
-		err = s.nothingLost(shard, state)
+		err = s.checkNoSnapshotNeeded(shard, state)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots of shard %d: %w", shard, err)
@@ -36,10 +36,10 @@ func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
 	n, err := snapshot.New(snapshot.Options{
 		Shard:  shard,
 		State:  state,
-		Live:   state.live,
-		Verify: state.verify,
+		Live:   state.liveStream,
+		Verify: state.verifyStream,
 		FS:     s.o.FS,
-		Path:   s.snapshotsOf(shard),
+		Path:   s.snapshotDir(shard),
 		Log:    s.o.Log,
 		Fail:   s.fail,
 	})
@@ -53,24 +53,24 @@ func (s *Store) openSnapshots(shard uint16, state *State) (*Snapshots, error) {
 }
 
 // snapshotDir returns the directory of a shard's snapshots.
-func (s *Store) snapshotsOf(shard uint16) string {
+func (s *Store) snapshotDir(shard uint16) string {
 	return s.path("snapshots", strconv.Itoa(int(shard)))
 }
 
 // liveStream returns a snapshot stream of the current state.
-func (st *State) live() (now snapshot.Stream, err error) {
+func (st *State) liveStream() (now snapshot.Stream, err error) {
 	view := st.View()
 	if now.Size, err = view.Size(); err != nil {
 		view.Close()
 		return now, err
 	}
-	now.Header = headerOf(view.header())
+	now.Header = snapshotHeader(view.header())
 	now.ReadCloser = stream.Live(view)
 	return now, nil
 }
 
 // verifyStream reads a whole stream and checks that it is intact and belongs to this shard.
-func (st *State) verify(r io.Reader) (snapshot.Header, error) {
+func (st *State) verifyStream(r io.Reader) (snapshot.Header, error) {
 	in := stream.NewReader(r)
 	h, err := in.Header()
 	if err == nil {
@@ -79,17 +79,17 @@ func (st *State) verify(r io.Reader) (snapshot.Header, error) {
 	if err == nil {
 		err = in.Verify()
 	}
-	return headerOf(h), err
+	return snapshotHeader(h), err
 }
 
 // snapshotHeader converts a stream header for package snapshot.
-func headerOf(h stream.Header) snapshot.Header {
+func snapshotHeader(h stream.Header) snapshot.Header {
 	return snapshot.Header{Applied: h.Applied, Lineage: h.Lineage}
 }
 
 // checkNoSnapshotNeeded returns an error if a shard without a snapshot should have one: a log is compacted
 // only behind a snapshot, and a restored state always comes with one.
-func (s *Store) nothingLost(shard uint16, state *State) error {
+func (s *Store) checkNoSnapshotNeeded(shard uint16, state *State) error {
 	if state.Lineage() != [16]byte{} {
 		return ErrUnfounded
 	}
@@ -99,7 +99,7 @@ func (s *Store) nothingLost(shard uint16, state *State) error {
 	}
 	if first, _ := l.FirstIndex(); first > 1 {
 		return fmt.Errorf("the log begins at entry %d, and the snapshot before it is missing from %s: %w",
-			first, s.snapshotsOf(shard), ErrDamaged)
+			first, s.snapshotDir(shard), ErrDamaged)
 	}
 	return nil
 }

@@ -15,11 +15,11 @@ import (
 // State is one shard's replicated state. Only one goroutine at a time may use Update. All other methods are
 // safe for concurrent use.
 type State struct {
-	store  *Store
-	shard  uint16
-	writes raftlog.Stopwatch
-	gone   atomic.Bool  // dropped is set by Store.Drop
-	views  atomic.Int64 // number of open views
+	store   *Store
+	shard   uint16
+	writes  raftlog.Stopwatch
+	dropped atomic.Bool  // dropped is set by Store.Drop
+	views   atomic.Int64 // number of open views
 
 	head    atomic.Pointer[rows.Head] // replaced under mu
 	durable uint64                    // applied index at the last flush; guarded by store.mu
@@ -43,7 +43,7 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 			return nil, err
 		}
 		st = &State{store: s, shard: shard}
-		if err := st.load(cluster); err != nil {
+		if err := st.loadHead(cluster); err != nil {
 			return nil, fmt.Errorf("open state of shard %d: %w", shard, err)
 		}
 	}
@@ -55,9 +55,9 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 }
 
 // loadHead reads the state's head from disk, or creates one for a new state.
-func (st *State) load(cluster string) error {
+func (st *State) loadHead(cluster string) error {
 	h, err := st.store.large.Head(st.store.state, st.shard)
-	if damaged(err) {
+	if isCorruption(err) {
 		return st.store.failRead("state", st.shard, err)
 	}
 	if err != nil {
@@ -130,14 +130,14 @@ func (st *State) Get(key []byte) ([]byte, bool) {
 	row, changed := st.changes.Get(key)
 	st.mu.Unlock()
 	if changed {
-		return st.value(row)
+		return st.resolveRow(row)
 	}
-	return get(st.store, st.store.state, rows.Name(st.shard, rows.Shared, key))
+	return mustGet(st.store, st.store.state, rows.Name(st.shard, rows.Shared, key))
 }
 
 // resolveRow returns the value of a buffered row, reading it from a bulk file if necessary, or false for a
 // deleted row. It panics on a read error.
-func (st *State) value(row []byte) ([]byte, bool) {
+func (st *State) resolveRow(row []byte) ([]byte, bool) {
 	if row == nil {
 		return nil, false
 	}
@@ -157,7 +157,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 	st.mu.Unlock()
 	// If the store is dead or the shard was dropped, the in-memory head may not match the snapshot.
 	var err error
-	if st.store.Err() != nil || st.gone.Load() {
+	if st.store.Err() != nil || st.dropped.Load() {
 		h, err = st.store.large.Head(snap, st.shard)
 	}
 	return snap, h, err
@@ -165,7 +165,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *rows.Head, error) {
 
 // mustGet returns the value of a key, which the caller may retain. On a read error it fails the store and
 // panics.
-func get(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
+func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 	v, ok, err := s.large.Get(r, key)
 	if err != nil {
 		panic(s.failRead("state", rows.ShardOf(key), fmt.Errorf("read state: %w", err)))
@@ -175,7 +175,7 @@ func get(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 
 // mustScan calls f for the keys in [from, to), without their prefix, until f returns false. It panics as
 // mustGet does.
-func scan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
+func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
 	if err := s.large.Scan(r, from, to, f); err != nil {
 		panic(s.failRead("state", rows.ShardOf(from), fmt.Errorf("read state: %w", err)))
 	}

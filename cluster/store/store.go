@@ -81,7 +81,7 @@ type Store struct {
 	large   *rows.Rows // the state's rows and the bulk files
 	erasure erasure
 
-	opened
+	openShards
 }
 
 // failure records that the store has failed.
@@ -92,18 +92,18 @@ type failure struct {
 }
 
 // openShards holds the logs and states that have been opened.
-type opened struct {
+type openShards struct {
 	mu       sync.Mutex // guards states and logs
 	states   map[uint16]*State
 	logs     map[uint16]*Log
 	logCount atomic.Int64
 	// droppedDamage holds the damage records of shards dropped in this run. Pebble's background work may still
 	// hit those files for a short time.
-	mended sync.Map
+	droppedDamage sync.Map
 }
 
 // get returns a shard's log and state, each nil unless it is open.
-func (o *opened) get(shard uint16) (*Log, *State) {
+func (o *openShards) get(shard uint16) (*Log, *State) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.logs[shard], o.states[shard]
@@ -121,9 +121,9 @@ func Open(o Options) (*Store, error) {
 		o.Level = func() int { return math.MaxInt }
 	}
 	s := &Store{
-		o:       o,
-		failure: failure{dead: make(chan struct{})},
-		opened:  opened{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
+		o:          o,
+		failure:    failure{dead: make(chan struct{})},
+		openShards: openShards{states: map[uint16]*State{}, logs: map[uint16]*Log{}},
 	}
 	for _, dir := range []string{"log", "state", "bulk", "snapshots", "marks", "damaged"} {
 		if err := o.FS.MkdirAll(s.path(dir), 0o700); err != nil {
@@ -139,7 +139,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s.o.FS = filesystem.TimeReads(s.ballast.FS(), s.reads.Start)
-	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recent(), minCache))
+	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recentBytes(), minCache))
 	defer s.cache.Unref() // the databases hold their own references
 	if err := s.openPebbles(); err != nil {
 		return nil, errors.Join(err, s.closePebbles())
@@ -156,7 +156,7 @@ func Open(o Options) (*Store, error) {
 }
 
 // recentBytes returns the total cache size for the recent entries of all logs.
-func (s *Store) recent() int64 { return s.o.MemoryBytes / recentShare }
+func (s *Store) recentBytes() int64 { return s.o.MemoryBytes / recentShare }
 
 // FS returns the store's file system. When the disk is full, its writes use up the ballast and then wait for
 // free space.
@@ -240,7 +240,7 @@ func (s *Store) fail(err error) error {
 // commit commits a batch and closes it.
 func (s *Store) commit(what string, b *pebble.Batch, o *pebble.WriteOptions) (err error) {
 	defer b.Close()
-	return s.commits(what, func() error { return b.Commit(o) })
+	return s.runCommitStep(what, func() error { return b.Commit(o) })
 }
 
 // commitLog is like commit for a batch of the log database. It first waits for any WAL switch.
@@ -251,13 +251,13 @@ func (s *Store) commitLog(what string, b *pebble.Batch, o *pebble.WriteOptions) 
 
 // commitLogAsync commits a log batch without waiting for its sync. If it returns nil, the changes are
 // readable, and another goroutine later closes the batch and calls synced with the result of the sync.
-func (s *Store) commitSoon(what string, b *pebble.Batch, synced func(error)) error {
+func (s *Store) commitLogAsync(what string, b *pebble.Batch, synced func(error)) error {
 	s.erasure.awaitWAL()
-	if err := s.commits(what, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
+	if err := s.runCommitStep(what, func() error { return s.log.ApplyNoSyncWait(b, pebble.Sync) }); err != nil {
 		return err // Pebble may still be using the batch, so do not close it
 	}
 	s.syncing.Go(func() {
-		err := s.commits(what, b.SyncWait)
+		err := s.runCommitStep(what, b.SyncWait)
 		_ = b.Close() // the batch is already committed
 		synced(err)
 	})
@@ -266,7 +266,7 @@ func (s *Store) commitSoon(what string, b *pebble.Batch, synced func(error)) err
 
 // runCommitStep runs one step of a commit, and fails the store on an error or panic. It also checks the store
 // afterward, because after a failed sync Pebble calls its logger's Fatalf and reports success.
-func (s *Store) commits(what string, step func() error) (err error) {
+func (s *Store) runCommitStep(what string, step func() error) (err error) {
 	if err := s.Err(); err != nil {
 		return err
 	}
@@ -301,9 +301,9 @@ func (s *Store) Log(shard uint16) (*Log, error) {
 	l, err := raftlog.Open(shard, raftlog.Options{
 		DB:     s.log,
 		Commit: s.commitLog,
-		Soon:   s.commitSoon,
+		Soon:   s.commitLogAsync,
 		Fail:   func(err error) error { return s.failRead("log", shard, err) },
-		Recent: func() int64 { return s.recent() / max(s.logCount.Load(), 1) },
+		Recent: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
 		Bulk:   s.large.Files,
 		Apart:  s.o.Apart,
 	})

@@ -21,22 +21,22 @@ import (
 // larger the state's is, the more mail comes and goes without being flushed. Each database may have three
 // before writes stall, so memtables use at most 3/4.
 const (
-	share        = 8
-	memtables    = 3
-	minMemtable  = 256 << 10
-	maxMemtable  = 64 << 20
-	logMemtable  = 8 << 20 // maximum size of the log's memtable
-	separateFrom = 1024    // values of this size or more go to blob files
+	memtableShare = 8
+	maxMemtables  = 3
+	minMemtable   = 256 << 10
+	maxMemtable   = 64 << 20
+	logMemtable   = 8 << 20 // maximum size of the log's memtable
+	separateFrom  = 1024    // values of this size or more go to blob files
 
 	// l0Threshold is the number of overlapping flushes, which Pebble counts twice, that triggers a compaction.
 	// Their tables hold only keys, so they are small and filters serve most reads, whereas each compaction
 	// rewrites the level below. With Pebble's default of 4, every state flush caused a compaction, which took
 	// a quarter of the node's time.
-	overlaps = 20
+	l0Threshold = 20
 	// tombstoneDensity is the fraction of a table's blocks that must be full of tombstones to trigger a
 	// compaction. Every flush of a busy state exceeds Pebble's default of 0.1, because mail comes and goes
 	// within it, and those compactions took a tenth of the node's time. Draining a backlog exceeds this value.
-	dense = 0.5
+	tombstoneDensity = 0.5
 	// stateTable is the target size in bytes of the state's L0 tables; it doubles with each level. A flush is
 	// split where a table would overlap ten times its size in the level below. New mail occupies a few narrow
 	// key ranges, one per kind of row, and a table that spans two of them makes each compaction rewrite the
@@ -53,15 +53,15 @@ const (
 )
 
 // commonOptions returns the options shared by both databases. what is "log" or "state".
-func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
+func (s *Store) commonOptions(what string, blobs *blobRewrites) *pebble.Options {
 	failed := func(err error) { s.failBackground(what, err) }
 	o := &pebble.Options{
 		FS:                          filesystem.ReportBlobs(s.o.FS, failed),
 		Cache:                       s.cache,
 		FormatMajorVersion:          formatAt(s.o.Level()),
-		MemTableSize:                uneven(min(max(s.o.MemoryBytes/share, minMemtable), maxMemtable)),
-		MemTableStopWritesThreshold: memtables,
-		L0CompactionThreshold:       overlaps,
+		MemTableSize:                jitteredSize(min(max(s.o.MemoryBytes/memtableShare, minMemtable), maxMemtable)),
+		MemTableStopWritesThreshold: maxMemtables,
+		L0CompactionThreshold:       l0Threshold,
 		L0StopWritesThreshold:       64,
 		FlushDelayDeleteRange:       10 * time.Second,
 		MaxManifestFileSize:         maxManifest,
@@ -87,7 +87,7 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 			},
 		},
 	}
-	o.Experimental.TombstoneDenseCompactionThreshold = dense
+	o.Experimental.TombstoneDenseCompactionThreshold = tombstoneDensity
 	// Entries and content are written once and deleted soon. In blob files, compactions do not rewrite them.
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
 		return pebble.ValueSeparationPolicy{
@@ -102,16 +102,16 @@ func (s *Store) common(what string, blobs *blobRewrites) *pebble.Options {
 
 // jitteredSize returns a random memtable size between 3/5 of limit and limit. Replicas receive the same
 // writes, so with equal sizes all would flush at once and leave no quorum free to respond.
-func uneven(most int64) uint64 { return uint64(most - rand.Int64N(most*2/5)) }
+func jitteredSize(limit int64) uint64 { return uint64(limit - rand.Int64N(limit*2/5)) }
 
 // logOptions returns the options for the database of logs, votes and terms.
 func (s *Store) logOptions() *pebble.Options {
-	o := s.common("log", &s.erasure.logBlobs)
+	o := s.commonOptions("log", &s.erasure.logBlobs)
 	// The log's files are rarely read again.
 	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.ForgetBlobs(o.FS), s.o.Synced))
 	// Entries reach a table with any memtable size, since the log is compacted much later. Small memtables are
 	// reused sooner, and faulting in fresh memory costs a writer milliseconds.
-	o.MemTableSize = min(o.MemTableSize, uneven(logMemtable))
+	o.MemTableSize = min(o.MemTableSize, jitteredSize(logMemtable))
 	o.TargetFileSizes[0] = logTable
 	return o
 }
@@ -119,7 +119,7 @@ func (s *Store) logOptions() *pebble.Options {
 // stateOptions returns the options for the database of states. It has no WAL, and has Bloom filters because
 // most reads during apply are for keys that may not exist.
 func (s *Store) stateOptions() *pebble.Options {
-	o := s.common("state", &s.erasure.stateBlobs)
+	o := s.commonOptions("state", &s.erasure.stateBlobs)
 	o.DisableWAL = true
 	o.Experimental.SpanPolicyFunc = splitAtContent
 	o.TargetFileSizes[0] = stateTable

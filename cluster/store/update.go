@@ -37,10 +37,10 @@ func (u *Update) From(data []byte, at Ref) { u.data = &rows.Data{Bytes: data, At
 // Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
-		return get(u.state.store, u.batch, rows.Name(u.state.shard, rows.Shared, key))
+		return mustGet(u.state.store, u.batch, rows.Name(u.state.shard, rows.Shared, key))
 	}
 	if row, changed := u.changes.Get(key); changed {
-		return u.state.value(row)
+		return u.state.resolveRow(row)
 	}
 	return u.state.Get(key)
 }
@@ -49,7 +49,7 @@ func (u *Update) Get(key []byte) ([]byte, bool) {
 // batch as it was when Scan was called, and may modify it.
 func (u *Update) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
-	scan(u.state.store, u.indexed(), from, to, f)
+	mustScan(u.state.store, u.indexedBatch(), from, to, f)
 }
 
 // Set sets the value of a key.
@@ -81,13 +81,13 @@ func (u *Update) Delete(key []byte) {
 func (u *Update) DeleteRange(lo, hi []byte) {
 	from, to := rows.Bounds(u.state.shard, rows.Shared, lo, hi)
 	if bytes.Compare(from, to) < 0 {
-		u.must(u.indexed().DeleteRange(from, to, nil))
+		u.must(u.indexedBatch().DeleteRange(from, to, nil))
 	}
 }
 
 // indexedBatch returns the update's indexed Pebble batch. The first call writes the state's buffered changes
 // to Pebble and moves the update's changes into the batch.
-func (u *Update) indexed() *pebble.Batch {
+func (u *Update) indexedBatch() *pebble.Batch {
 	if u.batch == nil {
 		_ = u.state.writeChanges() // if the store is dead, the update has no effect anyway
 		u.batch = u.state.store.state.NewIndexedBatch()
@@ -160,7 +160,7 @@ func (u *Update) end() {
 
 // advanceLocked replaces the state's head in memory. It is written to Pebble later.
 func (st *State) advanceLocked(h rows.Head) error {
-	if st.gone.Load() {
+	if st.dropped.Load() {
 		return fmt.Errorf("shard %d: %w", st.shard, ErrDropped)
 	}
 	if err := st.store.Err(); err != nil {
@@ -218,7 +218,7 @@ func (st *State) commitLocked(batch *pebble.Batch, h rows.Head) error {
 // writeLocked adds the head to batch and commits it without a sync.
 func (st *State) writeLocked(batch *pebble.Batch, h rows.Head) error {
 	defer st.writes.Start()()
-	if st.gone.Load() {
+	if st.dropped.Load() {
 		return errors.Join(fmt.Errorf("shard %d: %w", st.shard, ErrDropped), batch.Close())
 	}
 	if err := h.Write(batch, st.shard); err != nil {

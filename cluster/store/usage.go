@@ -34,8 +34,8 @@ type PebbleUsage struct {
 
 // Bounds on the assumed output size of one compaction.
 const (
-	leastMerge = 64 << 20
-	mostMerge  = 1 << 30
+	minCompaction = 64 << 20
+	maxCompaction = 1 << 30
 )
 
 // Full reports whether a write has found the disk full and space has not been freed since.
@@ -49,8 +49,8 @@ func (s *Store) Waits() bool { return s.ballast.Waits() }
 func (s *Store) Usage() Usage {
 	log, state := s.log.Metrics(), s.state.Metrics()
 	u := Usage{
-		Log:    usageOf(log),
-		State:  usageOf(state),
+		Log:    pebbleUsage(log),
+		State:  pebbleUsage(state),
 		Large:  s.large.Files.Size(),
 		Cache:  log.BlockCache.Size,
 		Stalls: s.stalls.Load(),
@@ -66,7 +66,7 @@ func (s *Store) Usage() Usage {
 }
 
 // pebbleUsage extracts one database's usage from its metrics.
-func usageOf(m *pebble.Metrics) PebbleUsage {
+func pebbleUsage(m *pebble.Metrics) PebbleUsage {
 	u := PebbleUsage{
 		Disk:      m.DiskSpaceUsage(),
 		Memtables: m.MemTable.Size,
@@ -85,5 +85,5 @@ func usageOf(m *pebble.Metrics) PebbleUsage {
 // given total size, including the WAL, and for two compactions to write their output before their input is
 // deleted.
 func (u PebbleUsage) reserve(memtables uint64) uint64 {
-	return memtables + 2*max(leastMerge, min(u.Debt, mostMerge))
+	return memtables + 2*max(minCompaction, min(u.Debt, maxCompaction))
 }

@@ -47,7 +47,7 @@ func (v *View) Get(key []byte) ([]byte, bool) {
 	if v.snap == nil {
 		return nil, false
 	}
-	return get(v.store, v.snap, rows.Name(v.shard, rows.Shared, key))
+	return mustGet(v.store, v.snap, rows.Name(v.shard, rows.Shared, key))
 }
 
 // Scan calls f for the keys in [lo, hi) in ascending order, until it returns false. A nil hi means the end of
@@ -57,7 +57,7 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 		return
 	}
 	from, to := rows.Bounds(v.shard, rows.Shared, lo, hi)
-	scan(v.store, v.snap, from, to, f)
+	mustScan(v.store, v.snap, from, to, f)
 }
 
 // Applied returns the view's applied index and term.
@@ -78,7 +78,7 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 		return 0, fmt.Errorf("shard %d: the state is being restored", v.shard)
 	}
 	out := stream.NewWriter(w, v.header())
-	err := v.pairs(nil, out.Pair)
+	err := v.eachPair(nil, out.Pair)
 	n, closing := out.Close()
 	if err == nil {
 		err = closing
@@ -96,7 +96,7 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 		return fmt.Errorf("shard %d: the state is being restored", v.shard)
 	}
 	out := stream.Resume(w)
-	if err := v.pairs(from, out.Pair); err != nil {
+	if err := v.eachPair(from, out.Pair); err != nil {
 		return err
 	}
 	return out.Flush()
@@ -104,7 +104,7 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 
 // eachPair calls f for each key and value, starting at from. It reads large values from disk, not from the
 // cache.
-func (v *View) pairs(from []byte, f func(key, value []byte) error) error {
+func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 	return v.walk(from, func(it *pebble.Iterator) error {
 		value, err := it.ValueAndErr()
 		if ref, large := v.store.large.Ref(value); err == nil && large {

@@ -35,7 +35,7 @@ type Reader struct {
 }
 
 // badf returns a formatted error that wraps ErrBad.
-func bad(format string, args ...any) error {
+func badf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBad, fmt.Errorf(format, args...))
 }
 
@@ -43,45 +43,45 @@ func bad(format string, args ...any) error {
 func NewReader(r io.Reader) (*Reader, error) {
 	in := &Reader{r: bufio.NewReaderSize(r, 64<<10), hash: sha256.New()}
 	fixed := make([]byte, headerFixed)
-	if err := in.full(fixed); err != nil {
-		return nil, bad("header: %w", err)
+	if err := in.readFull(fixed); err != nil {
+		return nil, badf("header: %w", err)
 	}
 	if string(fixed[:4]) != magic {
-		return nil, bad("it does not begin with %s", magic)
+		return nil, badf("it does not begin with %s", magic)
 	}
 	v := binary.BigEndian.Uint16(fixed[4:])
 	if v != plainVersion && v != keptVersion {
 		return nil, fmt.Errorf("the backup has version %d; restore it with the newer version of quorumta that wrote it", v)
 	}
-	b, err := in.checked(fixed, int(binary.BigEndian.Uint16(fixed[headerFixed-2:])))
+	b, err := in.readChecked(fixed, int(binary.BigEndian.Uint16(fixed[headerFixed-2:])))
 	if err != nil {
-		return nil, bad("header: %w", err)
+		return nil, badf("header: %w", err)
 	}
 	in.header = Header{Cluster: string(b), Made: time.Unix(0, int64(binary.BigEndian.Uint64(fixed[6:]))).UTC()}
 	if v == keptVersion {
-		if in.header.Kept, err = in.kept(); err != nil {
-			return nil, bad("what is kept beside the shards: %w", err)
+		if in.header.Kept, err = in.readMetadata(); err != nil {
+			return nil, badf("what is kept beside the shards: %w", err)
 		}
 	}
 	return in, nil
 }
 
 // readMetadata reads the cluster metadata of a version 2 backup.
-func (in *Reader) kept() (string, error) {
-	length, err := in.checked(nil, 4)
+func (in *Reader) readMetadata() (string, error) {
+	length, err := in.readChecked(nil, 4)
 	if err != nil {
 		return "", err
 	}
 	n := binary.BigEndian.Uint32(length)
-	if n > mostKept {
-		return "", fmt.Errorf("%d bytes, at most %d", n, mostKept)
+	if n > maxMetadata {
+		return "", fmt.Errorf("%d bytes, at most %d", n, maxMetadata)
 	}
-	b, err := in.checked(nil, int(n))
+	b, err := in.readChecked(nil, int(n))
 	return string(b), err
 }
 
 // readFull fills b and adds it to the digest. End of file is an error.
-func (in *Reader) full(b []byte) error {
+func (in *Reader) readFull(b []byte) error {
 	_, err := io.ReadFull(in.r, b)
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF // io.EOF would signal a complete backup
@@ -94,9 +94,9 @@ func (in *Reader) full(b []byte) error {
 }
 
 // readChecked reads n bytes and verifies the following checksum, which covers before and those bytes.
-func (in *Reader) checked(before []byte, n int) ([]byte, error) {
+func (in *Reader) readChecked(before []byte, n int) ([]byte, error) {
 	b := make([]byte, n+sumSize)
-	if err := in.full(b); err != nil {
+	if err := in.readFull(b); err != nil {
 		return nil, err
 	}
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
@@ -114,54 +114,54 @@ func (in *Reader) Header() Header { return in.header }
 func (in *Reader) Next() (io.Reader, error) {
 	if in.rest != nil {
 		if _, err := io.Copy(io.Discard, in.rest); err != nil {
-			return nil, bad("section %d: %w", in.sections, err)
+			return nil, badf("section %d: %w", in.sections, err)
 		}
 		if in.rest.N > 0 {
-			return nil, bad("section %d is cut short", in.sections)
+			return nil, badf("section %d is cut short", in.sections)
 		}
 		in.rest = nil
 	}
 	mark := make([]byte, 1)
-	if err := in.full(mark); err != nil {
-		return nil, bad("it ends behind section %d: %w", in.sections, err)
+	if err := in.readFull(mark); err != nil {
+		return nil, badf("it ends behind section %d: %w", in.sections, err)
 	}
 	switch mark[0] {
 	case sectionMark:
-		b, err := in.checked(mark, sectionSize-1)
+		b, err := in.readChecked(mark, sectionSize-1)
 		if err != nil {
-			return nil, bad("head of section %d: %w", in.sections+1, err)
+			return nil, badf("head of section %d: %w", in.sections+1, err)
 		}
 		in.sections++
 		in.rest = &io.LimitedReader{R: io.TeeReader(in.r, in.hash), N: int64(binary.BigEndian.Uint64(b))}
 		return in.rest, nil
 	case trailerMark:
-		return nil, in.trailer()
+		return nil, in.checkTrailer()
 	}
-	return nil, bad("a section of the kind %d", mark[0])
+	return nil, badf("a section of the kind %d", mark[0])
 }
 
 // checkTrailer reads the trailer and returns io.EOF if it matches the data read.
-func (in *Reader) trailer() error {
+func (in *Reader) checkTrailer() error {
 	count := make([]byte, 4)
-	if err := in.full(count); err != nil {
-		return bad("trailer: %w", err)
+	if err := in.readFull(count); err != nil {
+		return badf("trailer: %w", err)
 	}
 	sum := in.hash.Sum(nil)
 	digest := make([]byte, len(sum))
-	if err := in.full(digest); err != nil {
-		return bad("trailer: %w", err)
+	if err := in.readFull(digest); err != nil {
+		return badf("trailer: %w", err)
 	}
 	switch n := binary.BigEndian.Uint32(count); {
 	case n != in.sections:
-		return bad("it has %d sections instead of %d", in.sections, n)
+		return badf("it has %d sections instead of %d", in.sections, n)
 	case !bytes.Equal(sum, digest):
-		return bad("its digest differs")
+		return badf("its digest differs")
 	}
 	switch _, err := in.r.ReadByte(); {
 	case err == nil:
-		return bad("something follows the trailer")
+		return badf("something follows the trailer")
 	case !errors.Is(err, io.EOF):
-		return bad("behind the trailer: %w", err)
+		return badf("behind the trailer: %w", err)
 	}
 	return io.EOF
 }
@@ -186,9 +186,9 @@ func Verify(r io.Reader) (Header, []Section, error) {
 		section, err := readSection(from)
 		switch {
 		case err != nil:
-			return Header{}, nil, bad("section %d: %v", in.sections, err)
-		case section.Cluster != in.header.Cluster || has(sections, section.Shard):
-			return Header{}, nil, bad("section %d does not belong here", in.sections)
+			return Header{}, nil, badf("section %d: %v", in.sections, err)
+		case section.Cluster != in.header.Cluster || hasShard(sections, section.Shard):
+			return Header{}, nil, badf("section %d does not belong here", in.sections)
 		}
 		section.Size = size
 		sections = append(sections, section)

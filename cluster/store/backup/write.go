@@ -26,7 +26,7 @@ const (
 	sectionSize  = 1 + 8
 	trailerMark  = 'E'
 	sumSize      = 4
-	mostKept     = 256 << 20 // maxMetadata is in bytes; it is read into memory
+	maxMetadata  = 256 << 20 // maxMetadata is in bytes; it is read into memory
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -83,8 +83,8 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 		out.err = fmt.Errorf("write backup: invalid cluster ID length %d", len(o.Cluster))
 		return out
 	}
-	if len(o.Kept) > mostKept {
-		out.err = fmt.Errorf("write backup: the metadata has %d bytes, and the limit is %d", len(o.Kept), mostKept)
+	if len(o.Kept) > maxMetadata {
+		out.err = fmt.Errorf("write backup: the metadata has %d bytes, and the limit is %d", len(o.Kept), maxMetadata)
 		return out
 	}
 	version := uint16(plainVersion)
@@ -133,9 +133,9 @@ func (w *Writer) add(source Source) (Section, error) {
 	if w.err != nil {
 		return Section{}, w.err
 	}
-	v := verify()
+	v := startVerifier()
 	n, err := source.WriteTo(io.MultiWriter(w.w, w.hash, v.pipe))
-	section, bad := v.verdict(err)
+	section, bad := v.finish(err)
 	switch {
 	case err != nil:
 		return section, err
@@ -145,7 +145,7 @@ func (w *Writer) add(source Source) (Section, error) {
 		return section, fmt.Errorf("its stream has %d bytes instead of %d", n, size)
 	case section.Cluster != w.cluster:
 		return section, fmt.Errorf("its state belongs to cluster %q, but the backup to %q", section.Cluster, w.cluster)
-	case has(w.sections, section.Shard):
+	case hasShard(w.sections, section.Shard):
 		return section, errors.New("it is already in the backup")
 	}
 	section.Size = size
@@ -153,7 +153,7 @@ func (w *Writer) add(source Source) (Section, error) {
 }
 
 // hasShard reports whether sections includes the shard.
-func has(sections []Section, shard uint16) bool {
+func hasShard(sections []Section, shard uint16) bool {
 	return slices.ContainsFunc(sections, func(s Section) bool { return s.Shard == shard })
 }
 
@@ -166,7 +166,7 @@ type verifier struct {
 }
 
 // startVerifier starts a goroutine that verifies the stream written to the verifier's pipe.
-func verify() *verifier {
+func startVerifier() *verifier {
 	r, w := io.Pipe()
 	v := &verifier{pipe: w, done: make(chan struct{})}
 	go func() {
@@ -178,7 +178,7 @@ func verify() *verifier {
 }
 
 // finish closes the pipe with the copy's error, if any, and returns the result of the verification.
-func (v *verifier) verdict(err error) (Section, error) {
+func (v *verifier) finish(err error) (Section, error) {
 	_ = v.pipe.CloseWithError(err) // never fails
 	<-v.done
 	return v.section, v.err

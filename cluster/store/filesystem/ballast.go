@@ -35,8 +35,8 @@ type Ballast struct {
 	lacking atomic.Bool
 	// fullAt is when a write last found the disk full, and loggedAt when that was last logged, in Unix
 	// nanoseconds.
-	fullAt, toldAt atomic.Int64
-	patience
+	fullAt, loggedAt atomic.Int64
+	spaceWait
 
 	mu    sync.Mutex // held while the file is being recreated
 	tried time.Time  // time of the last attempt
@@ -45,19 +45,19 @@ type Ballast struct {
 // OpenBallast creates the ballast file unless it already has the right size. If free space is less than twice
 // that size, it continues without the file.
 func OpenBallast(o BallastOptions) (*Ballast, error) {
-	b := &Ballast{o: o, patience: patience{over: make(chan struct{})}}
+	b := &Ballast{o: o, spaceWait: spaceWait{over: make(chan struct{})}}
 	if o.Bytes <= 0 {
 		return b, b.remove()
 	}
 	if info, err := o.FS.Stat(o.Path); err == nil && info.Size() == o.Bytes {
 		return b, nil
 	}
-	if !b.roomy() {
+	if !b.hasSpace() {
 		o.Log.Warn("the disk is too full to create the ballast file; free some space", "path", o.Path, "ballast", o.Bytes)
 		b.lacking.Store(true)
 		return b, b.remove()
 	}
-	if err := b.fill(); err != nil {
+	if err := b.create(); err != nil {
 		o.Log.Warn("failed to create the ballast file; continuing without it", "err", err)
 		return b, b.remove()
 	}
@@ -65,7 +65,7 @@ func OpenBallast(o BallastOptions) (*Ballast, error) {
 }
 
 // hasSpace reports whether free space is at least twice the ballast's size, or unknown.
-func (b *Ballast) roomy() bool {
+func (b *Ballast) hasSpace() bool {
 	usage, err := b.o.FS.GetDiskUsage(b.o.FS.PathDir(b.o.Path))
 	return err != nil || usage.AvailBytes >= 2*uint64(b.o.Bytes)
 }
@@ -81,10 +81,10 @@ func (b *Ballast) Lacking() bool {
 		return true
 	}
 	b.tried = time.Now()
-	if !b.roomy() {
+	if !b.hasSpace() {
 		return true
 	}
-	if err := b.fill(); err != nil {
+	if err := b.create(); err != nil {
 		_ = b.remove()
 		return true
 	}
@@ -95,7 +95,7 @@ func (b *Ballast) Lacking() bool {
 
 // create creates the file with all its blocks allocated, using fallocate if possible and writing zeros
 // otherwise.
-func (b *Ballast) fill() error {
+func (b *Ballast) create() error {
 	f, err := b.o.FS.Create(b.o.Path, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -123,10 +123,10 @@ func (b *Ballast) remove() error {
 
 // FS returns a file system whose writes delete the ballast and retry once when the disk is full. After Wait
 // has been called, they then block until there is space.
-func (b *Ballast) FS() vfs.FS { return patient{vfs.OnDiskFull(quota{b.o.FS}, b.drop), b} }
+func (b *Ballast) FS() vfs.FS { return waitingFS{vfs.OnDiskFull(quota{b.o.FS}, b.drop), b} }
 
 // fullLogInterval is the minimum interval between log messages about a full disk.
-const tellAgain = time.Minute
+const fullLogInterval = time.Minute
 
 // drop deletes the ballast after a write has found the disk full. It is safe for concurrent use.
 func (b *Ballast) drop() {
@@ -135,7 +135,7 @@ func (b *Ballast) drop() {
 	b.fullAt.Store(now)
 	b.lacking.Store(true)
 	err := b.remove()
-	if told := b.toldAt.Load(); err != nil || now-told > int64(tellAgain) && b.toldAt.CompareAndSwap(told, now) {
+	if told := b.loggedAt.Load(); err != nil || now-told > int64(fullLogInterval) && b.loggedAt.CompareAndSwap(told, now) {
 		b.o.Log.Error("the disk is full: this node accepts no mail and leads no shard, and its writes will block once the ballast is used up; free some space",
 			"dir", b.o.FS.PathDir(b.o.Path), "err", err)
 	}

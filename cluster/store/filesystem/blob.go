@@ -10,55 +10,55 @@ import (
 // blobFailureDelay is how long a failed blob file write is blocked, while the node shuts down. Pebble v2.1.7
 // panics on an error at the end of the file, because blob.FileWriter.Close aborts a file that it has just
 // finished.
-const lastWords = 10 * time.Second
+const blobFailureDelay = 10 * time.Second
 
 // ReportBlobs returns a file system that calls failed when writing a blob file fails, before Pebble sees the
 // error.
-func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobs{fs, failed} }
+func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobReportingFS{fs, failed} }
 
-type blobs struct {
+type blobReportingFS struct {
 	vfs.FS
 	failed func(error)
 }
 
 // Create implements vfs.FS.
-func (b blobs) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (b blobReportingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := b.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, ".blob") {
 		return f, err
 	}
-	return blob{f, b.failed}, nil
+	return reportingBlobFile{f, b.failed}, nil
 }
 
 // Unwrap implements vfs.FS.
-func (b blobs) Unwrap() vfs.FS { return b.FS }
+func (b blobReportingFS) Unwrap() vfs.FS { return b.FS }
 
 // reportingBlobFile is a blob file that is being written.
-type blob struct {
+type reportingBlobFile struct {
 	vfs.File
 	failed func(error)
 }
 
 // Write implements vfs.File.
-func (b blob) Write(p []byte) (int, error) {
+func (b reportingBlobFile) Write(p []byte) (int, error) {
 	n, err := b.File.Write(p)
 	return n, b.report(err)
 }
 
 // Sync implements vfs.File.
-func (b blob) Sync() error { return b.report(b.File.Sync()) }
+func (b reportingBlobFile) Sync() error { return b.report(b.File.Sync()) }
 
 // SyncData implements vfs.File.
-func (b blob) SyncData() error { return b.report(b.File.SyncData()) }
+func (b reportingBlobFile) SyncData() error { return b.report(b.File.SyncData()) }
 
 // Close implements vfs.File.
-func (b blob) Close() error { return b.report(b.File.Close()) }
+func (b reportingBlobFile) Close() error { return b.report(b.File.Close()) }
 
 // report passes a non-nil err to the callback and sleeps for blobFailureDelay. It returns err.
-func (b blob) report(err error) error {
+func (b reportingBlobFile) report(err error) error {
 	if err != nil {
 		b.failed(err)
-		time.Sleep(lastWords)
+		time.Sleep(blobFailureDelay)
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func TestAFailedBlobIsReportedBeforePebbleIsTold(t *testing.T) {
 		if err := blob.Sync(); err == nil || told != 1 {
 			t.Errorf("a blob file: %v, told %d times", err, told)
 		}
-		if held := time.Since(began); held != lastWords {
+		if held := time.Since(began); held != blobFailureDelay {
 			t.Errorf("Pebble is told after %v", held)
 		}
 	})

@@ -72,7 +72,7 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 	if err != nil {
 		return fmt.Errorf("%s is not the name of a MANIFEST: %w", path, ErrDamaged)
 	}
-	m, err := read(fs, path, 0)
+	m, err := scanRecords(fs, path, 0)
 	switch {
 	case err != nil:
 		return err
@@ -103,7 +103,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 	open := "" // the newest WAL so far without a trailer
 	for _, n := range numbers {
 		path := paths[n]
-		f, err := read(fs, path, n)
+		f, err := scanRecords(fs, path, n)
 		switch {
 		case err != nil:
 			return err
@@ -119,14 +119,14 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 }
 
 // recordScan is the result of scanning a WAL or MANIFEST.
-type file struct {
+type recordScan struct {
 	good    int64 // end offset of the last valid record
 	closed  bool  // the file has a trailer
 	damaged bool  // later data shows that more had been synced
 }
 
 // scanRecords reads a WAL or MANIFEST to its end and reports how much of it is valid.
-func read(fs vfs.FS, path string, number uint64) (found file, err error) {
+func scanRecords(fs vfs.FS, path string, number uint64) (found recordScan, err error) {
 	f, err := fs.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return found, err
@@ -136,7 +136,7 @@ func read(fs vfs.FS, path string, number uint64) (found file, err error) {
 	if err != nil {
 		return found, err
 	}
-	r := records(record.NewReader, f, number)
+	r := newRecordReader(record.NewReader, f, number)
 	for err == nil {
 		var in io.Reader
 		if in, err = r.Next(); err == nil {
@@ -159,6 +159,6 @@ func read(fs vfs.FS, path string, number uint64) (found file, err error) {
 }
 
 // newRecordReader calls Pebble's record reader constructor, whose file number type is internal to Pebble.
-func records[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
+func newRecordReader[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
 	return make(r, N(number))
 }

@@ -13,7 +13,7 @@ import (
 type quota struct{ vfs.FS }
 
 // quotaToENOSPC converts EDQUOT to ENOSPC and returns other errors unchanged.
-func full(err error) error {
+func quotaToENOSPC(err error) error {
 	if errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("the disk quota is used up: %w", syscall.ENOSPC)
 	}
@@ -21,9 +21,9 @@ func full(err error) error {
 }
 
 // wrapQuotaFile applies quotaToENOSPC to the result of an open and to the file's later writes.
-func bounded(f vfs.File, err error) (vfs.File, error) {
+func wrapQuotaFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
-		return nil, full(err)
+		return nil, quotaToENOSPC(err)
 	}
 	return quotaFile{f}, nil
 }
@@ -33,27 +33,29 @@ func (q quota) Unwrap() vfs.FS { return q.FS }
 
 // Create implements vfs.FS.
 func (q quota) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return bounded(q.FS.Create(name, c))
+	return wrapQuotaFile(q.FS.Create(name, c))
 }
 
 // OpenReadWrite implements vfs.FS.
 func (q quota) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return bounded(q.FS.OpenReadWrite(name, c, o...))
+	return wrapQuotaFile(q.FS.OpenReadWrite(name, c, o...))
 }
 
 // ReuseForWrite implements vfs.FS.
 func (q quota) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return bounded(q.FS.ReuseForWrite(from, to, c))
+	return wrapQuotaFile(q.FS.ReuseForWrite(from, to, c))
 }
 
 // Link implements vfs.FS.
-func (q quota) Link(from, to string) error { return full(q.FS.Link(from, to)) }
+func (q quota) Link(from, to string) error { return quotaToENOSPC(q.FS.Link(from, to)) }
 
 // Rename implements vfs.FS.
-func (q quota) Rename(from, to string) error { return full(q.FS.Rename(from, to)) }
+func (q quota) Rename(from, to string) error { return quotaToENOSPC(q.FS.Rename(from, to)) }
 
 // MkdirAll implements vfs.FS.
-func (q quota) MkdirAll(dir string, perm os.FileMode) error { return full(q.FS.MkdirAll(dir, perm)) }
+func (q quota) MkdirAll(dir string, perm os.FileMode) error {
+	return quotaToENOSPC(q.FS.MkdirAll(dir, perm))
+}
 
 // quotaFile is a file that is written under a quota.
 type quotaFile struct{ vfs.File }
@@ -61,26 +63,28 @@ type quotaFile struct{ vfs.File }
 // Write implements vfs.File.
 func (f quotaFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	return n, full(err)
+	return n, quotaToENOSPC(err)
 }
 
 // WriteAt implements vfs.File.
 func (f quotaFile) WriteAt(p []byte, at int64) (int, error) {
 	n, err := f.File.WriteAt(p, at)
-	return n, full(err)
+	return n, quotaToENOSPC(err)
 }
 
 // Preallocate implements vfs.File.
-func (f quotaFile) Preallocate(at, length int64) error { return full(f.File.Preallocate(at, length)) }
+func (f quotaFile) Preallocate(at, length int64) error {
+	return quotaToENOSPC(f.File.Preallocate(at, length))
+}
 
 // Sync implements vfs.File.
-func (f quotaFile) Sync() error { return full(f.File.Sync()) }
+func (f quotaFile) Sync() error { return quotaToENOSPC(f.File.Sync()) }
 
 // SyncData implements vfs.File.
-func (f quotaFile) SyncData() error { return full(f.File.SyncData()) }
+func (f quotaFile) SyncData() error { return quotaToENOSPC(f.File.SyncData()) }
 
 // SyncTo implements vfs.File.
 func (f quotaFile) SyncTo(length int64) (bool, error) {
 	whole, err := f.File.SyncTo(length)
-	return whole, full(err)
+	return whole, quotaToENOSPC(err)
 }

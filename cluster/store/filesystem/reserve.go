@@ -17,10 +17,10 @@ const (
 	reserved = 32
 	// fileTimeout is how long storage waits for a descriptor once the reserve is empty, and filePause the time
 	// between retries.
-	filePatience = time.Minute
-	filePause    = 10 * time.Millisecond
+	fileTimeout = time.Minute
+	filePause   = 10 * time.Millisecond
 	// refillInterval is the minimum time between refills of the reserve.
-	againEvery = time.Second
+	refillInterval = time.Second
 )
 
 // Each cache of open files holds at most keptOpen files, and at most 1/openShare of the process's limit.
@@ -44,7 +44,7 @@ func KeptOpen() int {
 func Reserve(fs vfs.FS, log *slog.Logger) vfs.FS {
 	r := &reserve{log: log}
 	r.fill()
-	return reserving{fs, r}
+	return reservingFS{fs, r}
 }
 
 // reserve holds the spare file descriptors.
@@ -61,7 +61,7 @@ type reserve struct {
 func (r *reserve) fill() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.kept) == reserved || time.Since(r.tried) < againEvery {
+	if len(r.kept) == reserved || time.Since(r.tried) < refillInterval {
 		return
 	}
 	r.tried = time.Now()
@@ -79,7 +79,7 @@ func (r *reserve) fill() {
 }
 
 // releaseOne closes one spare descriptor and reports whether there was one.
-func (r *reserve) give() bool {
+func (r *reserve) releaseOne() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.lacks {
@@ -96,20 +96,20 @@ func (r *reserve) give() bool {
 }
 
 // outOfDescriptors reports whether err is EMFILE or ENFILE.
-func usedUp(err error) bool {
+func outOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
 // openWithReserve calls open. While descriptors are exhausted, it releases spare ones and retries for up to
 // fileTimeout.
-func opened[T any](r *reserve, open func() (T, error)) (T, error) {
+func openWithReserve[T any](r *reserve, open func() (T, error)) (T, error) {
 	f, err := open()
-	if !usedUp(err) {
+	if !outOfDescriptors(err) {
 		r.fill()
 		return f, err
 	}
-	for began := time.Now(); usedUp(err) && time.Since(began) < filePatience; f, err = open() {
-		if !r.give() { // another goroutine may have taken the freed one
+	for began := time.Now(); outOfDescriptors(err) && time.Since(began) < fileTimeout; f, err = open() {
+		if !r.releaseOne() { // another goroutine may have taken the freed one
 			time.Sleep(filePause)
 		}
 	}
@@ -117,55 +117,55 @@ func opened[T any](r *reserve, open func() (T, error)) (T, error) {
 }
 
 // reservingFS is the file system that Reserve returns.
-type reserving struct {
+type reservingFS struct {
 	vfs.FS
 	reserve *reserve
 }
 
 // Unwrap implements vfs.FS.
-func (r reserving) Unwrap() vfs.FS { return r.FS }
+func (r reservingFS) Unwrap() vfs.FS { return r.FS }
 
 // Create implements vfs.FS.
-func (r reserving) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return opened(r.reserve, func() (vfs.File, error) { return r.FS.Create(name, c) })
+func (r reservingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return openWithReserve(r.reserve, func() (vfs.File, error) { return r.FS.Create(name, c) })
 }
 
 // Open implements vfs.FS.
-func (r reserving) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	return opened(r.reserve, func() (vfs.File, error) { return r.FS.Open(name, o...) })
+func (r reservingFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	return openWithReserve(r.reserve, func() (vfs.File, error) { return r.FS.Open(name, o...) })
 }
 
 // OpenReadWrite implements vfs.FS.
-func (r reserving) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return opened(r.reserve, func() (vfs.File, error) { return r.FS.OpenReadWrite(name, c, o...) })
+func (r reservingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+	return openWithReserve(r.reserve, func() (vfs.File, error) { return r.FS.OpenReadWrite(name, c, o...) })
 }
 
 // OpenDir implements vfs.FS.
-func (r reserving) OpenDir(name string) (vfs.File, error) {
-	return opened(r.reserve, func() (vfs.File, error) { return r.FS.OpenDir(name) })
+func (r reservingFS) OpenDir(name string) (vfs.File, error) {
+	return openWithReserve(r.reserve, func() (vfs.File, error) { return r.FS.OpenDir(name) })
 }
 
 // ReuseForWrite implements vfs.FS.
-func (r reserving) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (r reservingFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := r.FS.ReuseForWrite(from, to, c)
-	if !usedUp(err) {
+	if !outOfDescriptors(err) {
 		return f, err
 	}
 	return r.OpenReadWrite(to, c) // the file has already been renamed
 }
 
 // Lock implements vfs.FS.
-func (r reserving) Lock(name string) (io.Closer, error) {
-	return opened(r.reserve, func() (io.Closer, error) { return r.FS.Lock(name) })
+func (r reservingFS) Lock(name string) (io.Closer, error) {
+	return openWithReserve(r.reserve, func() (io.Closer, error) { return r.FS.Lock(name) })
 }
 
 // List implements vfs.FS.
-func (r reserving) List(dir string) ([]string, error) {
-	return opened(r.reserve, func() ([]string, error) { return r.FS.List(dir) })
+func (r reservingFS) List(dir string) ([]string, error) {
+	return openWithReserve(r.reserve, func() ([]string, error) { return r.FS.List(dir) })
 }
 
 // RemoveAll implements vfs.FS.
-func (r reserving) RemoveAll(name string) error {
-	_, err := opened(r.reserve, func() (struct{}, error) { return struct{}{}, r.FS.RemoveAll(name) })
+func (r reservingFS) RemoveAll(name string) error {
+	_, err := openWithReserve(r.reserve, func() (struct{}, error) { return struct{}{}, r.FS.RemoveAll(name) })
 	return err
 }

@@ -30,7 +30,7 @@ func useUp(t *testing.T, why error) {
 		refusals--
 		return &os.PathError{Op: "open", Path: op.Path, Err: why}
 	})), slog.New(slog.DiscardHandler))
-	kept := func() int { return len(fs.(reserving).reserve.kept) }
+	kept := func() int { return len(fs.(reservingFS).reserve.kept) }
 	if kept() != reserved {
 		t.Fatalf("%d files are kept", kept())
 	}
@@ -50,7 +50,7 @@ func useUp(t *testing.T, why error) {
 	if err := create(); err != nil || time.Since(began) == 0 || kept() != 0 {
 		t.Errorf("one that has to wait: %v after %v, and %d are kept", err, time.Since(began), kept())
 	}
-	time.Sleep(againEvery)
+	time.Sleep(refillInterval)
 	if _, err := fs.List(""); err != nil || kept() != reserved {
 		t.Errorf("%v, and %d files are kept when there are some again", err, kept())
 	}

@@ -9,49 +9,49 @@ import (
 
 // TimeSyncs returns a file system that calls took with the duration of each successful WAL sync, on the
 // syncing goroutine.
-func TimeSyncs(fs vfs.FS, took func(time.Duration)) vfs.FS { return timing{fs, took} }
+func TimeSyncs(fs vfs.FS, took func(time.Duration)) vfs.FS { return syncTimingFS{fs, took} }
 
-type timing struct {
+type syncTimingFS struct {
 	vfs.FS
 	took func(time.Duration)
 }
 
 // Unwrap implements vfs.FS.
-func (t timing) Unwrap() vfs.FS { return t.FS }
+func (t syncTimingFS) Unwrap() vfs.FS { return t.FS }
 
 // Create implements vfs.FS.
-func (t timing) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (t syncTimingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := t.FS.Create(name, c)
 	return t.wrap(name, f, err)
 }
 
 // ReuseForWrite implements vfs.FS. Pebble uses it to recycle WALs.
-func (t timing) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (t syncTimingFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := t.FS.ReuseForWrite(from, to, c)
 	return t.wrap(to, f, err)
 }
 
 // wrap adds sync timing to a successfully opened WAL, and leaves other files unchanged.
-func (t timing) wrap(name string, f vfs.File, err error) (vfs.File, error) {
+func (t syncTimingFS) wrap(name string, f vfs.File, err error) (vfs.File, error) {
 	if err != nil || !strings.HasSuffix(name, ".log") {
 		return f, err
 	}
-	return timed{f, t.took}, nil
+	return syncTimingFile{f, t.took}, nil
 }
 
-type timed struct {
+type syncTimingFile struct {
 	vfs.File
 	took func(time.Duration)
 }
 
 // Sync implements vfs.File.
-func (f timed) Sync() error { return f.time(f.File.Sync) }
+func (f syncTimingFile) Sync() error { return f.timeSync(f.File.Sync) }
 
 // SyncData implements vfs.File.
-func (f timed) SyncData() error { return f.time(f.File.SyncData) }
+func (f syncTimingFile) SyncData() error { return f.timeSync(f.File.SyncData) }
 
 // timeSync calls sync and reports its duration if it succeeds.
-func (f timed) time(sync func() error) error {
+func (f syncTimingFile) timeSync(sync func() error) error {
 	began := time.Now()
 	err := sync()
 	if err == nil {

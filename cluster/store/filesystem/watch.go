@@ -27,18 +27,18 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Watch returns a file system that calls synced with a MANIFEST's number and length after each of its syncs,
 // on the syncing goroutine. It also refuses to open a blob file with a damaged footer: Pebble v2.1.7 detects
 // that too, but panics while reporting it.
-func Watch(fs vfs.FS, synced func(Length)) vfs.FS { return watching{fs, synced} }
+func Watch(fs vfs.FS, synced func(Length)) vfs.FS { return watchingFS{fs, synced} }
 
-type watching struct {
+type watchingFS struct {
 	vfs.FS
 	synced func(Length)
 }
 
 // Unwrap implements vfs.FS.
-func (w watching) Unwrap() vfs.FS { return w.FS }
+func (w watchingFS) Unwrap() vfs.FS { return w.FS }
 
 // Create implements vfs.FS.
-func (w watching) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (w watchingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := w.FS.Create(name, category)
 	digits, ok := strings.CutPrefix(w.PathBase(name), manifestPrefix)
 	if err != nil || !ok {
@@ -52,7 +52,7 @@ func (w watching) Create(name string, category vfs.DiskWriteCategory) (vfs.File,
 }
 
 // Open implements vfs.FS.
-func (w watching) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+func (w watchingFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	f, err := w.FS.Open(name, opts...)
 	if err != nil || !strings.HasSuffix(name, ".blob") {
 		return f, err

@@ -18,15 +18,15 @@ const (
 // takes one disk write, whereas a growing file also needs an inode or journal write and takes at least 50%
 // longer. Pebble stops reading a WAL at the zeros. It recycles WALs, so this matters only for the first two or
 // three after a start.
-func WriteAhead(fs vfs.FS) vfs.FS { return writingAhead{fs} }
+func WriteAhead(fs vfs.FS) vfs.FS { return zeroFillingFS{fs} }
 
-type writingAhead struct{ vfs.FS }
+type zeroFillingFS struct{ vfs.FS }
 
 // Unwrap implements vfs.FS.
-func (fs writingAhead) Unwrap() vfs.FS { return fs.FS }
+func (fs zeroFillingFS) Unwrap() vfs.FS { return fs.FS }
 
 // Create implements vfs.FS.
-func (fs writingAhead) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs zeroFillingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, ".log") {
 		return f, err

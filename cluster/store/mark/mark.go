@@ -162,7 +162,7 @@ func (f *File) syncLocked(values map[*Mark]value) error {
 	}
 	for m, v := range values {
 		m.seq++
-		if _, err := f.file.WriteAt(encode(m.shard, m.seq, v), offset(m.shard, m.seq)); err != nil {
+		if _, err := f.file.WriteAt(encode(m.shard, m.seq, v), slotOffset(m.shard, m.seq)); err != nil {
 			f.failed = f.o.Fail(fmt.Errorf("write high-water mark: %w", err))
 			return f.failed
 		}
@@ -180,7 +180,7 @@ func (f *File) syncLocked(values map[*Mark]value) error {
 }
 
 // slotOffset returns the file offset of the slot for a shard's sequence number.
-func offset(shard uint16, seq uint64) int64 {
+func slotOffset(shard uint16, seq uint64) int64 {
 	return (2*int64(shard) + int64(seq%2)) * slotSize
 }
 
@@ -252,7 +252,7 @@ func (m *Mark) loadLocked() (found bool, err error) {
 	damaged := false
 	for slot := range uint64(2) {
 		b := make([]byte, size)
-		n, err := m.file.file.ReadAt(b, offset(m.shard, slot))
+		n, err := m.file.file.ReadAt(b, slotOffset(m.shard, slot))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return false, m.file.o.Fail(fmt.Errorf("read high-water mark: %w", err))
 		}
@@ -285,7 +285,7 @@ func (f *File) Drop(shard uint16) error {
 		return f.failed
 	}
 	for slot := range uint64(2) {
-		if _, err := f.file.WriteAt(make([]byte, size), offset(shard, slot)); err != nil {
+		if _, err := f.file.WriteAt(make([]byte, size), slotOffset(shard, slot)); err != nil {
 			f.failed = f.o.Fail(fmt.Errorf("drop high-water mark: %w", err))
 			return f.failed
 		}

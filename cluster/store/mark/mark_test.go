@@ -107,7 +107,7 @@ func TestTornWriteLeavesTheMarkBefore(t *testing.T) {
 	if err := errors.Join(m.Lower(1, 10), m.Lower(1, 20)); err != nil {
 		t.Fatal(err)
 	}
-	torn := offset(1, m.seq)
+	torn := slotOffset(1, m.seq)
 	shut(t, f)
 	scribble(t, fs, torn+20, []byte("torn"))
 	f = open(t, fs)
@@ -131,7 +131,7 @@ func TestDamageIsAnError(t *testing.T) {
 	}
 	shut(t, f)
 	for slot := range uint64(2) {
-		scribble(t, fs, offset(1, slot), []byte("damage"))
+		scribble(t, fs, slotOffset(1, slot), []byte("damage"))
 	}
 	f = open(t, fs)
 	defer shut(t, f)

@@ -32,17 +32,17 @@ const (
 // Data of at least apartFrom bytes goes to a bulk file, unless the extension is long, so the row of such an
 // entry is always short.
 const (
-	apartFrom    = 16 << 10
-	shortestData = 1 << 10 // maxRefRow exceeds the size of every row that refers to a bulk file
+	apartFrom = 16 << 10
+	maxRefRow = 1 << 10 // maxRefRow exceeds the size of every row that refers to a bulk file
 )
 
 // isLarge reports whether the entry's data qualifies for a bulk file.
-func large(l *raft.Log) bool { return len(l.Data) >= apartFrom && len(l.Extensions) <= shortestData/2 }
+func isLarge(l *raft.Log) bool { return len(l.Data) >= apartFrom && len(l.Extensions) <= maxRefRow/2 }
 
 // dataChecksum returns the XXH64 of an entry's data. It uses the one in the extension (8 BE), or computes it
 // and stores it there if the extension is empty. Followers thus reuse the leader's checksum, which TLS
 // protects along with the data.
-func sumOf(l *raft.Log) uint64 {
+func dataChecksum(l *raft.Log) uint64 {
 	if len(l.Extensions) == 8 {
 		return binary.BigEndian.Uint64(l.Extensions)
 	}
@@ -57,22 +57,22 @@ func sumOf(l *raft.Log) uint64 {
 var ErrDecode = errors.New("log entry cannot be decoded")
 
 // encodedSize returns the length of the entry when encoded with inline data.
-func sizeOf(l *raft.Log) int {
+func encodedSize(l *raft.Log) int {
 	return fixed + uvarintLen(uint64(len(l.Extensions))) + len(l.Extensions) + len(l.Data)
 }
 
 // encodeInline encodes the entry with its data into b, whose length must be encodedSize(l).
-func put(b []byte, l *raft.Log) { copy(b[putHead(b, inline, l):], l.Data) }
+func encodeInline(b []byte, l *raft.Log) { copy(b[encodeHeader(b, inline, l):], l.Data) }
 
 // encodeWithRef encodes an entry whose data is in a bulk file at r.
-func putApart(l *raft.Log, r Ref) []byte {
-	b := make([]byte, sizeOf(l)-len(l.Data), shortestData)
-	b = binary.BigEndian.AppendUint32(b[:putHead(b, apart, l)], uint32(len(l.Data)))
+func encodeWithRef(l *raft.Log, r Ref) []byte {
+	b := make([]byte, encodedSize(l)-len(l.Data), maxRefRow)
+	b = binary.BigEndian.AppendUint32(b[:encodeHeader(b, apart, l)], uint32(len(l.Data)))
 	return append(b, r[:]...)
 }
 
 // encodeHeader encodes everything before the data into b and returns its length.
-func putHead(b []byte, version byte, l *raft.Log) int {
+func encodeHeader(b []byte, version byte, l *raft.Log) int {
 	b[0], b[1] = version, byte(l.Type)
 	binary.BigEndian.PutUint64(b[2:], l.Term)
 	var at int64
@@ -93,7 +93,7 @@ func RefOf(b []byte) (Ref, bool) {
 }
 
 // inlineSize returns the size that an encoded entry would have with its data inline.
-func lengthOf(b []byte) int {
+func inlineSize(b []byte) int {
 	if _, ok := RefOf(b); !ok {
 		return len(b)
 	}

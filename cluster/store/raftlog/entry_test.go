@@ -52,8 +52,8 @@ func TestRecentKeepsTheNewestBytes(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	for _, e := range []*raft.Log{entry(1, 2, 0), entry(9, 1, 30), {Type: raft.LogNoop, Extensions: []byte("x"), AppendedAt: time.Unix(5, 0)}} {
-		b := make([]byte, sizeOf(e))
-		put(b, e)
+		b := make([]byte, encodedSize(e))
+		encodeInline(b, e)
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -61,8 +61,8 @@ func FuzzDecode(f *testing.F) {
 		if err := decode(b, 1, &e); err != nil {
 			return
 		}
-		again := make([]byte, sizeOf(&e))
-		put(again, &e)
+		again := make([]byte, encodedSize(&e))
+		encodeInline(again, &e)
 		var f raft.Log
 		if err := decode(again, 1, &f); err != nil {
 			t.Fatal(err)

@@ -60,7 +60,7 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 		return nil
 	}
 	entry.Data = data
-	batch := l.o.DB.NewBatchWithSize(sizeOf(&entry) + 2*(prefixLen+16))
+	batch := l.o.DB.NewBatchWithSize(encodedSize(&entry) + 2*(prefixLen+16))
 	if err := (pending{}).set(batch, l.shard, &entry); err != nil {
 		return errors.Join(err, batch.Close())
 	}

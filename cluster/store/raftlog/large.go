@@ -26,7 +26,7 @@ type Bulk interface {
 
 // uncertainTail is the number of bytes at the end of a log in which an entry's row may be on disk without its
 // data. It exceeds the amount that is ever unsynced.
-const uncertain = 32 << 20
+const uncertainTail = 32 << 20
 
 // pending describes entries that are about to be added to a batch.
 type pending struct {
@@ -36,7 +36,7 @@ type pending struct {
 }
 
 // storeLarge appends the data of large entries to Bulk and returns their references.
-func (l *Log) keep(logs []*raft.Log, again bool) (pending, error) {
+func (l *Log) storeLarge(logs []*raft.Log, again bool) (pending, error) {
 	r := pending{synced: func() error { return nil }}
 	var indexes []uint64
 	var data [][]byte
@@ -44,12 +44,12 @@ func (l *Log) keep(logs []*raft.Log, again bool) (pending, error) {
 	apart := l.o.Apart()
 	for _, e := range logs {
 		r.bytes += 2 * (prefixLen + 16)
-		if !apart || !large(e) {
-			r.bytes += sizeOf(e)
+		if !apart || !isLarge(e) {
+			r.bytes += encodedSize(e)
 			continue
 		}
-		r.bytes += shortestData
-		indexes, data, sums = append(indexes, e.Index), append(data, e.Data), append(sums, sumOf(e))
+		r.bytes += maxRefRow
+		indexes, data, sums = append(indexes, e.Index), append(data, e.Data), append(sums, dataChecksum(e))
 	}
 	if len(data) == 0 {
 		return r, nil
@@ -74,30 +74,30 @@ func (l *Log) keep(logs []*raft.Log, again bool) (pending, error) {
 // set adds an entry to the batch, by reference if its data is in a bulk file.
 func (r pending) set(b *pebble.Batch, shard uint16, e *raft.Log) error {
 	if ref, ok := r.refs[e.Index]; ok {
-		return b.Set(indexKey(shard, kindEntry, e.Index), putApart(e, ref), nil)
+		return b.Set(indexKey(shard, kindEntry, e.Index), encodeWithRef(e, ref), nil)
 	}
-	op := b.SetDeferred(indexLen, sizeOf(e))
+	op := b.SetDeferred(indexLen, encodedSize(e))
 	putIndexKey(op.Key, shard, kindEntry, e.Index)
-	put(op.Value, e)
+	encodeInline(op.Value, e)
 	return op.Finish()
 }
 
 // inspectEntry returns the encodedSize of the entry at the iterator, and its reference if its data is in a
 // bulk file. It does not read long rows.
-func length(it *pebble.Iterator) (n int, r Ref, apart bool, err error) {
-	if v := it.LazyValue(); v.Len() > shortestData {
+func inspectEntry(it *pebble.Iterator) (n int, r Ref, apart bool, err error) {
+	if v := it.LazyValue(); v.Len() > maxRefRow {
 		return v.Len(), r, false, nil
 	}
 	row, err := it.ValueAndErr()
 	if err == nil {
 		r, apart = RefOf(row)
 	}
-	return lengthOf(row), r, apart, err
+	return inlineSize(row), r, apart, err
 }
 
 // trimTornTail truncates the log at the first entry whose row survived a power failure but whose data did not.
 // Such an entry was never acknowledged. If it was, the log ends up below its mark and is refused.
-func (l *Log) trim() error {
+func (l *Log) trimTornTail() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
@@ -105,8 +105,8 @@ func (l *Log) trim() error {
 	}
 	var first, last uint64 // the range to delete
 	seen := 0
-	for ok := it.Last(); ok && err == nil && seen < uncertain; ok = it.Prev() {
-		n, ref, apart, failed := length(it)
+	for ok := it.Last(); ok && err == nil && seen < uncertainTail; ok = it.Prev() {
+		n, ref, apart, failed := inspectEntry(it)
 		whole := true
 		if failed == nil && apart {
 			whole, failed = l.o.Bulk.Whole(ref)
@@ -127,7 +127,7 @@ func (l *Log) trim() error {
 
 // RefOf returns the bulk file location of an entry's data, or false if it has none.
 func (l *Log) RefOf(entry *raft.Log) (Ref, bool) {
-	if !large(entry) {
+	if !isLarge(entry) {
 		return Ref{}, false
 	}
 	row, closer, err := l.o.DB.Get(indexKey(l.shard, kindEntry, entry.Index))
@@ -179,7 +179,7 @@ func (l *Log) findOldest(lo uint64) (n oldest, err error) {
 	n.index = lo
 	for ok := it.First(); ok && err == nil && !n.found; ok = it.Next() {
 		n.index = keyIndex(it.Key())
-		_, n.ref, n.found, err = length(it)
+		_, n.ref, n.found, err = inspectEntry(it)
 	}
 	return n, errors.Join(err, it.Error(), it.Close())
 }

@@ -41,7 +41,7 @@ type Log struct {
 	shard    uint16
 	appended atomic.Int64
 	writes   Stopwatch
-	gone     atomic.Bool // dropped is set by Retire
+	dropped  atomic.Bool // dropped is set by Retire
 	ballots  ballots
 	unsynced unsynced
 	// rewriting is a lock that serializes deletions and Inline. It is held during their writes.
@@ -78,7 +78,7 @@ const pointDeletes = 64
 // Open opens the log of a shard.
 func Open(shard uint16, o Options) (*Log, error) {
 	l := &Log{o: o, shard: shard, rewriting: make(chan struct{}, 1)}
-	if err := errors.Join(l.trim(), l.load(), l.loadBallots()); err != nil {
+	if err := errors.Join(l.trimTornTail(), l.load(), l.loadBallots()); err != nil {
 		return nil, fmt.Errorf("open log of shard %d: %w", shard, err)
 	}
 	return l, nil
@@ -86,7 +86,7 @@ func Open(shard uint16, o Options) (*Log, error) {
 
 // load reads the log's bounds and size points.
 func (l *Log) load() error {
-	if err := l.ends(); err != nil || l.first == 0 {
+	if err := l.loadBounds(); err != nil || l.first == 0 {
 		return err
 	}
 	from, to := bounds(l.shard, kindSize)
@@ -101,12 +101,12 @@ func (l *Log) load() error {
 		return err
 	}
 	l.sizes.Cut(l.first, l.last)
-	l.sizes.Total, err = l.measure(l.sizes.Last(), l.last)
+	l.sizes.Total, err = l.totalSizeAt(l.sizes.Last(), l.last)
 	return err
 }
 
 // loadBounds reads the log's first and last index and its last term.
-func (l *Log) ends() error {
+func (l *Log) loadBounds() error {
 	from, to := bounds(l.shard, kindEntry)
 	it, err := l.o.DB.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
@@ -135,11 +135,11 @@ func (l *Log) ends() error {
 
 // totalSizeAt returns the cumulative size at index last: the total of point plus the sizes of the entries
 // after it.
-func (l *Log) measure(point sizePoint, last uint64) (uint64, error) {
+func (l *Log) totalSizeAt(point sizePoint, last uint64) (uint64, error) {
 	total := point.Total
 	from, to := indexKey(l.shard, kindEntry, point.Index+1), indexKey(l.shard, kindEntry, last+1)
 	err := l.scan(from, to, func(it *pebble.Iterator) error {
-		n, _, _, err := length(it)
+		n, _, _, err := inspectEntry(it)
 		total += uint64(n)
 		return err
 	})
@@ -258,14 +258,14 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 		return nil
 	}
 	defer l.writes.Start()()
-	return l.add(logs, false, func(b *pebble.Batch, data func() error) error {
+	return l.appendEntries(logs, false, func(b *pebble.Batch, data func() error) error {
 		return errors.Join(l.commit("append to log", b, pebble.Sync), data())
 	})
 }
 
 // appendEntries builds a batch of entries and passes it to commit. commit must close the batch and then call
 // data, which waits for the bulk files to sync. again is passed to Bulk.Append.
-func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
+func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
 	l.mu.RLock()
 	last, point, total := l.last, l.sizes.Last(), l.sizes.Total
 	l.mu.RUnlock()
@@ -276,7 +276,7 @@ func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, dat
 		}
 		last = e.Index
 	}
-	rows, err := l.keep(logs, again)
+	rows, err := l.storeLarge(logs, again)
 	if err != nil {
 		return err
 	}
@@ -287,7 +287,7 @@ func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, dat
 		if err := rows.set(batch, l.shard, e); err != nil {
 			return errors.Join(err, batch.Close())
 		}
-		total += uint64(sizeOf(e))
+		total += uint64(encodedSize(e))
 		if point.Due(total) {
 			point = sizePoint{Index: e.Index, Total: total}
 			points = append(points, point)
@@ -301,12 +301,12 @@ func (l *Log) add(logs []*raft.Log, again bool, commit func(b *pebble.Batch, dat
 		return err
 	}
 	l.appended.Add(int64(total - before))
-	l.stored(logs, points, total)
+	l.publish(logs, points, total)
 	return nil
 }
 
 // publish makes appended entries visible to readers.
-func (l *Log) stored(logs []*raft.Log, points []sizePoint, total uint64) {
+func (l *Log) publish(logs []*raft.Log, points []sizePoint, total uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.first == 0 {
@@ -321,7 +321,7 @@ func (l *Log) stored(logs []*raft.Log, points []sizePoint, total uint64) {
 
 // commit commits a batch unless the shard was dropped.
 func (l *Log) commit(what string, batch *pebble.Batch, o *pebble.WriteOptions) error {
-	if l.gone.Load() {
+	if l.dropped.Load() {
 		return errors.Join(fmt.Errorf("shard %d: %s: %w", l.shard, what, ErrDropped), batch.Close())
 	}
 	return l.o.Commit(what, batch, o)
@@ -339,7 +339,7 @@ func (l *Log) DeleteRange(lo, hi uint64) error {
 	case first == 0 || lo > hi:
 		return nil
 	case lo == first && hi == last:
-		return l.empty(lo, hi)
+		return l.deleteAll(lo, hi)
 	case lo == first:
 		return l.cutHead(lo, hi)
 	case hi == last:
@@ -373,7 +373,7 @@ func (l *Log) clearLocked() {
 }
 
 // deleteAll deletes [lo, hi], which was the whole log. Entries appended meanwhile are kept.
-func (l *Log) empty(lo, hi uint64) error {
+func (l *Log) deleteAll(lo, hi uint64) error {
 	l.mu.Lock()
 	if l.last != hi {
 		l.mu.Unlock()
@@ -413,7 +413,7 @@ func (l *Log) cutTail(lo, hi uint64) error {
 	if err := l.delete(lo, hi, pebble.Sync); err != nil {
 		return err
 	}
-	total, err := l.measure(point, tail.Index)
+	total, err := l.totalSizeAt(point, tail.Index)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sizes.Total = total
@@ -425,14 +425,14 @@ func (l *Log) delete(lo, hi uint64, o *pebble.WriteOptions) error {
 	defer l.writes.Start()()
 	defer l.lockRewriting()()
 	batch := l.o.DB.NewBatch()
-	if err := l.deletes(batch, lo, hi); err != nil {
+	if err := l.addDeletes(batch, lo, hi); err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	return l.commit("cut log", batch, o)
 }
 
 // addDeletes adds the deletion of the entries and size points in [lo, hi] to the batch.
-func (l *Log) deletes(batch *pebble.Batch, lo, hi uint64) error {
+func (l *Log) addDeletes(batch *pebble.Batch, lo, hi uint64) error {
 	sizesFrom, sizesTo := indexKey(l.shard, kindSize, lo), indexKey(l.shard, kindSize, hi+1)
 	if hi-lo >= pointDeletes {
 		return errors.Join(
@@ -471,7 +471,7 @@ func (l *Log) EntriesWithin(bytes int64) uint64 {
 // Retire makes all further writes fail with ErrDropped.
 func (l *Log) Retire() {
 	defer l.lockRewriting()()
-	l.gone.Store(true)
+	l.dropped.Store(true)
 }
 
 // Size returns the approximate bytes appended since the log was opened. Its growth triggers snapshots.

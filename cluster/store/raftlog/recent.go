@@ -16,10 +16,10 @@ func (r *recent) Add(logs []*raft.Log, limit int64) {
 	}
 	for _, l := range logs {
 		r.entries = append(r.entries, *l)
-		r.bytes += int64(sizeOf(l))
+		r.bytes += int64(encodedSize(l))
 	}
 	for r.bytes > limit && len(r.entries) > 0 {
-		r.drop()
+		r.evictOldest()
 	}
 }
 
@@ -38,18 +38,18 @@ func (r *recent) Get(index uint64) (raft.Log, bool) {
 // Cut evicts the entries outside [first, last].
 func (r *recent) Cut(first, last uint64) {
 	for len(r.entries) > 0 && r.entries[0].Index < first {
-		r.drop()
+		r.evictOldest()
 	}
 	for n := len(r.entries); n > 0 && r.entries[n-1].Index > last; n-- {
-		r.bytes -= int64(sizeOf(&r.entries[n-1]))
+		r.bytes -= int64(encodedSize(&r.entries[n-1]))
 		r.entries[n-1] = raft.Log{}
 		r.entries = r.entries[:n-1]
 	}
 }
 
 // evictOldest removes the oldest entry from the cache.
-func (r *recent) drop() {
-	r.bytes -= int64(sizeOf(&r.entries[0]))
+func (r *recent) evictOldest() {
+	r.bytes -= int64(encodedSize(&r.entries[0]))
 	r.entries[0] = raft.Log{} // let the garbage collector free its data
 	r.entries = r.entries[1:]
 }

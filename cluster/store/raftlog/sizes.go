@@ -46,7 +46,7 @@ func (s *sizes) Within(bytes, first, last uint64) uint64 {
 		return all
 	}
 	target := s.Total - bytes // entries above this total are counted
-	lower, upper := s.around(target, first, last)
+	lower, upper := s.surroundingPoints(target, first, last)
 	if lower.Total >= target {
 		return all
 	}
@@ -59,7 +59,7 @@ func (s *sizes) Within(bytes, first, last uint64) uint64 {
 
 // surroundingPoints returns the points just below, and at or above, total. Before the first point it uses the
 // start of the log, with an estimated total.
-func (s *sizes) around(total, first, last uint64) (lower, upper sizePoint) {
+func (s *sizes) surroundingPoints(total, first, last uint64) (lower, upper sizePoint) {
 	n := sort.Search(len(s.points), func(i int) bool { return s.points[i].Total >= total })
 	lower, upper = sizePoint{Index: first - 1}, sizePoint{last, s.Total}
 	if n < len(s.points) {

@@ -13,7 +13,7 @@ import (
 type ballots struct {
 	sync.Mutex // guards the fields below and serializes writes
 	n          uint64
-	note       func(uint64) // onSync receives each new count; may be nil
+	onSync     func(uint64) // onSync receives each new count; may be nil
 }
 
 // loadBallots reads the number of stable store writes from disk.
@@ -45,7 +45,7 @@ func (l *Log) Ballots() uint64 {
 func (l *Log) CountBallots(note func(uint64)) {
 	l.ballots.Lock()
 	defer l.ballots.Unlock()
-	l.ballots.note = note
+	l.ballots.onSync = note
 }
 
 // Guarded reports whether Guard has ever been called for the shard.
@@ -98,8 +98,8 @@ func (l *Log) Set(key, value []byte) error {
 		return err
 	}
 	l.ballots.n = n
-	if l.ballots.note != nil {
-		l.ballots.note(n)
+	if l.ballots.onSync != nil {
+		l.ballots.onSync(n)
 	}
 	return nil
 }

@@ -23,13 +23,13 @@ var ErrStopped = errors.New("the wait for the log sync was canceled")
 // stays below them and Await blocks. StoreSoon itself blocks while too much is unsynced. Only one goroutine at
 // a time may call StoreSoon or StoreLogs.
 func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
-	if err := l.unsynced.await(nil, func(under []span) bool { return bytesOf(under) <= unsyncedLimit }); err != nil {
+	if err := l.unsynced.await(nil, func(under []span) bool { return totalBytes(under) <= unsyncedLimit }); err != nil {
 		return err
 	}
 	stop := l.writes.Start()
 	// Only a leader appends this way, and it soon reads these entries again.
-	err := l.add(logs, true, func(b *pebble.Batch, data func() error) error {
-		if l.gone.Load() {
+	err := l.appendEntries(logs, true, func(b *pebble.Batch, data func() error) error {
+		if l.dropped.Load() {
 			return errors.Join(fmt.Errorf("shard %d: append to log: %w", l.shard, ErrDropped), b.Close(), data())
 		}
 		s := spanOf(logs)
@@ -40,10 +40,10 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 			if err == nil {
 				done()
 			}
-			l.unsynced.synced(s, err)
+			l.unsynced.finish(s, err)
 		})
 		if err != nil {
-			l.unsynced.synced(s, err)
+			l.unsynced.finish(s, err)
 		}
 		return err
 	})
@@ -65,7 +65,7 @@ func (l *Log) Settle(stop <-chan struct{}) error {
 }
 
 // Synced returns the index up to which all entries are synced, or math.MaxUint64 if none is pending.
-func (l *Log) Synced() uint64 { return l.unsynced.before() }
+func (l *Log) Synced() uint64 { return l.unsynced.syncedIndex() }
 
 // unsynced tracks the appends whose sync is in progress. It is safe for concurrent use.
 type unsynced struct {
@@ -73,7 +73,7 @@ type unsynced struct {
 	// ended is closed when a sync ends. It is nil while there are no waiters.
 	ended chan struct{}
 	// inFlight lists the unsynced appends in order.
-	under []span
+	inFlight []span
 	// err is the error of any failed sync.
 	err error
 }
@@ -88,13 +88,13 @@ type span struct {
 func spanOf(logs []*raft.Log) span {
 	s := span{first: logs[0].Index, last: logs[len(logs)-1].Index}
 	for _, l := range logs {
-		s.bytes += sizeOf(l)
+		s.bytes += encodedSize(l)
 	}
 	return s
 }
 
 // totalBytes returns the total size of spans.
-func bytesOf(spans []span) int {
+func totalBytes(spans []span) int {
 	n := 0
 	for _, s := range spans {
 		n += s.bytes
@@ -106,16 +106,16 @@ func bytesOf(spans []span) int {
 func (u *unsynced) add(s span) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.under = append(u.under, s)
+	u.inFlight = append(u.inFlight, s)
 }
 
 // finish records the result of s's sync and wakes the waiters. Success also covers all earlier spans, because
 // the WAL and the bulk files are synced in order.
-func (u *unsynced) synced(s span, err error) {
+func (u *unsynced) finish(s span, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if i := slices.Index(u.under, s); err == nil && i >= 0 {
-		u.under = slices.Delete(u.under, 0, i+1)
+	if i := slices.Index(u.inFlight, s); err == nil && i >= 0 {
+		u.inFlight = slices.Delete(u.inFlight, 0, i+1)
 	}
 	u.err = errors.Join(u.err, err)
 	if u.ended != nil {
@@ -125,19 +125,19 @@ func (u *unsynced) synced(s span, err error) {
 }
 
 // syncedIndex returns the index before the first unsynced entry, or math.MaxUint64 if there is none.
-func (u *unsynced) before() uint64 {
+func (u *unsynced) syncedIndex() uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.under) == 0 {
+	if len(u.inFlight) == 0 {
 		return math.MaxUint64
 	}
-	return u.under[0].first - 1
+	return u.inFlight[0].first - 1
 }
 
 // await waits until enough returns true for the unsynced appends, a sync has failed, or stop is closed.
 func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) error {
 	for {
-		ended, err := u.next(enough)
+		ended, err := u.waitChannel(enough)
 		if ended == nil {
 			return err
 		}
@@ -151,10 +151,10 @@ func (u *unsynced) await(stop <-chan struct{}, enough func(under []span) bool) e
 
 // waitChannel returns a channel that is closed when the next sync ends. It returns nil if enough is already
 // true, or with the error if a sync has failed.
-func (u *unsynced) next(enough func(under []span) bool) (ended <-chan struct{}, err error) {
+func (u *unsynced) waitChannel(enough func(under []span) bool) (ended <-chan struct{}, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.err != nil || enough(u.under) {
+	if u.err != nil || enough(u.inFlight) {
 		return nil, u.err
 	}
 	if u.ended == nil {

@@ -13,7 +13,7 @@ const (
 	changeOverhead = 96
 	// maxChangeBytes limits the size of buffered changes, excluding the entry data that they share. Writing
 	// more at once would take too long.
-	mostChanges = 4 << 20
+	maxChangeBytes = 4 << 20
 )
 
 // Changes buffers the latest change to each row that has not been written to Pebble yet. A row that is
@@ -46,7 +46,7 @@ type Data struct {
 func (c *Changes) Set(key, value []byte, fresh bool, d *Data) {
 	n := change{fresh: fresh}
 	inside := false
-	if d != nil && len(value) >= leastLarge {
+	if d != nil && len(value) >= minReferenced {
 		_, inside = offsetIn(d.Bytes, value)
 	}
 	if inside {
@@ -76,12 +76,12 @@ func (c *Changes) add(key string, n *change) {
 	}
 	c.last[key] = n
 	c.size += changeOverhead + len(key)
-	c.count(n, 1)
+	c.account(n, 1)
 }
 
 // replace overwrites the change old with n. Deleting a fresh row removes the change entirely.
 func (c *Changes) replace(key string, old, n *change) {
-	c.count(old, -1)
+	c.account(old, -1)
 	if d := old.data; d != nil && d.pieces == 0 && d != n.data {
 		c.spent = append(c.spent, d.At)
 	}
@@ -92,12 +92,12 @@ func (c *Changes) replace(key string, old, n *change) {
 	}
 	n.fresh = old.fresh
 	*old = *n
-	c.count(old, 1)
+	c.account(old, 1)
 }
 
 // account adds (sign 1) or subtracts (sign -1) a change's value in the memory totals. A slice keeps its whole
 // entry alive.
-func (c *Changes) count(n *change, sign int) {
+func (c *Changes) account(n *change, sign int) {
 	if n.data == nil {
 		c.size += sign * len(n.row)
 		return
@@ -121,12 +121,12 @@ func (c *Changes) Get(key []byte) (row []byte, changed bool) {
 func (c *Changes) Size() int { return c.size }
 
 // Full reports whether the changes should be written now.
-func (c *Changes) Full() bool { return c.size > mostChanges }
+func (c *Changes) Full() bool { return c.size > maxChangeBytes }
 
 // Release evicts from f's cache the entries that no buffered value uses anymore, because their mail has been
 // delivered.
 func (c *Changes) Release(f *Files) {
-	f.forget(c.spent)
+	f.evict(c.spent)
 	c.spent = c.spent[:0]
 }
 
@@ -148,9 +148,9 @@ func (c *Changes) Shed(r *Rows, room int64) {
 		if int64(c.data) <= room/2 {
 			return
 		}
-		c.count(n, -1)
-		n.row, n.data = bytes.Clone(r.row(n.row, n.data)), nil
-		c.count(n, 1)
+		c.account(n, -1)
+		n.row, n.data = bytes.Clone(r.rowFor(n.row, n.data)), nil
+		c.account(n, 1)
 	}
 }
 
@@ -162,7 +162,7 @@ func (c *Changes) Append(later *Changes) {
 	}
 	c.spent, later.spent = append(c.spent, later.spent...), nil
 	for _, n := range later.last { // each entry is accounted in only one of the two
-		later.count(n, -1)
+		later.account(n, -1)
 	}
 	for key, n := range later.last {
 		if old := c.last[key]; old != nil {

@@ -71,7 +71,7 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 	r := &Rows{Files: files, tag: tag{1}}
 	var all Changes
 	key := func(entry, n int) []byte { return fmt.Appendf(nil, "%d/%d", entry, n) }
-	value := func(entry, n int) []byte { return bytes.Repeat([]byte(key(entry, n)), leastLarge) }
+	value := func(entry, n int) []byte { return bytes.Repeat([]byte(key(entry, n)), minReferenced) }
 	for entry := range 16 {
 		d := &Data{Bytes: slices.Concat(value(entry, 0), value(entry, 1), make([]byte, 1<<20))}
 		refs, synced, err := files.Append([][]byte{d.Bytes}, sumsOf([][]byte{d.Bytes}), false)
@@ -113,7 +113,7 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 	}
 	listed := 0
 	for _, list := range l.keys {
-		if err := each(list, func([]byte) error { listed++; return nil }); err != nil {
+		if err := eachListedKey(list, func([]byte) error { listed++; return nil }); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -126,7 +126,7 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
 	files := open(t, vfs.NewMem())
 	defer files.Close()
-	entries := [][]byte{value(2*leastLarge, 'a'), value(2*leastLarge, 'b')}
+	entries := [][]byte{value(2*minReferenced, 'a'), value(2*minReferenced, 'b')}
 	refs := put(t, files, entries...)
 	var all Changes
 	step := func(kept int, change func(c *Changes)) {
@@ -135,15 +135,15 @@ func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
 		change(&c)
 		all.Append(&c)
 		all.Release(files)
-		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*leastLarge) {
+		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*minReferenced) {
 			t.Fatalf("%d entries of %d bytes are kept, want %d", len(files.recent.values), files.recent.bytes, kept)
 		}
 	}
 	step(2, func(c *Changes) {
 		d := &Data{Bytes: entries[0], At: refs[0]}
-		c.Set([]byte("first"), d.Bytes[:leastLarge], true, d)
-		c.Set([]byte("first"), d.Bytes[:leastLarge], false, d)
-		c.Set([]byte("second"), d.Bytes[leastLarge:], true, d)
+		c.Set([]byte("first"), d.Bytes[:minReferenced], true, d)
+		c.Set([]byte("first"), d.Bytes[:minReferenced], false, d)
+		c.Set([]byte("second"), d.Bytes[minReferenced:], true, d)
 	})
 	step(2, func(c *Changes) { c.Delete([]byte("first")) })
 	step(1, func(c *Changes) {

@@ -56,7 +56,7 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 	}
 	visit := func(name []byte) error {
 		key := Name(shard, Shared, name)
-		row, ref, err := r.read(key)
+		row, ref, err := r.readRef(key)
 		switch {
 		case err != nil || FileOf(ref) == 0 || FileOf(ref) > file:
 			return err
@@ -71,7 +71,7 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 		some = true
 		var list []byte
 		if list, err = it.ValueAndErr(); err == nil {
-			err = each(list, visit)
+			err = eachListedKey(list, visit)
 		}
 	}
 	if err = errors.Join(err, it.Close()); err != nil || !some {
@@ -94,7 +94,7 @@ func (r *Rows) inlineRow(key, was []byte, ref Ref, state State) error {
 	}
 	state.Lock()
 	defer state.Unlock()
-	if now, _, err := r.read(key); err != nil || !bytes.Equal(now, was) {
+	if now, _, err := r.readRef(key); err != nil || !bytes.Equal(now, was) {
 		return err // the row has changed in the meantime
 	}
 	batch := r.DB.NewBatchWithSize(len(value) + 128)
@@ -106,7 +106,7 @@ func (r *Rows) inlineRow(key, was []byte, ref Ref, state State) error {
 
 // readRef returns the row at key and its bulk file reference. It returns zero values if the row is missing or
 // inline.
-func (r *Rows) read(key []byte) (row []byte, ref Ref, err error) {
+func (r *Rows) readRef(key []byte) (row []byte, ref Ref, err error) {
 	v, closer, err := r.DB.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, ref, nil

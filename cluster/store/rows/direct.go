@@ -16,7 +16,7 @@ const (
 	page = 4 << 10
 	// maxStaged is the largest total that is copied into one buffer and written at once. Above it, each value
 	// is written in place.
-	stagedMost = 128 << 10
+	maxStaged = 128 << 10
 )
 
 // openDirect reopens a file with O_DIRECT, or returns nil if that is not possible. Log data is rarely read
@@ -34,9 +34,9 @@ func openDirect(f vfs.File, path string) *os.File {
 
 // layOut returns the offsets of values appended to a file of the given size, and the new size. Values are
 // contiguous, except that direct writes in place give each its own pages.
-func places(values [][]byte, size int64, direct bool) (at []int64, end int64) {
+func layOut(values [][]byte, size int64, direct bool) (at []int64, end int64) {
 	at = make([]int64, len(values))
-	apart := direct && !staged(values)
+	apart := direct && !fitsStagingBuffer(values)
 	for i, v := range values {
 		if apart { // keep the same offset within a page as in memory
 			size = pageUp(size) + int64(addressOf(v)%page)
@@ -51,12 +51,12 @@ func places(values [][]byte, size int64, direct bool) (at []int64, end int64) {
 }
 
 // fitsStagingBuffer reports whether values total at most maxStaged bytes.
-func staged(values [][]byte) bool {
+func fitsStagingBuffer(values [][]byte) bool {
 	total := 0
 	for _, v := range values {
 		total += len(v)
 	}
-	return total <= stagedMost
+	return total <= maxStaged
 }
 
 // pageUp rounds n up to a multiple of page.
@@ -66,7 +66,7 @@ func pageUp(n int64) int64 { return (n + page - 1) &^ (page - 1) }
 func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(b))) }
 
 // alignedPages allocates n page-aligned pages.
-func pages(n int) []byte {
+func alignedPages(n int) []byte {
 	b := make([]byte, (n+1)*page)
 	skip := (page - int(addressOf(b)%page)) % page
 	return b[skip:][:n*page]
@@ -75,7 +75,7 @@ func pages(n int) []byte {
 // writeDirect writes values at the offsets at with direct I/O. Small values are first copied into a buffer
 // from stages.
 func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) error {
-	if !staged(values) {
+	if !fitsStagingBuffer(values) {
 		for i, v := range values {
 			if err := writeInPlace(to, v, at[i]); err != nil {
 				return err
@@ -87,7 +87,7 @@ func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) er
 	end := at[last] + int64(len(values[last])) - at[0]
 	stage, ok := stages.Get().(*[]byte)
 	if !ok {
-		stage = new(pages(stagedMost / page))
+		stage = new(alignedPages(maxStaged / page))
 	}
 	defer stages.Put(stage)
 	all := (*stage)[:pageUp(end)]
@@ -103,7 +103,7 @@ func writeInPlace(to *os.File, v []byte, at int64) error {
 	if len(v) == 0 {
 		return nil
 	}
-	ends := pages(2)
+	ends := alignedPages(2)
 	first, last := ends[:page], ends[page:]
 	var parts [][]byte
 	if before := int(at % page); before > 0 {

@@ -16,14 +16,14 @@ import (
 // nothing refers to it. The cache of recent values is half that size, and mostly shares memory with the logs'
 // caches.
 const (
-	leastFile = 1 << 20
-	mostFile  = 64 << 20
+	minFileSize = 1 << 20
+	maxFileSize = 64 << 20
 )
 
 // maxSpares is the number of obsolete files kept for reuse: as many as become free at once under full load.
 // Reuse avoids freeing and allocating blocks, so a sync writes only data. This gains 10% for sustained 1 MB
 // mail.
-const mostSpares = 32
+const maxSpares = 32
 
 // The name of a bulk file is its number followed by suffix, or by spareSuffix for a spare.
 const (
@@ -32,15 +32,15 @@ const (
 )
 
 // fileName returns the name of the bulk file with the given number.
-func name(number uint64) string { return fmt.Sprintf("%06d%s", number, suffix) }
+func fileName(number uint64) string { return fmt.Sprintf("%06d%s", number, suffix) }
 
 // Files manages the bulk files in a directory. Its methods are safe for concurrent use, but Close must be
 // called after all others have returned.
 type Files struct {
-	fs   vfs.FS
-	dir  string
-	most int64 // sealSize is the size in bytes at which a file is sealed
-	kept int   // maxOpen limits the descriptors kept open for sealed files
+	fs       vfs.FS
+	dir      string
+	sealSize int64 // sealSize is the size in bytes at which a file is sealed
+	maxOpen  int   // maxOpen limits the descriptors kept open for sealed files
 	// stages holds the buffers for writeDirect.
 	stages sync.Pool
 
@@ -63,11 +63,11 @@ type spare struct {
 
 // file is one bulk file. It is opened on first use.
 type file struct {
-	number uint64
-	size   int64     // appended so far; guarded by Files.mu
-	owed   int       // unsynced counts appends awaiting a sync; guarded by Files.mu
-	sealed time.Time // when it stopped being the newest; guarded by Files.mu
-	syncs  sharedSync
+	number   uint64
+	size     int64     // appended so far; guarded by Files.mu
+	unsynced int       // unsynced counts appends awaiting a sync; guarded by Files.mu
+	sealed   time.Time // when it stopped being the newest; guarded by Files.mu
+	syncs    sharedSync
 
 	use sync.RWMutex // read-locked while the file is in use
 	vfs.File
@@ -91,8 +91,8 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, kept int) (*Files, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list large values: %w", err)
 	}
-	most := min(max(memory/8, leastFile), mostFile)
-	f := &Files{fs: fs, dir: dir, most: most, kept: kept, files: map[uint64]*file{}, recent: recent{most: most / 2}}
+	most := min(max(memory/8, minFileSize), maxFileSize)
+	f := &Files{fs: fs, dir: dir, sealSize: most, maxOpen: kept, files: map[uint64]*file{}, recent: recent{limit: most / 2}}
 	for _, n := range names {
 		info, err := fs.Stat(fs.PathJoin(dir, n))
 		if err != nil {
@@ -123,14 +123,14 @@ func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, 
 	}
 	refs = make([]Ref, len(values))
 	for i, v := range values {
-		refs[i] = refTo(to.number, uint32(at[i]), uint32(len(v)), sums[i])
+		refs[i] = makeRef(to.number, uint32(at[i]), uint32(len(v)), sums[i])
 	}
-	wait := to.syncs.next(func() error { return f.sync(to) })
+	wait := to.syncs.request(func() error { return f.sync(to) })
 	return refs, func() error {
 		err := wait()
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		to.owed--
+		to.unsynced--
 		if err != nil {
 			return fmt.Errorf("sync large values: %w", err)
 		}
@@ -152,7 +152,7 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 		}
 		f.mu.Lock()
 		f.cached = true
-		to.owed-- // nothing will refer to the partial write
+		to.unsynced-- // nothing will refer to the partial write
 		f.mu.Unlock()
 		if to, at, err = f.reserve(values, again); err != nil {
 			return nil, nil, err
@@ -172,7 +172,7 @@ func (f *Files) sync(to *file) error {
 	f.mu.Lock()
 	var owed []*file
 	for _, each := range f.files {
-		if each.number <= to.number && each.owed > 0 {
+		if each.number <= to.number && each.unsynced > 0 {
 			each.use.RLock() // keep it open
 			owed = append(owed, each)
 		}
@@ -193,26 +193,26 @@ func (f *Files) sync(to *file) error {
 func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.newest == nil || f.newest.size >= f.most || f.cached && f.newest.direct != nil {
-		if err := f.begin(); err != nil {
+	if f.newest == nil || f.newest.size >= f.sealSize || f.cached && f.newest.direct != nil {
+		if err := f.startFileLocked(); err != nil {
 			return nil, nil, err
 		}
 	}
-	at, end := places(values, f.newest.size, f.newest.direct != nil)
+	at, end := layOut(values, f.newest.size, f.newest.direct != nil)
 	if again {
 		for i, v := range values {
 			f.recent.add(placed{f.newest.number, uint32(at[i]), v})
 		}
 	}
 	f.newest.size = end
-	f.newest.owed++
+	f.newest.unsynced++
 	return f.newest, at, nil
 }
 
 // startFileLocked starts a new file, reusing a spare if possible. It syncs the directory before anything can
 // refer to the file.
-func (f *Files) begin() error {
-	if err := f.makeRoomLocked(); err != nil {
+func (f *Files) startFileLocked() error {
+	if err := f.closeIdleLocked(); err != nil {
 		return err
 	}
 	n := &file{number: f.last + 1}
@@ -240,7 +240,7 @@ func (f *Files) begin() error {
 	return nil
 }
 
-func (f *Files) path(number uint64) string { return f.fs.PathJoin(f.dir, name(number)) }
+func (f *Files) path(number uint64) string { return f.fs.PathJoin(f.dir, fileName(number)) }
 
 // Read returns a value, possibly from the cache. The caller must not modify it. Any error other than
 // ErrDamaged is an I/O error.
@@ -255,29 +255,29 @@ func (f *Files) Read(r Ref) ([]byte, error) {
 }
 
 // evict removes whole values from the cache.
-func (f *Files) forget(values []Ref) {
+func (f *Files) evict(values []Ref) {
 	if len(values) == 0 {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, r := range values {
-		f.recent.forget(r)
+		f.recent.evict(r)
 	}
 }
 
 // Stored is like Read, but always reads from disk and verifies the checksum.
 func (f *Files) Stored(r Ref) ([]byte, error) {
-	from, err := f.open(FileOf(r))
+	from, err := f.acquire(FileOf(r))
 	if err != nil {
 		return nil, err
 	}
 	defer from.use.RUnlock()
 	b := make([]byte, lengthOf(r))
 	if n, err := from.ReadAt(b, int64(offsetOf(r))); n < len(b) {
-		return nil, fmt.Errorf("%w: file %s ends early: %w", ErrDamaged, name(FileOf(r)), err)
+		return nil, fmt.Errorf("%w: file %s ends early: %w", ErrDamaged, fileName(FileOf(r)), err)
 	}
-	return b, check(r, b)
+	return b, verifyChecksum(r, b)
 }
 
 // Whole reports whether a value is intact on disk. An error is an I/O error.
@@ -290,15 +290,15 @@ func (f *Files) Whole(r Ref) (bool, error) {
 }
 
 // acquire returns the file, open for reading and with its use lock read-locked. The caller must unlock it.
-func (f *Files) open(number uint64) (*file, error) {
+func (f *Files) acquire(number uint64) (*file, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	from := f.files[number]
 	if from == nil {
-		return nil, fmt.Errorf("%w: file %s is missing", ErrDamaged, name(number))
+		return nil, fmt.Errorf("%w: file %s is missing", ErrDamaged, fileName(number))
 	}
 	if from.File == nil {
-		if err := f.makeRoomLocked(); err != nil {
+		if err := f.closeIdleLocked(); err != nil {
 			return nil, err
 		}
 		var err error
@@ -312,7 +312,7 @@ func (f *Files) open(number uint64) (*file, error) {
 
 // closeIdleLocked closes unused sealed files while too many are open. A long queue has more files than the
 // process has descriptors.
-func (f *Files) makeRoomLocked() error {
+func (f *Files) closeIdleLocked() error {
 	var idle []*file
 	open := 0
 	for _, each := range f.files {
@@ -322,12 +322,12 @@ func (f *Files) makeRoomLocked() error {
 		if open++; each.direct != nil {
 			open++
 		}
-		if each.owed == 0 {
+		if each.unsynced == 0 {
 			idle = append(idle, each)
 		}
 	}
 	for _, each := range idle {
-		if open < f.kept {
+		if open < f.maxOpen {
 			return nil
 		}
 		if !each.use.TryLock() {
@@ -374,17 +374,17 @@ func (f *Files) Remove(number uint64) error {
 	if gone.File != nil {
 		err = gone.close()
 	}
-	if err = errors.Join(err, f.free(gone)); err != nil {
+	if err = errors.Join(err, f.recycleOrRemove(gone)); err != nil {
 		return fmt.Errorf("remove large values: %w", err)
 	}
 	return nil
 }
 
 // recycleOrRemove keeps a closed file as a spare, or deletes it.
-func (f *Files) free(gone *file) error {
+func (f *Files) recycleOrRemove(gone *file) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cached || gone.number < f.recycleFrom || len(f.spares) >= mostSpares {
+	if f.cached || gone.number < f.recycleFrom || len(f.spares) >= maxSpares {
 		return f.fs.Remove(f.path(gone.number))
 	}
 	s := spare{fmt.Sprintf("%06d%s", gone.number, spareSuffix), gone.size}

@@ -116,11 +116,11 @@ func TestTheNewestValuesAreInMemory(t *testing.T) {
 	if whole, err := f.Whole(old[1]); whole || err != nil {
 		t.Errorf("whole %v, %v", whole, err)
 	}
-	next := put(t, f, value(leastFile/2-50, 'c'))
+	next := put(t, f, value(minFileSize/2-50, 'c'))
 	if _, err := f.Read(old[1]); !errors.Is(err, ErrDamaged) {
-		t.Errorf("it is in memory behind %d bytes: %v", leastFile/2, err)
+		t.Errorf("it is in memory behind %d bytes: %v", minFileSize/2, err)
 	}
-	if got, err := f.Read(next[0]); err != nil || len(got) != leastFile/2-50 || f.recent.bytes > leastFile/2 {
+	if got, err := f.Read(next[0]); err != nil || len(got) != minFileSize/2-50 || f.recent.bytes > minFileSize/2 {
 		t.Errorf("%d bytes of %d, %v", len(got), f.recent.bytes, err)
 	}
 }
@@ -158,7 +158,7 @@ func TestPowerLoss(t *testing.T) {
 // Nothing is removed that somebody has just appended and not referred to yet.
 func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
 	f := open(t, vfs.NewMem())
-	big := value(leastFile, 'x')
+	big := value(minFileSize, 'x')
 	_, synced, err := appendTo(f, big)
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestTheOrderHoldsAcrossFiles(t *testing.T) {
 	f := open(t, fs)
 	put(t, f, []byte("first"))
 	hold(&f.newest.syncs)
-	refs, _, err := appendTo(f, value(leastFile, 'x'))
+	refs, _, err := appendTo(f, value(minFileSize, 'x'))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,10 +203,10 @@ func TestSyncsAreShared(t *testing.T) {
 		return <-end
 	}
 	failed := errors.New("broken")
-	first := syncs.next(sync)
+	first := syncs.request(sync)
 	<-begun
 	// These ask while the first is under way, which may not have what they have written.
-	second, third := syncs.next(sync), syncs.next(sync)
+	second, third := syncs.request(sync), syncs.request(sync)
 	end <- nil
 	if err := first(); err != nil {
 		t.Error(err)
@@ -223,13 +223,13 @@ func TestPieces(t *testing.T) {
 	whole := []byte("0123456789")
 	ref := put(t, f, whole)[0]
 	for _, piece := range [][]byte{whole, whole[3:5], whole[9:], whole[2:6][1:], whole[3:5:5]} {
-		r, ok := pieceOf(ref, whole, piece)
+		r, ok := sliceRef(ref, whole, piece)
 		if got, err := f.Stored(r); !ok || err != nil || !bytes.Equal(got, piece) {
 			t.Errorf("piece %q: %q, %v, %v", piece, got, ok, err)
 		}
 	}
 	for _, other := range [][]byte{nil, whole[2:2], []byte("3"), bytes.Clone(whole)} {
-		if r, ok := pieceOf(ref, whole, other); ok {
+		if r, ok := sliceRef(ref, whole, other); ok {
 			t.Errorf("%q is at %v", other, r)
 		}
 	}
@@ -237,7 +237,7 @@ func TestPieces(t *testing.T) {
 
 func TestForms(t *testing.T) {
 	m := tag{1, 2, 3}
-	r := refTo(7, 8, 9, 10)
+	r := makeRef(7, 8, 9, 10)
 	held := m.reference(r)
 	if got, ok := m.parse(held); !ok || got != r {
 		t.Errorf("%v, %v", got, ok)
@@ -325,8 +325,8 @@ func TestValuesOnADisk(t *testing.T) {
 	if f.newest.direct != nil || f.newest == failed {
 		t.Error("what failed once is tried again, or its file is written in both ways")
 	}
-	if failed != nil && failed.owed != 0 {
-		t.Errorf("%d appends are owed for ever, and their file never goes", failed.owed)
+	if failed != nil && failed.unsynced != 0 {
+		t.Errorf("%d appends are owed for ever, and their file never goes", failed.unsynced)
 	}
 	for ref, want := range appended {
 		if got, err := f.Stored(ref); err != nil || !bytes.Equal(got, want) {
@@ -343,8 +343,8 @@ func TestValuesOnADisk(t *testing.T) {
 func TestFilesAreWrittenAgain(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
-	old := put(t, f, value(leastFile, 'a'))
-	put(t, f, value(leastFile, 'b'))
+	old := put(t, f, value(minFileSize, 'a'))
+	put(t, f, value(minFileSize, 'b'))
 	if err := f.Remove(1); err != nil {
 		t.Fatal(err)
 	}
@@ -380,15 +380,15 @@ func TestFilesAreWrittenAgain(t *testing.T) {
 func TestFewFilesAreSpare(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
-	for range mostSpares + 3 {
-		put(t, f, value(leastFile, 'a'))
+	for range maxSpares + 3 {
+		put(t, f, value(minFileSize, 'a'))
 	}
 	for _, number := range sealedNumbers(f) {
 		if err := f.Remove(number); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if names, err := fs.List("bulk"); err != nil || len(names) != mostSpares+1 {
+	if names, err := fs.List("bulk"); err != nil || len(names) != maxSpares+1 {
 		t.Errorf("%d files, %v", len(names), err)
 	}
 }
@@ -396,10 +396,10 @@ func TestFewFilesAreSpare(t *testing.T) {
 // A long queue has more files than a process may have open.
 func TestFewFilesStayOpen(t *testing.T) {
 	f := open(t, vfs.NewMem())
-	f.kept = 4
+	f.maxOpen = 4
 	var refs []Ref
 	for i := range 20 {
-		refs = append(refs, put(t, f, value(leastFile, byte('a'+i)))...)
+		refs = append(refs, put(t, f, value(minFileSize, byte('a'+i)))...)
 	}
 	count := func() (n int) {
 		f.mu.Lock()
@@ -411,10 +411,10 @@ func TestFewFilesStayOpen(t *testing.T) {
 		}
 		return n
 	}
-	if n := count(); n > f.kept+1 {
+	if n := count(); n > f.maxOpen+1 {
 		t.Errorf("%d are open after appends", n)
 	}
-	owed, synced, err := appendTo(f, value(leastFile, 'z'))
+	owed, synced, err := appendTo(f, value(minFileSize, 'z'))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -423,14 +423,14 @@ func TestFewFilesStayOpen(t *testing.T) {
 	for range 4 {
 		reading.Go(func() {
 			for i, r := range refs {
-				if got, err := f.Stored(r); err != nil || !bytes.Equal(got, value(leastFile, byte('a'+i))) {
+				if got, err := f.Stored(r); err != nil || !bytes.Equal(got, value(minFileSize, byte('a'+i))) {
 					t.Errorf("value %d: %d bytes, %v", i, len(got), err)
 				}
 			}
 		})
 	}
 	reading.Wait()
-	if n := count(); n > f.kept+1+4 { // readers have theirs
+	if n := count(); n > f.maxOpen+1+4 { // readers have theirs
 		t.Errorf("%d are open after reading", n)
 	}
 	if err := synced(); err != nil {

@@ -8,7 +8,7 @@ import (
 // recent caches the newest values by location, since mail is usually delivered right after it arrives. It is
 // not safe for concurrent use.
 type recent struct {
-	most   int64 // bytes
+	limit  int64 // bytes
 	bytes  int64
 	values []placed // ordered by file and offset
 }
@@ -24,7 +24,7 @@ type placed struct {
 func (r *recent) add(p placed) {
 	r.values = append(r.values, p)
 	r.bytes += int64(len(p.value))
-	for r.bytes > r.most {
+	for r.bytes > r.limit {
 		r.bytes -= int64(len(r.values[0].value))
 		r.values[0] = placed{} // let the garbage collector free the value
 		r.values = r.values[1:]
@@ -42,7 +42,7 @@ func (r *recent) find(ref Ref) (int, bool) {
 }
 
 // evict removes the value that starts at ref, if it is cached.
-func (r *recent) forget(ref Ref) {
+func (r *recent) evict(ref Ref) {
 	if i, ok := r.find(ref); ok && r.values[i].offset == offsetOf(ref) {
 		r.bytes -= int64(len(r.values[i].value))
 		r.values = slices.Delete(r.values, i, i+1)

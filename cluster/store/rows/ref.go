@@ -21,7 +21,7 @@ var ErrDamaged = errors.New("a large value is damaged")
 type Ref = [24]byte
 
 // makeRef encodes a Ref.
-func refTo(file uint64, offset, length uint32, sum uint64) (r Ref) {
+func makeRef(file uint64, offset, length uint32, sum uint64) (r Ref) {
 	binary.BigEndian.PutUint64(r[:], file)
 	binary.BigEndian.PutUint32(r[8:], offset)
 	binary.BigEndian.PutUint32(r[12:], length)
@@ -51,18 +51,18 @@ func offsetIn(whole, piece []byte) (uint32, bool) {
 
 // sliceRef returns a Ref to piece, given that r refers to whole. It returns false if piece is not a subslice
 // of whole.
-func pieceOf(r Ref, whole, piece []byte) (Ref, bool) {
+func sliceRef(r Ref, whole, piece []byte) (Ref, bool) {
 	at, inside := offsetIn(whole, piece)
 	if !inside {
 		return Ref{}, false
 	}
-	return refTo(FileOf(r), offsetOf(r)+at, uint32(len(piece)), xxhash.Sum64(piece)), true
+	return makeRef(FileOf(r), offsetOf(r)+at, uint32(len(piece)), xxhash.Sum64(piece)), true
 }
 
 // verifyChecksum returns ErrDamaged if b does not match the checksum in r.
-func check(r Ref, b []byte) error {
+func verifyChecksum(r Ref, b []byte) error {
 	if xxhash.Sum64(b) != SumOf(r) {
-		return fmt.Errorf("%w: %d bytes at %d of file %s", ErrDamaged, len(b), offsetOf(r), name(FileOf(r)))
+		return fmt.Errorf("%w: %d bytes at %d of file %s", ErrDamaged, len(b), offsetOf(r), fileName(FileOf(r)))
 	}
 	return nil
 }

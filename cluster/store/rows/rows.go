@@ -11,7 +11,7 @@ import (
 
 // minReferenced is the minimum length of a value stored by reference. A shorter one is as cheap to store
 // inline.
-const leastLarge = 4 << 10
+const minReferenced = 4 << 10
 
 // tagKey is the key of the database's tag. It sorts after all shards.
 var tagKey = []byte{0xff, 0xff, 0xff}
@@ -75,7 +75,7 @@ type References struct {
 // Row returns the row to store for value, and records key if that row is a reference. value may be a slice of
 // d, which may be nil, or already a reference.
 func (s *References) Row(r *Rows, key, value []byte, d *Data) []byte {
-	row := r.row(value, d)
+	row := r.rowFor(value, d)
 	ref, ok := r.tag.parse(row)
 	if !ok {
 		return row
@@ -90,11 +90,11 @@ func (s *References) Row(r *Rows, key, value []byte, d *Data) []byte {
 
 // rowFor returns a reference if value is a large slice of d and d is in a bulk file. Otherwise it returns
 // value.
-func (r *Rows) row(value []byte, d *Data) []byte {
-	if d == nil || FileOf(d.At) == 0 || len(value) < leastLarge {
+func (r *Rows) rowFor(value []byte, d *Data) []byte {
+	if d == nil || FileOf(d.At) == 0 || len(value) < minReferenced {
 		return value
 	}
-	if ref, ok := pieceOf(d.At, d.Bytes, value); ok {
+	if ref, ok := sliceRef(d.At, d.Bytes, value); ok {
 		return r.tag.reference(ref)
 	}
 	return value
@@ -117,7 +117,7 @@ func listKey(shard uint16, file, index uint64) []byte {
 }
 
 // eachListedKey calls f for each key in an encoded list.
-func each(list []byte, f func(key []byte) error) error {
+func eachListedKey(list []byte, f func(key []byte) error) error {
 	for len(list) > 0 {
 		n, size := binary.Uvarint(list)
 		if size <= 0 || n > uint64(len(list)-size) {

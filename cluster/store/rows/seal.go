@@ -21,14 +21,14 @@ func (f *Files) Sealed() []SealedFile {
 	defer f.mu.Unlock()
 	var sealed []SealedFile
 	for number, each := range f.files {
-		if each != f.newest && each.owed == 0 {
+		if each != f.newest && each.unsynced == 0 {
 			sealed = append(sealed, SealedFile{number, each.sealed})
 		}
 	}
 	slices.SortFunc(sealed, func(a, b SealedFile) int { return cmp.Compare(a.Number, b.Number) })
 	// A file with a pending append hides all later ones: callers treat a number as "up to".
 	for number, each := range f.files {
-		if each.owed > 0 {
+		if each.unsynced > 0 {
 			sealed = slices.DeleteFunc(sealed, func(s SealedFile) bool { return s.Number > number })
 		}
 	}

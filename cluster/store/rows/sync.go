@@ -16,7 +16,7 @@ type oneSync struct {
 }
 
 // request schedules a sync to start once none is running, and returns a function that waits for it.
-func (s *sharedSync) next(sync func() error) (wait func() error) {
+func (s *sharedSync) request(sync func() error) (wait func() error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.waiting == nil {

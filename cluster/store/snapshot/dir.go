@@ -65,7 +65,7 @@ func (d *dir) load() error {
 	}
 	keep := map[string]bool{incomingName: true}
 	if id != "" {
-		newest, err := d.read(id)
+		newest, err := d.readLabel(id)
 		if err != nil {
 			return fmt.Errorf("%s: %w", d.file(id+labelSuffix), err)
 		}
@@ -89,7 +89,7 @@ func (d *dir) load() error {
 func (d *dir) file(name string) string { return d.fs.PathJoin(d.path, name) }
 
 // readLabel reads the label with the given ID and checks that it matches its file name.
-func (d *dir) read(id string) (*Label, error) {
+func (d *dir) readLabel(id string) (*Label, error) {
 	f, err := d.fs.Open(d.file(id + labelSuffix))
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (d *dir) Next() uint64 {
 // Keep durably makes l the newest label and then deletes the previous snapshot. left is any error from that
 // deletion, which openDir will repeat.
 func (d *dir) Keep(l *Label) (left, err error) {
-	if err := d.write(l); err != nil {
+	if err := d.writeLabel(l); err != nil {
 		return nil, fmt.Errorf("write snapshot label: %w", err)
 	}
 	old := d.newest.Swap(l)
@@ -139,7 +139,7 @@ func (d *dir) Keep(l *Label) (left, err error) {
 }
 
 // writeLabel atomically and durably writes a label's file.
-func (d *dir) write(l *Label) error {
+func (d *dir) writeLabel(l *Label) error {
 	path := d.file(l.ID() + labelSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {

@@ -81,7 +81,7 @@ func (s *sink) Close() error {
 		return errors.Join(err, s.Cancel())
 	}
 	s.closed = true
-	return s.snapshots.keep(s.label)
+	return s.snapshots.saveLabel(s.label)
 }
 
 // closeMarker checks that the state is durable up to the marker's index, and stores the marker.
@@ -91,7 +91,7 @@ func (s *sink) closeMarker() error {
 		return fmt.Errorf("shard %d: cannot take a snapshot at entry %d: the state is durable only up to %d", s.snapshots.o.Shard, s.label.Index, durable)
 	}
 	s.label.Lineage = state.Lineage()
-	return s.snapshots.keep(s.label)
+	return s.snapshots.saveLabel(s.label)
 }
 
 // closeReceived checks the received data, makes it durable, and updates the label.

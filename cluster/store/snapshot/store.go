@@ -84,7 +84,7 @@ func (s *Store) Resume() (some bool, err error) {
 	switch {
 	case l == nil:
 		return false, nil
-	case s.pending(l):
+	case s.awaitsRestore(l):
 		return true, nil
 	case l.Kind == Received: // restored, but the node crashed before calling Restored
 		return true, s.Restored(l.ID())
@@ -98,7 +98,7 @@ func (s *Store) Resume() (some bool, err error) {
 func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [16]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.keepLocked(&Label{
+	return s.saveLabelLocked(&Label{
 		Seq:         s.dir.Next(),
 		Kind:        Marker,
 		Version:     raft.SnapshotVersionMax,
@@ -111,7 +111,7 @@ func (s *Store) Found(index, term uint64, members raft.Configuration, lineage [1
 }
 
 // awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
-func (s *Store) pending(l *Label) bool {
+func (s *Store) awaitsRestore(l *Label) bool {
 	if l.Kind != Received {
 		return false
 	}
@@ -185,7 +185,7 @@ func (s *Store) Incoming() (vfs.FS, string) { return s.o.FS, s.dir.Incoming() }
 // behind it, has another lineage, or had its restore interrupted.
 func (s *Store) Received() (id string, index, term uint64, ok bool) {
 	l := s.dir.Newest()
-	if l == nil || !s.pending(l) {
+	if l == nil || !s.awaitsRestore(l) {
 		return "", 0, 0, false
 	}
 	return l.ID(), l.Index, l.Term, true
@@ -209,12 +209,12 @@ func (s *Store) Restored(id string) error {
 		return fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
 	case l.Kind == Marker:
 		return nil
-	case s.pending(l) || s.o.State.Durable() < l.Index:
+	case s.awaitsRestore(l) || s.o.State.Durable() < l.Index:
 		return fmt.Errorf("shard %d: snapshot %s has not been restored", s.o.Shard, id)
 	}
 	m := *l
 	m.Kind, m.Size = Marker, 0
-	return s.keepLocked(&m)
+	return s.saveLabelLocked(&m)
 }
 
 // Label returns the index and term of the newest snapshot, or zeros if there is none.
@@ -228,18 +228,18 @@ func (s *Store) Label() (index, term uint64) {
 
 // saveLabel durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
-func (s *Store) keep(l *Label) error {
+func (s *Store) saveLabel(l *Label) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.dir.Newest()
-	if old != nil && l.Kind == Marker && (old.Index > l.Index || s.pending(old)) {
+	if old != nil && l.Kind == Marker && (old.Index > l.Index || s.awaitsRestore(old)) {
 		return nil
 	}
-	return s.keepLocked(l)
+	return s.saveLabelLocked(l)
 }
 
 // saveLabelLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
-func (s *Store) keepLocked(l *Label) error {
+func (s *Store) saveLabelLocked(l *Label) error {
 	left, err := s.dir.Keep(l)
 	if err != nil {
 		return s.o.Fail(err)

@@ -12,9 +12,9 @@ import (
 const (
 	// keyPeek is the number of bytes read from a frame to find its first key. A longer key needs a second
 	// read.
-	keyLook = 128
+	keyPeek = 128
 	// frameCacheBytes is the size of the cache of decoded frames.
-	keptFrames = 32 << 20
+	frameCacheBytes = 32 << 20
 )
 
 // Index gives random access to the pairs of a stream in a file, using the first key of each frame. It is safe
@@ -24,8 +24,8 @@ type Index struct {
 	r      io.ReaderAt
 	frames []frame
 
-	mu   sync.Mutex // guards cache
-	kept []*read    // cache holds the recently used frames, the newest last
+	mu    sync.Mutex      // guards cache
+	cache []*decodedFrame // cache holds the recently used frames, the newest last
 }
 
 // frame holds the first key of a frame, and the offset and length of its pairs.
@@ -36,7 +36,7 @@ type frame struct {
 }
 
 // decodedFrame is a frame in memory.
-type read struct {
+type decodedFrame struct {
 	nth   int
 	bytes int
 	pairs []pair
@@ -53,20 +53,20 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 	}
 	x := &Index{Header: head, r: r}
 	at := int64(headerFixed + len(head.Cluster) + sumSize)
-	look := make([]byte, 4+keyLook)
+	look := make([]byte, 4+keyPeek)
 	for {
 		n, err := r.ReadAt(look[:min(int64(len(look)), max(size-at, 0))], at)
 		if n < 4 {
-			return nil, bad("it ends after %d frames: %w", len(x.frames), err)
+			return nil, badf("it ends after %d frames: %w", len(x.frames), err)
 		}
 		length := binary.BigEndian.Uint32(look)
 		switch end := at + 4 + int64(length) + sumSize; {
 		case length == 0 && at+4+trailerSize+sumSize != size:
-			return nil, bad("it is not as long as it says")
+			return nil, badf("it is not as long as it says")
 		case length == 0:
 			return x, nil
 		case length > frameMax || end > size:
-			return nil, bad("frame %d is cut short", len(x.frames)+1)
+			return nil, badf("frame %d is cut short", len(x.frames)+1)
 		}
 		f := frame{at: at + 4, n: length}
 		if f.key, err = x.firstKey(look[4:n], f); err != nil {
@@ -81,12 +81,12 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 func (x *Index) firstKey(look []byte, f frame) ([]byte, error) {
 	n, w := binary.Uvarint(look)
 	if w <= 0 || n > uint64(f.n) {
-		return nil, bad("a pair is cut short")
+		return nil, badf("a pair is cut short")
 	}
 	key := make([]byte, n)
 	if copy(key, look[w:]) < len(key) {
 		if _, err := x.r.ReadAt(key, f.at+int64(w)); err != nil {
-			return nil, bad("a key is cut short: %w", err)
+			return nil, badf("a key is cut short: %w", err)
 		}
 	}
 	return key, nil
@@ -101,8 +101,8 @@ func (x *Index) Get(key []byte) ([]byte, bool) {
 	if nth < 0 {
 		return nil, false
 	}
-	pairs := x.pairs(nth)
-	i, ok := find(pairs, key)
+	pairs := x.framePairs(nth)
+	i, ok := searchPairs(pairs, key)
 	if !ok {
 		return nil, false
 	}
@@ -110,7 +110,7 @@ func (x *Index) Get(key []byte) ([]byte, bool) {
 }
 
 // searchPairs does a binary search for key in sorted pairs.
-func find(pairs []pair, key []byte) (int, bool) {
+func searchPairs(pairs []pair, key []byte) (int, bool) {
 	return slices.BinarySearchFunc(pairs, key, func(p pair, k []byte) int { return bytes.Compare(p.key, k) })
 }
 
@@ -121,8 +121,8 @@ func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 		nth = max(nth-1, 0)
 	}
 	for ; nth < len(x.frames) && (hi == nil || bytes.Compare(x.frames[nth].key, hi) < 0); nth++ {
-		pairs := x.pairs(nth)
-		first, _ := find(pairs, lo)
+		pairs := x.framePairs(nth)
+		first, _ := searchPairs(pairs, lo)
 		for _, p := range pairs[first:] {
 			if hi != nil && bytes.Compare(p.key, hi) >= 0 || !f(p.key, p.value) {
 				return
@@ -132,23 +132,23 @@ func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 }
 
 // framePairs returns the pairs of the nth frame, using the cache. It panics if the frame is damaged.
-func (x *Index) pairs(nth int) []pair {
+func (x *Index) framePairs(nth int) []pair {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if i := slices.IndexFunc(x.kept, func(r *read) bool { return r.nth == nth }); i >= 0 {
-		r := x.kept[i]
-		x.kept = append(slices.Delete(x.kept, i, i+1), r)
+	if i := slices.IndexFunc(x.cache, func(r *decodedFrame) bool { return r.nth == nth }); i >= 0 {
+		r := x.cache[i]
+		x.cache = append(slices.Delete(x.cache, i, i+1), r)
 		return r.pairs
 	}
-	r, err := x.load(nth)
+	r, err := x.loadFrame(nth)
 	if err != nil {
 		panic(err)
 	}
-	x.kept = append(x.kept, r)
+	x.cache = append(x.cache, r)
 	total := 0
-	for i := len(x.kept) - 1; i >= 0; i-- {
-		if total += x.kept[i].bytes; total > keptFrames && i < len(x.kept)-1 {
-			x.kept = slices.Delete(x.kept, 0, i+1)
+	for i := len(x.cache) - 1; i >= 0; i-- {
+		if total += x.cache[i].bytes; total > frameCacheBytes && i < len(x.cache)-1 {
+			x.cache = slices.Delete(x.cache, 0, i+1)
 			break
 		}
 	}
@@ -156,19 +156,19 @@ func (x *Index) pairs(nth int) []pair {
 }
 
 // loadFrame reads, verifies and decodes the nth frame.
-func (x *Index) load(nth int) (*read, error) {
+func (x *Index) loadFrame(nth int) (*decodedFrame, error) {
 	f := x.frames[nth]
 	b := make([]byte, 4+int(f.n)+sumSize)
 	if _, err := x.r.ReadAt(b, f.at-4); err != nil {
-		return nil, bad("frame %d: %w", nth+1, err)
+		return nil, badf("frame %d: %w", nth+1, err)
 	}
 	end := len(b) - sumSize
 	if binary.BigEndian.Uint32(b[end:]) != crc32.Checksum(b[:end], castagnoli) {
-		return nil, bad("frame %d has a wrong checksum", nth+1)
+		return nil, badf("frame %d has a wrong checksum", nth+1)
 	}
-	r := &read{nth: nth, bytes: len(b)}
+	r := &decodedFrame{nth: nth, bytes: len(b)}
 	in := &Reader{digest: NewDigest()}
-	err := in.split(b[4:end], func(key, value []byte) error {
+	err := in.parseFrame(b[4:end], func(key, value []byte) error {
 		r.pairs = append(r.pairs, pair{key, value})
 		return nil
 	})

@@ -29,20 +29,20 @@ func NewReader(r io.Reader) *Reader {
 }
 
 // badf returns a formatted error that wraps ErrBad.
-func bad(format string, args ...any) error {
+func badf(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrBad, fmt.Errorf(format, args...))
 }
 
 // readChecked reads n bytes and verifies the following checksum, which covers before and those bytes. Memory
 // grows with the data received, not with n. The result is valid until the next call.
-func (r *Reader) checked(what string, before []byte, n int) ([]byte, error) {
+func (r *Reader) readChecked(what string, before []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+sumSize); err != nil {
-		return nil, bad("%s is cut short: %w", what, err)
+		return nil, badf("%s is cut short: %w", what, err)
 	}
 	b := r.part.Bytes()
 	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, castagnoli), castagnoli, b[:n]) {
-		return nil, bad("%s has a wrong checksum", what)
+		return nil, badf("%s has a wrong checksum", what)
 	}
 	return b[:n], nil
 }
@@ -51,15 +51,15 @@ func (r *Reader) checked(what string, before []byte, n int) ([]byte, error) {
 func (r *Reader) Header() (Header, error) {
 	b := make([]byte, headerFixed)
 	if _, err := io.ReadFull(r.r, b); err != nil {
-		return Header{}, bad("header is cut short: %w", err)
+		return Header{}, badf("header is cut short: %w", err)
 	}
 	if string(b[:4]) != magic {
-		return Header{}, bad("it does not begin with %s", magic)
+		return Header{}, badf("it does not begin with %s", magic)
 	}
 	if v := binary.BigEndian.Uint16(b[4:]); v != version {
-		return Header{}, bad("it has version %d, and this program reads version %d", v, version)
+		return Header{}, badf("it has version %d, and this program reads version %d", v, version)
 	}
-	cluster, err := r.checked("header", b, int(binary.BigEndian.Uint16(b[headerFixed-2:])))
+	cluster, err := r.readChecked("header", b, int(binary.BigEndian.Uint16(b[headerFixed-2:])))
 	if err != nil {
 		return Header{}, err
 	}
@@ -79,20 +79,20 @@ func (r *Reader) Body(f func(key, value []byte) error) error {
 	for {
 		var length [4]byte
 		if _, err := io.ReadFull(r.r, length[:]); err != nil {
-			return bad("it ends after %d pairs: %w", r.pairs, err)
+			return badf("it ends after %d pairs: %w", r.pairs, err)
 		}
 		n := binary.BigEndian.Uint32(length[:])
 		if n == 0 {
-			return r.trailer(length[:])
+			return r.checkTrailer(length[:])
 		}
 		if n > frameMax {
-			return bad("a frame of %d bytes", n)
+			return badf("a frame of %d bytes", n)
 		}
-		b, err := r.checked("frame", length[:], int(n))
+		b, err := r.readChecked("frame", length[:], int(n))
 		if err != nil {
 			return err
 		}
-		if err := r.split(b, f); err != nil {
+		if err := r.parseFrame(b, f); err != nil {
 			return err
 		}
 	}
@@ -107,19 +107,19 @@ func (r *Reader) Verify() error {
 func (r *Reader) Sum() (pairs uint64, digest [32]byte) { return r.pairs, r.digest.Sum() }
 
 // parseFrame calls f for each pair in a frame, checking the key order and updating the digest.
-func (r *Reader) split(b []byte, f func(key, value []byte) error) error {
+func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 	for len(b) > 0 {
 		var pair [2][]byte
 		for i := range pair {
 			n, w := binary.Uvarint(b)
 			if w <= 0 || n > uint64(len(b)-w) {
-				return bad("a pair is cut short")
+				return badf("a pair is cut short")
 			}
 			pair[i], b = b[w:w+int(n)], b[w+int(n):]
 		}
 		key, value := pair[0], pair[1]
 		if r.pairs > 0 && bytes.Compare(key, r.last) <= 0 {
-			return bad("its keys do not ascend")
+			return badf("its keys do not ascend")
 		}
 		r.last = append(r.last[:0], key...)
 		r.pairs++
@@ -132,22 +132,22 @@ func (r *Reader) split(b []byte, f func(key, value []byte) error) error {
 }
 
 // checkTrailer verifies the trailer's count and digest, and that nothing follows it.
-func (r *Reader) trailer(zero []byte) error {
-	b, err := r.checked("trailer", zero, trailerSize)
+func (r *Reader) checkTrailer(zero []byte) error {
+	b, err := r.readChecked("trailer", zero, trailerSize)
 	if err != nil {
 		return err
 	}
 	if n := binary.BigEndian.Uint64(b); n != r.pairs {
-		return bad("it has %d pairs instead of %d", r.pairs, n)
+		return badf("it has %d pairs instead of %d", r.pairs, n)
 	}
 	if sum := r.digest.Sum(); !bytes.Equal(sum[:], b[8:]) {
-		return bad("its digest differs")
+		return badf("its digest differs")
 	}
 	switch _, err := r.r.ReadByte(); {
 	case err == nil:
-		return bad("something follows the trailer")
+		return badf("something follows the trailer")
 	case !errors.Is(err, io.EOF):
-		return bad("after the trailer: %w", err)
+		return badf("after the trailer: %w", err)
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func FuzzReader(f *testing.F) {
 		}
 		// The pairs of a frame whose checksum happens to agree.
 		r := NewReader(nil)
-		if err := r.split(b, func(_, _ []byte) error { return nil }); err != nil && !errors.Is(err, ErrBad) {
+		if err := r.parseFrame(b, func(_, _ []byte) error { return nil }); err != nil && !errors.Is(err, ErrBad) {
 			t.Fatal(err)
 		}
 	})

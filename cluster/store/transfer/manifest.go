@@ -34,7 +34,7 @@ const (
 	chunkFull = 1 << 20
 	// maxChunk is the largest chunk that a receiver accepts. It allows for a full chunk plus the largest
 	// frame.
-	chunkMost = 80 << 20
+	maxChunk = 80 << 20
 	// ManifestMost is the maximum size of a manifest in bytes, enough for about 400 GB of state.
 	ManifestMost = 16 << 20
 )
@@ -122,7 +122,7 @@ func Decode(b []byte) (*Manifest, error) {
 	}
 	for ; len(chunks) > 0; chunks = chunks[chunkHead:] {
 		c := Chunk{Size: int64(binary.BigEndian.Uint32(chunks)), Digest: [32]byte(chunks[4:])}
-		if c.Size == 0 || c.Size > chunkMost {
+		if c.Size == 0 || c.Size > maxChunk {
 			return nil, fmt.Errorf("%w: a chunk of %d bytes", ErrBad, c.Size)
 		}
 		m.Chunks = append(m.Chunks, c)

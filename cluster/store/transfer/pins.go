@@ -49,7 +49,7 @@ type pin struct {
 	view     View
 	manifest *Manifest // nil while it is being computed, or if that failed
 	err      error
-	cut      *cutter
+	chunker  *chunker
 	ready    chan struct{}
 
 	users    int // guarded by Pins.mu, as are the fields below
@@ -78,7 +78,7 @@ func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, 
 			p.pins[shard] = n
 			p.reading.Add(1)
 			p.mu.Unlock()
-			return p.measure(ctx, n, rate, open)
+			return p.buildManifest(ctx, n, rate, open)
 		}
 		p.mu.Unlock()
 		select {
@@ -86,7 +86,7 @@ func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, 
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		if p.serves(old, index) {
+		if p.reuseOrRelease(old, index) {
 			return old.manifest, nil
 		}
 	}
@@ -94,7 +94,7 @@ func (p *Pins) Pin(ctx context.Context, shard uint16, index uint64, rate int64, 
 
 // reuseOrRelease reports whether the pin n is valid and has applied index. If so it resets the idle timer, and
 // otherwise it releases the pin.
-func (p *Pins) serves(n *pin, index uint64) bool {
+func (p *Pins) reuseOrRelease(n *pin, index uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if n.err == nil && !n.released && n.manifest.Header.Applied >= index {
@@ -106,8 +106,8 @@ func (p *Pins) serves(n *pin, index uint64) bool {
 }
 
 // buildManifest opens a view for n, reads it once to compute its manifest, and starts the expiry timers.
-func (p *Pins) measure(ctx context.Context, n *pin, rate int64, open func() View) (*Manifest, error) {
-	view, cut := open(), newCutter()
+func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func() View) (*Manifest, error) {
+	view, cut := open(), newChunker()
 	// Throttle a parallel writer, because the chunker needs whole frames.
 	_, err := view.WriteTo(io.MultiWriter(cut, throttle.NewWriter(ctx, io.Discard, rate)))
 	m := &Manifest{Chunks: cut.chunks}
@@ -119,7 +119,7 @@ func (p *Pins) measure(ctx context.Context, n *pin, rate int64, open func() View
 	defer p.mu.Unlock()
 	defer close(n.ready)
 	defer p.leaveLocked(n)
-	n.view, n.cut = view, cut
+	n.view, n.chunker = view, cut
 	switch {
 	case err != nil:
 		n.err = fmt.Errorf("measure the state of shard %d: %w", n.shard, err)
@@ -149,7 +149,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 		p.mu.Unlock()
 		return nil, ErrReleased
 	}
-	if i < 0 || i >= len(n.cut.chunks) {
+	if i < 0 || i >= len(n.chunker.chunks) {
 		p.mu.Unlock()
 		return nil, fmt.Errorf("%w: there is no chunk %d", ErrBad, i)
 	}
@@ -158,7 +158,7 @@ func (p *Pins) Chunk(shard uint16, id ID, i int) ([]byte, error) {
 	p.reading.Add(1)
 	p.mu.Unlock()
 
-	b, err := n.cut.again(n.view, i)
+	b, err := n.chunker.regenerate(n.view, i)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()

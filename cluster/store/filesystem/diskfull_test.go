@@ -82,7 +82,7 @@ func TestWritesWaitForRoom(t *testing.T) {
 			full.Store(true)
 			time.AfterFunc(time.Hour, func() { full.Store(false) })
 			took, err := write(name)
-			if waits := took >= time.Hour; waits == repeated(name) || waits != (err == nil) {
+			if waits := took >= time.Hour; waits == writerRetries(name) || waits != (err == nil) {
 				t.Errorf("%s waits for %v: %v", name, took, err)
 			}
 			time.Sleep(2 * time.Hour)

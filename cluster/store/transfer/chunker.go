@@ -12,7 +12,7 @@ import (
 
 // chunker splits the stream written to it into chunks, and keeps enough to regenerate each one. The header,
 // each frame and the trailer must arrive in one Write each.
-type cutter struct {
+type chunker struct {
 	head   []byte   // the header
 	starts [][]byte // the first key of each chunk
 	tail   []byte   // the trailer
@@ -22,10 +22,10 @@ type cutter struct {
 	hash hash.Hash
 }
 
-func newCutter() *cutter { return &cutter{hash: sha256.New()} }
+func newChunker() *chunker { return &chunker{hash: sha256.New()} }
 
 // Write implements io.Writer.
-func (c *cutter) Write(b []byte) (int, error) {
+func (c *chunker) Write(b []byte) (int, error) {
 	switch {
 	case c.head == nil:
 		c.head = bytes.Clone(b)
@@ -41,13 +41,13 @@ func (c *cutter) Write(b []byte) (int, error) {
 	_, _ = c.hash.Write(b) // a hash never fails
 	c.size += int64(len(b))
 	if c.tail != nil || c.size >= chunkFull {
-		c.end()
+		c.endChunk()
 	}
 	return len(b), nil
 }
 
 // endChunk records the size and digest of the current chunk and starts a new one.
-func (c *cutter) end() {
+func (c *chunker) endChunk() {
 	if len(c.starts) == len(c.chunks) {
 		c.starts = append(c.starts, nil) // the chunk has only the trailer
 	}
@@ -66,9 +66,9 @@ func firstKey(frame []byte) ([]byte, error) {
 }
 
 // regenerate rebuilds chunk i from the same view and verifies its digest.
-func (c *cutter) again(view View, i int) ([]byte, error) {
+func (c *chunker) regenerate(view View, i int) ([]byte, error) {
 	chunk := c.chunks[i]
-	b := limited{room: int(chunk.Size)}
+	b := limitedBuffer{room: int(chunk.Size)}
 	b.Grow(int(chunk.Size))
 	if i == 0 {
 		_, _ = b.Write(c.head) // always fits
@@ -95,15 +95,15 @@ func (c *cutter) again(view View, i int) ([]byte, error) {
 var errFull = errors.New("the chunk is full")
 
 // limitedBuffer is a buffer that returns errFull once it reaches or would exceed room bytes.
-type limited struct {
+type limitedBuffer struct {
 	bytes.Buffer
 	room int
 }
 
-var _ io.Writer = (*limited)(nil)
+var _ io.Writer = (*limitedBuffer)(nil)
 
 // Write implements io.Writer.
-func (l *limited) Write(b []byte) (int, error) {
+func (l *limitedBuffer) Write(b []byte) (int, error) {
 	if len(b) > l.room-l.Len() {
 		return 0, errFull
 	}

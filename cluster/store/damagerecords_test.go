@@ -18,7 +18,7 @@ func TestNotes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := notes{fs: fs, dir: "notes"}
+	n := damageRecords{fs: fs, dir: "notes"}
 	if _, ok := n.read("1"); ok || n.exist() || n.remove("1") != nil {
 		t.Error("there is a note")
 	}

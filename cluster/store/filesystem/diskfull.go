@@ -16,11 +16,11 @@ const (
 	// tablePause is the delay between a write that found the disk full and the creation of the next table.
 	tablePause = time.Second
 	// spaceRetryInterval is the time between retries of a write on a full disk.
-	roomPause = 200 * time.Millisecond
+	spaceRetryInterval = 200 * time.Millisecond
 )
 
 // spaceWait controls whether writes wait for free space.
-type patience struct {
+type spaceWait struct {
 	begun   atomic.Bool
 	waiting atomic.Int64
 	once    sync.Once
@@ -29,31 +29,31 @@ type patience struct {
 
 // Wait makes writes block on a full disk from now on. Until then they fail, so that opening a store on a full
 // disk reports an error.
-func (p *patience) Wait() { p.begun.Store(true) }
+func (p *spaceWait) Wait() { p.begun.Store(true) }
 
 // Hurry makes current and future writes fail instead of waiting, so that the process can exit.
-func (p *patience) Hurry() { p.once.Do(func() { close(p.over) }) }
+func (p *spaceWait) Hurry() { p.once.Do(func() { close(p.over) }) }
 
 // Waits reports whether a write is waiting for free space.
-func (p *patience) Waits() bool { return p.waiting.Load() > 0 }
+func (p *spaceWait) Waits() bool { return p.waiting.Load() > 0 }
 
 // waitingFS is a file system whose writes block, holding no lock, while the disk is full. Table writes fail
 // instead: Pebble then deletes the partial table, which frees space, and would retry in a tight loop without
 // tablePause. Snapshot data fails too, and is fetched again. A failed sync is never retried, because its data
 // may be lost.
-type patient struct {
+type waitingFS struct {
 	vfs.FS
 	ballast *Ballast
 }
 
 // writerRetries reports whether the writer of the named file retries by itself: true for tables and snapshot
 // data.
-func repeated(name string) bool {
+func writerRetries(name string) bool {
 	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".data")
 }
 
 // retryWhileFull calls do until it stops failing with ENOSPC, or writes may not wait.
-func await(b *Ballast, do func() error) error {
+func retryWhileFull(b *Ballast, do func() error) error {
 	err := do()
 	if !errors.Is(err, syscall.ENOSPC) || !b.begun.Load() {
 		return err
@@ -62,7 +62,7 @@ func await(b *Ballast, do func() error) error {
 	defer b.waiting.Add(-1)
 	for errors.Is(err, syscall.ENOSPC) {
 		select {
-		case <-time.After(roomPause):
+		case <-time.After(spaceRetryInterval):
 		case <-b.over:
 			return err
 		}
@@ -72,10 +72,10 @@ func await(b *Ballast, do func() error) error {
 }
 
 // Unwrap implements vfs.FS.
-func (p patient) Unwrap() vfs.FS { return p.FS }
+func (p waitingFS) Unwrap() vfs.FS { return p.FS }
 
 // Create implements vfs.FS.
-func (p patient) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (p waitingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasSuffix(name, ".sst") {
 		time.Sleep(time.Until(time.Unix(0, p.ballast.fullAt.Load()).Add(tablePause)))
 	}
@@ -83,45 +83,45 @@ func (p patient) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 }
 
 // OpenReadWrite implements vfs.FS.
-func (p patient) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (p waitingFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	return p.open(name, func() (vfs.File, error) { return p.FS.OpenReadWrite(name, c, o...) })
 }
 
 // ReuseForWrite implements vfs.FS.
-func (p patient) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (p waitingFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return p.open(to, func() (vfs.File, error) { return p.FS.ReuseForWrite(from, to, c) })
 }
 
 // Link implements vfs.FS.
-func (p patient) Link(from, to string) error {
-	return await(p.ballast, func() error { return p.FS.Link(from, to) })
+func (p waitingFS) Link(from, to string) error {
+	return retryWhileFull(p.ballast, func() error { return p.FS.Link(from, to) })
 }
 
 // Rename implements vfs.FS.
-func (p patient) Rename(from, to string) error {
-	return await(p.ballast, func() error { return p.FS.Rename(from, to) })
+func (p waitingFS) Rename(from, to string) error {
+	return retryWhileFull(p.ballast, func() error { return p.FS.Rename(from, to) })
 }
 
 // MkdirAll implements vfs.FS.
-func (p patient) MkdirAll(dir string, perm os.FileMode) error {
-	return await(p.ballast, func() error { return p.FS.MkdirAll(dir, perm) })
+func (p waitingFS) MkdirAll(dir string, perm os.FileMode) error {
+	return retryWhileFull(p.ballast, func() error { return p.FS.MkdirAll(dir, perm) })
 }
 
 // open opens a file for writing. Unless its writer retries by itself, both the open and later writes wait for
 // free space.
-func (p patient) open(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
-	if repeated(name) {
+func (p waitingFS) open(name string, open func() (vfs.File, error)) (f vfs.File, err error) {
+	if writerRetries(name) {
 		return open()
 	}
-	err = await(p.ballast, func() (err error) { f, err = open(); return err })
+	err = retryWhileFull(p.ballast, func() (err error) { f, err = open(); return err })
 	if err != nil {
 		return nil, err
 	}
-	return patientFile{f, p.ballast, strings.HasSuffix(name, ".log")}, nil
+	return waitingFile{f, p.ballast, strings.HasSuffix(name, ".log")}, nil
 }
 
 // waitingFile is a file whose writes wait for free space.
-type patientFile struct {
+type waitingFile struct {
 	vfs.File
 	ballast *Ballast
 	// ahead is set for a WAL, where WriteAt writes only optional zeros (see WriteAhead).
@@ -129,8 +129,8 @@ type patientFile struct {
 }
 
 // Write implements vfs.File.
-func (f patientFile) Write(b []byte) (done int, err error) {
-	err = await(f.ballast, func() error {
+func (f waitingFile) Write(b []byte) (done int, err error) {
+	err = retryWhileFull(f.ballast, func() error {
 		n, err := f.File.Write(b[done:])
 		done += n
 		return err
@@ -139,11 +139,11 @@ func (f patientFile) Write(b []byte) (done int, err error) {
 }
 
 // WriteAt implements vfs.File.
-func (f patientFile) WriteAt(b []byte, at int64) (done int, err error) {
+func (f waitingFile) WriteAt(b []byte, at int64) (done int, err error) {
 	if f.ahead {
 		return f.File.WriteAt(b, at)
 	}
-	err = await(f.ballast, func() error {
+	err = retryWhileFull(f.ballast, func() error {
 		n, err := f.File.WriteAt(b[done:], at+int64(done))
 		done += n
 		return err
