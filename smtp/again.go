@@ -5,12 +5,12 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// nobody stands for a net in which no client is.
+// deduplicateOff is the value of ListenerOptions.Once that disables deduplication.
 const nobody = "off"
 
-// fingerprint begins that of a message which its client may submit again, if our answer is lost;
-// nil where nobody asks whether it was here before. id is its Message-ID. A login can come from
-// anywhere.
+// fingerprint starts the fingerprint that identifies a message if the client resubmits it after losing our
+// reply. id is its Message-ID. It returns nil if the client's mail is not deduplicated. Authenticated clients
+// are keyed by login, since they may reconnect from another address.
 func (s *session) fingerprint(t *transaction, id string) *queue.Fingerprint {
 	once := s.port.Own.Once
 	switch {

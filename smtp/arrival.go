@@ -11,25 +11,25 @@ import (
 	"quorumta/queue"
 )
 
-// Upload is a message on its way into a Store. It ends with Commit or Abort.
+// Upload is a message that is being written to a Store. It must end with Commit or Abort.
 type Upload interface {
 	io.Writer
-	// Content is what was written so far, from its beginning.
+	// Content returns a reader for everything written so far.
 	Content() (io.Reader, error)
 	Commit(queue.Submission) (mail.MessageID, error)
 	Abort()
 }
 
-// arrival is a message on its way into the queue, and to the filters that look at it.
+// arrival streams an inbound message to the queue and to the content filters.
 type arrival struct {
 	Upload
-	// Begin starts it anew, for a message that gets another body.
+	// Begin starts a new upload. Replace calls it again.
 	Begin func() (Upload, error)
-	// Looks are the filters at work; nil where there are none.
+	// Looks are the running filters, or nil if there are none.
 	Looks *filter.Looks
-	// First is what they see in the place of the first piece; nil: that itself.
+	// First, if not nil, is sent to the filters instead of the first chunk.
 	First []byte
-	// Late: they see nothing before somebody has completed the header.
+	// Late withholds the content from the filters until the header has been completed.
 	Late bool
 }
 
@@ -40,19 +40,20 @@ func (m *arrival) Write(p []byte) (int, error) {
 		if m.First != nil {
 			seen, m.First = m.First, nil
 		}
-		_, _ = m.Looks.Write(seen) // it never fails
+		_, _ = m.Looks.Write(seen) // never fails
 	}
 	return m.Upload.Write(p)
 }
 
-// Over ends the work of the filters.
+// Over stops the filters.
 func (m *arrival) Over() {
 	if m.Looks != nil {
-		_ = m.Looks.Close() // their findings are known, or nobody wants them
+		_ = m.Looks.Close() // their results are known or no longer needed
 	}
 }
 
-// Replace has the message begin again with another body, behind the header as it came.
+// Replace restarts the upload with the original header and a new body. It returns the new size and whether
+// the content has 8-bit bytes.
 func (m *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, eight bool, err error) {
 	defer body.Close()
 	other, err := m.Begin()
@@ -72,7 +73,7 @@ func (m *arrival) Replace(head fields.Header, body io.ReadCloser) (size int64, e
 	return to.n, to.eight, nil
 }
 
-// countingWriter notes what goes by.
+// countingWriter counts the bytes written and records whether any is above 127.
 type countingWriter struct {
 	to    io.Writer
 	n     int64
@@ -86,7 +87,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// eightBit reports whether there are octets above 127, eight at a look.
+// hasEightBit reports whether p contains a byte above 127. It tests eight bytes at a time.
 func eightBit(p []byte) bool {
 	for len(p) >= 8 {
 		if binary.NativeEndian.Uint64(p)&0x8080808080808080 != 0 {

@@ -9,9 +9,10 @@ import (
 	"quorumta/smtp/wire/parameter"
 )
 
-// What filters are told before the content comes, and what they say of parameters.
+// This file has the filter callbacks that precede the content, and the envelope changes that filters request.
 
-// welcome asks those filters about a recipient that want to know before the content comes.
+// filterRecipient passes a recipient to the filters that check recipients at RCPT. It returns the SMTP reply
+// if one rejects it or fails.
 func (s *session) welcome(to mail.Recipient, facts *policy.Facts) error {
 	var d policy.Decision
 	chain, err := s.chain(s.tx)
@@ -34,8 +35,8 @@ func (s *session) welcome(to mail.Recipient, facts *policy.Facts) error {
 	return refused.SMTPError
 }
 
-// unwelcome tells those filters of a recipient whom we have refused that want to know. What they say to
-// that changes nothing.
+// notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
+// response is ignored.
 func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
 	told, ok := why.(*gosmtp.SMTPError)
 	chain, err := s.chain(s.tx)
@@ -47,8 +48,8 @@ func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
 	}
 }
 
-// Unknown implements wire.Hearer. Without an answer of a filter the client hears what it would without
-// filters.
+// Unknown implements wire.Hearer by passing an unknown command to the filters. If no filter decides, the
+// client gets the default reply.
 func (s *session) Unknown(command string) error {
 	if s.tx == nil {
 		s.tx = &transaction{policy: s.server.policy.Load()}
@@ -69,11 +70,11 @@ func (s *session) Unknown(command string) error {
 	if err != nil || d.Do == "" {
 		return nil
 	}
-	defer func() { s.visit.refusedBy = "" }() // no mail is refused by it
+	defer func() { s.visit.refusedBy = "" }() // this reply rejects no mail
 	return s.refuse(stageFilters, &d, "").SMTPError
 }
 
-// added are the recipients whom filters add, with the parameters that these give them.
+// addedRecipients returns the recipients that filters added, with their ESMTP parameters.
 func (s *session) added(f *filter.Finding) []mail.Recipient {
 	list := make([]mail.Recipient, len(f.AddRcpt))
 	for i, a := range f.AddRcpt {
@@ -88,7 +89,7 @@ func (s *session) added(f *filter.Finding) []mail.Recipient {
 	return list
 }
 
-// replaced gives a transaction the sender that filters want, with its parameters.
+// replaceSender applies the sender and the MAIL parameters that a filter requested.
 func (s *session) replaced(t *transaction, f *filter.Finding) {
 	t.envelope.From = *f.Sender
 	opts, _, refused := parameter.Mail(f.Parameters.Mail, parameter.Offers{}, s.server.o.Now())
@@ -104,7 +105,7 @@ func (s *session) replaced(t *transaction, f *filter.Finding) {
 	}
 }
 
-// misread tells of parameters that a filter gives, and nobody understands: an address counts without
+// logInvalidParameters warns that a filter supplied invalid ESMTP parameters. The address is used without
 // them.
 func (s *session) misread(parameters string, why *gosmtp.SMTPError) {
 	s.server.o.Log.Warn("ignoring invalid ESMTP parameters from a filter", "parameters", parameters, "error", why.Message)

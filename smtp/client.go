@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// reverseTime is how long a client's name may take to be found. The client waits,
-// and nobody else.
+// reverseTimeout limits the reverse DNS lookup of a client. Only that client waits for it.
 const reverseTime = 10 * time.Second
 
-// clientName asks for the client's name, once in a session, or in a transaction
-// where nobody knew.
+// clientName returns the client's verified reverse DNS name. A result is cached for the session, and a failure
+// for the transaction.
 func (s *session) clientName() (string, error) {
 	if s.reversed || s.unnamed != nil {
 		return s.client.Name, s.unnamed
@@ -26,9 +25,8 @@ func (s *session) clientName() (string, error) {
 	return name, nil
 }
 
-// nameClient has the client's name go on record for rules that come later. Where
-// nobody knows it now the client is to come again: else they would be judged by a
-// name that it only seems not to have.
+// requireClientName looks up the client's name if later rules need it to be stored with the message. A failed
+// lookup defers the recipient, since those rules would otherwise treat the client as having no name.
 func (s *session) nameClient() error {
 	if !s.tx.policy.ClientNames {
 		return nil

@@ -21,15 +21,16 @@ import (
 	"quorumta/smtp/watch"
 )
 
-// piece is how much content is handed on at a time.
+// chunkSize is the number of content bytes passed to the queue at a time.
 const piece = 32 << 10
 
-// borrowed is a buffer for one piece, from a pool.
+// pooledBuffer is a buffer of chunkSize bytes taken from a pool.
 type borrowed struct {
 	pool  *sync.Pool
 	bytes *[]byte
 }
 
+// getBuffer takes a buffer from pool, or allocates one.
 func borrow(pool *sync.Pool) borrowed {
 	bytes, _ := pool.Get().(*[]byte)
 	if bytes == nil {
@@ -38,7 +39,7 @@ func borrow(pool *sync.Pool) borrowed {
 	return borrowed{pool, bytes}
 }
 
-// giveBack may be called again.
+// release returns the buffer to its pool. It is idempotent.
 func (b *borrowed) giveBack() {
 	if b.bytes != nil {
 		b.pool.Put(b.bytes)
@@ -46,11 +47,11 @@ func (b *borrowed) giveBack() {
 	}
 }
 
-// loggedRecipients is how many recipients a line of the log names.
+// loggedRecipients is the maximum number of recipients listed in a log line.
 const loggedRecipients = 20
 
-// Data implements go-smtp's Session. Success is the reply that names the
-// message, as the contract allows.
+// Data implements go-smtp's Session. On success it returns a 250 reply with the queue ID as an SMTPError,
+// which the interface allows.
 func (s *session) Data(r io.Reader) error {
 	t := s.tx
 	buf := borrow(&s.server.pieces)
@@ -65,7 +66,7 @@ func (s *session) Data(r io.Reader) error {
 	if h.Received > s.server.limits.Load().Received {
 		return s.refused(t, looping.reply())
 	}
-	if len(t.envelope.Recipients) == 0 { // rules have discarded all
+	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
 		return s.nothing(t, r, head, *buf.bytes, &h)
 	}
 	t.lead()
@@ -89,11 +90,10 @@ func (s *session) Data(r io.Reader) error {
 	return queued(id)
 }
 
-// pieceRest is how long a session waits before each piece while memory is
-// short: 128 KiB a second are left of its pace.
+// chunkPause is the wait before each chunk under memory pressure. It limits a session to 128 KiB/s.
 const pieceRest = 250 * time.Millisecond
 
-// rest slows a session down while memory is short.
+// throttle pauses a session for chunkPause if memory is low.
 func (s *Server) rest(ctx context.Context) {
 	if !s.o.Pressed() {
 		return
@@ -106,7 +106,7 @@ func (s *Server) rest(ctx context.Context) {
 	}
 }
 
-// readHead reads until the header is over, the content ends, or buf is full.
+// readHead reads into buf until the header ends, the content ends or buf is full, and returns the bytes read.
 func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 	n := 0
 	for !h.Over && len(buf)-n >= 2 {
@@ -123,7 +123,8 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 	return buf[:n], nil
 }
 
-// store streams the content into the queue. head is what has been read of it, into buf.
+// store streams the content into the queue, commits it and returns the message ID. head is the part that has
+// already been read into buf.
 func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed, h *watch.Header) (mail.MessageID, error) {
 	fingerprint := s.fingerprint(t, h.MessageID)
 	upload, err := s.arrive(t, head, fingerprint)
@@ -138,7 +139,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 		}
 		t.size += int64(len(p))
 		_, _ = fingerprint.Write(p)
-		// RFC 6152, section 3: the next hop has to know, whatever the client said.
+		// RFC 6152, section 3: the next hop must be told about 8-bit content, whatever the client declared.
 		t.envelope.EightBit = t.envelope.EightBit || eightBit(p)
 		s.server.rest(t.trace.ctx)
 		n, err := r.Read(*buf.bytes)
@@ -148,7 +149,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 		case err == nil && h.Received > s.server.limits.Load().Received:
 			err = looping.reply()
 		case err == io.EOF:
-			buf.giveBack() // filters and the commit may take long
+			buf.giveBack() // filters and the commit may be slow
 			submission, err := s.submit(t, upload, h)
 			if err != nil {
 				upload.Abort()
@@ -163,11 +164,11 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 	}
 }
 
-// submit does all that comes between the last octet of a message and its commit, and returns what
-// goes on record beside the content.
+// prepareSubmission runs every step between the last byte of a message and its commit, and returns the
+// metadata to store with the content.
 func (s *session) submit(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
 	t.recorded.whole, t.recorded.size = true, t.size
-	// RFC 8689, section 4.1: beside REQUIRETLS the field is ignored.
+	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
 	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
 	if err := s.countRest(t); err != nil {
 		return queue.Submission{}, err
@@ -199,7 +200,7 @@ func (s *session) submit(t *transaction, upload *arrival, h *watch.Header) (queu
 	return submission, nil
 }
 
-// arrive begins to take a message in, and to show it to the filters whose condition holds.
+// beginUpload starts the upload of a message and starts the filters whose conditions match.
 func (s *session) arrive(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*arrival, error) {
 	at := s.server.o.Now()
 	a := &arrival{Begin: func() (Upload, error) {
@@ -221,10 +222,11 @@ func (s *session) arrive(t *transaction, head []byte, fingerprint *queue.Fingerp
 	return a, err
 }
 
-// errCutOff: the client went away, or gave the message up.
+// errCutOff means that the client disconnected or aborted the message.
 var errCutOff = errors.New("the message was not received completely")
 
-// reading is an error of the content's reader: a reply, or errCutOff.
+// wrapReadError returns the SMTP reply in an error from the content reader, or wraps the error in errCutOff if
+// it has none.
 func reading(err error) error {
 	var told *gosmtp.SMTPError
 	if errors.As(err, &told) {
@@ -233,8 +235,8 @@ func reading(err error) error {
 	return fmt.Errorf("%w: %w", errCutOff, err)
 }
 
-// refused notes why a message is not taken and returns what the client is
-// told. What is no reply is the queue's failure, or the connection's.
+// rejectMessage records why a message was not accepted and returns the reply for the client. An error that is
+// not an SMTP reply is a queue or connection failure and becomes a 4xx reply.
 func (s *session) refused(t *transaction, err error) error {
 	var told *gosmtp.SMTPError
 	var by *refusedBy
@@ -255,7 +257,7 @@ func (s *session) refused(t *transaction, err error) error {
 	return told
 }
 
-// accepted writes the line of the log.
+// recordAccepted marks the transaction as accepted, adds the ID to its span and logs it.
 func (s *session) accepted(t *transaction, id mail.MessageID) {
 	t.accepted = true
 	t.trace.named(id)
@@ -297,7 +299,7 @@ func (s *session) accepted(t *transaction, id mail.MessageID) {
 	s.server.o.Log.LogAttrs(context.WithoutCancel(t.trace.ctx), slog.LevelInfo, "accepted", attrs...)
 }
 
-// listed names the first recipients.
+// formatRecipients joins the first loggedRecipients addresses with commas.
 func listed(recipients []mail.Recipient) string {
 	var b strings.Builder
 	for i, r := range recipients[:min(len(recipients), loggedRecipients)] {

@@ -18,7 +18,7 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// What stages are called in logs, by the moment at which they are asked.
+// Stage names, as they appear in logs.
 const (
 	stageConnect = "connect"
 	stageRcpt    = "rcpt"
@@ -27,17 +27,17 @@ const (
 	stageJournal = "journal"
 )
 
-// refusedBy is what a client is told by a stage, and what that is counted as.
+// rejection is an SMTP reply that rejects or defers mail, with the reason label for metrics.
 type refusedBy struct {
 	*gosmtp.SMTPError
 	reason string
 }
 
-// Unwrap gives the reply.
+// Unwrap returns the SMTP reply.
 func (r *refusedBy) Unwrap() error { return r.SMTPError }
 
-// runStage has a stage decide. Where it does not take the mail there is a refusal; nil is
-// the only yes.
+// runStage runs a policy stage, records its verdict and applies its delay. The rejection is nil only if the
+// mail may proceed.
 func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refusedBy) {
 	t, ctx := s.tx, s.conn.Context()
 	if t.trace != nil {
@@ -50,7 +50,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 	d, err := s.within(ctx, stage, m)
 	if err == nil {
 		instead := d.IfTaken
-		if name == stageRcpt { // whom no rule takes is refused
+		if name == stageRcpt { // a recipient that no rule accepts is rejected
 			instead = d.IfRefused
 		}
 		if d.Do == "" && instead.Do != "" {
@@ -59,7 +59,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 		err = complete(name, &d.Decision)
 	}
 	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(asked) {
-		// Whoever was added to a table a moment ago must not be refused for good.
+		// An address that was just added to a table must not be rejected permanently.
 		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
 	s.note(verdict{stage: name, rule: d.Rule, do: d.Do, err: err, began: began, ended: s.server.o.Now()})
@@ -81,7 +81,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 	return Decision{}, s.refuse(name, &d.Decision, to)
 }
 
-// refuse tells the log of a refusal.
+// rejectByRule logs a rule's reject or defer decision and converts it to a rejection.
 func (s *session) refuse(name string, d *policy.Decision, to string) *refusedBy {
 	s.visit.refusedBy = d.Rule
 	s.server.o.Log.InfoContext(s.conn.Context(), "refused", "stage", name, "client", s.client.IP, "helo", s.client.Helo,
@@ -92,7 +92,7 @@ func (s *session) refuse(name string, d *policy.Decision, to string) *refusedBy 
 	return &refusedBy{decided(d.Reply), "policy"}
 }
 
-// logNotes logs what rules on trial would have decided, and why some were passed over.
+// logNotes logs the messages of rules, the reasons why rules were skipped, and the verdicts of trial rules.
 func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note) {
 	for _, n := range notes {
 		if n.Text != "" {
@@ -114,7 +114,8 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 	}
 }
 
-// delay has the client wait for its reply, but not so long in a transaction that it gives up.
+// delay waits before the reply. The total delay of a transaction is capped at rules.MostDelay, so that the
+// client does not time out.
 func (s *session) delay(ctx context.Context, most time.Duration) {
 	if most = min(most, rules.MostDelay-s.tx.delayed); most <= 0 {
 		return
@@ -128,8 +129,8 @@ func (s *session) delay(ctx context.Context, most time.Duration) {
 	}
 }
 
-// within has a stage decide in its time; rules never wait, but for names that have a time of
-// their own.
+// decideWithTimeout calls stage.Decide with the StageTime timeout. Built-in rules and replays run without it:
+// rules block only on lookups, which have their own timeouts.
 func (s *session) within(ctx context.Context, stage Stage, m *Mail) (Decision, error) {
 	switch stage.(type) {
 	case Rules, ContentRules:
@@ -143,10 +144,10 @@ func (s *session) within(ctx context.Context, stage Stage, m *Mail) (Decision, e
 	return stage.Decide(ctx, m)
 }
 
-// complete gives a refusal the reply that its verdict has where the stage says none. A
-// reply that is no refusal would have the client believe that we have its message.
+// normalizeDecision validates a verdict and fills in its default reply. A rejection must have a 4xx or 5xx
+// reply, or the client would believe that its message was accepted.
 func complete(name string, d *policy.Decision) error {
-	if d.Do == "" && name == stageRcpt { // nobody whom no rule names is served
+	if d.Do == "" && name == stageRcpt { // relaying is denied by default
 		*d = policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Relaying denied"}}
 	}
 	switch d.Do {
@@ -165,8 +166,8 @@ func complete(name string, d *policy.Decision) error {
 	return nil
 }
 
-// undecided is what a client is told where a stage cannot tell. That is our fault, and
-// may pass; but a header that is too long stays so, and content that cannot be parsed.
+// stageFailure converts the error of a stage to a rejection. Most errors are ours and yield a 4xx reply. An
+// oversized header, unparsable content and a message too large for a filter are permanent.
 func (s *session) undecided(name string, err error) *refusedBy {
 	s.visit.failure = err
 	switch {
@@ -176,7 +177,7 @@ func (s *session) undecided(name string, err error) *refusedBy {
 		return &refusedBy{malformed.reply(), "content"}
 	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrGone:
 		return &refusedBy{policyFailed.reply(), "cut_off"}
-	case errors.Is(err, filter.ErrRefused): // it would come again as large as it is
+	case errors.Is(err, filter.ErrRefused): // a retry would be just as large
 		s.server.o.Log.Warn("message rejected because a filter cannot process it", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
 		return &refusedBy{unchecked.reply(), "content"}
 	}
@@ -186,8 +187,8 @@ func (s *session) undecided(name string, err error) *refusedBy {
 	return &refusedBy{policyFailed.reply(), "policy_error"}
 }
 
-// blame is how the log tells of an error of rules. Of who does not answer it warns once in a
-// while, with what to do, and not for each message that waits for it.
+// logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
+// occasional warning with advice, not one per deferred message.
 func blame(err error, otherwise slog.Level) (level slog.Level, advice string) {
 	var away *policy.Unanswered
 	if !errors.As(err, &away) {
@@ -199,8 +200,8 @@ func blame(err error, otherwise slog.Level) (level slog.Level, advice string) {
 	return level, advice
 }
 
-// decide asks the stage about a recipient and returns its decision where that takes it, or
-// what the client is told.
+// runRcptStage runs the rcpt stage for a recipient. It returns the decision, or the SMTP reply as an error if
+// the recipient is rejected.
 func (s *session) decide(facts *policy.Facts) (Decision, error) {
 	stage := s.tx.policy.Rcpt
 	if stage == nil {

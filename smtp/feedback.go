@@ -11,13 +11,13 @@ import (
 	"quorumta/smtp/watch"
 )
 
-// mayBeFeedback reports whether a message is worth reading as a bounce or a complaint.
+// mayBeFeedback reports whether a message may be a bounce or a complaint and should be parsed as one.
 func mayBeFeedback(t *transaction, h *watch.Header) bool {
 	return t.given.IsNull() || strings.EqualFold(t.given.Local, "mailer-daemon") || h.Report()
 }
 
-// recordFeedback has a bounce or a complaint put into the history of the message that it is about
-// (PROTOCOL 54). That comes before the client's 250: after an error it sends the report again.
+// recordFeedback adds a bounce or complaint to the history of the message that it refers to (PROTOCOL 54). It
+// runs before the 250 reply, so the client resends the report after an error.
 func (s *session) recordFeedback(t *transaction, h *watch.Header, content func() (io.Reader, error)) error {
 	if s.server.o.Queue == nil || !mayBeFeedback(t, h) {
 		return nil

@@ -14,14 +14,14 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// chain is the filters that see the transaction.
+// filterChain returns the filters that apply to the transaction. It caches the result in t.
 func (s *session) chain(t *transaction) (filter.Chain, error) {
 	if t.filters != nil || len(t.policy.Looks.Filters) == 0 {
 		return t.filters, nil
 	}
 	chosen, facts := filter.Chain{}, s.facts(mail.Address{})
 	for _, f := range t.policy.Looks.Filters {
-		if f.ByRcpt { // each is asked about
+		if f.ByRcpt { // its condition is evaluated per recipient
 			chosen = append(chosen, f)
 			continue
 		}
@@ -38,10 +38,10 @@ func (s *session) chain(t *transaction) (filter.Chain, error) {
 	return chosen, nil
 }
 
-// shown is what filters are told of the transaction.
+// filterMail returns the description of the transaction that is passed to filters.
 func (s *session) shown(t *transaction) *filter.Mail {
 	if t.mail == nil {
-		// Who cannot be named is shown without a name, as by Postfix and Exim.
+		// As in Postfix and Exim, a client whose lookup fails is passed without a name.
 		name, _ := s.clientName()
 		c := s.connection()
 		t.mail = &filter.Mail{
@@ -56,7 +56,7 @@ func (s *session) shown(t *transaction) *filter.Mail {
 	return t.mail
 }
 
-// connection is what filters and policy services are told of the client's.
+// connectionInfo returns the connection details that are passed to filters and policy services.
 func (s *session) connection() policy.Connection {
 	version, _, _ := strings.Cut(s.client.TLS, " TLS_")
 	c := policy.Connection{Port: s.visit.port, Server: s.visit.server, Old: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
@@ -76,8 +76,8 @@ func (s *session) connection() policy.Connection {
 	return c
 }
 
-// filtered waits for what the filters find, and does what they ask for. What they have found
-// are facts for rules.
+// finishFilters waits for the filters and applies their verdict and changes. It adds their results to the
+// facts for content rules.
 func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 	if a.Looks == nil {
 		return nil
@@ -118,7 +118,8 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 	return nil
 }
 
-// obey does what a filter has decided.
+// applyFilterVerdict applies a filter's decision. It returns a rejection, errDiscarded, or nil if the message
+// proceeds.
 func (s *session) obey(t *transaction, m *Mail, d *policy.Decision) error {
 	if d.Do == "" {
 		return nil
@@ -140,7 +141,7 @@ func (s *session) obey(t *transaction, m *Mail, d *policy.Decision) error {
 	return nil
 }
 
-// altered makes the changes that filters ask for.
+// applyFilterChanges applies the envelope, header and body changes that filters requested.
 func (s *session) altered(t *transaction, a *arrival, m *Mail, f *filter.Finding) error {
 	if f.Sender != nil {
 		s.replaced(t, f)
@@ -166,7 +167,7 @@ func (s *session) altered(t *transaction, a *arrival, m *Mail, f *filter.Finding
 	if f.Body == nil {
 		return nil
 	}
-	if t.vouched != nil { // signatures are about what has come
+	if t.vouched != nil { // verify signatures against the original body
 		if _, err := t.vouched.Results(); err != nil {
 			return err
 		}

@@ -12,53 +12,53 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// What rules are shown of mail goes on record with it, or with its refusal. A Replayer reads that.
+// The inputs that rules saw are stored with each message or rejection, for use by a Replayer.
 
-// The names of inputs. They are stored.
+// Input names. They are stored and must not change.
 const (
-	inSize      = "size"      // of the content, where all of it came
-	inOver      = "over"      // the content was longer than this, and its end was not counted
+	inSize      = "size"      // content size, if it was received completely
+	inOver      = "over"      // the limit that the content exceeded; its full size is unknown
 	inAnnounced = "announced" // SIZE
-	inFrom      = "from"      // the sender as the client has named it, where the record has another
-	inTo        = "to"        // the same of the recipients that were taken, a line each
-	inTaken     = "taken"     // how many recipients were taken before one that is refused
-	inNumber    = "tx"        // of a transaction that has more than one record
-	inName      = "name"      // the client's name was asked for; "" where the record has it
-	inTLS       = "tls"       // of a refusal, which has no field for it
+	inFrom      = "from"      // the sender as given by the client, if it was rewritten
+	inTo        = "to"        // likewise the accepted recipients, one per line
+	inTaken     = "taken"     // number of recipients accepted before a rejected one
+	inNumber    = "tx"        // number of a transaction that has several records
+	inName      = "name"      // the client's name was looked up; "" if the record contains it
+	inTLS       = "tls"       // whether TLS was used; a rejection has no field for it
 	inUTF8      = "utf8"      // SMTPUTF8
 	inCert      = "certificate"
-	inAuthors   = "authors" // the From fields
-	inVerdict   = "verdict" // of a filter: its name, what it does and the reply, a line each
-	inField     = "h:"      // and a name: "" where the header lacks it, else ":" and its text
-	inFilter    = "f:"      // and a name: the score, a space, and what it has found
+	inAuthors   = "authors" // the From headers
+	inVerdict   = "verdict" // a filter's name, verdict and reply, one per line
+	inField     = "h:"      // prefix of a header name; "" if absent, otherwise ":" and the value
+	inFilter    = "f:"      // prefix of a filter name; the score, a space and the finding
 )
 
-// How many of the first and of the last answers in a transaction are kept: with each of its refused
-// recipients, and else.
+// How many of the first and last lookup results of a transaction are stored: fewAnswers with each rejected
+// recipient, manyAnswers otherwise.
 const (
 	fewAnswers  = 6
 	manyAnswers = 50
 )
 
-// recording is what a transaction notes for its inputs while it goes on.
+// recording collects the inputs of a transaction in progress.
 type recording struct {
-	// named are the recipients that were taken, as the client has named them.
+	// named holds the accepted recipients as the client gave them.
 	named []mail.Address
-	// noted are the inputs of the header and of filters.
+	// noted holds the inputs from the header and from filters.
 	noted policy.Inputs
-	// whole: all of the content has come, and had this size.
+	// whole is set once all content, of size bytes, has been received.
 	whole bool
 	size  int64
-	// number is drawn with the first refusal of a recipient.
+	// number is assigned when the first recipient is rejected.
 	number uint64
-	// The rest is for a replay. before are the recipients that were taken and are not played. rule has
-	// taken the last one, or discarded it, and gone is the last rule for content that has left somebody out.
+	// The remaining fields are for replays. before counts accepted recipients that are not replayed. rule
+	// accepted or discarded the latest recipient, and gone is the last content rule that dropped one.
 	before     int
 	rule, gone string
 	discarded  bool
 }
 
-// inputs are those of the transaction so far; of the connection, where there is none.
+// collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
 func (s *session) inputs(answers int) policy.Inputs {
 	in, t := s.visit.inputs, s.tx
 	if s.certificate != "" {
@@ -86,7 +86,7 @@ func (s *session) inputs(answers int) policy.Inputs {
 	return in
 }
 
-// acceptedInputs are those of a message that is taken.
+// acceptedInputs returns the inputs to store with an accepted message.
 func (s *session) acceptedInputs(t *transaction) policy.Inputs {
 	in := s.inputs(manyAnswers)
 	if t.given != t.envelope.From {
@@ -95,8 +95,8 @@ func (s *session) acceptedInputs(t *transaction) policy.Inputs {
 	return t.withNamed(in, len(t.envelope.Recipients))
 }
 
-// withNamed adds the recipients as the client has named them, unless these are the first so many of the
-// envelope.
+// withGivenRecipients adds the recipients as the client gave them, unless they equal the first recorded
+// recipients of the envelope.
 func (t *transaction) withNamed(in policy.Inputs, recorded int) policy.Inputs {
 	same := func(a mail.Address, r mail.Recipient) bool { return a == r.Address }
 	if slices.EqualFunc(t.recorded.named, t.envelope.Recipients[:min(recorded, len(t.envelope.Recipients))], same) {
@@ -109,13 +109,14 @@ func (t *transaction) withNamed(in policy.Inputs, recorded int) policy.Inputs {
 	return in.WithAll(inTo, strings.Join(lines, "\n"))
 }
 
-// refusedInputs are those of a refusal. There are none where no other configuration would change it.
+// refusedInputs returns the inputs to store with a rejection. It returns none if no configuration could change
+// the reply.
 func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 	code, _, _ := strings.Cut(told.Reply, " ")
 	switch {
 	case told.Stage == "ehlo", told.Stage == "auth":
 		return ""
-	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // the session, or its syntax
+	case rule == "" && slices.Contains([]string{"421", "500", "501", "530", "555"}, code): // session or syntax errors
 		return ""
 	case strings.HasSuffix(told.Reply, unavailable.reply().Message), strings.HasSuffix(told.Reply, diskFull.reply().Message):
 		return ""
@@ -144,7 +145,7 @@ func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 	return in
 }
 
-// keepHeader notes those fields of the header that the configuration reads.
+// recordHeaderInputs records the header fields that the configuration reads.
 func (s *session) keepHeader(t *transaction, m *Mail) {
 	kept := t.policy.Looks.Kept
 	if s.client.Login != "" && len(s.port.Logins) > 0 && !slices.Contains(kept, policy.Authors) {
@@ -155,7 +156,7 @@ func (s *session) keepHeader(t *transaction, m *Mail) {
 	}
 	h, err := m.Header()
 	if err != nil {
-		return // then the record cannot tell
+		return // a replay will report them as unknown
 	}
 	for _, name := range kept {
 		if name == policy.Authors {
@@ -170,8 +171,8 @@ func (s *session) keepHeader(t *transaction, m *Mail) {
 	}
 }
 
-// keepFindings notes what filters have found. Of those that change the envelope or the body nothing is
-// noted: a replay could not do that.
+// recordFilterInputs records the results of filters. It records nothing if they changed the envelope or body,
+// which a replay cannot reproduce.
 func (t *transaction) keepFindings(found *filter.Findings) {
 	if f := &found.All; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
 		return

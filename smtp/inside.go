@@ -8,8 +8,8 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// Connect returns the client's end of a new connection to a listener, as if who is known had come
-// by its Unix socket. It fails where a program would be turned away.
+// Connect opens an in-process connection to a listener, as if who had connected to its Unix socket, and
+// returns the client's end. It fails if the server would reject the connection.
 func (s *Server) Connect(listener string, who caller.Known) (net.Conn, error) {
 	for _, p := range s.ports {
 		if p.Name != listener {

@@ -15,20 +15,20 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Routers tell ahead of delivery where mail goes. Many sessions ask at once.
+// Routers previews the routing of mail before delivery. It must be safe for concurrent use.
 type Routers interface {
-	// Journals reports whether any of them names an archive.
+	// Journals reports whether any router names an archive.
 	Journals() bool
-	// Preview lists the addresses that the mail of the facts' recipient comes to, and the archives
-	// that routers name on the way. An error means that nobody can tell now.
+	// Preview returns the addresses that the recipient in f expands to, and the archives that routers name on
+	// the way. An error is a temporary failure.
 	Preview(ctx context.Context, f *policy.Facts) (members, archives []mail.Address, err error)
 }
 
-// routedHeader is how many octets of a header the conditions of routers see.
+// routerHeaderLimit is the number of header bytes that router conditions can see.
 const routedHeader = 64 << 10
 
-// journal makes the journal report on a message whose content is here, and whose header gets the
-// edits; nil where no rule and no router wants one (PROTOCOL 53).
+// buildJournalReport returns the journal report for a fully received message, whose header is changed by
+// edits. It returns nil if no rule or router requests one (PROTOCOL 53).
 func (s *session) journal(t *transaction, x *queue.Submission, upload Upload, edits []mail.HeaderEdit) (*queue.Journal, error) {
 	var routers Routers
 	if t.policy.Looks.Routers != nil {
@@ -51,15 +51,15 @@ func (s *session) journal(t *transaction, x *queue.Submission, upload Upload, ed
 		hostname: s.server.o.Hostname, postmaster: s.server.o.Postmaster, at: s.server.o.Now(),
 		message: x, archives: archives, members: members, submitted: s.submission != nil || s.client.Login != "",
 	}
-	// With a header that is too long to be read, the report does not say who is in To and Cc.
+	// If the header is too long to parse, the report does not distinguish To and Cc.
 	if r.header, err = m.Header(); err != nil && !errors.Is(err, fields.ErrTooLong) {
 		return nil, err
 	}
 	return r.journal(), nil
 }
 
-// preview asks the routers about all recipients. It adds to the transaction's archives, and returns
-// the members of each recipient; none where nobody knows them.
+// previewRouting previews the routing of every recipient and adds the routers' archives to the transaction. It
+// returns each recipient's expansion, which is empty if unknown.
 func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Address, error) {
 	members := make([][]mail.Address, len(t.envelope.Recipients))
 	if routers == nil {
@@ -81,7 +81,7 @@ func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Ad
 		f.Size, f.Fields = t.size, policy.Fields{Vars: letter.Vars(uint32(i), nil)}
 		f.Header = header
 		list, archives, err := routers.Preview(ctx, f)
-		if err != nil && routers.Journals() { // else the report only lacks the members of an alias
+		if err != nil && routers.Journals() { // otherwise the report merely lacks the alias expansion
 			return nil, fmt.Errorf("cannot determine whether a router requires a journal report: %w", err)
 		}
 		members[i], t.archives = list, append(t.archives, archives...)
@@ -89,7 +89,7 @@ func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Ad
 	return members, nil
 }
 
-// distinct has each address once.
+// uniqueAddresses removes duplicates from list in place.
 func distinct(list []mail.Address) []mail.Address {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(a mail.Address) bool {
@@ -99,9 +99,8 @@ func distinct(list []mail.Address) []mail.Address {
 	})
 }
 
-// wouldLoop reports whether a message may be a journal report of ours that passes here again, or
-// the bounce of one. A report on it would come back as well, for ever. It goes by the envelope:
-// a sender can write any header.
+// wouldLoop reports whether a message may be one of our journal reports, or a bounce of one. Journaling it
+// would loop forever. Only the envelope is examined, since a sender can forge any header.
 func (s *session) wouldLoop(e *mail.Envelope, archives []mail.Address) bool {
 	postmaster := s.server.o.Postmaster.Key()
 	return !slices.ContainsFunc(e.Recipients, func(r mail.Recipient) bool {

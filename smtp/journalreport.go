@@ -16,12 +16,12 @@ import (
 	"quorumta/queue"
 )
 
-// journalLine is how many bytes of a subject or a Message-ID a journal report repeats: they have to
-// fit into one line.
+// journalLine is the number of bytes of a subject or Message-ID that a journal report quotes. They must fit on
+// one line.
 const journalLine = 900
 
-// journalReport writes a report as Exchange does ([MS-XJRNL], section 2): a multipart/mixed with the
-// field X-MS-Journal-Report, the envelope as text, and the message as message/rfc822.
+// journalReport builds a journal report in Exchange's format ([MS-XJRNL], section 2): a multipart/mixed
+// message with an X-MS-Journal-Report header, the envelope as text, and the original as message/rfc822.
 //
 //	Sender: ann@corp.example
 //	Subject: Offer
@@ -37,14 +37,14 @@ type journalReport struct {
 
 	message *queue.Submission
 	header  fields.Header
-	// members are the addresses that each recipient's mail comes to.
+	// members holds the expansion of each recipient.
 	members [][]mail.Address
-	// submitted: the message comes from its author, so that we see all of its recipients.
+	// submitted is set if the message comes from its author, so that the envelope has all of its recipients.
 	submitted bool
 }
 
-// journal is the report as the queue takes it. It comes from the postmaster, who gets it back whole
-// if an archive bounces it after a next hop has taken it.
+// build returns the report for the queue. Its sender is the postmaster, who gets the full report back if an
+// archive bounces it after a next hop accepted it.
 func (r *journalReport) journal() *queue.Journal {
 	e := mail.Envelope{From: r.postmaster.InASCII(), Return: mail.ReturnFull, EightBit: r.message.Envelope.EightBit}
 	e.UTF8 = !e.From.ASCII()
@@ -59,9 +59,9 @@ func (r *journalReport) journal() *queue.Journal {
 	}}
 }
 
-// frame writes all but the message.
+// frame returns the parts of the report before and after the original message.
 func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) queue.Frame {
-	// Nobody can know the boundary beforehand, so that no message has it.
+	// The boundary is random, so no message can contain it.
 	boundary, id := "=_"+rand.Text(), "<"+string(report)+"@"+r.hostname+">"
 	date := r.at.UTC().Format("Mon, 2 Jan 2006 15:04:05 -0700")
 	subject := inOneLine(encoded.Words(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
@@ -94,7 +94,8 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	return queue.Frame{HeaderID: id, Before: b.Bytes(), After: []byte("\r\n--" + boundary + "--\r\n")}
 }
 
-// writeText writes a part of text. It is encoded only where it has to be: some archives read it as it is.
+// writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the
+// part.
 func writeText(b *bytes.Buffer, text []byte) {
 	if !eightBit(text) {
 		b.WriteString("Content-Type: text/plain; charset=us-ascii\r\nContent-Transfer-Encoding: 7bit\r\n\r\n")
@@ -103,12 +104,12 @@ func writeText(b *bytes.Buffer, text []byte) {
 	}
 	b.WriteString("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n")
 	w := quotedprintable.NewWriter(b)
-	_, _ = w.Write(text) // into memory
+	_, _ = w.Write(text) // writes to memory
 	_ = w.Close()
 }
 
-// envelope is the Envelope-Part ([MS-XJRNL], section 2.1). A message without a Message-ID is named
-// by its queue id.
+// envelopePart returns the Envelope-Part ([MS-XJRNL], section 2.1). A message without a Message-ID is
+// identified by its queue ID.
 func (r *journalReport) envelope(subject string, id mail.MessageID) []byte {
 	var b bytes.Buffer
 	e := &r.message.Envelope
@@ -119,7 +120,7 @@ func (r *journalReport) envelope(subject string, id mail.MessageID) []byte {
 		unnamed = "Bcc"
 	}
 	for i, to := range e.Recipients {
-		// The original recipient is an address that was rewritten, here or before.
+		// An original recipient means that the address was rewritten, here or upstream.
 		original, forwarded := to.OriginalAddress()
 		field := addressed[to.Address.Key()]
 		if field == "" && forwarded {
@@ -143,10 +144,10 @@ func (r *journalReport) envelope(subject string, id mail.MessageID) []byte {
 	return b.Bytes()
 }
 
-// addressed has the field of the header that names an address, by Address.Key.
+// recipientHeaders maps the Address.Key of each address in To, Cc or Bcc to the name of that header.
 func (r *journalReport) addressed() map[string]string {
 	found := map[string]string{}
-	for _, name := range []string{"Bcc", "Cc", "To"} { // the last one counts
+	for _, name := range []string{"Bcc", "Cc", "To"} { // later names take precedence
 		for _, f := range r.header.All(name) {
 			value := f.Value()
 			for _, m := range fields.Mailboxes(value) {
@@ -159,7 +160,8 @@ func (r *journalReport) addressed() map[string]string {
 	return found
 }
 
-// inOneLine is a sender's text as a line of the envelope has it: it cannot begin another one.
+// sanitizeLine truncates untrusted text and makes it printable, so that it cannot start another line of the
+// envelope part.
 func inOneLine(text string) string {
 	text = mail.Printable(text[:min(len(text), 2*journalLine)])
 	return strings.ToValidUTF8(text[:min(len(text), journalLine)], "")

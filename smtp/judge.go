@@ -14,11 +14,11 @@ import (
 	"quorumta/queue/event"
 )
 
-// judge has those look at the message who are to, once its content is here, and returns how
-// the header is to be changed: first whoever completes it, then filters, then rules.
+// inspectContent runs header completion, filters and content rules, in that order, on a fully received
+// message. It returns the header edits.
 func (s *session) judge(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
 	if t.policy.Content == nil && a.Looks == nil && t.vouched == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
-		return nil, nil // nobody looks at it
+		return nil, nil // nothing inspects the content
 	}
 	defer s.attend(t)()
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
@@ -49,7 +49,7 @@ func (s *session) judge(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
 	return m.changed, nil
 }
 
-// attend has all work for the message end soon after its client has hung up, until end is called.
+// cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
 func (s *session) attend(t *transaction) (end func()) {
 	ctx := t.trace.ctx
 	attended, stop := s.conn.Attend(ctx)
@@ -62,8 +62,8 @@ func (s *session) attend(t *transaction) (end func()) {
 	}
 }
 
-// inform puts into the facts what the content says. unread is why the header cannot be read, if
-// somebody has asked for its author and had none for that.
+// addContentFacts adds lazily computed facts about the content to m.Facts. The returned function gives the
+// header error, if any, that made the author fact empty.
 func (s *session) inform(t *transaction, m *Mail) (unread func() error) {
 	f, failed := m.Facts, error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
@@ -87,7 +87,7 @@ func (s *session) inform(t *transaction, m *Mail) (unread func() error) {
 	return func() error { return failed }
 }
 
-// decideContent asks the stage about the message, and puts on record what it has decided.
+// runContentStage runs the content stage and applies its decision to the transaction.
 func (s *session) decideContent(t *transaction, m *Mail) error {
 	if t.policy.Content == nil {
 		return nil
@@ -116,7 +116,8 @@ func (s *session) decideContent(t *transaction, m *Mail) error {
 	return nil
 }
 
-// settle puts on record what the stage has decided about the message and its recipients.
+// applyContentDecision records the content stage's decision about the message and its recipients in t. It
+// returns errDiscarded if the message is discarded.
 func (s *session) settle(t *transaction, d *Decision) error {
 	if d.Rule != "" {
 		t.addRule(d.Rule)
@@ -129,7 +130,7 @@ func (s *session) settle(t *transaction, d *Decision) error {
 		for _, rule := range j.By {
 			t.addRule(rule)
 		}
-		if d.Do != policy.Discard { // else the log names all
+		if d.Do != policy.Discard { // otherwise one log line lists them all
 			for _, gone := range j.Gone {
 				s.discarded(gone.Rcpt, gone.Rule)
 				t.recorded.gone = gone.Rule
@@ -146,8 +147,8 @@ func (s *session) settle(t *transaction, d *Decision) error {
 	return nil
 }
 
-// stamp writes into the header who vouches for the message, if that was asked for. What came
-// in our name goes in any case.
+// addAuthResults adds the sender authentication results to the header if they were requested. It always
+// removes inbound results that claim to be ours.
 func (s *session) stamp(t *transaction, m *Mail) error {
 	if t.vouched == nil {
 		return nil
@@ -175,7 +176,7 @@ func (s *session) stamp(t *transaction, m *Mail) error {
 	return s.rewriteHeader(m, h)
 }
 
-// rewriteHeader has the header of a message become another one.
+// rewriteHeader records in m the edits that turn the client's header into to.
 func (s *session) rewriteHeader(m *Mail, to fields.Header) error {
 	from, err := m.sent().Header()
 	if err != nil {
@@ -188,7 +189,7 @@ func (s *session) rewriteHeader(m *Mail, to fields.Header) error {
 	return err
 }
 
-// parted are the changes to a header without those fields that go before our own Received.
+// splitTopEdits separates the fields that go above our Received header from the remaining edits.
 func (t *transaction) parted(edits []mail.HeaderEdit) (above string, rest []mail.HeaderEdit) {
 	if t.topmost == "" || len(edits) == 0 || edits[0].At > 0 || !strings.HasPrefix(edits[0].Put, t.topmost) {
 		return "", edits
@@ -200,7 +201,8 @@ func (t *transaction) parted(edits []mail.HeaderEdit) (above string, rest []mail
 	return t.topmost, rest
 }
 
-// edits are the changes that make another header of the client's.
+// diffHeader returns the edits that turn from into to. It fails if they exceed the limits or the cluster
+// cannot store them yet.
 func (s *session) edits(from, to fields.Header) ([]mail.HeaderEdit, error) {
 	e := &s.tx.envelope
 	edits := fields.Edits(from, to)
@@ -218,8 +220,8 @@ func (s *session) edits(from, to fields.Header) ([]mail.HeaderEdit, error) {
 	if added > mostAdded {
 		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, mostAdded)
 	}
-	// Until every member knows such changes the message is not taken: without them it
-	// would go out as nobody wants it.
+	// Defer the message until every member supports header edits. Otherwise it would be delivered without
+	// them.
 	if err := s.server.o.Store.MayEditHeader(); err != nil {
 		return nil, fmt.Errorf("the header cannot be changed: %w", err)
 	}

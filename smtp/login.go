@@ -15,36 +15,34 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// Logins know who may log in at a listener, and what a login may send as. They are
-// called by many sessions at once; each waits for its answer, and nobody else does. The
-// context ends with the client's patience, or when the server stops.
+// Logins authenticates clients and authorizes their sender addresses. It must be safe for concurrent use; a
+// slow call blocks only its own session. The context ends on timeout or when the server stops.
 type Logins interface {
-	// Check returns who that is, in lower case and as the client writes it; "" where name and password do not fit.
-	// logins are those that the listener names, in their order. An error means that
-	// nobody can tell: the client is told 454 and keeps its password. The log hears of
-	// refusals and errors from Check alone.
+	// Check returns the login, as the client wrote it but in lowercase, or "" if the credentials are wrong.
+	// logins lists the listener's backends in order. An error is a temporary failure: the client gets 454 and
+	// keeps its password. Check itself must log rejections and errors.
 	Check(ctx context.Context, logins []string, name, password string) (login string, err error)
-	// Certified returns who a client is by the name in its certificate, which somebody whom
-	// the listener trusts vouches for; "" where none of these logins goes by certificates.
+	// Certified returns the login for the name in a client certificate that the listener trusts, or "" if none
+	// of the backends uses certificates.
 	Certified(logins []string, name string) (login string)
-	// MaySend reports whether a login of one of these may use an address, in the
-	// envelope or in From. The null Address stands for an author that cannot be read,
-	// which only a login that is bound to no address may use. An error means that nobody
-	// can tell, and stands in the log.
+	// MaySend reports whether a login may use an address in the envelope or in From. The null Address stands
+	// for an unparsable author, which only an unrestricted login may use. An error is a temporary failure and
+	// is logged.
 	MaySend(ctx context.Context, logins []string, login string, a mail.Address) (bool, error)
 }
 
 const (
-	// sendAsTime is how long a table of senders may take.
+	// sendAsTimeout limits a lookup of a login's permitted senders.
 	sendAsTime = 10 * time.Second
-	// mostAuthors is how many a message of a login may have.
+	// maxAuthors limits the From addresses in mail from an authenticated client.
 	mostAuthors = 50
 )
 
-// errNoLogins: the listener names logins, and the policy has none.
+// errNoLogins means that the listener names authentication backends but the policy has none.
 var errNoLogins = errors.New("no authentication backend is configured")
 
-// logIn has a login of the port checked.
+// checkPassword verifies credentials against the listener's backends. It returns the lowercase login, or "" if
+// they are wrong.
 func (p *port) logIn(ctx context.Context, name, password string) (string, error) {
 	known := p.server.policy.Load().Logins
 	if known == nil {
@@ -55,7 +53,7 @@ func (p *port) logIn(ctx context.Context, name, password string) (string, error)
 	return strings.ToLower(login), err
 }
 
-// certificate is who a client is by its certificate: client.certificate.
+// certificateName returns the name in the client's verified certificate (client.certificate), or "".
 func (p *port) certificate(state *tls.ConnectionState) string {
 	if p.Config == nil {
 		return ""
@@ -67,7 +65,7 @@ func (p *port) certificate(state *tls.ConnectionState) string {
 	return caller.Certificate(state, vouch, p.server.o.Now())
 }
 
-// certified is whom a client can log in as by its certificate.
+// certificateLogin returns the login that the client's certificate entitles it to, or "".
 func (p *port) certified(state *tls.ConnectionState) string {
 	known, name := p.server.policy.Load().Logins, p.certificate(state)
 	if known == nil || name == "" {
@@ -76,16 +74,16 @@ func (p *port) certified(state *tls.ConnectionState) string {
 	return strings.ToLower(known.Certified(p.Logins, name))
 }
 
-// Accounts is implemented by Logins that know more of a login than that its password was right.
+// Accounts is an optional interface of Logins that provides account details.
 type Accounts interface {
-	// Holds reports whether a login goes on that was made at some time: not when the password was
-	// changed or taken away since.
+	// Holds reports whether a login made at the given time is still valid. It is not if the password has since
+	// been changed or revoked.
 	Holds(ctx context.Context, logins []string, login string, at time.Time) bool
-	// Names are all names of a login's account, the account's own first. domains are the relay's.
+	// Names returns all names of a login's account, the primary name first. domains are the relay's domains.
 	Names(logins []string, login string, domains []string) []string
 }
 
-// logIn notes who the client is.
+// setLogin stores the client's login and the other names of its account.
 func (s *session) logIn(login string) {
 	s.client.Login, s.logins = login, nil
 	if known, ok := s.server.policy.Load().Logins.(Accounts); ok && login != "" {
@@ -93,7 +91,7 @@ func (s *session) logIn(login string) {
 	}
 }
 
-// domains are those of the relay, in which a login without one may be.
+// relayDomains returns the domains that a login without a domain may belong to.
 func (s *session) domains() []string {
 	list := mail.RelayDomains(s.server.o.Hostname)
 	if s.submission != nil && s.submission.Domain != "" {
@@ -102,7 +100,7 @@ func (s *session) domains() []string {
 	return list
 }
 
-// stillIn returns what the client is told whose login has ended while it was connected.
+// checkLoginValid returns a 421 reply if the client's login was revoked during the connection.
 func (s *session) stillIn() error {
 	at := s.conn.LoggedIn()
 	known, ok := s.tx.policy.Logins.(Accounts)
@@ -119,8 +117,8 @@ func (s *session) stillIn() error {
 	return loggedOut.reply()
 }
 
-// maySend returns what the client is told where its login may not send from an address.
-// Reports have none, and are sent by programs of their readers too (RFC 8098).
+// authorizeSender returns a rejection if the client's login may not use the envelope sender. The null sender
+// is always allowed, since mail clients use it for read receipts (RFC 8098).
 func (s *session) maySend(from mail.Address) error {
 	if from.IsNull() {
 		return nil
@@ -132,8 +130,8 @@ func (s *session) maySend(from mail.Address) error {
 	return nil
 }
 
-// mayUse is why the client's login may not use the addresses; nil where it may, and for
-// clients without a login of the port.
+// authorizeAddresses returns a rejection if the client's login may not use one of the addresses. It returns
+// nil for clients that did not authenticate with one of the listener's backends.
 func (s *session) mayUse(why refusal, addresses ...mail.Address) *refusedBy {
 	known := s.tx.policy.Logins
 	if s.client.Login == "" || known == nil || len(s.port.Logins) == 0 {
@@ -157,7 +155,7 @@ func (s *session) mayUse(why refusal, addresses ...mail.Address) *refusedBy {
 	return nil
 }
 
-// authored is mayUse for those whom the message names as its authors.
+// authorizeAuthors checks that an authenticated client may use the addresses in the From header.
 func (s *session) authored(m *Mail) error {
 	if s.client.Login == "" || len(s.port.Logins) == 0 {
 		return nil
@@ -179,8 +177,8 @@ func (s *session) authored(m *Mail) error {
 	return nil
 }
 
-// authors are the addresses in From, each once, and no more than one above mostAuthors; the null
-// Address for a field where none can be read.
+// fromAddresses returns the distinct addresses in From, at most maxAuthors+1. The null Address stands for an
+// unparsable one.
 func authors(h fields.Header) []mail.Address {
 	var list []mail.Address
 	for _, f := range h.All("From") {
@@ -205,8 +203,8 @@ func authors(h fields.Header) []mail.Address {
 	return list
 }
 
-// author is the first in From whose address can be read; else the domain of one is there, if it
-// has any.
+// firstAuthor returns the first parsable address in From. Failing that, it returns an Address with only a
+// domain, if one can be found.
 func author(h fields.Header) mail.Address {
 	for _, a := range authors(h) {
 		if a.Domain != "" {

@@ -10,8 +10,8 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// meet asks the stage for connections how a client is met. What it says of the client's mail
-// holds for all of the connection.
+// chooseGreeting runs the connect stage and returns how to greet the client. The stage's effects apply to all
+// mail on the connection.
 func (p *port) meet(c *wire.Conn) wire.Greeting {
 	if p.server.policy.Load().Connect == nil {
 		return wire.Greeting{}
@@ -24,13 +24,14 @@ func (p *port) meet(c *wire.Conn) wire.Greeting {
 	return wire.Greeting{Silence: silence}
 }
 
-// greet has the stage decide about the session's client, and returns for how long that is to wait.
+// runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting
+// delay.
 func (s *session) greet() (time.Duration, *refusedBy) {
 	p, v := s.server.policy.Load(), s.visit
 	if p.Connect == nil {
 		return 0, nil
 	}
-	// The client is not greeted yet, and waits for that: there is no reply to wait for.
+	// The delay is applied before the greeting, so runStage must not wait.
 	s.tx = &transaction{policy: p, ruled: ruled{delayed: rules.MostDelay, inquiry: s.inquire(p)}}
 	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, visit: v})
 	if v.inputs = s.tx.inquiry.AddAnswers("", manyAnswers); s.reversed {
@@ -40,8 +41,8 @@ func (s *session) greet() (time.Duration, *refusedBy) {
 	return d.Delay, refused
 }
 
-// inquire begins to remember what conditions ask for. Several may have to be asked while the
-// client waits, so that each gets at most the time of the client's name.
+// newInquiry returns a cache for the lookups of rule conditions. The client may have to wait for several, so
+// each is limited to reverseTimeout at most.
 func (s *session) inquire(p *Policy) *policy.Inquiry {
 	sources := p.Sources
 	sources.Name = func(context.Context) (string, error) { return s.clientName() }

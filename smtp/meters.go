@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// meters are what is counted and measured; safe for concurrent use.
+// meters holds the server's metrics. It is safe for concurrent use.
 type meters struct {
 	open        metric.Int64UpDownCounter
 	connections metric.Int64Counter
@@ -24,11 +24,11 @@ type meters struct {
 	size        metric.Int64Histogram
 	duration    metric.Float64Histogram
 	labels      replyLabels
-	// success and refusal tell the durations of transactions apart.
+	// success and refusal are the attributes of accepted and other transactions.
 	success, refusal []metric.RecordOption
 }
 
-// newMeters makes them.
+// newMeters registers the server's metrics with m.
 func newMeters(m metric.Meter) (*meters, error) {
 	var errs [9]error
 	x := &meters{
@@ -63,8 +63,8 @@ func newMeters(m metric.Meter) (*meters, error) {
 	return x, err
 }
 
-// begin puts counters on the page before they count: an alarm on the increase of one
-// that appears with its first event would miss that.
+// initCounters exports the counters at zero. An alert on a counter's increase would miss the event that
+// creates it.
 func (x *meters) begin() {
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
@@ -76,33 +76,34 @@ func (x *meters) begin() {
 	}
 }
 
-// Connection counts a connection: "served", or why it was not.
+// Connection counts a connection. result is "served" or the reason for rejecting it.
 func (x *meters) Connection(listener, result string) {
 	x.connections.Add(context.Background(), 1, metric.WithAttributes(
 		attribute.String("listener", listener), attribute.String("result", result)))
 }
 
-// Connected counts the connections that are open.
+// Connected adds n to the number of open connections.
 func (x *meters) Connected(n int64) { x.open.Add(context.Background(), n) }
 
-// acceptedLabel are the attributes of transactions.
+// acceptedLabel returns the "accepted" attribute for transaction metrics.
 func acceptedLabel(yes bool) []metric.RecordOption {
 	return []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(attribute.Bool("accepted", yes)))}
 }
 
-// replyKey is what replies are counted by.
+// replyKey is the label set of the reply counter.
 type replyKey struct {
 	verb  string
 	class int
 }
 
-// replyLabels remembers the attributes of replies: to make them anew for each
-// would cost more than to count. There are as many as verbs and classes.
+// replyLabels caches the attributes of the reply counter, which cost more to build than the count itself. It
+// has one entry per verb and class.
 type replyLabels struct {
 	mu   sync.RWMutex
 	made map[replyKey][]metric.AddOption
 }
 
+// attributes returns the cached attributes for k, building them on first use.
 func (l *replyLabels) of(k replyKey) []metric.AddOption {
 	l.mu.RLock()
 	options := l.made[k]
@@ -128,19 +129,19 @@ func (x *meters) Reply(verb string, code int) {
 	x.replies.Add(context.Background(), 1, x.labels.of(replyKey{verb, code / 100})...)
 }
 
-// Refused counts a sender, a recipient or a message that was refused.
+// Refused counts a rejected sender, recipient or message.
 func (x *meters) Refused(ctx context.Context, reason string) {
 	x.refused.Add(ctx, 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
-// Decided counts a verdict; there are too many of those that accept to tell anything.
+// Decided counts a verdict other than accept, which is too common to be informative.
 func (x *meters) Decided(ctx context.Context, stage string, do policy.Verdict) {
 	if do != policy.Accept && do != "" {
 		x.verdicts.Add(ctx, 1, metric.WithAttributes(attribute.String("stage", stage), attribute.String("verdict", string(do))))
 	}
 }
 
-// LoginLimited counts what came above a limit of its login.
+// LoginLimited counts a message or recipient that exceeded a rate limit of its login.
 func (x *meters) LoginLimited(ctx context.Context, rate string) {
 	x.limited.Add(ctx, 1, metric.WithAttributes(attribute.String("rate", rate)))
 }
@@ -150,7 +151,7 @@ func (x *meters) Feedback(ctx context.Context, kind, result string) {
 	x.feedback.Add(ctx, 1, metric.WithAttributes(attribute.String("kind", kind), attribute.String("result", result)))
 }
 
-// Transaction measures how long one took, and the size of what it brought.
+// Transaction records the duration of a transaction and the size of an accepted message.
 func (x *meters) Transaction(ctx context.Context, took time.Duration, accepted bool, size int64) {
 	if !accepted {
 		x.duration.Record(ctx, took.Seconds(), x.refusal...)

@@ -27,170 +27,152 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Options says how mail is received. Zero means a default only where it is
-// said.
+// Options configures a Server. A zero field has a default only where its comment says so.
 type Options struct {
-	// Queue takes the messages, unless Store does.
+	// Queue stores the messages, unless Store is set.
 	Queue *queue.Queue
 	Store Store
-	// Hostname stands in the greeting, the answer to EHLO and in Received.
+	// Hostname appears in the greeting, the EHLO reply and the Received header.
 	Hostname string
-	// Listeners are the ports.
+	// Listeners are the sockets to serve.
 	Listeners []Listener
-	// TLS is needed unless all listeners have TLSOff. Its GetCertificate may
-	// change the certificate at any time.
+	// TLS is the default for listeners that use TLS. Its GetCertificate may change the certificate at any
+	// time.
 	TLS *tls.Config
-	// Limits bound what clients may do; Server.SetLimits exchanges them.
+	// Limits restricts clients. Server.SetLimits replaces it.
 	Limits Limits
-	// Policy decides.
+	// Policy decides which mail is accepted. Server.SetPolicy replaces it.
 	Policy Policy
-	// Postmaster gets the mail for <postmaster>; the zero Address means
-	// postmaster at Hostname.
+	// Postmaster receives mail for <postmaster>. The default is postmaster at Hostname.
 	Postmaster mail.Address
 	// Listen opens the listeners; nil means TCP.
 	Listen func(address string) (net.Listener, error)
-	// Reverse finds the verified name of a client, "" if it has none; nil: no
-	// client has. It is asked only where a rule uses the name, and its context ends
-	// after ten seconds. An error says that nobody knows now: the client is to come
-	// again (451).
+	// Reverse returns a client's verified reverse DNS name, or "" if it has none. It is called only when the
+	// name is needed, with a timeout of ten seconds. An error is a temporary failure (451). If Reverse is nil,
+	// no client has a name.
 	Reverse func(context.Context, netip.Addr) (string, error)
-	// Pressed reports that memory is short: new connections are turned away with
-	// 421 4.3.2, and content is taken slower. It is asked often, from any number
-	// of goroutines; nil: it never is.
+	// Pressed, if not nil, reports memory pressure, under which new connections get 421 4.3.2 and content is
+	// read more slowly. It is called often and concurrently.
 	Pressed func() bool
-	// Crowded reports of a connection that has just come that the process has too many files
-	// open to serve it: it is turned away with 421 4.3.2. Nil: that never is.
+	// Crowded, if not nil, reports whether the process has too many open file descriptors to serve a new
+	// connection, which then gets 421 4.3.2.
 	Crowded func(net.Conn) bool
-	// Refused is told of each refusal, from any number of goroutines, and must not wait; nil: nobody is.
+	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
 	Refused func(Refusal)
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
-	// Log gets what happens; nil means slog.Default.
+	// Log defaults to slog.Default.
 	Log *slog.Logger
-	// Tracer and Meter; nil means none.
+	// Tracer and Meter are optional.
 	Tracer trace.Tracer
 	Meter  metric.Meter
 }
 
-// Policy is what decides about mail; Server.SetPolicy exchanges it.
+// Policy holds the rules for inbound mail. Server.SetPolicy replaces it.
 type Policy struct {
-	// Env holds the nets that Listener.Proxy and Trusted name.
+	// Env defines the networks that Listener.Proxy and Trusted refer to.
 	Env *policy.Env
-	// Connect is asked about each connection before its client is greeted; nil: all are.
+	// Connect runs before each client is greeted. If it is nil, every client is greeted.
 	Connect Stage
-	// Rcpt is asked about each recipient: what it does not accept is refused, as all
-	// is where it is nil.
+	// Rcpt runs for each recipient and must accept it explicitly. If it is nil, recipients are rejected.
 	Rcpt Stage
-	// Content is asked about each message when its content is here, before the client
-	// is told that we have it; nil: nobody looks at it.
+	// Content, if not nil, runs for each fully received message before it is acknowledged.
 	Content Stage
-	// Looks are who looks at messages beside the stages.
+	// Looks configures the inspection of messages outside the stages.
 	Looks Looks
-	// Explain is told what each rule of a stage comes to, before its client is answered;
-	// nil: nobody is.
+	// Explain, if not nil, receives the result of each rule before the client gets its reply.
 	Explain func(stage string, s rules.Step)
-	// StageTime is how long each may take; 0 means a minute.
+	// StageTime is the timeout of each stage. The default is one minute.
 	StageTime time.Duration
-	// Sources answer what conditions ask for beyond the facts; clients' names are found by
-	// Options.Reverse.
+	// Sources serves the lookups of conditions. Client names come from Options.Reverse.
 	Sources policy.Sources
-	// Priorities say how urgent messages are, whatever their clients say: the first
-	// whose condition holds. They may look at the header.
+	// Priorities override the priority given by the client. The first match applies. Conditions may read the
+	// header.
 	Priorities []PriorityRule
-	// Rewrites change addresses of the envelope.
+	// Rewrites changes envelope addresses.
 	Rewrites rewrite.Rules
-	// Trusted names the net whose clients' traceparent fields are believed;
-	// "" means nobody's.
+	// Trusted names the network whose traceparent headers are trusted; "" means none.
 	Trusted string
-	// ClientNames: what becomes of a message later depends on its client's name, so
-	// that it goes on record.
+	// ClientNames stores the client's name with each message, for rules that run after acceptance.
 	ClientNames bool
-	// Returns recognises the reverse-paths that mail went out with; nil: there is
-	// nothing about them.
+	// Returns, if not nil, recognizes the return paths of our outbound mail.
 	Returns *returnpath.Rules
-	// Logins know who logs in; needed where a listener names some.
+	// Logins authenticates clients. It is required if a listener names backends.
 	Logins Logins
-	// Rates bound how much comes in; nil: nothing is counted.
+	// Rates, if not nil, limits inbound mail.
 	Rates *rates.Table
 }
 
-// Looks are who looks at messages beside the stages.
+// Looks configures filters, sender authentication and other inspection outside the policy stages.
 type Looks struct {
-	// Filters see messages while their content comes, before Policy.Content is asked.
+	// Filters receive messages as they arrive, before Policy.Content runs.
 	Filters filter.Chain
-	// Vouch is asked who vouches for a message where a rule looks at a result; nil: nobody is.
+	// Vouch, if not nil, performs sender authentication when a rule reads a result.
 	Vouch *authresults.Checker
-	// Results says whose mail gets the results in its header in any case. All does for which
-	// a rule has asked.
+	// Results selects mail that always gets authentication results in its header. Mail for which a rule read a
+	// result gets them too.
 	Results *policy.Condition
-	// Routers gives those of the moment, for journal reports; nil: reports name the recipients of
-	// the envelope, and only rules ask for one.
+	// Routers returns the current routers, for journal reports. If it is nil, reports list the envelope
+	// recipients and only rules can request one.
 	Routers func() Routers
-	// Kept are the fields of the header that go on record with a message, by their names in lower case,
-	// and policy.Authors.
+	// Kept lists the header fields stored with a message, by lowercase name or as policy.Authors.
 	Kept []string
 }
 
-// PriorityRule says how urgent some messages are.
+// PriorityRule assigns a priority to matching messages.
 type PriorityRule struct {
 	Name     string
 	If       *policy.Condition
 	Priority mail.Priority
 }
 
-// Listener is a port.
+// Listener configures one listening socket.
 type Listener struct {
-	// Name is what policy, metrics and messages call it.
+	// Name identifies the listener in the policy, metrics and message records.
 	Name string
-	// Address is host:port, where an empty host means all and port 0 any free one, or
-	// what Options.Listen knows beside that. Who comes by a Unix socket is logged in as
-	// its account.
+	// Address is host:port, or any other form that Options.Listen supports. An empty host means all interfaces
+	// and port 0 any free port. A client on a Unix socket is authenticated as its system account.
 	Address string
-	// TLS says what it does about TLS; "" means TLSOff.
+	// TLS defaults to TLSOff.
 	TLS TLSMode
-	// Config is what it shows of certificates; nil means Options.TLS. Clients may have
-	// certificates of their own by its ClientCAs, if its ClientAuth asks for them.
+	// Config defaults to Options.TLS. If its ClientAuth requests client certificates, they are verified
+	// against its ClientCAs.
 	Config *tls.Config
-	// Clients are those who vouch for clients' certificates at this moment; nil: Config says it.
+	// Clients returns the current CAs for client certificates. If it is nil, Config.ClientCAs is used.
 	Clients func() *x509.CertPool
-	// Proxy names the net whose clients are balancers: they must begin with a
-	// PROXY header, version 1 or 2, which is believed. "" means that nobody's
-	// header is.
+	// Proxy names the network of trusted load balancers, whose connections must begin with a PROXY header
+	// (version 1 or 2). "" means none.
 	Proxy string
-	// Hold is for how long clients of the net HoldFrom may have messages held
-	// back (RFC 4865), whole seconds; zero: nobody may. Without a net all clients may.
+	// Hold is the longest future release (RFC 4865), in whole seconds, for clients in the network HoldFrom, or
+	// for all if that is empty. Zero disables it, except on Unix sockets.
 	Hold     time.Duration
 	HoldFrom string
-	// PriorityFrom is the net whose clients may say how urgent their messages are
-	// (RFC 6710); "" for nobody.
+	// PriorityFrom names the network whose clients may use MT-PRIORITY (RFC 6710); "" means none.
 	PriorityFrom string
-	// DeliverByFrom is the net whose clients may say by when a message is to be
-	// delivered (RFC 2852), "" for nobody; DeliverByLeast the shortest time that they
-	// may give for one that is to go back then, whole seconds.
+	// DeliverByFrom names the network whose clients may use DELIVERBY (RFC 2852); "" means none.
+	// DeliverByLeast is the minimum time in return mode, in whole seconds.
 	DeliverByFrom  string
 	DeliverByLeast time.Duration
-	// Extensions says whose clients are offered an extension, by a net: DSN, CHUNKING,
-	// PIPELINING or SMTPUTF8. Those that are not named are offered to all, and those of a
-	// net that there is not, as "off", to nobody.
+	// Extensions restricts DSN, CHUNKING, PIPELINING or SMTPUTF8 to a network. Unlisted extensions are offered
+	// to all clients. An undefined network, such as "off", matches none.
 	Extensions map[string]string
-	// Logins are who may log in, by the names that Policy.Logins know; none: nobody.
+	// Logins names the authentication backends in Policy.Logins. If it is empty, AUTH is disabled.
 	Logins []string
-	// Submission completes the mail of clients that write it; nil: all is relayed.
+	// Submission completes messages from mail clients. If it is nil, all mail is treated as relayed.
 	Submission *Submission
-	// Own is what it does unlike the others.
+	// Own holds further per-listener settings.
 	Own ListenerOptions
 }
 
-// ListenerOptions are what a listener does unlike others. Zero means as they do.
+// ListenerOptions holds per-listener settings. Zero fields use the server's defaults.
 type ListenerOptions struct {
-	// Greeting is what clients hear first. It begins with a host name, and has the word
-	// ESMTP in it.
+	// Greeting is the text of the 220 reply. It begins with a host name and contains the word ESMTP.
 	Greeting string
-	// BareLF is the net whose clients may end lines with LF alone. What they send is
-	// mended before anybody sees it.
+	// BareLF names the network whose clients may end lines with a bare LF. Their input is normalized before it
+	// is parsed.
 	BareLF string
-	// Once is the net whose clients' messages are taken once, though they lose our answer
-	// and send them again; "off" for nobody. Those of logins are, where it does not say off.
+	// Once names the network whose resubmitted messages are deduplicated. Mail from authenticated clients is
+	// deduplicated too, unless Once is "off".
 	Once string
 	// Message, Recipients and PerClient are as in Limits; PerClient counts connections to
 	// this listener.
@@ -199,40 +181,41 @@ type ListenerOptions struct {
 	PerClient  int
 }
 
-// TLSMode says what a listener does about TLS.
+// TLSMode specifies how a listener uses TLS.
 type TLSMode string
 
-// The modes of TLS.
+// TLS modes.
 const (
 	TLSOff      TLSMode = "off"
 	TLSOffer    TLSMode = "offer"    // STARTTLS (RFC 3207)
 	TLSRequire  TLSMode = "require"  // no MAIL before STARTTLS
-	TLSImplicit TLSMode = "implicit" // from the first octet on (RFC 8314)
+	TLSImplicit TLSMode = "implicit" // TLS from the first byte (RFC 8314)
 )
 
-// Limits bound what clients may do. Zero means the default.
+// Limits restricts clients. Zero fields use the defaults.
 type Limits struct {
-	// Message is the largest content in bytes; 50 MB.
+	// Message is the maximum content size in bytes (default 50 MB).
 	Message int64
-	// Recipients per message; 1000.
+	// Recipients is the maximum per message (default 1000).
 	Recipients int
-	// Connections at a time, over all listeners; 2000.
+	// Connections is the maximum number of open connections over all listeners (default 2000).
 	Connections int
-	// PerClient are connections at a time from one IPv4 address or one IPv6
-	// network of 64 bits; 50.
+	// PerClient is the maximum number of open connections per IPv4 address or IPv6 /64 (default 50).
 	PerClient int
-	// Received is how many Received fields a message may bring; 50.
+	// Received is the maximum number of Received headers (default 50).
 	Received int
-	// CommandLine is the longest command line in octets; 2048.
+	// CommandLine is the maximum length of a command in bytes (default 2048).
 	CommandLine int
-	// LineIn is the longest line of content in octets; 1 MB.
+	// LineIn is the maximum length of a content line in bytes (default 1 MB).
 	LineIn int
-	// Idle is how long a client may be silent; 300 s.
+	// Idle is the idle timeout (default 300 s).
 	Idle time.Duration
-	// Errors in a row end a connection; 20.
+	// Errors is the number of 5xx replies since the last accepted message that closes a connection (default
+	// 20).
 	Errors int
 }
 
+// withDefaults returns l with its zero fields set to the defaults.
 func (l Limits) withDefaults() Limits {
 	setDefault(&l.Message, 50_000_000)
 	setDefault(&l.Recipients, 1000)
@@ -246,13 +229,14 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
+// setDefault sets *v to d if it is the zero value.
 func setDefault[T comparable](v *T, d T) {
 	if *v == *new(T) {
 		*v = d
 	}
 }
 
-// complete checks the options and fills in the defaults.
+// normalize validates the options and fills in the defaults.
 func (o *Options) complete() error {
 	if o.Store == nil && o.Queue != nil {
 		o.Store = replicated{o.Queue}

@@ -19,41 +19,40 @@ import (
 )
 
 const (
-	// partingTime is what it may take to tell a client that it is not served,
-	// and mostPartings how many are told at a time beyond those who are served.
+	// rejectTimeout limits the time spent on rejecting a connection, and maxRejecters the number of goroutines
+	// that do so.
 	partingTime  = 3 * time.Second
 	mostPartings = 64
-	// acceptPause is waited when the system has no more sockets for us.
+	// acceptPause is the wait after a temporary accept error.
 	acceptPause = 100 * time.Millisecond
 )
 
-// queuedByPrograms is for how long programs of this machine may have their mail wait, as
-// "sendmail -odq" does.
+// localHoldLimit is how long local programs may hold back their mail, as "sendmail -odq" does.
 const queuedByPrograms = time.Hour
 
-// port is a listener at work.
+// port is a bound Listener.
 type port struct {
 	Listener
 	server   *Server
 	listener net.Listener
 	wire     atomic.Pointer[wire.Options]
-	// transactions numbers those that have a refusal on record.
+	// transactions numbers the transactions that have a rejected recipient.
 	transactions atomic.Uint64
 }
 
-// bind opens the listener and prepares what its connections share.
+// bind opens a listener and prepares the options that its connections share.
 func (s *Server) bind(l Listener) (*port, error) {
 	listener, err := s.o.Listen(l.Address)
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 	}
 	p := &port{Listener: l, server: s, listener: listener}
-	p.transactions.Store(uint64(time.Now().Unix()%1000) * 1_000_000) // not those of the last run
+	p.transactions.Store(uint64(time.Now().Unix()%1000) * 1_000_000) // avoid the numbers of the previous run
 	p.limit(s.limits.Load())
 	return p, nil
 }
 
-// limit makes what the connections share that begin from now on.
+// applyLimits rebuilds the wire options that new connections use.
 func (p *port) limit(l *Limits) {
 	s := p.server
 	o := &wire.Options{
@@ -84,7 +83,7 @@ func (p *port) limit(l *Limits) {
 	p.wire.Store(o)
 }
 
-// run accepts until the listener is closed.
+// acceptLoop accepts connections until the listener is closed.
 func (p *port) run() error {
 	for {
 		conn, err := p.listener.Accept()
@@ -104,7 +103,7 @@ func (p *port) run() error {
 	}
 }
 
-// serve serves a connection that has entered.
+// serve runs a connection that acquireSlot has admitted.
 func (p *port) serve(conn net.Conn) {
 	defer p.server.leave()
 	if c, over := p.begin(conn); c != nil {
@@ -113,7 +112,8 @@ func (p *port) serve(conn net.Conn) {
 	}
 }
 
-// short deals with a lack of sockets or memory, which passes.
+// backOffIfTemporary reports whether an accept error is temporary, such as a lack of file descriptors, and
+// pauses if it is.
 func (p *port) short(err error) bool {
 	var temporary interface{ Temporary() bool }
 	if !errors.As(err, &temporary) || !temporary.Temporary() {
@@ -127,10 +127,9 @@ func (p *port) short(err error) bool {
 	return true
 }
 
-// turnAway tells the client of a connection that is one too many. In the clear
-// this does not wait. Who needs a handshake first, or has a PROXY header to
-// send, hears it from a goroutine of its own, of which there are few: the
-// server has enough to do.
+// rejectConnection sends 421 to a connection that will not be served. On a plaintext connection this does not
+// block. If a TLS handshake or PROXY header must come first, one of a limited number of goroutines does it, or
+// the connection is just closed.
 func (p *port) turnAway(conn net.Conn, why error, headerRead bool) {
 	p.server.metrics.Connection(p.Name, resultOf(why))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
@@ -147,8 +146,8 @@ func (p *port) turnAway(conn net.Conn, why error, headerRead bool) {
 	})
 }
 
-// part tells the client of a connection that is not served why, when it has
-// read the PROXY header and under TLS, if the port has either.
+// handshakeAndReject reads the PROXY header and sets up TLS, if the listener needs them, and then rejects the
+// connection.
 func (p *port) part(conn net.Conn, why error, headerRead bool) {
 	ctx, cancel := context.WithTimeout(p.server.hard, partingTime)
 	defer cancel()
@@ -167,8 +166,8 @@ func (p *port) part(conn net.Conn, why error, headerRead bool) {
 	p.refuse(conn, why)
 }
 
-// refuse tells a client why it is not served: the fault is ours, or it has
-// what it may have (RFC 3463, section 3).
+// sendConnectionRejection sends 421 and closes the connection. The enhanced code distinguishes server overload
+// from a connection limit (RFC 3463, section 3).
 func (p *port) refuse(conn net.Conn, why error) {
 	code := gosmtp.EnhancedCode{4, 7, 0}
 	if why == errDraining || why == errPressed || why == errCrowded {
@@ -178,9 +177,9 @@ func (p *port) refuse(conn net.Conn, why error) {
 	wire.Refuse(conn, code, why.Error(), partingTime)
 }
 
-// begin admits a client. It returns the connection to serve, and what to call when
-// it is over; or nils, and has closed it. This is not done where Serve is called, for
-// its stack would be kept as long as the connection is.
+// openConnection identifies and registers a client. It returns the connection to serve and a cleanup function,
+// or nils if it rejected the client. It is separate from serve so that its stack frame does not last as long
+// as the connection.
 func (p *port) begin(conn net.Conn) (c *wire.Conn, over func()) {
 	conn, err := p.behindProxy(conn)
 	if err != nil {
@@ -223,8 +222,8 @@ func (p *port) begin(conn net.Conn) (c *wire.Conn, over func()) {
 	}
 }
 
-// behindProxy reads the PROXY header of a balancer's connection. It returns a
-// connection in any case.
+// readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable
+// connection even on error.
 func (p *port) behindProxy(conn net.Conn) (net.Conn, error) {
 	if p.Proxy == "" || !p.server.policy.Load().Env.In(caller.Addr(conn), p.Proxy) {
 		return conn, nil
@@ -234,11 +233,11 @@ func (p *port) behindProxy(conn net.Conn) (net.Conn, error) {
 	return caller.BehindBalancer(conn)
 }
 
-// ClientOf is the address of the client for whom something is asked, by the context that
-// Logins get; the zero Addr where it has none.
+// ClientOf returns the client's address from the context that is passed to Logins, or the zero Addr if it has
+// none.
 func ClientOf(ctx context.Context) netip.Addr { return visitOf(ctx).addr }
 
-// offers is what the client of a connection is offered beyond the usual.
+// offers returns the client-specific ESMTP extensions for the connection that ctx belongs to.
 func (p *port) offers(ctx context.Context) parameter.Offers {
 	addr := visitOf(ctx).addr
 	env := p.server.policy.Load().Env

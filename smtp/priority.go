@@ -6,7 +6,7 @@ import (
 	fields "quorumta/mail/header"
 )
 
-// prioritiseHead is prioritise by the beginning of the content.
+// prioritizeByHeader applies the priority rules, using the header in the first bytes of the content.
 func (s *session) prioritiseHead(t *transaction, head []byte) error {
 	if len(t.policy.Priorities) == 0 || !s.server.o.Store.MayWish() {
 		return nil
@@ -16,9 +16,8 @@ func (s *session) prioritiseHead(t *transaction, head []byte) error {
 	return s.prioritise(t, facts)
 }
 
-// prioritise has the operator's rules say how urgent a message is. What the
-// client said holds where no rule does. A rule that fails has the client try
-// again later.
+// prioritize sets the priority from the first matching rule. If none matches, the client's priority stays. A
+// rule error defers the message.
 func (s *session) prioritise(t *transaction, facts *policy.Facts) error {
 	for _, r := range t.policy.Priorities {
 		holds, err := r.If.Eval(facts)

@@ -10,8 +10,8 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// countMessage counts a message and the size that its client has announced. Where that is too
-// much it returns what the client is told.
+// countMessage counts a message and its announced size against the rate limits. It returns a rejection if one
+// is exceeded.
 func (s *session) countMessage() error {
 	t, ctx := s.tx, s.conn.Context()
 	if t.policy.Rates == nil {
@@ -22,8 +22,7 @@ func (s *session) countMessage() error {
 	return s.bound(ctx, d, notes, err)
 }
 
-// countRest counts a message whose content is here by its size, where its client has announced less,
-// or nothing.
+// countActualSize counts a received message against the byte rate limits if it is larger than announced.
 func (s *session) countRest(t *transaction) error {
 	if t.size <= t.announced || !t.policy.Rates.Counts(rates.Bytes) {
 		return nil
@@ -39,7 +38,8 @@ func (s *session) countRest(t *transaction) error {
 	return err
 }
 
-// bound does with a message what rates say. Where it is refused it returns what the client is told.
+// applyRateDecision applies the result of a rate limit check to the transaction. It returns a rejection if the
+// mail must not proceed.
 func (s *session) bound(ctx context.Context, d policy.Decision, notes []rules.Note, err error) error {
 	t := s.tx
 	s.logNotes(ctx, "rates", notes)
@@ -61,14 +61,16 @@ func (s *session) bound(ctx context.Context, d policy.Decision, notes []rules.No
 	return nil
 }
 
-// limited counts a login that has reached a limit: its password may be in wrong hands.
+// countLimitedLogin updates the metric for logins that exceed a rate limit, which may indicate a stolen
+// password.
 func (s *session) limited(ctx context.Context, d *policy.Decision) {
 	if d.Limited && s.client.Login != "" {
 		s.server.metrics.LoginLimited(ctx, d.Rule)
 	}
 }
 
-// countSize has the size of a message that was taken stand for what was announced.
+// correctCountedSize replaces the size counted at MAIL with the actual size, or with zero if the message was
+// not accepted.
 func (s *session) countSize(t *transaction) {
 	if len(t.counted) > 0 {
 		t.policy.Rates.Taken(context.WithoutCancel(s.conn.Context()), t.counted, t.accepted, t.size)

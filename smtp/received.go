@@ -11,8 +11,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// receivedField is the trace field of a message (RFC 5321,
-// section 4.4):
+// receivedField returns our Received header for a message (RFC 5321, section 4.4):
 //
 //	Received: from helo (name [address])
 //		by hostname with ESMTPS id 01j…
@@ -21,10 +20,9 @@ import (
 //		priority 3;
 //		Mon, 23 Nov 2026 12:00:00 +0000
 //
-// The clause tls is that of RFC 8314, section 4.3, priority that of RFC 6710.
-// Recipients are named only where there is one: the others must not learn of each
-// other. The field is in ASCII: a message that needs no SMTPUTF8 must not need it for
-// what we have written into it.
+// The tls clause is from RFC 8314, section 4.3, and priority from RFC 6710. Only a sole recipient is named, so
+// that recipients do not learn of each other. The header is ASCII, so that it never makes a message require
+// SMTPUTF8.
 func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher string, id mail.MessageID, at time.Time) []byte {
 	var b strings.Builder
 	b.WriteString("Received: from " + greetedName(c.Helo) + " (")
@@ -47,7 +45,7 @@ func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher str
 	return []byte(b.String())
 }
 
-// greetedName is the name that a client gave itself, in ASCII.
+// asciiHelo returns the client's HELO name in ASCII, or "unknown" if it cannot be converted.
 func greetedName(helo string) string {
 	if a := (mail.Address{Local: "x", Domain: helo}).InASCII(); a.ASCII() {
 		return a.Domain
@@ -55,7 +53,7 @@ func greetedName(helo string) string {
 	return "unknown"
 }
 
-// addressLiteral writes an address as RFC 5321, section 4.1.3, has it.
+// addressLiteral formats an IP address as in RFC 5321, section 4.1.3.
 func addressLiteral(ip string) string {
 	a, err := netip.ParseAddr(ip)
 	switch {
@@ -67,7 +65,7 @@ func addressLiteral(ip string) string {
 	return "[" + ip + "]"
 }
 
-// protocolName is the with clause: RFC 3848 and RFC 6531, section 4.3.
+// protocolName returns the protocol for the "with" clause (RFC 3848 and RFC 6531, section 4.3).
 func protocolName(extended, utf8, secure, known bool) string {
 	name := "SMTP"
 	switch {
@@ -87,7 +85,7 @@ func protocolName(extended, utf8, secure, known bool) string {
 	return name
 }
 
-// tlsNames are version and cipher suite, and the suite alone; "" in the clear.
+// tlsNames returns the TLS version with the cipher suite, and the suite alone. Both are empty without TLS.
 func tlsNames(s *tls.ConnectionState) (both, cipher string) {
 	if s == nil {
 		return "", ""

@@ -13,24 +13,24 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// Refusal is a reply that has kept a client from handing in mail.
+// Refusal describes a reply that rejected or deferred a client's mail.
 type Refusal struct {
-	// Stage is what was refused: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is connect, ehlo, auth, mail, rcpt or data.
 	Stage  string
 	Client event.Client
-	// App is the application whose message it was; "" for a client of SMTP.
+	// App is the API application that sent the message, or "" for an SMTP client.
 	App string
-	// From is "<>" for the null sender, and "" before MAIL. To are the first recipients of a message.
+	// From is "<>" for the null sender and "" before MAIL. To lists the first recipients.
 	From string
 	To   []string
-	// Rule is the one that has decided, if one has.
+	// Rule is the rule that decided, if any.
 	Rule  string
 	Reply string
-	// Inputs are what rules were shown; none where no other configuration would change the reply.
+	// Inputs is the data that rules saw. It is empty if no configuration could change the reply.
 	Inputs policy.Inputs
 }
 
-// refused tells Options.Refused of a reply.
+// reportRefusal adds session details to a rejection and passes it to Options.Refused.
 func (p *port) refused(c *wire.Conn, told wire.Refusal) {
 	v := visitOf(c.Context())
 	r := Refusal{Stage: told.Stage, Reply: told.Reply, App: v.app.Event().Name, Rule: v.refusedBy}
@@ -58,7 +58,7 @@ func (p *port) refused(c *wire.Conn, told wire.Refusal) {
 	p.server.o.Refused(r)
 }
 
-// turnedAway tells Options.Refused of a connection that is not served.
+// reportRejectedConnection passes a connection that is not served to Options.Refused.
 func (p *port) turnedAway(conn net.Conn, code gosmtp.EnhancedCode, why error) {
 	r := Refusal{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], why)}
 	if addr := caller.Addr(conn); addr.IsValid() {

@@ -20,29 +20,29 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// Recorded is mail as the record has it: a message that was taken, or a refusal.
+// Recorded is an accepted message or a rejection from the history.
 type Recorded struct {
 	At     time.Time
 	Node   string
 	Client event.Client
-	// Stage is how far it came: connect, mail, rcpt or data.
+	// Stage is the last stage reached: connect, mail, rcpt or data.
 	Stage string
 	From  string
 	To    []string
-	// Refused is the rule that has refused it and the reply; zero for a message that was taken.
+	// Refused holds the rejecting rule and the reply. It is zero for an accepted message.
 	Refused struct{ Rule, Reply string }
 	Inputs  policy.Inputs
 	// Subject and Stored are the subject and the size of event.Accepted.
 	Subject string
 	Stored  int64
-	// Content reads the last so many octets of what is stored; nil where that is gone.
+	// Content reads the last size bytes of the stored content. It is nil if the content has been deleted.
 	Content func(size int64) (io.Reader, error)
 
-	// author is the one in From, once it is read.
+	// author caches the address in From.
 	author *mail.Address
 }
 
-// Sender is the one that the client has named.
+// Sender returns the envelope sender as the client gave it.
 func (m *Recorded) Sender() string {
 	if from, changed := m.Inputs.Get(inFrom); changed || m.From == "<>" {
 		return from
@@ -50,33 +50,33 @@ func (m *Recorded) Sender() string {
 	return m.From
 }
 
-// Replayed is what a configuration makes of recorded mail.
+// Replayed is the result of replaying recorded mail under a configuration.
 type Replayed struct {
-	// Named are the recipients as the client has named them, or a single one without an address where
-	// it did not come so far.
+	// Named lists the recipients as the client gave them. It has one entry without an address if the
+	// transaction ended before RCPT.
 	Named []Named
-	// Letter is who gets the mail, and what rules have said of them. Origin tells for which of Named.
+	// Letter holds the final recipients and their policy actions. Origin maps them to Named.
 	rules.Letter
 	Sender   mail.Address
 	Priority mail.Priority
-	// Rules are those that have decided or rewritten something.
+	// Rules lists the rules that decided or rewrote something.
 	Rules []string
-	// Facts are those of the message, for routers; nil where nobody gets it.
+	// Facts describes the message for routers. It is nil unless the message was accepted.
 	Facts *policy.Facts
-	// Unseen: the content never came, and might have been refused.
+	// Unseen is set if the content was never received and might have been rejected.
 	Unseen bool
 }
 
-// Named is what becomes of a recipient.
+// Named is the outcome of a replay for one recipient.
 type Named struct {
 	Address string
-	// Decision is accept, discard, reject or defer; zero where the record cannot tell.
+	// Decision is accept, discard, reject or defer, or zero if the record is insufficient.
 	policy.Decision
-	// Unknown is what the record lacks then.
+	// Unknown names the missing information in that case.
 	Unknown string
 }
 
-// Origin is the index in Named of the recipient in whose place one is; -1 for a copy.
+// Origin returns the index in Named of the recipient that r derives from, or -1 for an added copy.
 func Origin(r *mail.Recipient) int {
 	if n, err := strconv.Atoi(strings.TrimPrefix(r.Original, originType+";")); err == nil {
 		return n
@@ -84,28 +84,29 @@ func Origin(r *mail.Recipient) int {
 	return -1
 }
 
-// originType is that of the original recipients by which a replay follows each through rewrites.
+// originType is the ORCPT address type with which a replay tracks recipients through rewrites.
 const originType = "named"
 
-// Replayer has sessions decide about recorded mail. Nobody is asked but tables and Policy.Sources.Refusal,
-// and nothing is stored. It belongs to one goroutine, which gives it mail in the order of time.
+// Replayer runs recorded mail through sessions. It consults only tables and Policy.Sources.Refusal, and stores
+// nothing. It must be used by one goroutine, with mail in chronological order.
 type Replayer struct {
 	server *Server
 	ports  map[string]*port
 	looks  Looks
-	// Past is the mail at hand.
+	// Past holds the recorded inputs of the current mail.
 	Past policy.Past
 	mail *Recorded
-	// begun is what MAIL was told in transactions that have several records, by node, listener and number. Of the two
-	// the older one is forgotten when the newer is full.
+	// mailDecisions caches the result of MAIL for transactions with several records, keyed by node, listener
+	// and number. The older map is dropped when the newer one is full.
 	begun [2]map[string]policy.Decision
 }
 
-// mostBegun is how many such transactions are remembered at least.
+// maxMailDecisions is the capacity of each map in mailDecisions.
 const mostBegun = 50_000
 
-// NewReplayer makes one. Of the options it takes the hostname, listeners, limits, policy and postmaster.
-// What is on record of a filter does not count where its Filter is nil: it is another one by that name.
+// NewReplayer returns a Replayer that uses the hostname, listeners, limits, policy and postmaster of o.
+// Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same
+// name.
 func NewReplayer(o Options) (*Replayer, error) {
 	r := &Replayer{ports: map[string]*port{}, looks: o.Policy.Looks, begun: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
@@ -115,7 +116,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	if r.server, err = New(o); err != nil {
 		return nil, err
 	}
-	r.server.stop() // it is never run
+	r.server.stop() // the server never runs
 	for _, l := range listeners {
 		p := &port{Listener: l, server: r.server}
 		p.limit(r.server.limits.Load())
@@ -124,7 +125,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	return r, nil
 }
 
-// nowhere is a store that can do all, and is never given a message.
+// replayStore is a Store that supports every feature and never receives a message.
 type nowhere struct{ Store }
 
 // Await implements Store.
@@ -133,10 +134,10 @@ func (nowhere) Await(context.Context) error { return nil }
 // MayWish implements Store.
 func (nowhere) MayWish() bool { return true }
 
-// now is the time of the mail at hand.
+// now returns the time of the current mail.
 func (r *Replayer) now() time.Time { return r.mail.At }
 
-// name is the client's, if somebody has asked for it at the time.
+// recordedClientName returns the client's name if it was looked up when the mail arrived.
 func (r *Replayer) name(context.Context, netip.Addr) (string, error) {
 	name, kept := r.Past.Inputs.Get(inName)
 	if !kept {
@@ -148,17 +149,18 @@ func (r *Replayer) name(context.Context, netip.Addr) (string, error) {
 	return name, nil
 }
 
-// number is an input that is one; 0 where it is not there.
+// intInput returns a numeric input, or 0 if it is absent.
 func (r *Replayer) number(name string) int64 {
 	text, kept := r.Past.Inputs.Get(name)
 	if !kept {
 		return 0
 	}
-	n, _ := strconv.ParseInt(text, 10, 64) // we have written it
+	n, _ := strconv.ParseInt(text, 10, 64) // we formatted it
 	return n
 }
 
-// Play has the mail decided about, as far as it came. The facts in the result are good until the next call.
+// Play replays m up to the stage that it originally reached. The facts in the result are valid until the next
+// call.
 func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 	r.mail, r.Past = m, policy.Past{Inputs: m.Inputs}
 	out := &Replayed{}
@@ -195,7 +197,7 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 	return out
 }
 
-// Report is Play for a report that we have written: it is taken as it is.
+// Report is Play for a report that we generated, such as a DSN. It is accepted unchanged.
 func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	r.mail, r.Past = m, policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true}}
@@ -207,7 +209,8 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	return out
 }
 
-// rest has the end of a transaction stand for all recipients that were not refused by themselves.
+// applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
+// individually.
 func (p *Replayed) rest(end Named) {
 	for i := range p.Named {
 		if n := &p.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
@@ -216,17 +219,17 @@ func (p *Replayed) rest(end Named) {
 	}
 }
 
-// session is that of the client on record.
+// newReplaySession returns a session for the recorded client.
 func (r *Replayer) session(ctx context.Context, p *port) *session {
 	m := r.mail
 	v := &visit{replayed: true}
-	v.addr, _ = netip.ParseAddr(m.Client.IP) // programs have none
+	v.addr, _ = netip.ParseAddr(m.Client.IP) // local programs have no address
 	s := &session{server: r.server, port: p, conn: wire.Recorded(withVisit(ctx, v), m.Client.Login), visit: v}
 	s.client = event.Client{IP: m.Client.IP, Listener: m.Client.Listener}
 	return s
 }
 
-// begin plays the connection and MAIL.
+// playConnectAndMail replays the connect stage and MAIL, and returns the outcome.
 func (r *Replayer) begin(s *session) Named {
 	m, in := r.mail, r.Past.Inputs
 	tls := m.Client.TLS
@@ -253,18 +256,20 @@ func (r *Replayer) begin(s *session) Named {
 	return r.mailOnce(s, m.Sender(), opts)
 }
 
+// acceptedOutcome returns the outcome for accepted mail.
 func accepted() Named { return Named{Decision: policy.Decision{Do: policy.Accept}} }
 
-// tooLarge and tooMany are what the wire tells clients, which a replay does without.
+// tooLargeOutcome returns the size limit reply of package wire, which a replay bypasses.
 func tooLarge() Named {
 	return Named{Decision: policy.Decision{Do: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
 }
 
+// tooManyOutcome returns the recipient limit reply of package wire, which a replay bypasses.
 func tooMany() Named {
 	return Named{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
 }
 
-// mailOnce plays MAIL. A transaction is counted with the first of its records.
+// playMail replays MAIL. Only the first record of a transaction counts against rate limits.
 func (r *Replayer) mailOnce(s *session, from string, opts *gosmtp.MailOptions) Named {
 	number, several := r.Past.Inputs.Get(inNumber)
 	key := r.mail.Node + " " + s.port.Name + " " + number
@@ -280,7 +285,7 @@ func (r *Replayer) mailOnce(s *session, from string, opts *gosmtp.MailOptions) N
 		err = s.countMessage()
 	}
 	if err == nil {
-		s.tx.delayed = rules.MostDelay // nobody waits
+		s.tx.delayed = rules.MostDelay // skip delays
 	}
 	end := r.outcome(s, err)
 	if several && !again && end.Do != "" {
@@ -292,7 +297,7 @@ func (r *Replayer) mailOnce(s *session, from string, opts *gosmtp.MailOptions) N
 	return end
 }
 
-// transact plays the recipients and the content, and returns how the transaction ends.
+// playTransaction replays the recipients and the content, and returns the outcome of the transaction.
 func (r *Replayer) transact(s *session, out *Replayed) Named {
 	t := s.tx
 	t.recorded.before = int(r.number(inTaken))
@@ -303,7 +308,7 @@ func (r *Replayer) transact(s *session, out *Replayed) Named {
 			end = r.outcome(s, s.Rcpt(n.Address, &gosmtp.RcptOptions{OriginalRecipientType: originType, OriginalRecipient: strconv.Itoa(i)}))
 		}
 		if end.Do == "" {
-			return end // the content may be refused for this one, and so for all
+			return end // this recipient might cause the content to be rejected for all
 		}
 		if n.Decision = end.Decision; end.Do == policy.Accept {
 			n.Rule = t.recorded.rule
@@ -325,7 +330,7 @@ func (r *Replayer) transact(s *session, out *Replayed) Named {
 	return r.content(s, out)
 }
 
-// outcome is what an answer of a session comes to.
+// outcome converts the result of a session method to a replay outcome.
 func (r *Replayer) outcome(s *session, err error) Named {
 	rule := s.visit.refusedBy
 	s.visit.refusedBy = ""
@@ -352,7 +357,7 @@ func (r *Replayer) outcome(s *session, err error) Named {
 	return Named{Decision: d}
 }
 
-// lastRule is the one that was last to go on record; "" where none is.
+// lastRule returns the rule most recently added to the transaction, or "".
 func (t *transaction) lastRule() string {
 	if len(t.rules) == 0 {
 		return ""

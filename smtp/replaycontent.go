@@ -15,10 +15,10 @@ import (
 	"quorumta/queue/event"
 )
 
-// How a Replayer does without the content, and without filters.
+// This file replays the content stage from recorded inputs, without running filters.
 
-// beforeContent ends a transaction of which one refused recipient is on record. Where a filter has
-// refused that, it does so again if it is still asked.
+// playRecipientFilters finishes the replay of a rejected recipient. A filter's rejection is repeated if that
+// filter still applies.
 func (r *Replayer) beforeContent(s *session) Named {
 	refused := r.mail.Refused
 	chain, err := r.shown(s)
@@ -35,14 +35,14 @@ func (r *Replayer) beforeContent(s *session) Named {
 	return Named{Decision: d}
 }
 
-// parseReply reads a reply that we have written.
+// parseReply parses a reply that this server recorded.
 func parseReply(text string) mail.Reply {
 	digits, rest, _ := strings.Cut(text, " ")
 	code, _ := strconv.Atoi(digits)
 	return mail.Reply{Code: code, Text: rest}
 }
 
-// content does what Data and submit do, in their order.
+// playContent replays the steps of Data and prepareSubmission in the same order.
 func (r *Replayer) content(s *session, out *Replayed) Named {
 	t, most := s.tx, s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
@@ -80,7 +80,7 @@ func (r *Replayer) content(s *session, out *Replayed) Named {
 	return r.outcome(s, err)
 }
 
-// markDiscarded notes the recipients who were taken, and whom rules for content have left out.
+// markDiscarded marks the accepted recipients that content rules dropped.
 func (p *Replayed) markDiscarded(t *transaction) {
 	if t.policy.Content == nil || t.recorded.gone == "" {
 		return
@@ -98,8 +98,8 @@ func (p *Replayed) markDiscarded(t *transaction) {
 	}
 }
 
-// inform has the facts tell what is kept of the content. An expression cannot fail for want of the
-// author: noAuthor is set then.
+// addContentFacts makes the recorded content available in f. The author fact cannot return an error, so
+// *noAuthor is set if it is unavailable.
 func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is no longer stored") })
 	r.informOfHeader(f)
@@ -117,7 +117,7 @@ func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 	}
 }
 
-// informOfHeader has the facts tell what is kept of the header.
+// addHeaderFacts makes the recorded header available in f.
 func (r *Replayer) informOfHeader(f *policy.Facts) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := r.header("the complete header")
@@ -139,14 +139,14 @@ func (r *Replayer) informOfHeader(f *policy.Facts) {
 	}
 }
 
-// asWritten reports whether a subject on record is certainly what rules have seen: it was neither cut,
-// nor decoded, nor folded in another way. One that is decoded for its length has more than 60 octets.
+// isVerbatimSubject reports whether a recorded subject is certainly what rules saw: not truncated, decoded or
+// unfolded. A subject that was decoded because of its length has more than 60 bytes.
 func asWritten(subject string) bool {
 	const surelyWhole = 60
 	return subject != "" && len(subject) <= surelyWhole && !eightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
 }
 
-// open reads the content as the client has sent it; what names the loss where it is gone.
+// openContent returns the content as the client sent it. If it is gone, what is reported as missing.
 func (r *Replayer) open(what string) (io.Reader, error) {
 	if r.mail.Content != nil {
 		if content, err := r.mail.Content(r.number(inSize)); err == nil {
@@ -156,6 +156,7 @@ func (r *Replayer) open(what string) (io.Reader, error) {
 	return nil, r.Past.Miss(what)
 }
 
+// readHeader parses the header of the stored content. If it is gone, what is reported as missing.
 func (r *Replayer) header(what string) (fields.Header, error) {
 	content, err := r.open(what)
 	if err != nil {
@@ -164,7 +165,7 @@ func (r *Replayer) header(what string) (fields.Header, error) {
 	return fields.Read(bufio.NewReader(content), mostHeader)
 }
 
-// authors is a header that has the From fields.
+// fromHeader returns a header that contains at least the recorded From fields.
 func (r *Replayer) authors() (fields.Header, error) {
 	text, kept := r.Past.Inputs.Get(inAuthors)
 	if !kept {
@@ -174,7 +175,7 @@ func (r *Replayer) authors() (fields.Header, error) {
 	return append(fields.Header{}, h...), err
 }
 
-// shown are the filters that would see the mail.
+// matchingFilters returns the filters that would receive the mail.
 func (r *Replayer) shown(s *session) (chain filter.Chain, err error) {
 	for _, f := range r.looks.Filters {
 		holds := false
@@ -191,7 +192,7 @@ func (r *Replayer) shown(s *session) (chain filter.Chain, err error) {
 	return chain, nil
 }
 
-// filtered has the filters that would see the mail say what they said.
+// playFilters applies the recorded results of the filters that would receive the mail.
 func (r *Replayer) filtered(s *session, m *Mail) error {
 	chain, err := r.shown(s)
 	if err != nil {
@@ -205,7 +206,7 @@ func (r *Replayer) filtered(s *session, m *Mail) error {
 			return s.undecided(stageFilters, r.Past.Miss("the result of filter "+f.Name))
 		}
 		score, found, _ := strings.Cut(text, " ")
-		n, _ := strconv.ParseFloat(score, 64) // we have written it
+		n, _ := strconv.ParseFloat(score, 64) // we formatted it
 		if m.Facts.Content.Filters == nil {
 			m.Facts.Content.Filters = map[string]policy.Found{}
 		}
@@ -214,13 +215,13 @@ func (r *Replayer) filtered(s *session, m *Mail) error {
 			return r.obey(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
 		}
 	}
-	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // those behind it were not asked
+	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // the later filters never ran
 		return s.undecided(stageFilters, r.Past.Miss("the results of the filters after "+verdict[0]))
 	}
 	return nil
 }
 
-// obey does what a filter has decided.
+// applyFilterVerdict applies a filter's recorded decision.
 func (r *Replayer) obey(s *session, d *policy.Decision) error {
 	switch d.Do {
 	case policy.Reject, policy.Defer:
@@ -237,12 +238,12 @@ func (r *Replayer) obey(s *session, d *policy.Decision) error {
 	return nil
 }
 
-// routed are the facts of the message as routers see them, without a recipient.
+// routerFacts returns the facts that routers see for the message, without a recipient.
 func (r *Replayer) routed(s *session) *policy.Facts {
 	f := s.facts(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
 	r.informOfHeader(f)
-	if f.Size = r.mail.Stored; f.Size == 0 { // it was refused
+	if f.Size = r.mail.Stored; f.Size == 0 { // rejected mail has no stored size
 		f.Size = max(s.tx.size, s.tx.announced)
 	}
 	return f

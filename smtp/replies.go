@@ -10,7 +10,7 @@ import (
 	"quorumta/queue"
 )
 
-// refusal is why a client is refused.
+// refusal identifies one of the server's fixed rejection replies.
 type refusal uint8
 
 const (
@@ -31,7 +31,7 @@ const (
 	loggedOut
 )
 
-// refusals are what clients are told.
+// refusals holds the reply for each refusal.
 var refusals = [...]gosmtp.SMTPError{
 	unavailable:  {Code: 451, EnhancedCode: gosmtp.EnhancedCode{4, 3, 0}, Message: "Queue temporarily unavailable, try again later"},
 	diskFull:     {Code: 452, EnhancedCode: gosmtp.EnhancedCode{4, 3, 1}, Message: "Insufficient storage, try again later"},
@@ -51,9 +51,10 @@ var refusals = [...]gosmtp.SMTPError{
 	loggedOut:     {Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 7, 0}, Message: "Authentication is no longer valid, reconnect and authenticate again"},
 }
 
+// reply returns the SMTP reply for r. The pointer is shared and must not be modified.
 func (r refusal) reply() *gosmtp.SMTPError { return &refusals[r] }
 
-// queueReply is what a client is told when the queue fails: never 5yz.
+// queueReply returns the 4xx reply for a queue failure.
 func queueReply(err error) *gosmtp.SMTPError {
 	if errors.Is(err, queue.ErrDiskFull) {
 		return diskFull.reply()
@@ -61,7 +62,7 @@ func queueReply(err error) *gosmtp.SMTPError {
 	return unavailable.reply()
 }
 
-// decided is a reply of the policy.
+// toSMTPError converts a policy reply to an SMTPError.
 func decided(r mail.Reply) *gosmtp.SMTPError {
 	e := &gosmtp.SMTPError{Code: r.Code, Message: r.Text}
 	c := &e.EnhancedCode
@@ -71,7 +72,7 @@ func decided(r mail.Reply) *gosmtp.SMTPError {
 	return e
 }
 
-// replyOf is the inverse of decided.
+// fromSMTPError is the inverse of toSMTPError.
 func replyOf(e *gosmtp.SMTPError) mail.Reply {
 	r := mail.Reply{Code: e.Code, Text: e.Message}
 	if c := e.EnhancedCode; c[0] > 0 {
@@ -80,7 +81,7 @@ func replyOf(e *gosmtp.SMTPError) mail.Reply {
 	return r
 }
 
-// queued is success as the session contract allows it to be told.
+// queuedReply returns the 250 reply with the queue ID. go-smtp's Session passes it as an error.
 func queued(id mail.MessageID) *gosmtp.SMTPError {
 	return &gosmtp.SMTPError{
 		Code: 250, EnhancedCode: gosmtp.EnhancedCode{2, 0, 0},

@@ -5,7 +5,7 @@ import (
 	"quorumta/mail"
 )
 
-// rewriteSender has the rules for a place change the envelope's sender.
+// rewriteSender applies the rewrite rules for in to the envelope sender.
 func (s *session) rewriteSender(in rewrite.Place) error {
 	to, err := s.rewritten(s.tx.envelope.From, in)
 	if err == nil {
@@ -14,7 +14,7 @@ func (s *session) rewriteSender(in rewrite.Place) error {
 	return err
 }
 
-// rewriteRecipient has the rules for a place change a recipient.
+// rewriteRecipient applies the rewrite rules for in to r.
 func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
 	to, err := s.rewritten(r.Address, in)
 	if err == nil {
@@ -23,15 +23,14 @@ func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
 	return err
 }
 
-// wanted is a recipient with the reports that are wanted of it.
+// recipientKey identifies a recipient together with its NOTIFY setting.
 type wanted struct {
 	address mail.Address
 	notify  mail.Notify
 }
 
-// again reports whether rules have made a recipient, which the client had given
-// another address, one that is there already, or the other way round: the message
-// goes there once, as Exim has it, unless other reports are wanted of it.
+// isDuplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
+// not. As in Exim, the message is delivered there once, unless the NOTIFY settings differ.
 func (t *transaction) again(r *mail.Recipient, given mail.Address) bool {
 	if !t.policy.Rewrites.In(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
@@ -48,9 +47,8 @@ func (t *transaction) again(r *mail.Recipient, given mail.Address) bool {
 	return false
 }
 
-// rewritten is what the rules for a place make of an address. Their names go on
-// record with those of the policy. A rule that cannot be used has the client try
-// again later, until somebody has mended it.
+// rewriteAddress applies the rewrite rules for in to a, and adds the rules that changed it to the transaction.
+// A rule error defers the mail.
 func (s *session) rewritten(a mail.Address, in rewrite.Place) (mail.Address, error) {
 	t := s.tx
 	if !t.policy.Rewrites.In(in) {

@@ -23,9 +23,9 @@ type Server struct {
 	ports   []*port
 	policy  atomic.Pointer[Policy]
 	limits  atomic.Pointer[Limits]
-	pieces  sync.Pool // of *[]byte of the length piece
+	pieces  sync.Pool // *[]byte of length chunkSize
 
-	// hard ends the connections; stop calls it.
+	// abortCtx is canceled by stop to close all connections.
 	hard context.Context
 	stop context.CancelFunc
 
@@ -34,20 +34,19 @@ type Server struct {
 	mu       sync.Mutex
 	draining bool
 	conns    map[*wire.Conn]struct{}
-	clients  map[caller.Caller]int // connections by client
-	open     int                   // connections, before and after their PROXY header
-	idle     chan struct{}         // closed when the server drains and open is 0
+	clients  map[caller.Caller]int // connections per client
+	open     int                   // connections, including those awaiting a PROXY header
+	idle     chan struct{}         // closed when the server is draining and open is 0
 }
 
-// partings are the goroutines that tell clients why they are not served; room
-// bounds them.
+// rejecters tracks the goroutines that reject connections. slots limits their number.
 type partings struct {
 	room  *semaphore.Weighted
 	words sync.WaitGroup
 }
 
-// New binds the listeners; clients wait until Run. It fails where an address
-// cannot be had, or where the options do not go together.
+// New binds the listeners. Connections wait in the backlog until Run is called. It fails if an address cannot
+// be bound or the options are inconsistent.
 func New(o Options) (*Server, error) {
 	if err := o.complete(); err != nil {
 		return nil, err
@@ -77,7 +76,7 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// SetPolicy exchanges the policy; transactions that have begun go on with it.
+// SetPolicy replaces the policy. Transactions in progress keep the old one.
 func (s *Server) SetPolicy(p Policy) {
 	if p.Rcpt == nil {
 		p.Rcpt = Rules(nil)
@@ -86,8 +85,8 @@ func (s *Server) SetPolicy(p Policy) {
 	s.policy.Store(&p)
 }
 
-// SetLimits exchanges the limits; connections that are open keep theirs, but
-// for Received. Zero means the default.
+// SetLimits replaces the limits. Open connections keep the old ones, except for Received. Zero fields use the
+// defaults.
 func (s *Server) SetLimits(l Limits) {
 	l = l.withDefaults()
 	s.limits.Store(&l)
@@ -96,7 +95,7 @@ func (s *Server) SetLimits(l Limits) {
 	}
 }
 
-// Addresses are where the listeners listen, in the order of Options.
+// Addresses returns the bound addresses, in the order of Options.Listeners.
 func (s *Server) Addresses() []net.Addr {
 	var list []net.Addr
 	for _, p := range s.ports {
@@ -105,9 +104,8 @@ func (s *Server) Addresses() []net.Addr {
 	return list
 }
 
-// Run takes connections until the server has drained, ctx ends, or a listener
-// fails; it closes what is still open then. When it returns nothing of the
-// server is running. It is called once.
+// Run serves until the server has drained, ctx ends or a listener fails, and then closes the remaining
+// connections. No goroutine of the server outlives it. It may be called only once.
 func (s *Server) Run(ctx context.Context) error {
 	defer s.stop()
 	end := context.AfterFunc(ctx, s.close)
@@ -131,7 +129,7 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// awaitDrain keeps a server without listeners running.
+// awaitDrain blocks until the server has drained or ctx ends. It keeps a server without listeners running.
 func (s *Server) awaitDrain(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -140,10 +138,8 @@ func (s *Server) awaitDrain(ctx context.Context) {
 	}
 }
 
-// Drain closes the listeners, ends connections with 421 4.3.2 between
-// transactions, lets open ones finish until ctx ends, and closes what is left
-// then. It returns when no connection is open; the error is the context's if
-// some had to be cut off.
+// Drain closes the listeners and closes each connection with 421 4.3.2 once its transaction has finished. When
+// ctx ends, it closes the rest and returns ctx.Err(). No connection is open when it returns.
 func (s *Server) Drain(ctx context.Context) error {
 	s.beginDrain()
 	select {
@@ -156,12 +152,13 @@ func (s *Server) Drain(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// close ends everything at once.
+// close closes all listeners and connections immediately.
 func (s *Server) close() {
 	s.beginDrain()
 	s.stop()
 }
 
+// beginDrain closes the listeners and starts draining every connection. It is idempotent.
 func (s *Server) beginDrain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,13 +175,14 @@ func (s *Server) beginDrain() {
 	}
 }
 
+// closePorts closes all listening sockets.
 func (s *Server) closePorts() {
 	for _, p := range s.ports {
-		_ = p.listener.Close() // it only frees the address
+		_ = p.listener.Close() // only frees the address
 	}
 }
 
-// Why a connection is not served.
+// Reasons for rejecting a connection.
 var (
 	errDraining    = errors.New("this server is shutting down, try another server")
 	errConnections = errors.New("too many connections, try again later")
@@ -193,13 +191,14 @@ var (
 	errCrowded     = errors.New("server is too busy, try again later")
 )
 
-// results are what such errors are counted as; all others are those of balancers.
+// results maps those errors to metric labels.
 var results = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errPressed: "memory", errCrowded: "files"}
 
+// resultLabel returns the metric label for a rejected connection. Unlisted errors come from the PROXY header.
 func resultOf(err error) string { return cmp.Or(results[err], "proxy") }
 
-// enter counts a connection; leave must follow if it returns nil. Those from within the process, whose
-// conn is nil, have some places of their own: who comes by a socket does not keep them out.
+// acquireSlot counts a new connection against the global limit. If it succeeds, releaseSlot must follow.
+// In-process connections (conn is nil) have extra slots, so that socket clients cannot lock them out.
 func (s *Server) enter(conn net.Conn) error {
 	most := s.limits.Load().Connections
 	if conn == nil {
@@ -221,6 +220,7 @@ func (s *Server) enter(conn net.Conn) error {
 	return nil
 }
 
+// releaseSlot undoes acquireSlot, and signals the end of a drain after the last connection.
 func (s *Server) leave() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,8 +229,7 @@ func (s *Server) leave() {
 	}
 }
 
-// join adds a connection whose client is known, and may have so many; part must
-// follow if it returns nil.
+// registerClient counts a connection against its client's limit. If it succeeds, unregisterClient must follow.
 func (s *Server) join(c *wire.Conn, client caller.Caller, most int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -245,6 +244,7 @@ func (s *Server) join(c *wire.Conn, client caller.Caller, most int) error {
 	return nil
 }
 
+// unregisterClient undoes registerClient.
 func (s *Server) part(c *wire.Conn, client caller.Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -19,8 +19,8 @@ import (
 	"quorumta/smtp/wire/parameter"
 )
 
-// session answers one client from one EHLO to the next, as go-smtp's contract
-// has it: it is called from the connection's goroutine alone.
+// session implements go-smtp's Session for one client, from one EHLO to the next. Only the connection's
+// goroutine uses it.
 type session struct {
 	server   *Server
 	port     *port
@@ -29,43 +29,43 @@ type session struct {
 	client   event.Client
 	extended bool
 	cipher   string
-	// certificate is who the client is by that: client.certificate.
+	// certificate is the name in the client's verified certificate (client.certificate).
 	certificate string
-	// logins are all names of the client's account.
+	// logins holds all names of the client's account.
 	logins []string
-	// reversed: client.Name is what the DNS has said.
+	// nameResolved is set once client.Name holds the reverse DNS result.
 	reversed bool
-	// submission completes what the client sends; nil: its mail is relayed.
+	// submission completes the client's messages. It is nil for relayed mail.
 	submission *submission.Rules
-	// unnamed is why it has said nothing in this transaction.
+	// nameErr is the reverse DNS failure in this transaction, if any.
 	unnamed error
-	tx      *transaction // nil outside of one
+	tx      *transaction // nil between transactions
 }
 
 // transaction is one mail transaction, from MAIL on.
 type transaction struct {
 	envelope  mail.Envelope
 	announced int64     // SIZE
-	release   time.Time // HOLDFOR, HOLDUNTIL; zero: at once
+	release   time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
 	policy    *Policy
 	rules     []string
-	// given is the sender as the client has said it, and named are the recipients
-	// where rules may make two the same: whether one was rewritten.
+	// given is the sender as the client gave it. named records whether each recipient was rewritten, to detect
+	// duplicates.
 	given    mail.Address
 	named    map[wanted]bool
 	began    time.Time
 	verdicts []verdict
 	ruled
-	trace    *traced // nil until the header is known
+	trace    *traced // nil until the header has been read
 	accepted bool
 	size     int64
-	// completed are the changes that the client's header needs, once that is known.
+	// completed holds the submission edits to the header. It is nil until they are known.
 	completed []mail.HeaderEdit
-	// topmost are the first fields of the changed header, as far as they go before our own
-	// Received.
+	// topmost holds the fields that filters placed above our Received header.
 	topmost string
 }
 
+// newSession returns a session with the current HELO and TLS state of c.
 func newSession(p *port, c *wire.Conn, v *visit) *session {
 	helo, extended := c.Helo()
 	ip := ""
@@ -103,7 +103,7 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 	return err
 }
 
-// begin begins a transaction, and decides about its sender.
+// beginTransaction starts a transaction, and validates, authorizes and rewrites its sender.
 func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 	if err := s.server.o.Store.Await(s.conn.Context()); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
@@ -115,7 +115,7 @@ func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 		return badSender.reply()
 	}
 	s.unnamed = nil
-	s.logIn(s.conn.Login()) // it may have since EHLO
+	s.logIn(s.conn.Login()) // the client may have authenticated since EHLO
 	s.client.Protocol = protocolName(s.extended, opts.UTF8, s.client.TLS != "", s.client.Login != "")
 	s.tx = &transaction{
 		envelope: mail.Envelope{
@@ -124,7 +124,7 @@ func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 			EnvID:    opts.EnvelopeID,
 			EightBit: opts.Body == gosmtp.Body8BitMIME,
 			UTF8:     opts.UTF8,
-			// RFC 8689, section 4.1: to be kept for as long as the message.
+			// RFC 8689, section 4.1: this must be stored with the message.
 			RequireTLS: opts.RequireTLS,
 			Priority:   s.conn.Wishes().Priority,
 			DeliverBy:  s.conn.Wishes().DeliverBy,
@@ -160,13 +160,13 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	recipient := recipient(address, opts)
 	d := Decision{Decision: policy.Decision{Rule: "postmaster", Do: policy.Accept}}
 	if s.isPostmaster(address) {
-		// RFC 5321, section 4.5.1: always taken, whatever the policy.
+		// RFC 5321, section 4.5.1: postmaster is accepted regardless of policy.
 		recipient.Address = s.server.o.Postmaster
 	} else {
 		var err error
 		known := len(s.tx.rules)
 		if d, err = s.take(&recipient); err != nil {
-			s.tx.rules = s.tx.rules[:known] // nothing was decided
+			s.tx.rules = s.tx.rules[:known] // forget the rules of a rejected recipient
 			return err
 		}
 	}
@@ -186,7 +186,7 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	return nil
 }
 
-// recipient is one with the parameters of its RCPT.
+// newRecipient returns a recipient with the DSN parameters of its RCPT command.
 func recipient(a mail.Address, opts *gosmtp.RcptOptions) mail.Recipient {
 	r := mail.Recipient{Address: a, Notify: parameter.Notify(opts.Notify)}
 	if opts.OriginalRecipient != "" {
@@ -195,15 +195,15 @@ func recipient(a mail.Address, opts *gosmtp.RcptOptions) mail.Recipient {
 	return r
 }
 
+// isPostmaster reports whether a is postmaster, without a domain or at our hostname.
 func (s *session) isPostmaster(a mail.Address) bool {
 	return strings.EqualFold(a.Local, "postmaster") &&
 		(a.Domain == "" || strings.EqualFold(a.Domain, s.server.o.Hostname))
 }
 
-// take decides about a recipient and returns what is decided where it is taken, or what
-// the client is told. One that is a reverse-path of ours becomes the
-// address that this stands for; the original recipient (RFC 3461, section 4.2)
-// keeps what the client has said.
+// checkRecipient rewrites a recipient and runs the policy and filters on it. It returns the decision, or the
+// rejection as an error. One of our return paths is decoded to the address that it stands for; the original
+// recipient (RFC 3461, section 4.2) keeps the given one.
 func (s *session) take(r *mail.Recipient) (Decision, error) {
 	d := Decision{Decision: policy.Decision{Rule: "srs", Do: policy.Accept}}
 	if err := s.rewriteRecipient(r, rewrite.SMTP); err != nil {
@@ -232,8 +232,8 @@ func (s *session) take(r *mail.Recipient) (Decision, error) {
 	return d, s.rewriteRecipient(r, rewrite.EnvelopeTo)
 }
 
-// notReturned is what a client is told whose recipient is no reverse-path of
-// ours, though it looks like one, or ought to be.
+// rejectReturnPath logs and returns the reply for a forged, expired or untagged return path, or for a failure
+// to check it.
 func (s *session) notReturned(to mail.Address, err error) error {
 	reply := policyFailed.reply()
 	switch {
@@ -252,7 +252,7 @@ func (s *session) notReturned(to mail.Address, err error) error {
 	return reply
 }
 
-// facts are what the policy may know of a recipient.
+// facts returns the policy variables for the transaction and the given recipient.
 func (s *session) facts(rcpt mail.Address) *policy.Facts {
 	f := &policy.Facts{
 		ClientIP:   s.visit.addr,
@@ -271,7 +271,7 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 	return f
 }
 
-// addRule notes the name of a rule that accepted, once.
+// addRule adds a rule name to the transaction unless it is already there.
 func (t *transaction) addRule(name string) {
 	for _, have := range t.rules {
 		if have == name {
@@ -281,7 +281,7 @@ func (t *transaction) addRule(name string) {
 	t.rules = append(t.rules, name)
 }
 
-// Reset implements go-smtp's Session: the transaction is over.
+// Reset implements go-smtp's Session. It ends the transaction and records its metrics and span.
 func (s *session) Reset() {
 	if s.tx == nil {
 		return

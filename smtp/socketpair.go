@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// socketpair returns the two ends of a connection.
+// socketpair returns a pair of connected Unix sockets.
 func socketpair() (a, b *net.UnixConn, err error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -26,7 +26,7 @@ func socketpair() (a, b *net.UnixConn, err error) {
 	return nil, nil, err
 }
 
-// socketEnd makes a connection of a socket, which is closed in any case.
+// connFromFD returns a connection for a Unix socket. It always closes fd.
 func socketEnd(fd int) (*net.UnixConn, error) {
 	file := os.NewFile(uintptr(fd), "socketpair")
 	defer file.Close()

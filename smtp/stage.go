@@ -16,81 +16,71 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Stage decides what becomes of mail at a moment of its transaction: Policy says which
-// stage is asked about a recipient, and which about the whole message.
+// Stage makes the policy decision at one point of a session: for the connection, a recipient or the whole
+// message. Policy assigns the stages.
 type Stage interface {
-	// Decide is called by many sessions at once, and by each from one goroutine. The
-	// client waits for it, so ctx ends after Policy.StageTime, soon after the client has
-	// hung up, or when the server stops; Decide has to return then. An error means that nobody can tell now: the
-	// client is told 451 and comes again, and the log says why.
+	// Decide is called concurrently by many sessions. The client waits for it, so it must return when ctx
+	// ends: after Policy.StageTime, soon after the client disconnects, or when the server stops. An error is a
+	// temporary failure: it is logged and the client gets 451.
 	Decide(ctx context.Context, m *Mail) (Decision, error)
 }
 
-// Mail is what is known when a stage is asked. It ends with the call, and a stage
-// changes nothing in it.
+// Mail is the input of a stage. It is read-only and valid only during the call.
 type Mail struct {
-	// Facts are what conditions can see. Their Rcpt is the recipient that the stage
-	// is asked about, or null where that is the message.
+	// Facts holds the policy variables. Facts.Rcpt is the recipient being checked, and is null in other
+	// stages.
 	Facts *policy.Facts
-	// Envelope has the recipients that were taken so far.
+	// Envelope has the recipients accepted so far.
 	Envelope *mail.Envelope
-	// upload has the content; nil before that is here.
+	// upload holds the content. It is nil before the content has been received.
 	upload Upload
-	// ctx ends when nobody waits for an answer about the content any more.
+	// ctx ends when the decision about the content is no longer needed.
 	ctx context.Context
-	// changed is what was changed in the client's header so far, and header that header,
-	// once somebody has read it.
+	// changed holds the header edits so far, and header caches the edited header.
 	changed []mail.HeaderEdit
 	header  fields.Header
-	// treatments are what rules have said of the recipients.
+	// treatments holds the per-recipient actions of earlier rules.
 	treatments []event.Treatment
-	// visit is the connection, where the stage is asked about that.
+	// visit is the connection state. It is set only for the connect stage.
 	visit *visit
-	// told is told of each rule; nil: nobody is.
+	// explain, if not nil, receives the result of each rule.
 	told func(rules.Step)
 }
 
-// Decision is what a stage has decided, and what is to be done to the message. The zero
-// Decision has decided nothing: a recipient is refused then, a client is greeted, a message
-// is taken.
+// Decision is the result of a stage. With the zero Decision, a client is greeted, a recipient is rejected and
+// a message is accepted.
 type Decision struct {
-	// Decision is the verdict, with the name of the rule that it is by, which goes on
-	// record with the message.
+	// Decision is the verdict and the name of its rule, which is stored with the message.
 	policy.Decision
-	// IfTaken and IfRefused stand in the place of what comes of the mail where nothing is
-	// decided.
+	// IfTaken and IfRefused replace the default of accepting or rejecting when there is no verdict.
 	IfTaken, IfRefused policy.Decision
-	// Said is what rules have said of the mail, to be put on record with it, and Vars are
-	// the variables that later rules see.
+	// Said holds the effects of rules, which are stored with the message. Vars holds the variables for later
+	// rules.
 	Said []rules.Said
 	Vars mail.Vars
 	// Delay is how long the client waits for the reply.
 	Delay time.Duration
-	// Notes are for the log.
+	// Notes are logged.
 	Notes []rules.Note
-	// Judged says who gets the message; nil: all whom the client has named. About a
-	// recipient it says nothing.
+	// Judged, if not nil, replaces the recipients. It applies only to the content stage.
 	Judged *rules.Judgement
-	// Header is what Mail.Header is to become; nil leaves it as it is. It is done to
-	// every copy that goes out, before that is signed. New fields are whole, "Name:
-	// value", and become ASCII where they must. About a recipient it says nothing.
+	// Header, if not nil, replaces Mail.Header in every outbound copy before signing. New fields are complete
+	// ("Name: value") and are encoded as ASCII if necessary. It applies only to the content stage.
 	Header fields.Header
 }
 
-// AtEnd has f called once the connection has ended, where the stage is asked about that.
+// AtEnd registers f to be called when the connection closes. It has no effect outside the connect stage.
 func (m *Mail) AtEnd(f func()) {
 	if m.visit != nil {
 		m.visit.ends = append(m.visit.ends, f)
 	}
 }
 
-// errNoContent: the stage is asked about a recipient.
+// errNoContent is returned by Mail.Content before the content stage.
 var errNoContent = errors.New("the message content is not available at this stage")
 
-// Content reads what the client has sent, from its beginning, each time it is called, with the
-// header as it was completed and changed before the stage is asked.
-// It is read where the queue keeps it meanwhile: a stage that wants less memory than
-// the message has reads it piece by piece.
+// Content returns a new reader for the client's message, with the header edits made before this stage. It
+// streams from the queue's spool, so a stage need not hold the message in memory.
 func (m *Mail) Content() (io.Reader, error) {
 	if m.upload == nil {
 		return nil, errNoContent
@@ -102,7 +92,7 @@ func (m *Mail) Content() (io.Reader, error) {
 	return fields.Edited(&attended{m.ctx, content}, m.changed), nil
 }
 
-// attended is a content that fails once its context has ended.
+// contextReader is a reader that fails once its context has ended.
 type attended struct {
 	ctx context.Context
 	io.Reader
@@ -116,8 +106,8 @@ func (a *attended) Read(b []byte) (int, error) {
 	return a.Reader.Read(b)
 }
 
-// Header is the header of Content; the caller may change it. One of more than a mebibyte is an
-// error, for which Decide should fail: the message is refused.
+// Header returns a copy of the header of Content. A header over 1 MiB is an error, which Decide should return
+// so that the message is rejected.
 func (m *Mail) Header() (fields.Header, error) {
 	if m.header == nil {
 		content, err := m.Content()
@@ -131,11 +121,11 @@ func (m *Mail) Header() (fields.Header, error) {
 	return slices.Clone(m.header), nil
 }
 
-// change has the header become another one.
+// setEdits replaces the header edits and clears the cached header.
 func (m *Mail) change(edits []mail.HeaderEdit) { m.changed, m.header = edits, nil }
 
-// Rules is the stage of rules that operators write: the first that has a verdict decides.
-// They wait for nothing but what they ask for, which has times of its own.
+// Rules is a Stage made of configured rules. The first verdict decides. Rules block only on lookups, which
+// have their own timeouts.
 type Rules []rules.Rule
 
 // Decide implements Stage.
@@ -144,8 +134,7 @@ func (r Rules) Decide(_ context.Context, m *Mail) (Decision, error) {
 	return Decision{Decision: o.Decision, IfTaken: o.IfTaken, IfRefused: o.IfRefused, Said: o.Said, Vars: o.Vars, Delay: o.Delay, Notes: o.Notes}, err
 }
 
-// ContentRules is the stage of rules that operators write about messages whose content is
-// here: each recipient is decided alone.
+// ContentRules is a Stage made of configured content rules, which are evaluated separately for each recipient.
 type ContentRules []rules.Rule
 
 // Decide implements Stage.
@@ -155,13 +144,12 @@ func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
 }
 
 const (
-	// stageTime is Policy.StageTime where it is zero: a client waits ten minutes for
-	// the reply to its message, and five for that to RCPT (RFC 5321, section 4.5.3.2).
+	// defaultStageTime is the default of Policy.StageTime. A client waits ten minutes for the reply to its
+	// message and five for the reply to RCPT (RFC 5321, section 4.5.3.2).
 	stageTime = time.Minute
-	// mostHeader is the longest header that stages can read, in octets.
+	// maxHeaderBytes is the size of the largest header that stages can read.
 	mostHeader = 1 << 20
-	// mostAdded is how much they can add to one, and mostEdits how many changes they
-	// can make: these are in the message's event.
+	// maxAddedBytes and maxEdits limit the header edits, which are stored in the message's event.
 	mostAdded = 64 << 10
 	mostEdits = 1000
 )

@@ -7,21 +7,20 @@ import (
 	"quorumta/queue"
 )
 
-// Store takes the messages. That of a node is its queue; another one is for trying out what
-// sessions do.
+// Store receives accepted messages. A node uses its queue; test sessions use another implementation.
 type Store interface {
-	// Await fails where messages cannot be taken now, nor in a moment.
+	// Await waits briefly for the store to be able to accept messages, and fails if it cannot.
 	Await(ctx context.Context) error
-	// Begin takes a message in; received makes the first field of its header. By the
-	// fingerprint it is known when its client submits it again; nil: it is always new.
+	// Begin starts an upload. received builds the message's first header field. The fingerprint identifies a
+	// resubmission; nil disables deduplication.
 	Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error)
-	// MayWish and MayEditHeader say whether all members know what clients may ask for, and
-	// changes of headers.
+	// MayWish and MayEditHeader report whether all members support the optional ESMTP parameters and header
+	// edits, respectively.
 	MayWish() bool
 	MayEditHeader() error
 }
 
-// replicated is the queue as a Store.
+// queueStore adapts the replicated queue to Store.
 type replicated struct{ *queue.Queue }
 
 // Begin implements Store.

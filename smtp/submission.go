@@ -13,14 +13,14 @@ import (
 	fields "quorumta/mail/header"
 )
 
-// Submission is about mail that is written by the clients of a listener, and not relayed.
+// Submission configures the completion of messages that a listener's clients compose rather than relay.
 type Submission struct {
-	// From names the net of those clients; "" for all.
+	// From names the network of those clients; "" means all.
 	From string
 	submission.Rules
 }
 
-// submitted is what completes a client's mail; nil where that is relayed.
+// submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
 func (p *port) submitted(client netip.Addr) *submission.Rules {
 	if p.Submission == nil || p.Submission.From != "" && !p.server.policy.Load().Env.In(client, p.Submission.From) {
 		return nil
@@ -28,7 +28,7 @@ func (p *port) submitted(client netip.Addr) *submission.Rules {
 	return &p.Submission.Rules
 }
 
-// wholeSender and wholeRecipient are addresses of the envelope, completed.
+// qualifySender completes the envelope sender of a submission.
 func (s *session) wholeSender(address string) string {
 	if s.submission == nil {
 		return address
@@ -36,6 +36,7 @@ func (s *session) wholeSender(address string) string {
 	return s.submission.Sender(address)
 }
 
+// qualifyRecipient completes an envelope recipient of a submission.
 func (s *session) wholeRecipient(address string) string {
 	if s.submission == nil {
 		return address
@@ -43,8 +44,7 @@ func (s *session) wholeRecipient(address string) string {
 	return s.submission.Recipient(address)
 }
 
-// hidden is our Received field without the client, where that is not to be known: its name
-// and address stand in the first line.
+// hideClient removes the "from" clause from our Received header if HideClient is set.
 func (s *session) hidden(received []byte) []byte {
 	if s.submission == nil || !s.submission.HideClient {
 		return received
@@ -53,12 +53,12 @@ func (s *session) hidden(received []byte) []byte {
 	return append([]byte("Received: by "), rest...)
 }
 
-// completeHeader completes the client's header before anybody looks at it.
+// completeHeader applies the submission edits to m before filters and rules read its header.
 func (s *session) completeHeader(m *Mail) error {
 	if s.submission == nil {
 		return nil
 	}
-	if s.tx.completed == nil { // it is a long one
+	if s.tx.completed == nil { // the header did not fit in the first chunk
 		h, err := m.Header()
 		if err == nil {
 			err = s.complete(h)
@@ -71,15 +71,15 @@ func (s *session) completeHeader(m *Mail) error {
 	return nil
 }
 
-// complete finds out what the client's header needs.
+// computeSubmissionEdits stores in the transaction the edits that complete the header h.
 func (s *session) complete(h fields.Header) error {
 	edits, err := s.edits(h, s.submission.Header(h, s.origin()))
 	s.tx.completed = append([]mail.HeaderEdit{}, edits...)
 	return err
 }
 
-// completeHead does so while the content comes, where head has all of the header: for rules and
-// filters that look at it then.
+// completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and
+// streaming filters need them while the content is still arriving.
 func (s *session) completeHead(t *transaction, head []byte, over bool) error {
 	if s.submission == nil || !over {
 		return nil
@@ -94,28 +94,29 @@ func (s *session) completeHead(t *transaction, head []byte, over bool) error {
 	return nil
 }
 
-// whole is the beginning of the content with its header completed.
+// withCompletedHeader returns head, the start of the content, with the submission edits applied.
 func (t *transaction) whole(head []byte) []byte {
 	if len(t.completed) == 0 {
 		return head
 	}
 	var b bytes.Buffer
-	_, _ = b.ReadFrom(fields.Edited(bytes.NewReader(head), t.completed)) // it is in memory
+	_, _ = b.ReadFrom(fields.Edited(bytes.NewReader(head), t.completed)) // reads from memory
 	return b.Bytes()
 }
 
+// submissionOrigin returns the sender, time and a random ID with which missing headers are filled in.
 func (s *session) origin() submission.Origin {
 	return submission.Origin{From: s.tx.given, ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8}
 }
 
-// sent is the mail with the header as the client has sent it.
+// unedited returns a copy of m with the header as the client sent it.
 func (m *Mail) sent() *Mail {
 	as := *m
 	as.change(nil)
 	return &as
 }
 
-// addedID is the Message-ID that changes to a header bring; "" if they bring none.
+// addedMessageID returns the Message-ID that edits add, or "".
 func addedID(edits []mail.HeaderEdit) string {
 	for _, e := range edits {
 		for _, line := range e.Lines() {

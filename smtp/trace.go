@@ -14,17 +14,17 @@ import (
 	"quorumta/queue/event"
 )
 
-// tracedVerdicts is how many decisions of a transaction become spans.
+// maxTracedVerdicts limits the verdicts buffered until a transaction's span starts.
 const tracedVerdicts = 100
 
-// traced is a transaction's span. It is started when the header has been read,
-// dated back to MAIL: only the header names a parent.
+// transactionSpan is the span of a transaction. Only the header can name its parent, so it starts once the
+// header has been read and is backdated to MAIL.
 type traced struct {
 	ctx  context.Context
 	span trace.Span
 }
 
-// verdict is a decision of a stage, kept until the span can be made.
+// verdict is a stage's decision, buffered until its span can be created.
 type verdict struct {
 	stage        string
 	rule         string
@@ -33,6 +33,7 @@ type verdict struct {
 	began, ended time.Time
 }
 
+// traceVerdict emits the span of a verdict, or buffers it until the transaction's span has started.
 func (s *session) note(v verdict) {
 	switch t := s.tx; {
 	case s.visit.replayed:
@@ -43,13 +44,13 @@ func (s *session) note(v verdict) {
 	}
 }
 
-// The spans of stages' verdicts. Dashboards look for them by these names.
+// Span names of verdicts. Dashboards depend on them.
 const (
 	spanRcpt    = "policy.rcpt"
 	spanContent = "policy.content"
 )
 
-// trace makes the span of a verdict.
+// emitVerdictSpan creates and ends the span of a verdict.
 func (s *session) trace(ctx context.Context, v verdict) {
 	name := spanRcpt
 	if v.stage == stageContent {
@@ -63,9 +64,8 @@ func (s *session) trace(ctx context.Context, v verdict) {
 	span.End(trace.WithTimestamp(v.ended))
 }
 
-// startTrace starts the span smtp.transaction. A traceparent is believed from
-// trusted clients alone: others could tie their mail to foreign traces, or
-// have everything sampled.
+// startTrace starts the smtp.transaction span. It honors traceparent only from trusted clients, since others
+// could join unrelated traces or force sampling.
 func (s *session) startTrace(t *transaction, traceparent string) {
 	ctx := s.conn.Context()
 	if traceparent != "" && t.policy.Trusted != "" && t.policy.Env.In(s.visit.addr, t.policy.Trusted) {
@@ -90,11 +90,12 @@ func (s *session) startTrace(t *transaction, traceparent string) {
 	t.verdicts = nil
 }
 
+// setMessageID adds the queue ID to the span.
 func (t *traced) named(id mail.MessageID) {
 	t.span.SetAttributes(attribute.String("quorumta.message.id", string(id)), attribute.String("message.id", string(id)))
 }
 
-// event is the span's context as it goes into the event.
+// eventTrace returns the span context in the form stored in events.
 func (t *traced) event() event.Trace {
 	c := t.span.SpanContext()
 	return event.Trace{TraceID: c.TraceID(), SpanID: c.SpanID(), Flags: byte(c.TraceFlags())}

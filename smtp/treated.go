@@ -20,34 +20,36 @@ import (
 	"quorumta/smtp/watch"
 )
 
-// ruled is what rules have asked and said in a transaction.
+// policyState holds the lookups and results of rules in one transaction.
 type ruled struct {
-	// inquiry remembers what conditions have asked for.
+	// inquiry caches the lookups of conditions.
 	inquiry *policy.Inquiry
-	// delayed is how long the client has waited for its replies.
+	// delayed is the total reply delay so far.
 	delayed time.Duration
 	treated rules.Treated
-	// said is what rules have said of each recipient that was taken, where one is led elsewhere.
+	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
+	// or copies the mail.
 	said [][]rules.Said
 	led  bool
-	// counted is its announced size, by limits; above is what becomes of it beyond them.
+	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
+	// exceeded limit.
 	counted rates.Receipt
 	above   policy.Decision
-	// vouched knows who vouches for the message; nil where nobody is asked.
+	// senderAuth holds the sender authentication state, or nil if that is disabled.
 	vouched *vouchedMessage
-	// filters are those that see the message, and mail is what they are told of it: nil until
-	// somebody wants to know. found is what they have found, for the log.
+	// filters and mail cache the results of filterChain and filterMail. found lists the filters' findings for
+	// the log.
 	filters filter.Chain
 	mail    *filter.Mail
 	found   []string
-	// archives are those that rules have named for a journal report, some of them several times.
+	// archives lists the recipients of a journal report, possibly with duplicates.
 	archives []mail.Address
-	// returned is the message that a recipient names which is a signed return path of ours.
+	// returned is the message ID encoded in a recipient that is one of our signed return paths.
 	returned mail.MessageID
 	recorded recording
 }
 
-// treatments are what rules have said of all mail of a connection.
+// treatments returns the actions that connect rules apply to all mail of the connection.
 func (v *visit) treatments() []event.Treatment {
 	var list []event.Treatment
 	for _, said := range v.said {
@@ -59,7 +61,7 @@ func (v *visit) treatments() []event.Treatment {
 	return list
 }
 
-// add notes what was said of the recipient that the envelope gets next.
+// addRecipient appends a recipient to the envelope and records the effects of its rules.
 func (t *transaction) add(to mail.Recipient, v *visit, d *Decision) {
 	t.treated.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Said: d.Said})
 	t.envelope.Recipients = append(t.envelope.Recipients, to)
@@ -71,8 +73,7 @@ func (t *transaction) add(to mail.Recipient, v *visit, d *Decision) {
 	t.led = t.led || slices.ContainsFunc(said, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
 }
 
-// lead has the message go to those whom rules have named, in the place of its recipients or
-// beside them.
+// applyRedirects applies the redirects and copies that rules requested to the envelope.
 func (t *transaction) lead() {
 	if t.led {
 		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Led(t.said)
@@ -80,18 +81,18 @@ func (t *transaction) lead() {
 	}
 }
 
-// discarded notes that a recipient gets nothing, which the client is not told.
+// logDiscardedRecipient logs that a recipient was silently discarded.
 func (s *session) discarded(to mail.Address, rule string) {
 	s.server.o.Log.InfoContext(s.conn.Context(), "discarded", "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to.String(), "rule", rule)
 }
 
-// errDiscarded: rules have the client believe that its message was taken.
+// errDiscarded means that the message is acknowledged but not stored.
 var errDiscarded = errors.New("discarded by a rule")
 
-// nothing reads a message that nobody gets, and keeps nothing of it.
+// discardContent reads and drops a message that has no recipients left, and returns the reply.
 func (s *session) nothing(t *transaction, r io.Reader, head, buf []byte, h *watch.Header) error {
-	var first bytes.Buffer // of a bounce, which counts though nobody reads it
+	var first bytes.Buffer // a discarded bounce is still recorded as feedback
 	if mayBeFeedback(t, h) {
 		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxRead))); err != nil {
 			return s.refused(t, reading(err))
@@ -108,8 +109,7 @@ func (s *session) nothing(t *transaction, r io.Reader, head, buf []byte, h *watc
 	return s.forgotten(t)
 }
 
-// forgotten ends a transaction of which nothing stays. The client hears what others hear, but
-// no id: there is none.
+// acknowledgeDiscarded logs a discarded message and returns a 250 reply without a queue ID.
 func (s *session) forgotten(t *transaction) error {
 	t.accepted = true
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,

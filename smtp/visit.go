@@ -11,33 +11,33 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// visit is what is known of a connection, however often its client says EHLO.
+// connState is the state of a connection that outlasts each EHLO.
 type visit struct {
 	addr netip.Addr
-	app  *caller.Application // nil unless it has come by the API
-	// replayed: it is one of the past, for which nobody waits and of which there is no trace.
+	app  *caller.Application // nil unless the message came through the API
+	// replayed marks a replay, which has no timeouts or spans.
 	replayed bool
-	// said and vars are what rules have said of all its mail when it began, and met is how
-	// they met the client: what they hold or discard is all of it.
+	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies
+	// to all mail of the connection.
 	said []rules.Said
 	vars mail.Vars
 	met  policy.Decision
-	// port is the client's, and filters what these keep of its connection.
+	// port is the client's TCP port.
 	port uint16
-	// server is where it has connected to.
+	// server is the local address of the connection.
 	server  netip.AddrPort
 	filters filter.Visit
-	// refusedBy is the rule whose refusal the client is about to hear.
+	// refusedBy is the rule behind the rejection that is about to be sent.
 	refusedBy string
-	// failure is why rules could not decide, the last time that they could not.
+	// failure is the most recent error of a stage.
 	failure error
-	// inputs are what rules were told when it began.
+	// inputs holds the inputs of the connect stage.
 	inputs policy.Inputs
-	// ends are called once the client is gone.
+	// onClose holds the functions to call when the connection closes.
 	ends []func()
 }
 
-// over ends what lasts as long as the connection.
+// close closes the filters' connections and calls the onClose functions.
 func (v *visit) over() {
 	_ = v.filters.Close()
 	for _, end := range v.ends {
@@ -45,14 +45,15 @@ func (v *visit) over() {
 	}
 }
 
-// visitKey carries the visit in a connection's context.
+// connStateKey is the context key of the connState.
 type visitKey struct{}
 
+// withConnState returns a context that carries v.
 func withVisit(ctx context.Context, v *visit) context.Context {
 	return context.WithValue(ctx, visitKey{}, v)
 }
 
-// visitOf is the visit of a connection, by its context.
+// connStateFrom returns the connState in ctx, or an empty one.
 func visitOf(ctx context.Context) *visit {
 	v, _ := ctx.Value(visitKey{}).(*visit)
 	if v == nil {

@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// vouchedMessage is a message that comes in, from MAIL on. It belongs to its session.
+// senderAuth computes SPF, DKIM and DMARC results for one inbound message on demand. Its session owns it.
 type vouchedMessage struct {
 	checker *authresults.Checker
 	ip      netip.Addr
@@ -23,8 +23,8 @@ type vouchedMessage struct {
 	err     error
 }
 
-// newVouched is a message of a client, with the sender as the client has said it; nil where there is
-// no checker.
+// newSenderAuth returns the authentication state for a message, or nil if c is nil. sender is the address as
+// the client gave it.
 func newVouched(c *authresults.Checker, ip netip.Addr, helo string, sender mail.Address) *vouchedMessage {
 	if c == nil {
 		return nil
@@ -32,7 +32,7 @@ func newVouched(c *authresults.Checker, ip netip.Addr, helo string, sender mail.
 	return &vouchedMessage{checker: c, ip: ip, helo: helo, sender: sender}
 }
 
-// SPF is what the sender's domain says of the client.
+// SPF returns the SPF result, checking it on first use.
 func (m *vouchedMessage) SPF(ctx context.Context) string {
 	if m.spf == nil {
 		spf := m.checker.SPF(ctx, m.ip, m.helo, m.sender)
@@ -41,15 +41,15 @@ func (m *vouchedMessage) SPF(ctx context.Context) string {
 	return m.spf.Result
 }
 
-// Arrived says that the content is here. open reads it as it came.
+// Arrived supplies the received message. open must return it unedited.
 func (m *vouchedMessage) Arrived(ctx context.Context, open func() (io.Reader, error)) {
 	m.ctx, m.open = ctx, open
 }
 
-// Asked reports whether somebody has asked for results.
+// Asked reports whether Results has been computed.
 func (m *vouchedMessage) Asked() bool { return m.results != nil }
 
-// Results are all that is found of a message that has arrived.
+// Results returns all authentication results, computing them on first use. Arrived must have been called.
 func (m *vouchedMessage) Results() (*authresults.Results, error) {
 	if m.results != nil || m.err != nil {
 		return m.results, m.err
@@ -63,7 +63,7 @@ func (m *vouchedMessage) Results() (*authresults.Results, error) {
 	return m.results, err
 }
 
-// Domains are those whose signature holds: dkim.domains.
+// Domains returns the domains with a valid DKIM signature (dkim.domains).
 func (m *vouchedMessage) Domains() ([]string, error) {
 	r, err := m.Results()
 	if err != nil {
@@ -72,7 +72,7 @@ func (m *vouchedMessage) Domains() ([]string, error) {
 	return r.Domains(), nil
 }
 
-// DMARC is what the author's domain says: dmarc.result.
+// DMARC returns the DMARC result (dmarc.result).
 func (m *vouchedMessage) DMARC() (string, error) {
 	r, err := m.Results()
 	if err != nil {
@@ -81,7 +81,7 @@ func (m *vouchedMessage) DMARC() (string, error) {
 	return r.DMARC.Result, nil
 }
 
-// Wanted is what the author's domain wants done with mail that fails: dmarc.policy.
+// Wanted returns the policy of the author's domain for failing mail (dmarc.policy).
 func (m *vouchedMessage) Wanted() (string, error) {
 	r, err := m.Results()
 	if err != nil {

@@ -8,14 +8,14 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// headerTime is what a balancer may take to send its PROXY header.
+// headerTimeout limits the wait for a PROXY header.
 const headerTime = 5 * time.Second
 
-// errNoHeader is returned for a balancer's connection without header.
+// errNoHeader is returned if a load balancer sends no PROXY header.
 var errNoHeader = errors.New("the connection does not begin with a PROXY header")
 
-// BehindBalancer reads the PROXY header with which a balancer begins, version 1 or 2, and
-// returns the connection of the client that is named there. It returns a connection in any case.
+// BehindBalancer reads a PROXY header (version 1 or 2) and returns a connection with the client's address. On
+// error it returns conn.
 func BehindBalancer(conn net.Conn) (net.Conn, error) {
 	proxied := proxyproto.NewConn(conn,
 		proxyproto.WithPolicy(proxyproto.REQUIRE),
@@ -26,10 +26,10 @@ func BehindBalancer(conn net.Conn) (net.Conn, error) {
 	return halfCloser{proxied}, nil
 }
 
-// halfCloser lets a proxied connection be closed in one direction.
+// halfCloser adds CloseWrite to a proxied connection.
 type halfCloser struct{ *proxyproto.Conn }
 
-// CloseWrite sends the end of our side.
+// CloseWrite shuts down the writing side of the TCP connection.
 func (h halfCloser) CloseWrite() error {
 	tcp, ok := h.TCPConn()
 	if !ok {

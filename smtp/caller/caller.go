@@ -1,4 +1,5 @@
-// Package caller tells who a client is, beside its address.
+// Package caller determines the peer identity of a connection: its address, certificate, local account or API
+// application. It has no state.
 package caller
 
 import (
@@ -20,16 +21,15 @@ import (
 	"quorumta/queue/event"
 )
 
-// Caller is what counts as one client.
+// Caller is the key by which connections are counted per client.
 type Caller struct {
 	Net     netip.Prefix
-	Account string // of this machine
-	Port    string // where connections are counted alone; "" for all together
+	Account string // local system account
+	Port    string // listener with its own limit, or "" for the shared limit
 }
 
-// Certificate is who a client is by its certificate, if one of the roots vouches for
-// it: the first DNS or mail name in it, else its common name, in lower case. "" for all
-// other clients, which may be anybody as before.
+// Certificate verifies the client certificate against roots and returns its first DNS name, email address or
+// common name, in lowercase. It returns "" if there is no valid certificate.
 func Certificate(s *tls.ConnectionState, roots *x509.CertPool, now time.Time) string {
 	if s == nil || roots == nil || len(s.PeerCertificates) == 0 {
 		return ""
@@ -48,26 +48,26 @@ func Certificate(s *tls.ConnectionState, roots *x509.CertPool, now time.Time) st
 	return strings.ToLower(cmp.Or(append(names, own.Subject.CommonName)...))
 }
 
-// Known is a connection from within this process, whose client acts for an account.
+// Known is an in-process connection whose client acts for an account.
 type Known struct {
 	*net.UnixConn
 	Account string
-	// Addr is where the client really is; the zero Addr for a program of this machine.
+	// Addr is the real client address, or the zero Addr for a local program.
 	Addr netip.Addr
-	// Application has handed in its message by the API; nil: nobody has.
+	// Application is set if the message was submitted through the API.
 	Application *Application
 }
 
-// Application is one that sends by the API, and the one message that it hands in.
+// Application describes an API application and the single message that it submits.
 type Application struct {
 	event.Application
-	// Fingerprint is that of the application's own key; nil where it has given none.
+	// Fingerprint is derived from the idempotency key. It is nil if there is no key.
 	Fingerprint *queue.Fingerprint
 	// Resubmitted says that a message with this key was accepted before.
 	Resubmitted bool
 }
 
-// Event is what goes on record of the application; nothing for all other mail.
+// Event returns the application as it is stored with the message. It returns the zero value if a is nil.
 func (a *Application) Event() event.Application {
 	if a == nil {
 		return event.Application{}
@@ -75,14 +75,14 @@ func (a *Application) Event() event.Application {
 	return a.Application
 }
 
-// ApplicationOf is the application at the other end of a connection; nil for all others.
+// ApplicationOf returns the API application behind conn, or nil.
 func ApplicationOf(conn net.Conn) *Application {
 	inside, _ := conn.(Known)
 	return inside.Application
 }
 
-// Account is the account of this machine whose program has connected by a Unix socket,
-// in lower case, or its number where it has no name; "" for other connections.
+// Account returns the account of a Known connection, or the Name of the peer's account on a Unix socket. It
+// returns "" for other connections.
 func Account(conn net.Conn) string {
 	if inside, ok := conn.(Known); ok {
 		return inside.Account
@@ -104,7 +104,7 @@ func Account(conn net.Conn) string {
 	return Name(who.Uid)
 }
 
-// Name is an account's name in lower case, or its number where it has none.
+// Name returns the lowercase account name for a UID, or the number if it has no name.
 func Name(number uint32) string {
 	uid := strconv.FormatUint(uint64(number), 10)
 	account, err := user.LookupId(uid)
@@ -114,7 +114,7 @@ func Name(number uint32) string {
 	return strings.ToLower(account.Username)
 }
 
-// Addr is the client's address; the zero Addr if it has none.
+// Addr returns the client's IP address, or the zero Addr if it has none.
 func Addr(conn net.Conn) netip.Addr {
 	if inside, ok := conn.(Known); ok {
 		return inside.Addr
@@ -126,8 +126,7 @@ func Addr(conn net.Conn) netip.Addr {
 	return tcp.AddrPort().Addr().Unmap().WithZone("")
 }
 
-// Net is what counts as one client: who has an IPv6 address has its
-// network of 64 bits.
+// Net returns the prefix that counts as one client: an IPv4 address or an IPv6 /64.
 func Net(a netip.Addr) netip.Prefix {
 	bits := 32
 	if a.Is6() {
@@ -140,7 +139,7 @@ func Net(a netip.Addr) netip.Prefix {
 	return prefix
 }
 
-// Fingerprint is the SHA-256 of a certificate or a key, as Postfix writes it: "AB:CD:…".
+// Fingerprint returns the SHA-256 of a certificate or key in Postfix's format, "AB:CD:…".
 func Fingerprint(der []byte) string {
 	sum := sha256.Sum256(der)
 	return strings.ReplaceAll(fmt.Sprintf("% X", sum[:]), " ", ":")

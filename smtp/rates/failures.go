@@ -8,7 +8,7 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Outcome counts a recipient that was tried, by all rates that have a limit for failures.
+// Outcome counts a delivery attempt for one recipient in every rate that limits failures.
 func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
@@ -27,8 +27,8 @@ func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error
 	return errors.Join(errs...)
 }
 
-// failing reports whether more has failed than a limit allows. Those that were tried are asked for
-// only where it may be: most senders have few failures.
+// failureRateExceeded reports whether the share of failed recipients exceeds the limit. It reads the attempt
+// count only if necessary, since most senders have few failures.
 func (t *Table) failing(ctx context.Context, r *Rate, x limit) (bool, error) {
 	if x.Most < 0 {
 		return false, nil

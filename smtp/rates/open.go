@@ -5,15 +5,14 @@ import (
 	"sync"
 )
 
-// Open counts what lasts: the connections that a node has. The zero value is ready; safe for
-// concurrent use.
+// Open counts this node's open connections. The zero value is ready to use, and it is safe for concurrent use.
 type Open struct {
 	mu sync.Mutex
 	by map[string]int64
 }
 
-// add counts n more by a key of a set, unless there are more than most then; a negative most is
-// no limit, and a negative n gives back.
+// add adds n to a key's count unless that would exceed most. A negative most means no limit, and a negative n
+// decrements.
 func (o *Open) add(set, key string, n, most int64) Count {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -33,7 +32,7 @@ func (o *Open) add(set, key string, n, most int64) Count {
 	return Count{Used: used}
 }
 
-// add counts for the cluster what comes within a time, and what lasts for this node.
+// add updates the cluster-wide counter for x, or the node's Open counter if x has no time window.
 func (t *Table) add(ctx context.Context, x counted, most int64) (Count, error) {
 	if x.per == 0 {
 		return t.Open.add(x.set, x.key, x.n, most), nil
@@ -41,7 +40,7 @@ func (t *Table) add(ctx context.Context, x counted, most int64) (Count, error) {
 	return t.Counters.Add(ctx, x.set, x.key, x.n, x.per, most)
 }
 
-// Leave gives back what has lasted: the connection has ended.
+// Leave releases the concurrent counts in r when a connection closes.
 func (t *Table) Leave(r Receipt) {
 	for _, x := range r {
 		if x.per == 0 {

@@ -12,80 +12,79 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// What is counted.
+// What is a quantity that a rate can limit.
 type What string
 
-// What can be counted.
+// The quantities.
 const (
 	Messages     What = "messages"
 	Recipients   What = "recipients"
 	Bytes        What = "bytes"
 	Connections  What = "connections"
 	FailedLogins What = "failed_logins"
-	// Failures are recipients that others refuse; their limit is a share of those that were
-	// Tried, which are counted beside them and have no limit.
+	// Failures counts recipients that next hops reject. Its limit is a percentage of Tried, which is counted
+	// alongside it and has no limit.
 	Failures What = "failures"
 	Tried    What = "recipients_tried"
 )
 
-// Rate is a row of the configuration's rates.
+// Rate is one entry of the rates section of the configuration.
 type Rate struct {
 	Name string
-	// If says whether mail is counted; nil: all is.
+	// If selects the mail to count; nil means all.
 	If *policy.Condition
-	// Per is by what it is counted: each text has a limit of its own, and "" has none.
+	// Per computes the key. Each key has its own count, and the empty key is unlimited.
 	Per    *policy.Template
 	Limits []Limit
-	// Do is what becomes of mail above a limit; "" defers it. Reply is what the client is told,
-	// and Words its text if that is made of facts; the zero Reply means a usual one.
+	// Do is the verdict above a limit (default defer). Reply overrides the default reply, and Words computes
+	// its text.
 	Do    policy.Verdict
 	Reply mail.Reply
 	Words *policy.Template
-	// Try only notes what would be done, Skip passes the rate over where nobody can tell.
+	// Try only logs the verdict. Skip ignores the rate if it fails.
 	Try, Skip bool
 }
 
-// Limit is how much of something may come. It may hang on the mail.
+// Limit limits one quantity. The bound may depend on the mail.
 type Limit struct {
 	What What
 	Of   func(*policy.Facts) (Bound, error)
 }
 
-// Bound is how much may come within a time, or at once where that is 0; a negative number means
-// any. Of failures it is how many in a hundred may fail, once there are Least.
+// Bound allows Most per time window Per, or concurrently if Per is 0. A negative Most is unlimited. For
+// Failures, Most is a percentage that applies after Least attempts.
 type Bound struct {
 	Most  int64
 	Per   time.Duration
 	Least int64
 }
 
-// Count is how much was counted.
+// Count is the state of a counter after an update.
 type Count struct {
 	Used int64
 	Over bool
 	Fits time.Time
 }
 
-// Counters count for the whole cluster. They answer soon, whoever is silent.
+// Counters provides cluster-wide counters. Calls return promptly even if a node is unresponsive.
 type Counters interface {
-	// Add counts n by a key of a set, unless there are more than most within the time per then.
-	// With n 0 it tells whether one more would fit. A negative n gives back, and a negative
-	// limit is none.
+	// Add adds n to a key unless that would exceed most within the window per. With n = 0 it reports whether
+	// one more would fit. A negative n decrements, and a negative most is unlimited.
 	Add(ctx context.Context, set, key string, n int64, per time.Duration, most int64) (Count, error)
 }
 
-// Table is all rates. Nil has none.
+// Table holds all rates. A nil Table has none.
 type Table struct {
 	Rates    []Rate
 	Counters Counters
-	// Open outlives the table, as connections do.
+	// Open is shared across reloads, since connections outlive the table.
 	Open *Open
 }
 
-// Set is the name of the set in which a rate counts.
+// Set returns the name of the counter set for a rate and a quantity.
 func Set(rate string, what What) string { return rate + "." + string(what) }
 
-// Receipt is what was counted, for Settle.
+// Receipt lists the increments made, so that Settle can correct them.
 type Receipt []counted
 
 type counted struct {
@@ -94,9 +93,8 @@ type counted struct {
 	per      time.Duration
 }
 
-// Count counts mail by all rates that are about it, n of what. The decision is that of the
-// first rate above whose limit it is; nothing is counted then. An error means that nobody can
-// tell.
+// Count adds n of what to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
+// decision. An error is a temporary failure.
 func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, []rules.Note, error) {
 	var done Receipt
 	var notes []rules.Note
@@ -121,8 +119,8 @@ func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) 
 	return policy.Decision{}, done, notes, nil
 }
 
-// Message is Count for a message with a size, whose sender may be one whose mail fails. The
-// receipt is for the size, for Taken.
+// Message checks the failure limits, then counts one message and its size. The receipt covers the size and is
+// for Taken.
 func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d policy.Decision, receipt Receipt, notes []rules.Note, err error) {
 	for _, x := range []struct {
 		What
@@ -138,8 +136,7 @@ func (t *Table) Message(ctx context.Context, size int64, f *policy.Facts) (d pol
 	return d, receipt, notes, nil
 }
 
-// Taken has the size that a message has in the end stand for what was announced; one that was
-// not taken has none.
+// Taken corrects the counted size of a message to its actual size, or to zero if it was not accepted.
 func (t *Table) Taken(ctx context.Context, r Receipt, taken bool, size int64) {
 	if !taken {
 		size = 0
@@ -147,13 +144,14 @@ func (t *Table) Taken(ctx context.Context, r Receipt, taken bool, size int64) {
 	t.Settle(ctx, r, size)
 }
 
-// Counts reports whether a rate has a limit for something.
+// Counts reports whether any rate limits what.
 func (t *Table) Counts(what What) bool {
 	return slices.ContainsFunc(t.rates(), func(r Rate) bool {
 		return slices.ContainsFunc(r.Limits, func(l Limit) bool { return l.What == what })
 	})
 }
 
+// rates returns t.Rates, or nil if t is nil.
 func (t *Table) rates() []Rate {
 	if t == nil {
 		return nil
@@ -161,13 +159,13 @@ func (t *Table) rates() []Rate {
 	return t.Rates
 }
 
-// limit is what a rate says of some mail.
+// limit is a Bound together with the counter that it applies to.
 type limit struct {
 	set, key string
 	Bound
 }
 
-// about is the limit of a rate for mail; ok is false where it has none.
+// limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
 func (r *Rate) about(what What, f *policy.Facts) (x limit, ok bool, err error) {
 	for _, l := range r.Limits {
 		if l.What != what || f.Resubmitted {
@@ -189,7 +187,7 @@ func (r *Rate) about(what What, f *policy.Facts) (x limit, ok bool, err error) {
 	return x, false, nil
 }
 
-// one counts by one rate, and decides.
+// countRate counts against a single rate and returns its decision.
 func (t *Table) one(ctx context.Context, r *Rate, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
 	x, ok, err := r.about(what, f)
 	if err != nil || !ok {
@@ -211,7 +209,7 @@ func (t *Table) one(ctx context.Context, r *Rate, what What, n int64, f *policy.
 	return d, nil, err
 }
 
-// above is what becomes of mail above a limit.
+// exceededDecision returns the decision for mail that exceeds the rate's limit.
 func (r *Rate) above(what What, f *policy.Facts) (d policy.Decision, err error) {
 	d = policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply, Limited: true}
 	if d.Do == "" {
@@ -228,7 +226,7 @@ func (r *Rate) above(what What, f *policy.Facts) (d policy.Decision, err error) 
 	return d, nil
 }
 
-// usual is what a client is told where nothing else is said.
+// defaultReply returns the reply for an exceeded limit if the rate configures none.
 func usual(do policy.Verdict, what What) mail.Reply {
 	text := map[What]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
@@ -244,7 +242,7 @@ func usual(do policy.Verdict, what What) mail.Reply {
 	return mail.Reply{}
 }
 
-// Note counts what has happened already, whatever the limit.
+// Note adds n of what to every matching rate without enforcing limits.
 func (t *Table) Note(ctx context.Context, what What, n int64, f *policy.Facts) error {
 	var errs []error
 	for i := range t.rates() {
@@ -260,7 +258,7 @@ func (t *Table) Note(ctx context.Context, what What, n int64, f *policy.Facts) e
 	return errors.Join(errs...)
 }
 
-// Settle has n stand in the place of what was counted. Where ctx ends first it stays.
+// Settle corrects each increment in r to n. If ctx ends first, the old count remains.
 func (t *Table) Settle(ctx context.Context, r Receipt, n int64) {
 	for _, x := range r {
 		if x.n != n {
@@ -269,7 +267,7 @@ func (t *Table) Settle(ctx context.Context, r Receipt, n int64) {
 	}
 }
 
-// Used is how much a rate has counted of mail like this: of the first thing that it counts.
+// Used returns the current count of the named rate's first quantity for the mail in f.
 func (t *Table) Used(ctx context.Context, rate string, f *policy.Facts) (int64, error) {
 	for i := range t.rates() {
 		r := &t.Rates[i]

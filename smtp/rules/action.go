@@ -8,7 +8,7 @@ import (
 	"quorumta/mail/header"
 )
 
-// act does what the text of a verdict says.
+// evalVerdict evaluates the rule's Verdict expression and applies the resulting access table action to a.
 func (r *Rule) act(f *policy.Facts, a *answer) error {
 	text, err := r.Verdict.Eval(f)
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *Rule) act(f *policy.Facts, a *answer) error {
 	if x.To+x.Copy+x.Next == "" {
 		return nil
 	}
-	// What strangers have written is a part of an address or a name here, and no more.
+	// Reparse with taint markers, so that untrusted input can only be part of an address or name.
 	if text, err = r.Verdict.Marked(f); err == nil {
 		x, err = policy.ParseAction(text)
 	}
@@ -42,7 +42,7 @@ func (r *Rule) act(f *policy.Facts, a *answer) error {
 	return a.lead(&x)
 }
 
-// decide has the verdict of an action.
+// setVerdict stores the verdict of an action, as conditional if the action is.
 func (a *answer) decide(rule string, x *policy.Action) {
 	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
 	switch policy.Verdict(x.If) {
@@ -55,7 +55,7 @@ func (a *answer) decide(rule string, x *policy.Action) {
 	}
 }
 
-// lead has the mail go elsewhere.
+// addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
 func (a *answer) lead(x *policy.Action) error {
 	to, err := policy.ParseAddresses(x.To)
 	if err != nil {

@@ -10,43 +10,42 @@ import (
 	"quorumta/queue/event"
 )
 
-// Letter is a message on its way in, as rules of content see it.
+// Letter holds the recipients of an inbound message and their policy actions.
 type Letter struct {
 	Recipients []mail.Recipient
-	// Treatments are what was said of them, by their indexes.
+	// Treatments refer to Recipients by index.
 	Treatments []event.Treatment
 }
 
-// Judgement is what rules of content have come to about a letter. The content has one reply,
-// whoever is to get it: refused for one it is refused for all, so that nobody has to be told
-// by a bounce.
+// Judgement is the result of content rules for a message. The content gets a single reply, so a rejection for
+// one recipient rejects it for all, which avoids a bounce.
 type Judgement struct {
-	// Decision refuses the letter; Discard where nobody is left to whom it goes. Else it has
-	// no verdict, and Letter is who gets it.
+	// Decision rejects or defers the message, or is Discard if no recipient is left. Otherwise it is zero and
+	// Letter holds the recipients.
 	policy.Decision
 	Letter Letter
-	// By are the rules that have decided, or changed who gets it.
+	// By lists the rules that decided or changed the recipients.
 	By []string
-	// Gone are those that get nothing, which their sender is not told.
+	// Gone lists the silently discarded recipients.
 	Gone []Gone
-	// Archives get a journal report on the letter; one may stand here several times.
+	// Archives receive a journal report. There may be duplicates.
 	Archives []mail.Address
-	// Delay and Notes are as those of an Outcome.
+	// Delay and Notes are as in Outcome.
 	Delay time.Duration
 	Notes []Note
 }
 
-// Gone is a recipient that gets nothing, and the rule that says so.
+// Gone is a discarded recipient and the rule that discarded it.
 type Gone struct {
 	Rcpt mail.Address
 	Rule string
 }
 
-// Judge goes through rules for each recipient of a letter alone, with the variables that were
-// set for it. It leaves the letter and the facts as they are. told is as for Decide.
+// Judge evaluates rules separately for each recipient of l, with that recipient's variables. It modifies
+// neither l nor f. explain is as for Decide.
 //
-// An error means that nobody can tell about some recipient, and that none refuses the letter
-// for good; or that ctx has ended.
+// It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
+// permanently.
 func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told func(Step)) (Judgement, error) {
 	d := &round{rules: rules, told: told}
 	if len(l.Recipients) > 1 {
@@ -63,7 +62,7 @@ func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told fu
 		one.Rcpt, one.Vars = l.Recipients[i].Address, l.Vars(uint32(i), f.Vars)
 		o, err := d.decide(&one)
 		if o.Do == "" && o.IfTaken.Do != "" {
-			o.Decision = o.IfTaken // nothing refuses it
+			o.Decision = o.IfTaken // no rule rejected it
 		}
 		outcomes[i] = o
 		j.Delay, j.Notes = max(j.Delay, o.Delay), append(j.Notes, o.Notes...)
@@ -72,7 +71,7 @@ func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told fu
 			unknown = err
 		case o.Do == policy.Reject:
 			j.Decision = o.Decision
-			return j, nil // whatever is said of the others
+			return j, nil // regardless of the other recipients
 		case o.Do == policy.Defer && j.Do == "":
 			j.Decision = o.Decision
 		}
@@ -84,8 +83,7 @@ func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told fu
 	return j, nil
 }
 
-// Vars are the variables of a recipient: those that all mail of the connection has, and what
-// was set for it.
+// Vars returns the connection's variables, all, combined with those set for recipient n.
 func (l *Letter) Vars(n uint32, all mail.Vars) mail.Vars {
 	for i := range l.Treatments {
 		if t := &l.Treatments[i]; t.Of(n) {
@@ -95,10 +93,9 @@ func (l *Letter) Vars(n uint32, all mail.Vars) mail.Vars {
 	return all
 }
 
-// deliver makes the letter that goes on: without those who get nothing, and with those who
-// come in the place of others, or beside them.
+// applyOutcomes builds j.Letter from l by applying the discards, redirects and copies in outcomes.
 func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
-	places := make([][]uint32, len(outcomes)) // where each recipient is in the new letter
+	places := make([][]uint32, len(outcomes)) // new indexes of each recipient
 	var copies []mail.Address
 	for i := range outcomes {
 		o, r := &outcomes[i], l.Recipients[i]
@@ -106,7 +103,7 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 		for _, said := range o.Said {
 			copies, j.Archives = append(copies, said.Copies...), append(j.Archives, said.Archives...)
 			if len(said.To) > 0 {
-				to = said.To // the last one counts
+				to = said.To // the last redirect wins
 			}
 			if len(said.To)+len(said.Copies)+len(said.Archives) > 0 {
 				j.by(said.Rule)
@@ -130,7 +127,7 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 	}
 	j.Letter.Treatments = treated.List
 	for _, a := range copies {
-		// Whether an archive has its copy is no matter of the sender's.
+		// The sender must not get DSNs about copies.
 		j.Letter.add(mail.Recipient{Address: a, Notify: mail.NotifyNever})
 	}
 	if len(j.Letter.Recipients) == 0 && len(j.Gone) > 0 {
@@ -138,13 +135,13 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 	}
 }
 
-// Led is the letter as it goes where rules have sent it before its content was here. said has
-// what they have said, by recipients.
+// Led returns l with the redirects and copies of the rules before DATA applied. said holds the effects per
+// recipient.
 func (l Letter) Led(said [][]Said) Letter {
 	var j Judgement
 	outcomes := make([]Outcome, len(said))
 	for i, list := range said {
-		for _, x := range list { // how it is handled is among the treatments
+		for _, x := range list { // Handling is already in the treatments
 			outcomes[i].Said = append(outcomes[i].Said, Said{Rule: x.Rule, To: x.To, Copies: x.Copies})
 		}
 	}
@@ -152,7 +149,7 @@ func (l Letter) Led(said [][]Said) Letter {
 	return j.Letter
 }
 
-// Changed is the letter without some who would get it, and with others.
+// Changed returns l with the addresses in without removed and the recipients in with added.
 func (l Letter) Changed(without []mail.Address, with []mail.Recipient) Letter {
 	places := make([][]uint32, len(l.Recipients))
 	var to Letter
@@ -177,22 +174,22 @@ func (l Letter) Changed(without []mail.Address, with []mail.Recipient) Letter {
 	return to
 }
 
-// add has one more get the letter, who may get it already.
+// addRecipient adds a recipient unless its address is already present.
 func (l *Letter) add(to mail.Recipient) {
 	if !slices.ContainsFunc(l.Recipients, func(r mail.Recipient) bool { return r.Address == to.Address }) {
 		l.Recipients = append(l.Recipients, to)
 	}
 }
 
-// by notes a rule, once.
+// addRule adds a rule name to j.By unless it is empty or already there.
 func (j *Judgement) by(rule string) {
 	if rule != "" && !slices.Contains(j.By, rule) {
 		j.By = append(j.By, rule)
 	}
 }
 
-// moved are treatments of recipients that have other places. What is said of nobody any more
-// is left out.
+// reindexTreatments maps the recipient indexes in list through places, and drops treatments whose recipients
+// are all gone.
 func moved(list []event.Treatment, places [][]uint32) []event.Treatment {
 	var left []event.Treatment
 	for _, t := range list {

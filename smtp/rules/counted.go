@@ -7,9 +7,9 @@ import (
 	"quorumta/mail"
 )
 
-// Counted are the facts as mail is counted and remembered by: nobody has a fresh account by
-// writing it otherwise. Addresses and logins are in small letters and without +detail, and of
-// an IPv6 address there is its network of 64 bits.
+// Counted returns a copy of f normalized for rate limits and greylisting, so that a different spelling does
+// not get a fresh count. Addresses and logins are lowercased and lose their +detail, and an IPv6 address
+// becomes its /64.
 func Counted(f *policy.Facts) *policy.Facts {
 	x := *f
 	if len(x.Logins) > 0 {
@@ -25,15 +25,16 @@ func Counted(f *policy.Facts) *policy.Facts {
 	return &x
 }
 
+// normalizeAddress lowercases a and removes its +detail.
 func plain(a mail.Address) mail.Address {
 	local, _, _ := strings.Cut(a.Local, "+")
-	if local == "" { // +detail alone is a name too
+	if local == "" { // a local part that starts with + is kept
 		local = a.Local
 	}
 	return mail.Address{Local: strings.ToLower(local), Domain: mail.Fold(a.Domain)}
 }
 
-// plainLogin is a login, which may be an address.
+// normalizeLogin is normalizeAddress for a login, which may lack a domain.
 func plainLogin(login string) string {
 	at := strings.LastIndexByte(login, '@')
 	if at < 0 {

@@ -1,9 +1,9 @@
-// Package rules goes through the rules of a stage: the rows of policy.connect and
-// policy.rcpt, one after the other.
+// Package rules evaluates the rules of a policy stage (policy.connect, policy.rcpt or policy.content) in
+// order.
 //
-// A rule whose condition holds has effects, and may have a verdict. A verdict ends the
-// stage; without one the next rule is asked. What rules say of the mail is collected in an
-// Outcome, and nothing is done here: whoever asks tells the client, waits, and puts it on
-// record. An error means that nobody can tell now, and is never taken for a condition that
-// does not hold, unless the rule says so.
+// A matching rule has effects and may have a verdict, which ends the stage. The results are collected in an
+// Outcome; the caller replies, delays and stores them. An error is a temporary failure and is never treated as
+// a non-match, unless the rule sets Skip.
+//
+// Rules are read-only and may be evaluated by many sessions concurrently.
 package rules

@@ -10,40 +10,40 @@ import (
 	"quorumta/mail/header"
 )
 
-// MostDelay is the longest time that the rules of a stage have a client wait: it gives up
-// after five minutes (RFC 5321, section 4.5.3.2).
+// MostDelay is the longest delay that rules can impose. A client times out after five minutes (RFC 5321,
+// section 4.5.3.2).
 const MostDelay = time.Minute
 
-// Effects are what a rule says of mail without deciding about it. The zero value says nothing.
+// Effects are the actions of a rule other than its verdict. The zero value has none.
 type Effects struct {
-	// Set are variables, for later rules, routers and transports.
+	// Set assigns variables for later rules, routers and transports.
 	Set []Setting
-	// Add are fields for the header: "Name: value", or "" for none.
+	// Add lists header fields to add. Each yields "Name: value", or "" for none.
 	Add []Field
-	// Remove are names of fields that are taken out, or patterns, for header.Select.
+	// Remove lists names or patterns of header fields to remove, for header.Select.
 	Remove []string
-	// To are addresses that get the mail in the recipient's place, and Copy those that get it
-	// beside, with commas between them; "" for nobody. Only rules of content have them.
+	// To yields comma-separated addresses that replace the recipient, and Copy addresses that get a copy; ""
+	// means none.
 	To, Copy *policy.Template
-	// Journal are archives that get a journal report on the message, written as To is.
+	// Journal yields the archives that get a journal report, in the format of To.
 	Journal *policy.Template
-	// Delay is how long the client waits for its reply, as "5s" or "500ms".
+	// Delay yields the reply delay, such as "5s" or "500ms".
 	Delay *policy.Template
 }
 
-// Setting is a variable with its text.
+// Setting is a variable assignment.
 type Setting struct {
 	Name string
 	To   *policy.Template
 }
 
-// Field is a field of a header: written out, or made by an expression. One is nil.
+// Field is a header field given as a template or as an expression. Exactly one is set.
 type Field struct {
 	Written *policy.Template
 	Made    *policy.Text
 }
 
-// eval is what the effects come to for mail.
+// eval evaluates the effects for the mail in f.
 func (e *Effects) eval(f *policy.Facts) (said Said, delay time.Duration, err error) {
 	h := &said.Handling
 	for _, s := range e.Set {
@@ -76,7 +76,7 @@ func (e *Effects) eval(f *policy.Facts) (said Said, delay time.Duration, err err
 	return said, delay, err
 }
 
-// wait is how long the client waits.
+// evalDelay evaluates Delay and caps it at MostDelay.
 func (e *Effects) wait(f *policy.Facts) (delay time.Duration, err error) {
 	if e.Delay == nil {
 		return 0, nil
@@ -91,8 +91,8 @@ func (e *Effects) wait(f *policy.Facts) (delay time.Duration, err error) {
 	return max(0, min(delay, MostDelay)), nil
 }
 
-// eval is the field, or "" where there is none. What comes from strangers is a part of its
-// value, and never a name or a second field.
+// eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
+// or a second field.
 func (x *Field) eval(f *policy.Facts) (string, error) {
 	text, err := "", error(nil)
 	if x.Made != nil {
@@ -113,7 +113,8 @@ func (x *Field) eval(f *policy.Facts) (string, error) {
 	return policy.Plain(oneLine(text)), nil
 }
 
-// oneLine has blanks in the place of what would begin another line, marked or not.
+// replaceControls replaces control characters other than tab with spaces, whether or not they carry a taint
+// marker.
 func oneLine(text string) string {
 	return strings.Map(func(r rune) rune {
 		plain := r

@@ -12,33 +12,32 @@ import (
 	"quorumta/mail"
 )
 
-// Greylist has clients come again: those whose network, sender and recipient were not there
-// before. Programs that send spam often do not.
+// Greylist defers mail with a new combination of client network, sender and recipient. Spam software often
+// does not retry.
 type Greylist struct {
-	// For is how long a new one has to wait.
+	// For is how long a new combination is deferred.
 	For    time.Duration
 	Memory Memory
 }
 
-// Memory remembers for the whole cluster. It answers soon, whoever is silent.
+// Memory is the cluster-wide greylist store. Calls return promptly even if a node is unresponsive.
 type Memory interface {
-	// Seen notes that a key of a set was seen, to be remembered for the time keep at least, and
-	// returns for how long it has been known.
+	// Seen records a key for at least keep, and returns how long it has been known.
 	Seen(ctx context.Context, set, key string, keep time.Duration) (age time.Duration, known bool, err error)
 }
 
-// GreylistSet is the name of the set in which greylists remember.
+// GreylistSet is the name of the set that holds greylist entries.
 const GreylistSet = "greylist"
 
 const (
-	// chance is for how long a client may stay away before it is new again, and trust for how
-	// long one is known that has come again, after its last mail.
+	// pendingTTL is how long a new entry waits for a retry. passedTTL is how long an entry is kept after the
+	// last mail that passed.
 	chance, trust = 2 * 24 * time.Hour, 35 * 24 * time.Hour
-	// greylistTime bounds a question.
+	// greylistTimeout limits a greylist check.
 	greylistTime = 10 * time.Second
 )
 
-// decide defers mail that is new.
+// decide defers mail that was first seen less than g.For ago.
 func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), greylistTime)
 	defer cancel()
@@ -57,11 +56,11 @@ func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 	return policy.Decision{}, err
 }
 
-// numbers differ from message to message in the senders of many lists.
+// numbers matches digits, which vary per message in the senders of many mailing lists.
 var numbers = regexp.MustCompile(`[0-9]+`)
 
-// greylistKey is what is remembered of mail: the client's network, for big senders try again
-// from another host, the sender without what changes each time, and the recipient.
+// greylistKey returns the key for the mail in f: the client's network (large senders retry from other hosts),
+// the sender without its varying parts, and the recipient.
 func greylistKey(f *policy.Facts) string {
 	x := Counted(f)
 	client := x.ClientIP.String()

@@ -11,8 +11,8 @@ import (
 	"quorumta/mail"
 )
 
-// Restrictions are those of Postfix that access tables and policy services can name in the
-// place of an action. Safe for concurrent use.
+// Restrictions evaluates the Postfix restrictions that access tables and policy services can return instead of
+// an action. It is safe for concurrent use.
 type Restrictions struct {
 	env    *policy.Env
 	groups []string
@@ -21,28 +21,28 @@ type Restrictions struct {
 	compiled map[string]*policy.Condition
 }
 
-// NewRestrictions are those of a stage, whose expressions see the groups.
+// NewRestrictions returns the Restrictions for a stage whose expressions can use the given variable groups.
 func NewRestrictions(env *policy.Env, groups []string) *Restrictions {
 	return &Restrictions{env: env, groups: groups, compiled: map[string]*policy.Condition{}}
 }
 
-// mostCompiled bounds what is kept: tables name few.
+// maxCompiled limits the cache of compiled conditions. Tables use few.
 const mostCompiled = 1000
 
-// restriction refuses mail for which a condition holds. A %s in it is the word behind the name.
+// restriction rejects mail that matches If. A %s in If stands for the restriction's argument.
 type restriction struct {
 	If    string
 	Reply mail.Reply
 }
 
+// newReply returns a reply with the given codes and text.
 func refused(code int, enhanced, text string) mail.Reply {
 	return mail.Reply{Code: code, Enhanced: enhanced, Text: text}
 }
 
 const listed = "Rejected: listed on a DNS blocklist"
 
-// restrictions are the names with what they mean, and the replies that Postfix gives unless it
-// is told otherwise.
+// restrictions maps each name to its condition and its reply, with Postfix's default codes.
 var restrictions = map[string]restriction{
 	"reject_unknown_sender_domain":    {`!dns.takes_mail(sender.domain)`, refused(450, "4.1.8", "Sender domain does not accept mail")},
 	"reject_unknown_recipient_domain": {`!dns.takes_mail(rcpt.domain)`, refused(450, "4.1.2", "Recipient domain does not accept mail")},
@@ -62,17 +62,17 @@ var restrictions = map[string]restriction{
 	"reject_rhsbl_helo":               {`dnsbl(%s, client.helo) != ""`, refused(554, "5.7.1", listed)},
 	"reject_rhsbl_client":             {`dnsbl(%s, client.name) != ""`, refused(554, "5.7.1", listed)},
 	"reject_rhsbl_reverse_client":     {`dnsbl(%s, client.name) != ""`, refused(554, "5.7.1", listed)},
-	// Whom no rule accepts is refused in any case, and the protocol sees to the other one.
+	// No-ops: relaying is denied by default, and the protocol layer handles pipelining.
 	"reject_unauth_destination": {}, "defer_unauth_destination": {}, "reject_unauth_pipelining": {},
 }
 
-// permits are conditions on which later restrictions of a text are not asked. As OK does, they
-// open no relay.
+// permits maps each permit restriction to the condition that skips the remaining ones. Like OK, they do not
+// allow relaying.
 var permits = map[string]string{
 	"permit": "true", "permit_sasl_authenticated": `client.login != ""`, "permit_tls_all_clientcerts": `client.certificate != ""`,
 }
 
-// apply goes through the restrictions of a text, until one decides.
+// apply evaluates the restrictions in words until one decides, and stores the result in a.
 func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *answer) error {
 	try := false
 	for i := 0; i < len(words); i++ {
@@ -103,7 +103,8 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *a
 	return nil
 }
 
-// one asks a restriction: for an action, or whether the others are not to be asked.
+// evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
+// to be skipped.
 func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a *answer) (x policy.Action, ends bool, err error) {
 	if word == "reject" || word == "defer" || word == "defer_if_permit" || word == "defer_if_reject" {
 		x, err = policy.ParseAction(word)
@@ -121,7 +122,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 	r, ok := restrictions[word]
 	switch {
 	case strings.HasPrefix(word, "permit") && last:
-		return x, true, nil // what it permits goes on to the next rule, and so does all else
+		return x, true, nil // mail continues with the next rule whether or not it matches
 	case !ok || rs == nil:
 		return x, false, fmt.Errorf("%s is not supported in a table; write a policy rule instead", word)
 	case r.If == "":
@@ -137,7 +138,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 	return x, false, err
 }
 
-// holds evaluates a condition, which is compiled when it is first asked.
+// evalCondition evaluates expr, compiling and caching it on first use.
 func (rs *Restrictions) holds(expr string, f *policy.Facts) (bool, error) {
 	if rs == nil {
 		return false, fmt.Errorf("%s cannot be evaluated at this stage", expr)

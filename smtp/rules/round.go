@@ -12,32 +12,32 @@ import (
 	"quorumta/mail/parts"
 )
 
-// round goes through the rules of a stage, for one recipient or for several after each other.
+// evaluator evaluates the rules of a stage for one recipient, or for several in turn.
 type round struct {
 	rules []Rule
 	told  func(Step)
-	// known has what rules have said to which all recipients are the same, by the variables
-	// that they saw. It is nil where there is one recipient alone.
+	// cache holds the results of recipient-independent rules, by rule index and variables. It is nil if there
+	// is only one recipient.
 	known []map[string]*answer
-	// last holds the latest answer, so that rules need not allocate one each.
+	// last holds the latest result, to avoid an allocation per rule.
 	last answer
 }
 
-// answer is what a rule says about mail.
+// ruleResult is the result of evaluating one rule.
 type answer struct {
 	holds    bool
 	said     Said
 	delay    time.Duration
 	decision policy.Decision
-	// ifTaken and ifRefused are as those of an Outcome.
+	// ifTaken and ifRefused are as in Outcome.
 	ifTaken, ifRefused policy.Decision
-	// note is for the log.
+	// note is logged.
 	note string
 	warn bool
 	err  error
 }
 
-// shown is what the rule says for who wants to know.
+// displayDecision returns the rule's verdict, or else its conditional verdict, for logs and explanations.
 func (a *answer) shown() policy.Decision {
 	for _, d := range []policy.Decision{a.decision, a.ifTaken, a.ifRefused} {
 		if d.Do != "" {
@@ -47,7 +47,7 @@ func (a *answer) shown() policy.Decision {
 	return a.decision
 }
 
-// decide goes through the rules for the recipient of the facts, as Decide does.
+// decide implements Decide for the recipient in f.
 func (d *round) decide(f *policy.Facts) (Outcome, error) {
 	o := Outcome{Vars: f.Vars}
 	seen := d.vars(f.Vars)
@@ -67,7 +67,7 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 			o.Notes = append(o.Notes, Note{Rule: r.Name, Text: a.note, Warn: a.warn})
 		}
 		if a.err != nil || !a.holds || r.Try {
-			continue // a rule that fails has had no effect at all
+			continue // such a rule has no effects
 		}
 		if o.take(a); len(a.said.Handling.Vars) > 0 {
 			f.Vars, seen = o.Vars, d.vars(o.Vars)
@@ -80,15 +80,14 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 	return o, nil
 }
 
-// skips reports whether the rule is passed over where it fails with an error. A sender chooses whether
-// his message can be read: that must not lead past a rule that keeps mail out. Nor does a replay
-// guess what is not on record.
+// skipsOnError reports whether the rule is skipped after err. A sender can make a message unparsable on
+// purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
 func (r *Rule) skips(err error) bool {
 	admits := r.Do == policy.Accept || r.Do == "" && r.Verdict == nil && r.Greylist == nil
 	return r.Skip && !policy.NotKept(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
 }
 
-// Final is what becomes of the mail where the rules and whoever asks them have decided.
+// Final returns d, or the conditional verdict (IfTaken or IfRefused) that replaces it.
 func (o *Outcome) Final(d policy.Decision) policy.Decision {
 	switch {
 	case d.Do == policy.Reject && o.IfRefused.Do != "":
@@ -99,7 +98,7 @@ func (o *Outcome) Final(d policy.Decision) policy.Decision {
 	return d
 }
 
-// take has a rule's effects, and its verdict.
+// merge adds a rule's effects and verdicts to o.
 func (o *Outcome) take(a *answer) {
 	o.Vars, o.Delay = o.Vars.And(a.said.Handling.Vars), o.Delay+a.delay
 	if !a.said.isZero() {
@@ -116,8 +115,8 @@ func (o *Outcome) take(a *answer) {
 	}
 }
 
-// evaluate asks the i-th rule, unless it has said already what it says of this recipient. The
-// answer is nil where it does not hold, and good until the next call.
+// evaluate returns the result of rule i, and whether it came from the cache. The result is nil if the rule
+// does not match, and is valid until the next call.
 func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again bool) {
 	r := &d.rules[i]
 	once := d.known != nil && !r.Own
@@ -149,7 +148,7 @@ func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again 
 	return a, false
 }
 
-// vars is the same text for variables that are the same.
+// varsKey returns the cache key for a set of variables.
 func (d *round) vars(v mail.Vars) string {
 	if d.known == nil || len(v) == 0 {
 		return ""

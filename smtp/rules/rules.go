@@ -8,102 +8,100 @@ import (
 	"quorumta/mail"
 )
 
-// Rule is a row of a stage.
+// Rule is one rule of a policy stage.
 type Rule struct {
-	// Name stands in logs, traces, and with the message.
+	// Name appears in logs and traces, and is stored with the message.
 	Name string
-	// If says whether the rule is about this mail; nil: it always is.
+	// If selects the mail; nil matches all.
 	If *policy.Condition
-	// Effects are had before anything is decided.
+	// Effects are evaluated before the verdict.
 	Effects Effects
-	// Do decides; "" leaves it to Verdict, or to later rules.
+	// Do is the verdict. "" leaves it to Verdict or to later rules.
 	Do policy.Verdict
-	// Verdict gives a text as tables and services write it, for policy.ParseAction, and
-	// Restrictions are what such a text can name.
+	// Verdict yields an access table action for policy.ParseAction. Restrictions evaluates the restrictions
+	// that it may name.
 	Verdict      *policy.Text
 	Restrictions *Restrictions
-	// Provisional: mail that the rule takes is taken only if a later rule accepts it.
+	// Provisional makes an accept or hold depend on a later rule accepting the mail.
 	Provisional bool
-	// Greylist defers mail that is new; nil: none is.
+	// Greylist, if not nil, defers new mail.
 	Greylist *Greylist
-	// Reply is what the client is told where Do refuses, and Words its text if that is made
-	// of facts; the zero Reply means the verdict's own.
+	// Reply overrides the default reply of a rejection, and Words computes its text.
 	Reply mail.Reply
 	Words *policy.Template
-	// Try is for who wants to know what a rule would do: it does nothing, and says so.
+	// Try makes this a trial rule, which only logs what it would do.
 	Try bool
-	// Skip takes the rule for one that does not hold where nobody can tell.
+	// Skip treats an evaluation error as a non-match.
 	Skip bool
-	// Own: what the rule says hangs on the recipient, so that it is asked about each. Others
-	// are asked once about a message.
+	// Own marks a rule that depends on the recipient and is evaluated for each. Other rules are evaluated once
+	// per message.
 	Own bool
 }
 
-// Outcome is what the rules of a stage have come to.
+// Outcome is the combined result of a stage's rules.
 type Outcome struct {
-	// Decision is that of the rule that ended the stage; the zero one if none did.
+	// Decision comes from the rule that ended the stage, and is zero if none did.
 	policy.Decision
-	// IfTaken and IfRefused stand in the place of the decision where that takes or refuses
-	// the mail: rules are done with it, and whoever asks may still have to decide.
+	// IfTaken and IfRefused replace a decision that accepts or rejects the mail. The caller applies them if it
+	// makes that decision itself.
 	IfTaken, IfRefused policy.Decision
-	// Said is what rules have said of the mail, in order.
+	// Said holds the effects of the matching rules, in order.
 	Said []Said
-	// Vars are those of the mail after the last rule.
+	// Vars holds the variables after the last rule.
 	Vars mail.Vars
-	// Delay is how long the client is to wait for its reply.
+	// Delay is the reply delay.
 	Delay time.Duration
-	// Notes are for the log: what rules would have done, and why some were skipped.
+	// Notes holds the entries to log.
 	Notes []Note
 }
 
-// Said is what a rule has said of the mail that it is about.
+// Said holds the evaluated effects of one matching rule.
 type Said struct {
 	Rule     string
 	Handling mail.Handling
-	// To are who gets the mail in the recipient's place, if any do, and Copies who gets it
-	// beside.
+	// To, if not empty, replaces the recipient. Copies receive the mail in addition.
 	To, Copies []mail.Address
 	// Archives get a journal report on the message.
 	Archives []mail.Address
 }
 
+// isZero reports whether s has no effects.
 func (s *Said) isZero() bool {
 	return s.Handling.IsZero() && len(s.To)+len(s.Copies)+len(s.Archives) == 0
 }
 
-// Note is something about a rule that nobody but an operator sees.
+// Note is a log entry about a rule.
 type Note struct {
 	Rule string
-	// Would is what a rule on trial would have decided, with its reply.
+	// Would is the decision that a trial rule would have made.
 	Would policy.Decision
 	// Err is why a rule was skipped.
 	Err error
-	// Text is what a rule has said for the log, with Warn as a warning.
+	// Text is a message logged by the rule, as a warning if Warn is set.
 	Text string
 	Warn bool
 }
 
-// Step is what a rule came to, for who tries rules out.
+// Step is the result of one rule, for explaining a decision.
 type Step struct {
 	Rule string
-	// Rcpt is the recipient that it was asked about, where there are others of whom it may
-	// say something else; else null.
+	// Rcpt is set if the result may differ between the message's recipients.
 	Rcpt mail.Address
-	// Holds: the rule is about this mail.
+	// Holds reports whether the rule matched.
 	Holds bool
 	// Decision is its verdict, if it has one.
 	Decision policy.Decision
 	Err      error
 }
 
-// Decide goes through rules until one ends the stage. It sets the variables in the facts, for
-// the rules that follow. told, unless nil, is told of each rule. An error names the rule.
+// Decide evaluates rules until one ends the stage, updating f.Vars as it goes. explain, if not nil, receives
+// the result of each rule. An error names the failing rule.
 func Decide(rules []Rule, f *policy.Facts, told func(Step)) (Outcome, error) {
 	return (&round{rules: rules, told: told}).decide(f)
 }
 
-// evaluate has a rule say what it says, into a, which it returns. It changes nothing else. Most rules do
-// not hold: that is nil.
+// evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
+// unchanged.
 func (r *Rule) evaluate(f *policy.Facts, a *answer) *answer {
 	holds, err := r.If.Eval(f)
 	if err == nil && !holds {
@@ -118,7 +116,7 @@ func (r *Rule) evaluate(f *policy.Facts, a *answer) *answer {
 	}
 	a.said.Rule = r.Name
 	before := f.Vars
-	f.Vars = f.Vars.And(a.said.Handling.Vars) // its verdict sees what it sets
+	f.Vars = f.Vars.And(a.said.Handling.Vars) // the verdict sees the rule's own variables
 	if r.Verdict == nil {
 		a.decision, a.err = r.own(f)
 	} else if err := r.act(f, a); err != nil {
@@ -131,8 +129,8 @@ func (r *Rule) evaluate(f *policy.Facts, a *answer) *answer {
 	return a
 }
 
-// wait leaves it to later rules whether mail is taken that this one would take. What it holds
-// then is held all the same.
+// makeProvisional clears an accept or hold verdict, so that later rules decide. A hold still applies if they
+// accept.
 func (a *answer) wait() {
 	switch d := a.decision; d.Do {
 	case policy.Hold:
@@ -143,7 +141,7 @@ func (a *answer) wait() {
 	}
 }
 
-// own is the verdict that the rule has itself.
+// fixedDecision returns the decision of a rule without a Verdict expression, from Do or Greylist.
 func (r *Rule) own(f *policy.Facts) (policy.Decision, error) {
 	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
 	if r.Greylist != nil {

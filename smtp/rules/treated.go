@@ -5,15 +5,14 @@ import (
 	"quorumta/queue/event"
 )
 
-// Treated collects what rules say of the recipients of a transaction, for the record.
+// Treated collects the per-recipient policy actions of a transaction, to be stored with the message.
 type Treated struct {
 	List []event.Treatment
-	// places are where treatments stand in the list, by rule and what it says: the rules say
-	// the same of most recipients.
+	// indexes maps a rule and its actions to an index in List, since most recipients share the same actions.
 	places map[string]int
 }
 
-// Add notes what a stage has come to about the n-th recipient.
+// Add records the actions in o for recipient n.
 func (t *Treated) Add(n uint32, o *Outcome) {
 	for _, said := range o.Said {
 		if !said.Handling.IsZero() {
@@ -25,6 +24,7 @@ func (t *Treated) Add(n uint32, o *Outcome) {
 	}
 }
 
+// addTreatment applies x to recipient n, reusing an identical entry of List if there is one.
 func (t *Treated) one(n uint32, x event.Treatment) {
 	key := x.Rule + "\x00" + x.Handling.Key()
 	if x.Hold {

@@ -1,5 +1,4 @@
-// Package smtptest runs the mail servers that tests of SMTP are played
-// against, with configurations, spools and ports of their own. Each takes mail
-// for them.example into a mailbox that the test reads, and sends all other
-// mail on to a relay, which is the server under test.
+// Package smtptest runs Postfix, Exim and Dovecot for tests, each with its own configuration, spool and ports.
+// The MTAs deliver mail for them.example to a mailbox that the test reads, and relay all other mail to the
+// server under test. They stop when the test ends.
 package smtptest

@@ -48,9 +48,9 @@ passdb {
 }
 `
 
-// DovecotSASL runs Dovecot's authentication alone and returns the socket at
-// which Postfix asks it. users are lines "name:password". Tokens are asked after
-// at a URL to which each is appended (RFC 7662 by GET); "" where there are none.
+// DovecotSASL runs Dovecot's authentication service and returns its socket for Postfix. Each user is
+// "name:password". tokens is the introspection URL to which an OAuth token is appended (RFC 7662, by GET), or
+// "" to disable OAuth.
 func DovecotSASL(t testing.TB, tokens string, users ...string) string {
 	t.Helper()
 	server := program(t, "dovecot-core", "dovecot")

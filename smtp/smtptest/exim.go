@@ -69,8 +69,7 @@ begin authenticators
 %[7]s
 `
 
-// without is a configuration without the settings that others set: Exim takes
-// each but once.
+// removeOverridden removes from conf the settings that others defines, since Exim rejects duplicates.
 func without(conf, others string) string {
 	for line := range strings.Lines(others) {
 		name, _, _ := strings.Cut(line, " =")
@@ -82,11 +81,9 @@ func without(conf, others string) string {
 	return conf
 }
 
-// Exim runs one that sends to relay, host:port, by CHUNKING where that offers
-// it. It refuses no@them.example. Debian's package conflicts with that of
-// Postfix, so a copy of its files will do, with the user Debian-exim. Of more,
-// the first are settings, which win over those that it has, the second its
-// authenticators.
+// Exim starts an Exim that relays to relay (host:port), with CHUNKING if offered, and rejects no@them.example.
+// Debian's package conflicts with Postfix, so a copy of its files and the user Debian-exim are sufficient.
+// more[0] holds settings that override the defaults, and more[1] authenticators.
 func Exim(t testing.TB, relay string, more ...string) *Server {
 	t.Helper()
 	server := program(t, "exim4-daemon-light", "exim4")
@@ -94,7 +91,7 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	dir := room(t, "spool", "log", "mail")
 	for _, folder := range []string{"spool", "log", "mail"} {
 		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, folder)).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("chown: %v: %s", err, out)
 		}
 	}
 	host, to := "127.0.0.1", "25"

@@ -72,9 +72,9 @@ service anvil {
 }
 `
 
-// Mailboxes is a Dovecot whose users' password is "secret".
+// Mailboxes is a Dovecot mail store. Every user's password is "secret".
 type Mailboxes struct {
-	// Socket is where it takes mail by LMTP, and Address as well, host:port.
+	// Socket and Address (host:port) accept LMTP.
 	Socket, Address string
 	// Dir has a Maildir for each user: them.example/anna.
 	Dir string
@@ -86,9 +86,8 @@ type Mailboxes struct {
 	imap, pop3 int
 }
 
-// DovecotMailboxes prepares a Dovecot with a mailbox for each user, an address
-// that may be followed by a space and a quota as "storage=10K". It runs when it
-// is started.
+// DovecotMailboxes configures a Dovecot with one mailbox per user. A user is an address, optionally followed
+// by a space and a quota such as "storage=10K". Call Start to run it.
 func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	t.Helper()
 	const owner = 65534
@@ -129,14 +128,14 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	return d
 }
 
-// Start runs it until the test ends.
+// Start runs Dovecot until the test ends.
 func (d *Mailboxes) Start(t testing.TB) {
 	t.Helper()
 	start(t, d.said, nil, d.program, "-F", "-c", d.conf)
 	wait(t, "Dovecot's LMTP", func() bool { return isListening(t, d.Socket) })
 }
 
-// The clients are those of Python's library, which knows nothing of us.
+// The clients use Python's standard library, as an independent implementation.
 const imapClient = `
 import imaplib, json, sys
 box = imaplib.IMAP4("127.0.0.1", int(sys.argv[1]))
@@ -157,19 +156,19 @@ print(json.dumps(["".join(l.decode("latin-1") + "\r\n" for l in box.retr(n + 1)[
 box.quit()
 `
 
-// IMAP reads a user's mailbox by IMAP: whole messages with CRLF.
+// IMAP returns the messages in a user's mailbox, with CRLF line endings, fetched by IMAP.
 func (d *Mailboxes) IMAP(t testing.TB, user string) []string {
 	t.Helper()
 	return runClient(t, imapClient, d.imap, user)
 }
 
-// POP3 reads a user's mailbox by POP3: whole messages with CRLF.
+// POP3 returns the messages in a user's mailbox, with CRLF line endings, fetched by POP3.
 func (d *Mailboxes) POP3(t testing.TB, user string) []string {
 	t.Helper()
 	return runClient(t, pop3Client, d.pop3, user)
 }
 
-// runClient runs a client.
+// runClient runs a Python client script and returns the messages that it prints as JSON.
 func runClient(t testing.TB, script string, port int, user string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "python3", "-c", script, fmt.Sprint(port), user)

@@ -61,9 +61,9 @@ anvil unix - - n - 1 anvil
 postlog unix-dgram n - n - 1 postlogd
 `
 
-// Override is a configuration of Postfix with lines in place of those for the same keys. Each of its
-// programs warns of a key that is there twice, also the one that writes the log: that one then waits
-// for itself when many begin at once.
+// Override returns a Postfix configuration with settings replacing the lines for the same keys. Duplicates
+// must be avoided: every Postfix program warns about them, including the logger, which can deadlock on its own
+// warning.
 func Override(config string, settings []string) string {
 	for _, line := range settings {
 		key, _, _ := strings.Cut(line, "=")
@@ -73,15 +73,15 @@ func Override(config string, settings []string) string {
 	return config
 }
 
-// Postfix runs one that sends to relay, host:port; "" where it need not. It
-// refuses no@them.example. Lines of settings win over those that it has.
+// Postfix starts a Postfix that relays to relay (host:port, or "" for none) and rejects no@them.example.
+// settings override the defaults.
 func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	t.Helper()
 	program(t, "postfix", "postfix")
 	dir := room(t, "etc", "queue", "data", "mail")
 	for owner, folder := range map[string]string{"nobody": "mail", "postfix": "data"} {
 		if out, err := exec.Command("chown", owner, filepath.Join(dir, folder)).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("chown: %v: %s", err, out)
 		}
 	}
 	if host, port, err := net.SplitHostPort(relay); err == nil {

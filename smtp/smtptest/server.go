@@ -22,23 +22,22 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Domain is what the servers take mail for, into their mailbox.
+// Domain is the domain that the servers deliver to their mailbox.
 const Domain = "them.example"
 
-// patience is how long a test waits for what another program does.
+// waitTimeout limits how long a test waits for another program.
 const patience = 60 * time.Second
 
 // Server is a mail server that runs until the test ends.
 type Server struct {
 	// Address is where it receives mail, host:port.
 	Address string
-	// Config is the file that it is configured by.
+	// Config is the path of its configuration file.
 	Config string
 	inbox  string
 }
 
-// Arrivals waits for n messages in the mailbox and returns all that are there,
-// in no order, with LF for line ends.
+// Arrivals waits until the mailbox has n messages and returns all of them, unordered, with LF line endings.
 func (s *Server) Arrivals(t testing.TB, n int) []string {
 	t.Helper()
 	var contents []string
@@ -60,21 +59,21 @@ func (s *Server) Arrivals(t testing.TB, n int) []string {
 	return contents
 }
 
-// Body is a message without its header; both have LF for line ends.
+// Body returns the body of a message with LF line endings.
 func Body(content string) string {
 	_, body, _ := strings.Cut(content, "\n\n")
 	return body
 }
 
-// program is where a program stands that takes root to run.
+// requireRootProgram returns the path of a program from a Debian package, and requires the test to run as
+// root.
 func program(t testing.TB, debian, name string) string {
 	t.Helper()
 	testenv.Root(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
 	return testenv.Program(t, debian, name)
 }
 
-// start runs a program in the foreground until the test ends; end, if not nil,
-// ends it.
+// startProgram runs a program in the foreground until the test ends. end, if not nil, is called to stop it.
 func start(t testing.TB, log string, end func(), name string, args ...string) {
 	t.Helper()
 	out, err := os.Create(log)
@@ -102,8 +101,7 @@ func start(t testing.TB, log string, end func(), name string, args ...string) {
 	})
 }
 
-// room makes a folder that the server's own users can reach, with folders in
-// it.
+// sharedTempDir creates a temporary directory with the given subdirectories, accessible to the server's users.
 func room(t testing.TB, folders ...string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "smtptest")
@@ -122,6 +120,7 @@ func room(t testing.TB, folders ...string) string {
 	return dir
 }
 
+// writeFile writes formatted text to path, or fails the test.
 func write(t testing.TB, path, format string, args ...any) {
 	t.Helper()
 	if err := os.WriteFile(path, fmt.Appendf(nil, format, args...), 0o644); err != nil {
@@ -129,7 +128,7 @@ func write(t testing.TB, path, format string, args ...any) {
 	}
 }
 
-// awaitGreeting waits until a server speaks.
+// awaitGreeting waits until the server at address sends a 220 greeting.
 func awaitGreeting(t testing.TB, address string) {
 	t.Helper()
 	wait(t, "the greeting of "+address, func() bool {
@@ -148,7 +147,7 @@ func awaitGreeting(t testing.TB, address string) {
 	})
 }
 
-// wait asks until the answer is yes.
+// waitUntil polls a condition until it is true, and fails the test after waitTimeout.
 func wait(t testing.TB, what string, yes func() bool) {
 	t.Helper()
 	deadline := time.After(patience)
@@ -157,13 +156,13 @@ func wait(t testing.TB, what string, yes func() bool) {
 	for !yes() {
 		select {
 		case <-deadline:
-			t.Fatalf("%s did not come", what)
+			t.Fatalf("timed out waiting for %s", what)
 		case <-tick.C:
 		}
 	}
 }
 
-// isListening reports whether somebody listens at a socket.
+// isListening reports whether a Unix socket accepts connections.
 func isListening(t testing.TB, socket string) bool {
 	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", socket)
 	if err != nil {
@@ -173,8 +172,8 @@ func isListening(t testing.TB, socket string) bool {
 	return true
 }
 
-// Pair writes a certificate for a name that is its own root, and its key, both
-// in PEM, where the servers can read them.
+// Pair writes a self-signed certificate for name and its key as PEM files that the servers can read, and
+// returns their paths.
 func Pair(t testing.TB, name string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

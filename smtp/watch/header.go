@@ -1,4 +1,5 @@
-// Package watch sees the header of a message pass by.
+// Package watch scans the header of a message as it streams by, in bounded memory. A Header is not safe for
+// concurrent use.
 package watch
 
 import (
@@ -9,30 +10,29 @@ import (
 )
 
 const (
-	// fieldKept is how much of a field is kept.
+	// fieldKept is the number of bytes kept of a field.
 	fieldKept = 256
-	// lineKept is how much of a header line is looked at, and of a subject: its encoded words may be
+	// lineKept is the number of bytes examined of a line, and kept of a subject, whose encoded words may be
 	// four times as long as its text.
 	lineKept = 1024
 )
 
-// Header counts Received fields and keeps the beginnings of a few others, as they were
-// received, unfolded. The zero value is ready.
+// Header counts Received fields and keeps the unfolded start of a few others. The zero value is ready to use.
 type Header struct {
 	Received    int
 	MessageID   string
 	Traceparent string
-	// Over: the header is, and all that follows is the body.
+	// Over is set once the end of the header has been seen.
 	Over bool
 
 	subject     string
 	tlsRequired string
 	contentType string
-	line        []byte // the present line without its end, cut to lineKept
+	line        []byte // current line without its terminator, truncated to lineKept
 	field       *string
 }
 
-// Pass looks at the next octets of the content.
+// Pass scans the next bytes of the content.
 func (h *Header) Pass(p []byte) {
 	for !h.Over && len(p) > 0 {
 		i := bytes.IndexByte(p, '\n')
@@ -47,11 +47,12 @@ func (h *Header) Pass(p []byte) {
 	}
 }
 
+// bufferLine appends p to the current line, up to lineKept bytes.
 func (h *Header) keep(p []byte) {
 	h.line = append(h.line, p[:min(len(p), lineKept-len(h.line))]...)
 }
 
-// take looks at a whole line.
+// scanLine processes one complete header line.
 func (h *Header) take(line []byte) {
 	switch {
 	case len(line) == 0:
@@ -63,7 +64,7 @@ func (h *Header) take(line []byte) {
 	}
 }
 
-// begin looks at the first line of a field. The first field of a name counts.
+// beginField processes the first line of a field. Only the first field of each name is kept.
 func (h *Header) begin(line []byte) {
 	h.field = nil
 	name, value, ok := bytes.Cut(line, []byte(":"))
@@ -94,7 +95,7 @@ func (h *Header) begin(line []byte) {
 	h.add(value)
 }
 
-// add appends to the field that is being kept.
+// appendValue appends to the field that is being kept, if any.
 func (h *Header) add(value []byte) {
 	if h.field == nil {
 		return
@@ -116,8 +117,8 @@ func (h *Header) add(value []byte) {
 	*h.field = text
 }
 
-// Subject is the beginning of the subject, in UTF-8. Encoded words stay as they are, unless it is
-// too long with them.
+// Subject returns the start of the subject in UTF-8. Encoded words are decoded only if it would otherwise be
+// too long.
 func (h *Header) Subject() string {
 	text := encoded.Unlabelled(h.subject)
 	if len(text) > fieldKept {
@@ -126,8 +127,7 @@ func (h *Header) Subject() string {
 	return strings.ToValidUTF8(text[:min(len(text), fieldKept)], "")
 }
 
-// TLSOptional reports whether the header says TLS-Required: No (RFC 8689,
-// section 3), the only value there is.
+// TLSOptional reports whether the header has "TLS-Required: No", the only defined value (RFC 8689, section 3).
 func (h *Header) TLSOptional() bool {
 	return strings.EqualFold(strings.TrimSpace(h.tlsRequired), "no")
 }

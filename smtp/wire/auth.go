@@ -13,49 +13,45 @@ import (
 )
 
 const (
-	// longestAuth is the longest line of a login in octets, with its CR LF (RFC 4954,
-	// section 4).
+	// maxAuthLine is the maximum length of an AUTH line, including CRLF (RFC 4954, section 4).
 	longestAuth = 12288
-	// loginTime is how long all who are asked about a login may take.
+	// loginTimeout limits one authentication over all backends.
 	loginTime = 90 * time.Second
-	// failureRest is what a client waits longer after each login that fails, and
-	// mostFailures end its connection.
+	// failureDelay is the additional delay after each failed login. maxFailures of them close the connection.
 	failureRest  = time.Second
 	mostFailures = 4
 )
 
-// external is the mechanism of who is known without a password.
+// external is the SASL mechanism of clients that are identified without a password.
 const external = "EXTERNAL"
 
-// identity is what the client has shown of itself beyond its hello, and what it may do.
+// identity holds the client's TLS and authentication state.
 type identity struct {
-	tls   *tls.ConnectionState // nil in the clear
+	tls   *tls.ConnectionState // nil without TLS
 	login string
-	// mechanism is how it has logged in (RFC 4422).
+	// mechanism is the SASL mechanism used (RFC 4422).
 	mechanism string
-	since     time.Time // when it has logged in by a password; zero: it has not
-	failures  int       // logins that did not fit
-	mended    bool      // its lines may end with LF alone
+	since     time.Time // time of a password login, or zero
+	failures  int       // failed logins
+	mended    bool      // lines may end with a bare LF
 }
 
-// Login is who the client has logged in as, "" for nobody. Neither RSET nor another
-// EHLO ends that.
+// Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
 func (c *Conn) Login() string { return c.login }
 
-// Mechanism is how the client has logged in; it means nothing where nobody has.
+// Mechanism returns the SASL mechanism. It is meaningful only if Login is not empty.
 func (c *Conn) Mechanism() string { return c.mechanism }
 
-// LoggedIn is when the client has logged in by a password; the zero time where it has not.
+// LoggedIn returns the time of the client's password login, or the zero time.
 func (c *Conn) LoggedIn() time.Time { return c.since }
 
-// Identify says who the client is where that is known without its password. It is called
-// before Serve.
+// Identify sets the login of a client that is known without a password. It must be called before Serve.
 func (c *Conn) Identify(login string) { c.login, c.mechanism = login, external }
 
-// mayLogIn reports whether AUTH can be used: passwords are taken over TLS alone.
+// authAvailable reports whether AUTH is offered. It requires TLS.
 func (c *Conn) mayLogIn() bool { return c.o.Login != nil && c.tls != nil }
 
-// auth answers AUTH (RFC 4954). What a client says then is in no log and no reply.
+// auth handles AUTH (RFC 4954). The client's credentials never appear in logs or replies.
 func (c *Conn) auth(arg string) {
 	switch {
 	case c.o.Login == nil:
@@ -82,7 +78,7 @@ func (c *Conn) auth(arg string) {
 	}
 }
 
-// mechanisms are the ways to log in, as EHLO offers them.
+// authExtension returns the AUTH line of the EHLO reply.
 func (c *Conn) mechanisms() string {
 	if c.certified() != "" {
 		return "AUTH PLAIN LOGIN EXTERNAL"
@@ -90,7 +86,7 @@ func (c *Conn) mechanisms() string {
 	return "AUTH PLAIN LOGIN"
 }
 
-// certified is who the client is by its certificate, if it can log in by that.
+// certificateLogin returns the login that the client's certificate entitles it to, or "".
 func (c *Conn) certified() string {
 	if c.o.Certified == nil || c.tls == nil {
 		return ""
@@ -98,7 +94,7 @@ func (c *Conn) certified() string {
 	return c.o.Certified(c.tls)
 }
 
-// external logs the client in as whom its certificate names (RFC 4422, appendix A).
+// authExternal authenticates the client by its certificate (RFC 4422, appendix A).
 func (c *Conn) external(initial string) {
 	login := c.certified()
 	if login == "" {
@@ -108,7 +104,7 @@ func (c *Conn) external(initial string) {
 	as, ok := c.response(initial, "")
 	switch {
 	case !ok:
-	case as != "" && !strings.EqualFold(as, login): // one acts for nobody else here
+	case as != "" && !strings.EqualFold(as, login): // acting as another user is not supported
 		c.wrongLogin()
 	default:
 		c.login = login
@@ -116,7 +112,7 @@ func (c *Conn) external(initial string) {
 	}
 }
 
-// credentials asks for name and password; ok is false where the client has an answer.
+// readCredentials runs the PLAIN or LOGIN exchange. If ok is false, the failure has already been handled.
 func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 	switch c.mechanism {
 	case "PLAIN":
@@ -124,7 +120,7 @@ func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 		if !ok {
 			return "", "", false
 		}
-		// RFC 4616: for whom, who, password. One acts for nobody else here.
+		// RFC 4616: authzid, authcid, password. Acting as another user is not supported.
 		parts := strings.Split(message, "\x00")
 		if len(parts) != 3 {
 			c.give(501, 5, 5, 2, "Malformed PLAIN response: expected a user name and a password, each preceded by NUL")
@@ -144,8 +140,8 @@ func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 	return "", "", false
 }
 
-// response is what the client answers to a challenge, if it has not said it with the
-// command.
+// readSASLResponse returns the decoded initial response, or sends the challenge and reads one. If it returns
+// false, the failure has already been handled.
 func (c *Conn) response(initial, challenge string) (string, bool) {
 	switch initial {
 	case "":
@@ -162,13 +158,13 @@ func (c *Conn) response(initial, challenge string) (string, bool) {
 			return "", false
 		default:
 			if !c.broken(err) {
-				c.out.err = err // nobody hears what would be said now
+				c.out.err = err // the client is gone; suppress further replies
 			}
 			c.closing = true
 			return "", false
 		}
 		initial = string(line)
-	case "=": // RFC 4954, section 4: an empty one
+	case "=": // RFC 4954, section 4: an empty response
 		initial = ""
 	}
 	if initial == "*" {
@@ -183,7 +179,7 @@ func (c *Conn) response(initial, challenge string) (string, bool) {
 	return string(text), true
 }
 
-// logIn has the login checked. Others do not wait for that.
+// checkPassword verifies the credentials and sends the reply. It blocks only this connection.
 func (c *Conn) logIn(name, password string) {
 	if c.out.flush() != nil {
 		c.closing = true
@@ -206,13 +202,12 @@ func (c *Conn) logIn(name, password string) {
 	}
 }
 
-// isName reports whether a name can be anybody's: it may stand in logs later.
+// isValidUserName reports whether s is non-empty UTF-8 without control characters, and thus safe to log.
 func isName(s string) bool {
 	return s != "" && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// wrongLogin answers a login that does not fit, later each time: passwords are not
-// guessed here.
+// rejectLogin replies to a failed login after an increasing delay, to slow down password guessing.
 func (c *Conn) wrongLogin() {
 	c.failures++
 	rest := time.NewTimer(time.Duration(c.failures) * failureRest)

@@ -7,32 +7,31 @@ import (
 	"strings"
 )
 
-// errReset: the client gave the message up between two chunks.
+// errReset means that the client aborted the message between two chunks.
 var errReset = errors.New("the client aborted the message")
 
-// chunkReader strings the chunks of BDAT together (RFC 3030). Between chunks it
-// answers the one and reads the command of the next. Content that does not end
-// with CR LF is given one, so that it can go on by DATA.
+// chunkReader concatenates BDAT chunks (RFC 3030). Between chunks it sends the reply and reads the next
+// command. It appends CRLF to content that lacks a final one, so that it can be relayed with DATA.
 type chunkReader struct {
 	c     *Conn
 	guard guard
-	left  int64 // octets of the present chunk to come
-	size  int64 // of the present chunk
-	last  bool  // the present chunk is the last
-	err   error // of the connection, or errReset
+	left  int64 // unread bytes of the current chunk
+	size  int64 // size of the current chunk
+	last  bool  // the current chunk is the last
+	err   error // connection error or errReset
 }
 
-// bdat answers BDAT and the ones that follow it up to LAST.
+// bdat handles a BDAT command and the following ones up to LAST.
 func (c *Conn) bdat(arg string) {
 	size, last, ok := parseChunk(arg)
-	if !ok || c.mended { // there the octets are not as many as the client says
+	if !ok || c.mended { // normalizing line endings invalidates the byte count
 		c.unknownChunk()
 		return
 	}
 	r := &chunkReader{c: c, guard: newGuard(c.o.MaxMessage, c.o.MaxLine)}
 	withheld := c.offers().Withholds("CHUNKING")
 	if !c.tx.open || c.tx.recipients == 0 || withheld {
-		// The octets follow whatever the answer; RFC 3030, section 2.
+		// The chunk follows whatever the reply is (RFC 3030, section 2).
 		r.begin(size, last)
 		if err := r.finish(); err != nil {
 			c.contentBroken(err, r.guard.fault)
@@ -51,7 +50,7 @@ func (c *Conn) bdat(arg string) {
 	c.answered = present{verb: "DOT"}
 	switch broken := r.finish(); {
 	case r.err == errReset:
-		// What the client said instead is pending and will be answered.
+		// The command that aborted the message is pending and is handled next.
 		c.reset()
 	case broken != nil:
 		c.contentBroken(broken, r.guard.fault)
@@ -60,7 +59,7 @@ func (c *Conn) bdat(arg string) {
 	}
 }
 
-// parseChunk reads "size [LAST]".
+// parseChunk parses the BDAT argument, "size [LAST]".
 func parseChunk(arg string) (size int64, last, ok bool) {
 	number, rest, _ := strings.Cut(arg, " ")
 	n, err := strconv.ParseUint(number, 10, 63)
@@ -69,13 +68,14 @@ func parseChunk(arg string) (size int64, last, ok bool) {
 	return int64(n), last, err == nil && (rest == "" || last)
 }
 
-// unknownChunk ends the connection: how many octets follow is not known, and
-// they must not be taken for commands.
+// rejectInvalidChunk replies 501 and closes the connection. The chunk's length is unknown, and its bytes must
+// not be parsed as commands.
 func (c *Conn) unknownChunk() {
 	c.give(501, 5, 5, 4, "Syntax: BDAT size [LAST]; closing")
 	c.closing = true
 }
 
+// beginChunk starts a chunk and checks its size against the message size limit.
 func (r *chunkReader) begin(size int64, last bool) {
 	r.left, r.size, r.last = size, size, last
 	r.c.waitFor(true)
@@ -87,7 +87,7 @@ func (r *chunkReader) begin(size int64, last bool) {
 // Read implements io.Reader.
 func (r *chunkReader) Read(p []byte) (int, error) {
 	if len(p) < 2 {
-		return 0, io.ErrShortBuffer // room for the last CR LF
+		return 0, io.ErrShortBuffer // the final CRLF needs two bytes
 	}
 	for r.left == 0 && !r.last && r.err == nil && r.guard.fault == sound {
 		r.err = r.nextChunk()
@@ -107,9 +107,9 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// end is what Read does behind the last chunk.
+// readEnd implements Read after the last chunk: it returns a missing final CRLF, then io.EOF.
 func (r *chunkReader) end(p []byte) (int, error) {
-	r.c.in.shrink() // the session waits for its commit next
+	r.c.in.shrink() // the session now waits for its commit
 	r.guard.end()
 	if r.guard.fault != sound {
 		return 0, r.guard.fault.reply()
@@ -122,7 +122,7 @@ func (r *chunkReader) end(p []byte) (int, error) {
 	return n, nil
 }
 
-// take reads from the present chunk, which is not at its end.
+// readChunk reads from the current chunk, which must have bytes left.
 func (r *chunkReader) take(p []byte) (int, error) {
 	in := &r.c.in
 	if len(in.buffered()) == 0 {
@@ -139,7 +139,7 @@ func (r *chunkReader) take(p []byte) (int, error) {
 	return len(b), nil
 }
 
-// nextChunk answers the present chunk and reads commands up to the next BDAT.
+// nextChunk acknowledges the current chunk and handles commands up to the next BDAT.
 func (r *chunkReader) nextChunk() error {
 	c := r.c
 	c.answered = present{verb: "BDAT"}
@@ -171,8 +171,7 @@ func (r *chunkReader) nextChunk() error {
 	return io.ErrUnexpectedEOF
 }
 
-// finish drops the rest of a chunk that nobody wants. The chunks after it find
-// no transaction.
+// discardRest reads and drops the rest of the current chunk. Later chunks will find no transaction.
 func (r *chunkReader) finish() error {
 	if r.err != nil {
 		return r.err

@@ -7,19 +7,19 @@ import (
 	"unicode/utf8"
 )
 
-// command is a command line, taken apart.
+// command is a parsed command line.
 type command struct {
 	verb string // in upper case
 	arg  string // without surrounding spaces
 }
 
-// What a command line is refused for before its verb is looked at.
+// Errors for command lines that are rejected regardless of their verb.
 var (
 	errControl = errors.New("command contains control characters")
 	errNotUTF8 = errors.New("command is not valid UTF-8")
 )
 
-// parseCommand takes a line without its CR LF.
+// parseCommand parses a command line without its CRLF.
 func parseCommand(line []byte) (command, error) {
 	s := string(line)
 	if !utf8.ValidString(s) {
@@ -32,8 +32,7 @@ func parseCommand(line []byte) (command, error) {
 	return command{verb: strings.ToUpper(verb), arg: strings.Trim(arg, " ")}, nil
 }
 
-// known is the verb if it is one of SMTP's, else "?": what clients invent must
-// not become names of metrics.
+// verbLabel returns verb if it is an SMTP verb and "?" otherwise, so that clients cannot create metric labels.
 func known(verb string) string {
 	switch verb {
 	case "EHLO", "HELO", "MAIL", "RCPT", "DATA", "BDAT", "RSET", "NOOP", "QUIT", "STARTTLS", "VRFY", "EXPN", "HELP", "AUTH", "ETRN":
@@ -42,8 +41,8 @@ func known(verb string) string {
 	return "?"
 }
 
-// foreign reports verbs of other protocols: a browser that was led to an SMTP
-// port must not go on to its body.
+// isHTTPVerb reports whether verb is an HTTP method. A browser that was directed to an SMTP port must be
+// disconnected before it sends its request body.
 func foreign(verb string) bool {
 	switch verb {
 	case "GET", "POST", "PUT", "HEAD", "OPTIONS", "CONNECT", "DELETE", "PATCH", "TRACE", "PRI":
@@ -52,9 +51,8 @@ func foreign(verb string) bool {
 	return false
 }
 
-// helloName checks the argument of EHLO and HELO: a domain or an address
-// literal. Names that DNS would refuse are common and are taken; what would
-// upset a Received field is not.
+// parseHelloName validates the argument of EHLO or HELO. It allows names that are invalid in DNS, which are
+// common, but not characters that would corrupt a Received header.
 func helloName(arg string) (string, bool) {
 	if arg == "" || len(arg) > 255 || strings.ContainsAny(arg, " ()<>@,;\\\"") {
 		return "", false
@@ -62,9 +60,8 @@ func helloName(arg string) (string, bool) {
 	return arg, true
 }
 
-// cutPath splits what follows "FROM:" or "TO:" into the mailbox between < and
-// >, without its source route, and the parameters. Spaces before < are taken,
-// and so is a mailbox without < and >.
+// cutPath splits the argument of MAIL or RCPT into the path after keyword ("FROM:" or "TO:") and the
+// parameters. It tolerates spaces before "<" and missing angle brackets.
 func cutPath(arg, keyword string) (mailbox, rest string, ok bool) {
 	if len(arg) < len(keyword) || !strings.EqualFold(arg[:len(keyword)], keyword) {
 		return "", "", false
@@ -85,7 +82,7 @@ func cutPath(arg, keyword string) (mailbox, rest string, ok bool) {
 	return mailbox, rest, true
 }
 
-// pathEnd finds the > that is not within a quoted local-part.
+// pathEnd returns the index of the first ">" outside a quoted local part, or -1.
 func pathEnd(s string) int {
 	quoted := false
 	for i := 0; i < len(s); i++ {

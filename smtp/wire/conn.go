@@ -24,8 +24,8 @@ var (
 	errNoTLS    = errors.New("the TLS handshake failed")
 )
 
-// Conn is one connection. Its methods for sessions may be called from the
-// connection's goroutine alone, Drain from any.
+// Conn is the server side of one SMTP connection. Drain may be called from any goroutine, and the other
+// methods only from the connection's own.
 type Conn struct {
 	o    *Options
 	ctx  context.Context
@@ -37,52 +37,51 @@ type Conn struct {
 	hello   hello
 	identity
 	tx       transaction
-	pending  *command // read within BDAT and not yet answered
-	errors   int      // 5yz replies since the last accepted message
+	pending  *command // read between BDAT chunks and not yet handled
+	errors   int      // 5xx replies since the last accepted message
 	closing  bool
 	answered present
 	wait     wait
 	gate     gate
 }
 
-// present is the command that is being answered: the verb that replies are counted under, and what
-// followed it.
+// currentCommand is the command being handled: the verb under which replies are counted, and its argument.
 type present struct{ verb, arg string }
 
-// hello is how the client introduced itself.
+// hello is the client's EHLO or HELO.
 type hello struct {
 	name     string
-	extended bool // by EHLO
+	extended bool // EHLO was used
 }
 
-// transaction is what the wire must know of the mail transaction.
+// transaction is the protocol state of the mail transaction.
 type transaction struct {
 	open       bool             // MAIL was accepted
 	utf8       bool             // MAIL had SMTPUTF8
 	recipients int              // accepted
-	announced  int64            // SIZE, also of a MAIL that is refused
-	wishes     parameter.Wishes // of the newest MAIL
-	offers     parameter.Offers // what the client was offered then
+	announced  int64            // SIZE, even if MAIL was rejected
+	wishes     parameter.Wishes // from the latest MAIL
+	offers     parameter.Offers // extensions offered at that time
 }
 
-// wait is what the connection waits for.
+// readWait describes the current wait for input, from which read deadlines are computed.
 type wait struct {
 	content bool
 	since   time.Time
-	before  int64 // octets read when it began
+	before  int64 // bytes read before the wait began
 }
 
-// gate lets Drain end a connection that waits between transactions.
+// drainGate holds the state that lets Drain interrupt a connection between transactions.
 type gate struct {
 	mu       sync.Mutex
 	conn     net.Conn
 	between  bool
 	draining bool
-	ended    bool // nothing is waited for but the client's end
+	ended    bool // only waiting for the client to close
 }
 
-// NewConn makes a connection that Serve will speak on. conn is a *tls.Conn for
-// implicit TLS, whose handshake Serve does.
+// NewConn returns a connection for Serve. For implicit TLS, conn is a *tls.Conn and Serve performs the
+// handshake.
 func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	conn, socket := nonblocking(conn)
 	c := &Conn{o: o, ctx: ctx, conn: conn}
@@ -92,26 +91,24 @@ func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	return c
 }
 
-// Recorded stands for a connection of the past, for a session that is played again. It cannot be served.
+// Recorded returns a stub connection for replaying a session. It cannot be served.
 func Recorded(ctx context.Context, login string) *Conn {
 	return &Conn{ctx: ctx, identity: identity{login: login}}
 }
 
-// Wishes are what MAIL said that is not in MailOptions; they are there from the
-// session's Mail on.
+// Wishes returns the MAIL parameters that MailOptions lacks. They are set before the session's Mail is called.
 func (c *Conn) Wishes() parameter.Wishes { return c.tx.wishes }
 
-// Context ends when the server gives the connection up.
+// Context returns a context that ends when the server aborts the connection.
 func (c *Conn) Context() context.Context { return c.ctx }
 
-// Helo is the argument of the last EHLO or HELO, and whether it was EHLO.
+// Helo returns the argument of the last EHLO or HELO, and whether it was EHLO.
 func (c *Conn) Helo() (name string, extended bool) { return c.hello.name, c.hello.extended }
 
-// TLS is the state of the connection's TLS; nil in the clear.
+// TLS returns the TLS state, or nil without TLS.
 func (c *Conn) TLS() *tls.ConnectionState { return c.tls }
 
-// Drain has the connection end with 421 4.3.2 as soon as no transaction is
-// open on it.
+// Drain makes the connection close with 421 4.3.2 as soon as it has no open transaction.
 func (c *Conn) Drain() {
 	c.gate.mu.Lock()
 	defer c.gate.mu.Unlock()
@@ -123,11 +120,11 @@ func (c *Conn) Drain() {
 	if !c.gate.between {
 		until = time.Now().Add(min(c.o.Idle, drainingIdle))
 	}
-	_ = c.gate.conn.SetReadDeadline(until) // for a read that waits already
+	_ = c.gate.conn.SetReadDeadline(until) // affects a read in progress
 }
 
-// Serve speaks until the client quits, is given up, or the context ends. It
-// closes the connection.
+// Serve handles commands until the client quits, is disconnected or the context ends. It closes the
+// connection.
 func (c *Conn) Serve() {
 	stop := context.AfterFunc(c.ctx, func() { _ = c.conn.Close() })
 	defer stop()
@@ -146,7 +143,7 @@ func (c *Conn) Serve() {
 	}
 }
 
-// step answers one command and reports whether the connection goes on.
+// handleNext reads and handles one command, and reports whether the loop should continue.
 func (c *Conn) step() (goesOn bool) {
 	defer func() { goesOn = c.caught(recover()) || goesOn }()
 	cmd, err := c.next()
@@ -157,7 +154,7 @@ func (c *Conn) step() (goesOn bool) {
 	return true
 }
 
-// caught ends a connection whose session has panicked, and reports whether it has.
+// handlePanic takes the result of recover. After a panic it logs it, replies 421 and returns true.
 func (c *Conn) caught(panicked any) bool {
 	if panicked == nil {
 		return false
@@ -167,7 +164,7 @@ func (c *Conn) caught(panicked any) bool {
 	return true
 }
 
-// next reads the next command. Lines that are none are answered here.
+// readCommand returns the next command. It replies to malformed lines itself.
 func (c *Conn) next() (command, error) {
 	if p := c.pending; p != nil {
 		c.pending = nil
@@ -199,8 +196,8 @@ func (c *Conn) next() (command, error) {
 	return command{}, io.EOF
 }
 
-// broken ends a connection whose input failed: with a last word where the
-// client can still hear it. It reports whether the loop goes on, to flush it.
+// handleReadError queues a final reply for a read error if the client can still receive one, and reports
+// whether it did.
 func (c *Conn) broken(err error) bool {
 	c.answered = present{verb: "?"}
 	var timeout net.Error
@@ -222,7 +219,8 @@ func (c *Conn) broken(err error) bool {
 	return true
 }
 
-// reply answers the present command.
+// reply queues a reply to the current command. It marks the connection for closing after 421, 521 or too many
+// errors.
 func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	if c.closing {
 		return
@@ -241,11 +239,12 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	}
 }
 
+// replyStatus is reply with the enhanced status code given as three numbers.
 func (c *Conn) give(code, class, subject, detail int, text string) {
 	c.reply(code, gosmtp.EnhancedCode{class, subject, detail}, text)
 }
 
-// refuse tells an error of a session, which should be an SMTPError.
+// replyError sends an SMTPError as the reply. Any other error is logged and becomes 451.
 func (c *Conn) refuse(err error) {
 	var e *gosmtp.SMTPError
 	if !errors.As(err, &e) {
@@ -256,12 +255,12 @@ func (c *Conn) refuse(err error) {
 	c.reply(e.Code, enhancedOf(e), e.Message)
 }
 
-// waitFor starts the clock of a command, or of content.
+// startTimeout starts the timeout for a command, or for content.
 func (c *Conn) waitFor(content bool) {
 	c.wait = wait{content: content, since: time.Now(), before: c.in.total}
 }
 
-// beforeRead flushes the replies and bounds the read that follows.
+// beforeRead flushes the replies and sets the deadline of the next read.
 func (c *Conn) beforeRead() error {
 	if err := c.out.flush(); err != nil {
 		return err
@@ -289,20 +288,22 @@ func (c *Conn) beforeRead() error {
 	return c.conn.SetReadDeadline(deadline)
 }
 
+// drainingBetween reports whether the connection is draining and has no open transaction.
 func (g *gate) drainingBetween() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.draining && g.between
 }
 
+// set records whether the connection is between transactions, and the net.Conn that Drain must interrupt.
 func (g *gate) set(between bool, conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.between, g.conn = between, conn
 }
 
-// linger lets the client read our last words: closing with input unread would
-// reset the connection and lose them.
+// linger half-closes the connection and briefly discards input. Closing with unread input would reset the
+// connection and lose the final reply.
 func (c *Conn) linger() {
 	const most, patience = 256 << 10, time.Second
 	half, ok := c.conn.(interface{ CloseWrite() error })
@@ -318,9 +319,10 @@ func (c *Conn) linger() {
 	}
 }
 
+// logout ends the current session, if any.
 func (c *Conn) logout() {
 	if c.session != nil {
-		_ = c.session.Logout() // go-smtp's contract gives the error no meaning
+		_ = c.session.Logout() // go-smtp gives this error no meaning
 		c.session = nil
 	}
 }

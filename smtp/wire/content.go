@@ -6,37 +6,38 @@ import (
 	"io"
 )
 
-// errTooMuch: a refused message goes on and on; the connection is given up.
+// errTooMuch means that a rejected message continues far beyond the size limit. The connection is closed.
 var errTooMuch = errors.New("the client keeps sending a rejected message")
 
-// lineStart says where in its lines the content stands.
+// lineStart says whether the scan is at the start of a line, and how the previous line ended.
 type lineStart uint8
 
 const (
 	midLine lineStart = iota
-	// afterCRLF: a dot here is the transparency's or the end's.
+	// afterCRLF is where a dot is dot-stuffing or the end of the content.
 	afterCRLF
-	// afterLF: behind a bare LF. A lone dot here ends nothing for us, but may
-	// for another server.
+	// afterLF follows a bare LF. A lone dot here does not end the content for us, but may for another server.
 	afterLF
 )
 
-// guard watches content for what must not be in it. The first fault stays.
+// contentValidator checks the size, line lengths, line endings and NUL bytes of content. It keeps the first
+// fault.
 type guard struct {
-	max   int64 // octets of content
-	line  int   // octets of a line with its CR LF
+	max   int64 // maximum content size
+	line  int   // maximum line length, including CRLF
 	size  int64
-	col   int  // octets of the present line so far
-	cr    bool // the octet before was CR
+	col   int  // length of the current line so far
+	cr    bool // the previous byte was CR
 	at    lineStart
 	fault fault
 }
 
+// newContentValidator returns a validator with the given limits on content size and line length.
 func newGuard(size int64, line int) guard {
 	return guard{max: size, line: line, at: afterCRLF}
 }
 
-// scan looks at the next octets of the content.
+// scan validates the next bytes of the content.
 func (g *guard) scan(p []byte) {
 	for len(p) > 0 {
 		n := g.run(p, false)
@@ -47,10 +48,9 @@ func (g *guard) scan(p []byte) {
 	}
 }
 
-// run looks at lines that are as they should be, many at once, and returns how
-// many octets that were; with dots it stops before a line that begins with
-// one. Zero: what comes next must be looked at. It costs one search a line,
-// and that no LF stands alone shows in their number.
+// scanValidLines is the fast path: it consumes well-formed lines and returns the number of bytes, or zero if
+// scanLine is needed. With dots, it stops before a line that starts with a dot. It makes one search per line
+// and detects bare LFs by counting all LFs.
 func (g *guard) run(p []byte, dots bool) int {
 	if g.cr || g.fault != sound {
 		return 0
@@ -64,7 +64,7 @@ func (g *guard) run(p []byte, dots bool) int {
 		if col+i+len("\r\n") > g.line {
 			break
 		}
-		if n+i+1 >= len(p) { // the line has not come to its end
+		if n+i+1 >= len(p) { // the line is incomplete
 			n, col = n+i, col+i
 			break
 		}
@@ -90,8 +90,7 @@ func (g *guard) run(p []byte, dots bool) int {
 	return n
 }
 
-// look looks at the octets up to and including the next LF, and returns how
-// many that were.
+// scanLine validates the bytes up to and including the next LF, and returns their number.
 func (g *guard) look(p []byte) int {
 	i := bytes.IndexByte(p, '\n')
 	if i < 0 {
@@ -113,7 +112,7 @@ func (g *guard) look(p []byte) int {
 	return i + 1
 }
 
-// text looks at octets without LF.
+// scanText validates part of a line, which must not contain LF.
 func (g *guard) text(p []byte) {
 	if len(p) == 0 {
 		return
@@ -127,7 +126,7 @@ func (g *guard) text(p []byte) {
 	}
 }
 
-// count looks at what can be told without lines.
+// checkSizeAndNUL adds p to the size and performs the checks that do not depend on lines.
 func (g *guard) count(p []byte) {
 	if g.size += int64(len(p)); g.size > g.max {
 		g.fail(tooBig)
@@ -137,21 +136,22 @@ func (g *guard) count(p []byte) {
 	}
 }
 
-// end looks at the end of the content.
+// checkEnd rejects content that ends with a bare CR.
 func (g *guard) end() {
 	if g.cr {
 		g.fail(bareCR)
 	}
 }
 
+// fail records f unless there is an earlier fault.
 func (g *guard) fail(f fault) {
 	if g.fault == sound {
 		g.fault = f
 	}
 }
 
-// skip reads content that nobody wants up to its end, but not for ever: a
-// client that goes on far beyond the limit is cut off.
+// discard reads and drops content up to its end. It returns errTooMuch if the client continues far beyond the
+// size limit.
 func (g *guard) skip(next func([]byte) (int, error)) error {
 	limit := 2*g.max + largeBuffer
 	scratch := make([]byte, 4<<10)
@@ -168,16 +168,16 @@ func (g *guard) skip(next func([]byte) (int, error)) error {
 	}
 }
 
-// dotReader decodes what follows DATA (RFC 5321, section 4.5.2). Read fails
-// with a fault as soon as it is found; io.EOF means that the content has ended
-// and is sound.
+// dotReader decodes the content of DATA (RFC 5321, section 4.5.2). Read fails as soon as it finds a fault;
+// io.EOF means that the content is complete and valid.
 type dotReader struct {
 	in    *reader
 	guard guard
 	done  bool
-	err   error // of the connection, or the reply to smuggling
+	err   error // connection error, or the reply to SMTP smuggling
 }
 
+// newDotReader returns a dotReader with the given limits on content size and line length.
 func newDotReader(in *reader, size int64, line int) *dotReader {
 	return &dotReader{in: in, guard: newGuard(size, line)}
 }
@@ -194,7 +194,7 @@ func (d *dotReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// finish reads to the end of the content. An error is the connection's.
+// discardRest reads and drops the rest of the content. After an error the connection is unusable.
 func (d *dotReader) finish() error {
 	if d.done {
 		return nil
@@ -202,7 +202,7 @@ func (d *dotReader) finish() error {
 	return d.guard.skip(d.next)
 }
 
-// next decodes as much as is at hand, and waits only for the first octet.
+// decode decodes the buffered input into p. It blocks only for the first byte.
 func (d *dotReader) next(p []byte) (int, error) {
 	n := 0
 	for n < len(p) {
@@ -236,8 +236,7 @@ func (d *dotReader) next(p []byte) (int, error) {
 	return 0, nil
 }
 
-// dot deals with a dot at the start of a line and reports whether the end of
-// the content, or of the connection, was found.
+// handleDot handles a dot at the start of a line. It reports whether the content ended or an error occurred.
 func (d *dotReader) dot() bool {
 	at := d.guard.at
 	d.guard.at = midLine
@@ -258,7 +257,7 @@ func (d *dotReader) dot() bool {
 	switch {
 	case strict && at == afterCRLF:
 		d.in.advance(3)
-		d.in.shrink() // the session waits for its commit next
+		d.in.shrink() // the session now waits for its commit
 		d.done = true
 		d.guard.end()
 		return true
@@ -272,7 +271,8 @@ func (d *dotReader) dot() bool {
 	return false
 }
 
-// copy copies lines as they stand, or what must be looked at of one.
+// copyLines validates buffered lines and copies them to p, stopping before a leading dot. It returns the
+// number of bytes.
 func (d *dotReader) copy(p []byte) int {
 	b := d.in.buffered()
 	b = b[:min(len(b), len(p))]
@@ -285,7 +285,7 @@ func (d *dotReader) copy(p []byte) int {
 	return n
 }
 
-// unexpected tells the end of the connection from the end of the content.
+// unexpectedEOF converts io.EOF, so that a closed connection is not mistaken for the end of the content.
 func unexpected(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF

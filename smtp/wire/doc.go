@@ -1,19 +1,14 @@
-// Package wire speaks the server's side of SMTP on one connection (RFC 5321),
-// and hands what it understood to a session. It offers PIPELINING, CHUNKING,
-// STARTTLS, AUTH, DSN, SIZE, SMTPUTF8 and LIMITS. The session has go-smtp's contract:
-// Session, MailOptions, RcptOptions, SMTPError. This package decides nothing
-// about mail.
+// Package wire implements the server side of SMTP (RFC 5321) on one connection and passes the parsed commands
+// to a session. It supports PIPELINING, CHUNKING, STARTTLS, AUTH, DSN, SIZE, SMTPUTF8 and LIMITS. Sessions use
+// go-smtp's types: Session, MailOptions, RcptOptions and SMTPError. This package makes no policy decisions.
+// One goroutine serves each connection.
 //
 // Invariants:
 //
-//   - A line ends with CR LF and with nothing else; content ends with
-//     CR LF . CR LF and with nothing else. Bare CR, bare LF and NUL are refused
-//     wherever they stand, so that no other server can read the same octets as
-//     another message.
-//   - Replies are written when the input has run dry, before the connection
-//     waits: one write answers a pipelined group.
-//   - Memory of a connection is bounded whatever the client sends, and small
-//     while it waits.
-//   - Every wait ends: a command within the idle time-out, content within the
-//     idle time-out at each read and at a minimum rate over all.
+//   - Only CRLF ends a line, and only CRLF "." CRLF ends content. Bare CR, bare LF and NUL are rejected
+//     everywhere (but see Conn.Mend), so that no other server can parse the same bytes as a different message.
+//   - Replies are flushed just before the connection waits for input, so one write answers a pipelined group.
+//   - A connection's memory is bounded whatever the client sends, and small while it is idle.
+//   - Every wait has a deadline. A command must arrive within the idle timeout. Content must meet the idle
+//     timeout on each read and a minimum rate overall.
 package wire

@@ -2,8 +2,7 @@ package wire
 
 import gosmtp "github.com/emersion/go-smtp"
 
-// fault is what is wrong with a command or with content; the zero fault is
-// none.
+// fault identifies a defect in a command or in content. The zero value means none.
 type fault uint8
 
 const (
@@ -17,8 +16,8 @@ const (
 	needsUTF8
 )
 
-// faults are the replies. Faults of content reach the session's Read at once,
-// and the client when the content has ended.
+// faults holds the reply for each fault. The session's Read returns a content fault immediately; the client
+// gets it when the content ends.
 var faults = [...]gosmtp.SMTPError{
 	bareLF:    {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 5, 2}, Message: "Message contains a bare LF; lines must end with CR LF (RFC 5321, 2.3.8)"},
 	bareCR:    {Code: 550, EnhancedCode: gosmtp.EnhancedCode{5, 5, 2}, Message: "Message contains a bare CR; lines must end with CR LF (RFC 5321, 2.3.8)"},
@@ -29,5 +28,5 @@ var faults = [...]gosmtp.SMTPError{
 	needsUTF8: {Code: 553, EnhancedCode: gosmtp.EnhancedCode{5, 6, 7}, Message: "Non-ASCII addresses require SMTPUTF8"},
 }
 
-// reply is what the client is told; f is not sound.
+// reply returns the SMTP reply for f, which must not be noFault.
 func (f fault) reply() *gosmtp.SMTPError { return &faults[f] }

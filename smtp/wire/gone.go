@@ -10,24 +10,22 @@ import (
 )
 
 const (
-	// lookEvery is how often we look whether a client that waits for a reply is still there.
+	// disconnectPollInterval is how often Attend checks whether the client is still connected.
 	lookEvery = time.Second
-	// longestWait is how long clients wait for the reply to a message (RFC 5321, section
-	// 4.5.3.2.6).
+	// clientTimeout is how long clients wait for the reply to a message (RFC 5321, section 4.5.3.2.6).
 	longestWait = 10 * time.Minute
 )
 
-// ErrGone is the cause with which the context of Attend ends.
+// ErrGone is the cancellation cause of the context that Attend returns.
 var ErrGone = errors.New("the client disconnected or stopped waiting")
 
-// Attend returns a context that ends soon after the client has hung up while it waits for a
-// reply, or after the time that clients wait. That lasts until stop is called; then the context
-// has ended for that cause, or never does.
+// Attend returns a context that is canceled with ErrGone soon after the waiting client disconnects, or after
+// clientTimeout. Once stop has returned, Attend no longer cancels it.
 func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	var mu sync.Mutex // owns over
+	var mu sync.Mutex // guards over
 	over, until := false, time.Now().Add(longestWait)
-	// Who has sent more already, as QUIT, may have closed its side, and reads our reply.
+	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
 	look := c.in.socket != nil && len(c.in.buffered()) == 0
 	_, secure := c.conn.(*tls.Conn)
 	var timer *time.Timer
@@ -52,8 +50,8 @@ func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func(
 	}
 }
 
-// ended reports whether the other side has closed the connection, without reading from it. In TLS
-// it says so in an alert.
+// peerClosed reports whether the peer has closed the connection, without consuming input. With TLS, a pending
+// alert counts as closing.
 func (s *socket) ended(secure bool) bool {
 	var head [6]byte
 	n, err := 0, error(nil)
@@ -68,6 +66,6 @@ func (s *socket) ended(secure bool) bool {
 	case err != nil || n == 0:
 		return true
 	}
-	const alert, data, sealedAlert = 21, 23, 19 // the last is the length of one in TLS 1.3
+	const alert, data, sealedAlert = 21, 23, 19 // record types, and the length of a TLS 1.3 alert
 	return secure && n >= 5 && (head[0] == alert || head[0] == data && head[3] == 0 && head[4] == sealedAlert)
 }

@@ -8,16 +8,15 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// Greeting is how a client is met. The zero Greeting greets it at once.
+// Greeting specifies how to greet a client. The zero value greets it immediately.
 type Greeting struct {
-	// Refuse is what it is told in the place of a greeting; nil: it is greeted.
+	// Refuse, if not nil, is sent instead of the greeting.
 	Refuse *gosmtp.SMTPError
-	// Silence is how long it waits for the greeting. Programs that send and do not listen
-	// speak before, and are refused.
+	// Silence delays the greeting. Early talkers are rejected.
 	Silence time.Duration
 }
 
-// meet greets the client, or tells it why not.
+// sendGreeting greets or rejects the client, as Options.Meet decides.
 func (c *Conn) meet() {
 	defer func() { c.caught(recover()) }()
 	c.answered = present{verb: "CONNECT"}
@@ -27,7 +26,7 @@ func (c *Conn) meet() {
 	}
 	switch {
 	case g.Refuse != nil:
-		// RFC 5321, section 4.2.4.2 and 3.8: no other codes refuse a connection.
+		// RFC 5321, sections 4.2.4.2 and 3.8: only these codes can reject a connection.
 		code := 554
 		if g.Refuse.Code/100 == 4 {
 			code = 421
@@ -42,7 +41,7 @@ func (c *Conn) meet() {
 	}
 }
 
-// silent waits, and reports whether the client did, too. It has no buffer meanwhile.
+// awaitSilence waits for the given time and reports whether the client sent nothing.
 func (c *Conn) silent(most time.Duration) bool {
 	until := time.Now().Add(most)
 	before := c.in.before

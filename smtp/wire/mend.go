@@ -2,33 +2,32 @@ package wire
 
 import "io"
 
-// mender gives lines that end with LF alone their CR, for clients that are known to send
-// such: behind it there is no other. Where content ends is told by the client's first line:
+// crlfNormalizer converts bare LF to CRLF for clients that are allowed to send it. The client's first line
+// determines what ends the content:
 //
-//   - It ended with LF: so do all, and "LF . LF" is an end.
-//   - It ended with CR LF: then "CR LF . CR LF" alone is one. A lone dot beside a bare LF
-//     came with a message that others wrote, and stays a part of it (as ".." on the way to
-//     who reads on): they would begin a message of their own behind it.
+//   - If it ended with LF, all lines are assumed to, and LF "." LF ends the content.
+//   - If it ended with CRLF, only CRLF "." CRLF does. A lone dot next to a bare LF then comes from a message
+//     written by a third party, who could use it to smuggle in another message. It is dot-stuffed and stays in
+//     the content.
 type mender struct {
 	src  io.Reader
-	owed []byte // mended, and not read yet
+	owed []byte // normalized but not yet read
 
 	told   bool // the first line has ended
-	strict bool // with CR LF
-	cr     bool // the octet before was CR
-	bare   bool // the line before ended with LF alone
-	begins bool // a line begins here
-	dot    bool // it is a dot so far
+	strict bool // it ended with CRLF
+	cr     bool // the previous byte was CR
+	bare   bool // the previous line ended with a bare LF
+	begins bool // at the start of a line
+	dot    bool // the line so far is a single dot
 }
 
-// Read implements io.Reader. Errors are the connection's own: one means that there is
-// nothing to read yet.
+// Read implements io.Reader. It passes on the connection's errors, including EAGAIN.
 func (m *mender) Read(p []byte) (int, error) {
 	if len(m.owed) > 0 {
 		return m.give(p), nil
 	}
-	// Octets become two at most, and one of them three. They are read into the end of p,
-	// where nothing is written before it has been looked at.
+	// Each byte expands to at most two, and one of them to three. Read into the end of p, so that the output
+	// never overtakes the input.
 	if k := (len(p) - 1) / 2; k > 0 {
 		in := p[len(p)-k:]
 		n, err := m.src.Read(in)
@@ -40,13 +39,14 @@ func (m *mender) Read(p []byte) (int, error) {
 	return m.give(p), err
 }
 
+// readPending moves pending output to p and returns the number of bytes.
 func (m *mender) give(p []byte) int {
 	n := copy(p, m.owed)
 	m.owed = m.owed[n:]
 	return n
 }
 
-// mend appends octets to out as they ought to be.
+// appendNormalized appends in to out with its line endings normalized.
 func (m *mender) mend(out, in []byte) []byte {
 	for _, c := range in {
 		alone := c == '\n' && !m.cr
@@ -69,7 +69,7 @@ func (m *mender) mend(out, in []byte) []byte {
 	return out
 }
 
-// Mend has the client's lines end with LF alone if it likes. It is called before Serve.
+// Mend allows the client to end lines with a bare LF. It must be called before Serve.
 func (c *Conn) Mend() {
 	c.mended = true
 	c.in.src = &mender{src: c.in.src}

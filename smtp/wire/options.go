@@ -11,85 +11,80 @@ import (
 	"quorumta/smtp/wire/parameter"
 )
 
-// Backend makes sessions.
+// Backend creates sessions.
 type Backend interface {
-	// NewSession is called from the connection's goroutine at each EHLO and
-	// HELO, so also after STARTTLS; the session before gets Logout first. An
-	// error is told the client in the place of the welcome.
+	// NewSession is called on the connection's goroutine for each EHLO and HELO, after the previous session's
+	// Logout. An error is sent as the reply.
 	NewSession(c *Conn) (gosmtp.Session, error)
 }
 
-// Options says how connections are spoken with. It is shared by connections
-// and neither copied nor changed. Sizes and counts must be positive unless zero is explained.
+// Options configures connections, which share it. It must not be copied or modified. Sizes and counts must be
+// positive unless zero is documented.
 type Options struct {
-	// Hostname stands in the greeting and in the answer to EHLO.
+	// Hostname appears in the greeting and the EHLO reply.
 	Hostname string
-	// Greeting is what the client hears first. It begins with a host name, and has the
-	// word ESMTP in it. "" means Hostname, ESMTP and our name.
+	// Greeting is the text of the 220 reply. It begins with a host name and contains the word ESMTP. The
+	// default is Hostname + " ESMTP quorumta".
 	Greeting string
-	// Backend makes the sessions.
+	// Backend creates the sessions.
 	Backend Backend
-	// TLS is used by STARTTLS; nil: it is not offered.
+	// TLS, if not nil, enables STARTTLS.
 	TLS *tls.Config
-	// RequireTLS refuses MAIL in the clear (530 5.7.0).
+	// RequireTLS rejects MAIL without TLS (530 5.7.0).
 	RequireTLS bool
-	// MayRequireTLS says whether senders may demand REQUIRETLS (RFC 8689) now;
-	// it is offered over TLS alone. Nil: they may not.
+	// MayRequireTLS reports whether REQUIRETLS (RFC 8689) is currently available; nil means never. It is
+	// offered only over TLS.
 	MayRequireTLS func() bool
-	// Login returns who has the name and the password, "" where they do not fit. It is
-	// called from the connection's goroutine, with a time-out; an error means that nobody
-	// can tell now. It tells the log itself why somebody is refused. Nil: nobody can log in.
+	// Login verifies credentials and returns the login, or "" if they are wrong. It is called on the
+	// connection's goroutine with a timeout, and must log rejections itself. An error is a temporary failure.
+	// If Login is nil, AUTH is disabled.
 	Login func(ctx context.Context, name, password string) (login string, err error)
-	// Certified returns who a client is by the certificate that it has shown: it may log in
-	// by EXTERNAL. "" where that says nothing, and nil: nobody does.
+	// Certified, if not nil, returns the login that a client certificate grants through AUTH EXTERNAL, or "".
 	Certified func(*tls.ConnectionState) (login string)
-	// Offers says what the client of a connection, whose context is given, is
-	// offered of what not every client is. Nil: nothing.
+	// Offers, if not nil, returns the client-specific extensions for a connection's context.
 	Offers func(context.Context) parameter.Offers
-	// Meet says how a client is met, before it is greeted and after the handshake of
-	// implicit TLS. Nil: all are greeted at once.
+	// Meet, if not nil, decides how to greet a client. With implicit TLS it is called after the handshake.
 	Meet func(*Conn) Greeting
-	// Now is the wall clock; nil: time.Now.
+	// Now is the wall clock (default time.Now).
 	Now func() time.Time
-	// MaxMessage is the largest content in bytes, announced by SIZE.
+	// MaxMessage is the maximum content size in bytes, announced by SIZE.
 	MaxMessage int64
-	// MaxRecipients is announced by LIMITS; further ones get 452 4.5.3.
+	// MaxRecipients is announced by LIMITS. Further recipients get 452 4.5.3.
 	MaxRecipients int
-	// MaxCommand is the longest command line in octets with its CR LF.
+	// MaxCommand is the maximum length of a command line, including CRLF.
 	MaxCommand int
-	// MaxLine is the longest line of content in octets with its CR LF.
+	// MaxLine is the maximum length of a content line, including CRLF.
 	MaxLine int
-	// MaxErrors closes the connection when so many replies in a row since the
-	// last accepted message were 5yz; zero: never.
+	// MaxErrors is the number of 5xx replies since the last accepted message that closes the connection. Zero
+	// means no limit.
 	MaxErrors int
-	// Idle is how long a command, or the next octets of content, may take.
+	// Idle is the timeout for a command or for the next bytes of content.
 	Idle time.Duration
-	// MinRate is how fast content must come on average, octets per second,
-	// once Idle has passed; zero: 500.
+	// MinRate is the minimum average rate of content in bytes per second, after a grace period of Idle
+	// (default 500).
 	MinRate int64
-	// Observe is called for each reply with the command that it answers, in
-	// upper case: one of the known verbs, "CONNECT" for the greeting, "DOT" for
-	// what answers content, else "?". Nil: nobody.
+	// Observe, if not nil, is called for each reply. verb is a known uppercase verb, "CONNECT" for the
+	// greeting, "DOT" for the reply to content, or "?".
 	Observe func(verb string, code int)
-	// Refused is called for each reply that keeps a client from handing in mail, on the connection's
-	// goroutine. Nil: nobody.
+	// Refused, if not nil, is called on the connection's goroutine for each reply that rejects or defers mail.
 	Refused func(*Conn, Refusal)
-	// Log gets panics of sessions and failed handshakes; nil: slog.Default.
+	// Log receives session panics and failed handshakes (default slog.Default).
 	Log *slog.Logger
 
-	buffers buffers // of the readers
+	buffers buffers // shared by the readers
 }
 
 const (
 	defaultMinRate = 500
-	// handshakeTime is what TLS may take.
+	// handshakeTimeout limits a TLS handshake.
 	handshakeTime = 30 * time.Second
-	// writeTime is what a client may take to read replies.
+	// writeTimeout limits a write of replies.
 	writeTime = time.Minute
-	// drainingIdle replaces a longer Idle while the server drains.
+	// drainingIdle caps Idle while the server is draining.
 	drainingIdle = 30 * time.Second
 )
 
+// minRate returns MinRate or its default.
 func (o *Options) minRate() int64 {
 	if o.MinRate > 0 {
 		return o.MinRate
@@ -97,6 +92,7 @@ func (o *Options) minRate() int64 {
 	return defaultMinRate
 }
 
+// greeting returns Greeting or its default.
 func (o *Options) greeting() string {
 	if o.Greeting == "" {
 		return o.Hostname + " ESMTP quorumta"
@@ -104,8 +100,10 @@ func (o *Options) greeting() string {
 	return o.Greeting
 }
 
+// mayRequireTLS reports whether REQUIRETLS is currently available.
 func (o *Options) mayRequireTLS() bool { return o.MayRequireTLS != nil && o.MayRequireTLS() }
 
+// offers returns the result of Offers, or the zero value if it is nil.
 func (o *Options) offers(ctx context.Context) parameter.Offers {
 	if o.Offers == nil {
 		return parameter.Offers{}
@@ -113,6 +111,7 @@ func (o *Options) offers(ctx context.Context) parameter.Offers {
 	return o.Offers(ctx)
 }
 
+// now returns the time from Now, or from time.Now if it is nil.
 func (o *Options) now() time.Time {
 	if o.Now == nil {
 		return time.Now()
@@ -120,6 +119,7 @@ func (o *Options) now() time.Time {
 	return o.Now()
 }
 
+// log returns Log or its default.
 func (o *Options) log() *slog.Logger {
 	if o.Log != nil {
 		return o.Log
@@ -127,6 +127,7 @@ func (o *Options) log() *slog.Logger {
 	return slog.Default()
 }
 
+// observe passes a reply to Observe, if it is set.
 func (o *Options) observe(verb string, code int) {
 	if o.Observe != nil {
 		o.Observe(verb, code)

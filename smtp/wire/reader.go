@@ -10,17 +10,15 @@ import (
 )
 
 const (
-	// smallBuffer is what commands are read into, if they are not longer.
+	// smallBuffer is the buffer size for commands, unless MaxCommand is larger.
 	smallBuffer = 4 << 10
-	// largeBuffer is used while content comes in.
+	// largeBuffer is the buffer size for content.
 	largeBuffer = 64 << 10
-	// endless is how many times its limit a line may exceed before it is not
-	// waited for any longer.
+	// maxSkipFactor is the multiple of its limit after which an overlong line is no longer skipped.
 	endless = 32
 )
 
-// What is wrong with a command line. All but errEndless leave the reader
-// behind the line.
+// Command line errors. errBareLF, errBareCR, errNUL and errTooLong leave the reader after the line.
 var (
 	errBareLF   = errors.New("line ends with a bare LF")
 	errBareCR   = errors.New("line contains a bare CR")
@@ -30,36 +28,37 @@ var (
 	errNoBuffer = errors.New("the read buffer is full")
 )
 
-// buffers are what readers share.
+// buffers holds the pools that readers share.
 type buffers struct {
 	small, large sync.Pool // of *[]byte
 }
 
-// reader buffers what a client sends. Before each read that may wait it calls
-// before, which flushes replies and sets the deadline.
+// reader buffers a client's input. Before each read that may block it calls before, which flushes replies and
+// sets the deadline.
 type reader struct {
 	src    io.Reader
-	socket *socket // under src, if it can be waited for without a buffer
+	socket *socket // underlies src if it supports waiting without a buffer
 	before func() error
 	pools  *buffers
-	room   int                   // of the small buffer: at least that of a command line
-	logins bool                  // lines of AUTH may have longestAuth
+	room   int                   // size of the small buffer; holds a command line
+	logins bool                  // AUTH lines may be maxAuthLine long
 	ready  func(fd uintptr) bool // tryRead
-	failed error                 // what tryRead came to
+	failed error                 // result of tryRead
 
 	buf   []byte
-	held  *[]byte // buf, if it is of the pools
+	held  *[]byte // buf, if it came from a pool
 	large bool
 	r, w  int   // buf[r:w] is unread
-	total int64 // octets read so far
+	total int64 // bytes read so far
 }
 
-// buffered is what can be read without waiting.
+// buffered returns the bytes that can be read without blocking.
 func (r *reader) buffered() []byte { return r.buf[r.r:r.w] }
 
+// advance consumes n buffered bytes.
 func (r *reader) advance(n int) { r.r += n }
 
-// fill waits for more input, which may be any number of octets above zero.
+// fill blocks until at least one more byte is buffered.
 func (r *reader) fill() error {
 	if r.r == r.w && !r.large && r.socket != nil {
 		return r.await()
@@ -94,7 +93,7 @@ func (r *reader) fill() error {
 	return io.ErrNoProgress
 }
 
-// need waits until n octets are buffered; n is small.
+// ensureBuffered blocks until n bytes are buffered. n must be small.
 func (r *reader) need(n int) error {
 	for r.w-r.r < n {
 		if err := r.fill(); err != nil {
@@ -104,8 +103,7 @@ func (r *reader) need(n int) error {
 	return nil
 }
 
-// await waits for input and has no buffer until there is some: most
-// connections wait most of the time.
+// awaitInput waits for input without holding a buffer, since most connections are idle most of the time.
 func (r *reader) await() error {
 	if err := r.before(); err != nil {
 		return err
@@ -120,8 +118,8 @@ func (r *reader) await() error {
 	return r.failed
 }
 
-// tryRead reads if there is something to read, and reports whether it has come
-// to a result; the buffer is given back if not.
+// tryRead makes a nonblocking read and reports whether it got data or an error. If not, it releases the
+// buffer.
 func (r *reader) tryRead(fd uintptr) bool {
 	r.swap(&r.pools.small, r.room)
 	r.socket.fd = int(fd)
@@ -129,7 +127,7 @@ func (r *reader) tryRead(fd uintptr) bool {
 	r.socket.fd = noFD
 	switch {
 	case n > 0:
-		err = nil // of what TLS has seen behind it: the next read has it again
+		err = nil // TLS returns the error again on the next read
 	case err == syscall.EAGAIN:
 		r.release()
 		return false
@@ -140,7 +138,7 @@ func (r *reader) tryRead(fd uintptr) bool {
 	return true
 }
 
-// swap takes another buffer for what is unread, and gives the old one back.
+// swapBuffer moves the unread bytes to a buffer from pool and releases the old buffer.
 func (r *reader) swap(pool *sync.Pool, size int) {
 	p, _ := pool.Get().(*[]byte)
 	if p == nil || len(*p) < size {
@@ -152,7 +150,7 @@ func (r *reader) swap(pool *sync.Pool, size int) {
 	r.held, r.buf, r.w = p, *p, n
 }
 
-// release gives the buffer back with what is unread in it.
+// release returns the buffer to its pool and drops any unread bytes.
 func (r *reader) release() {
 	switch {
 	case r.held == nil:
@@ -164,7 +162,7 @@ func (r *reader) release() {
 	r.held, r.buf, r.large, r.r, r.w = nil, nil, false, 0, 0
 }
 
-// enlarge takes a large buffer for content.
+// useLargeBuffer switches to a large buffer for content.
 func (r *reader) enlarge() {
 	if !r.large {
 		r.swap(&r.pools.large, largeBuffer)
@@ -172,7 +170,7 @@ func (r *reader) enlarge() {
 	}
 }
 
-// shrink gives the large buffer back, if what is unread fits the small one.
+// releaseLargeBuffer returns the large buffer to its pool if the unread bytes fit in a small one.
 func (r *reader) shrink() {
 	switch unread := r.w - r.r; {
 	case !r.large:
@@ -183,9 +181,8 @@ func (r *reader) shrink() {
 	}
 }
 
-// line reads a command line of at most limit octets with its CR LF and returns
-// it without them; it is valid until the next call. A line that ends with LF
-// alone is over, too: a client that sends such lines waits for an answer.
+// readLine reads a line of at most limit bytes including CRLF, and returns it without CRLF. It is valid until
+// the next call. A bare LF ends the line with an error, since such a client is waiting for a reply.
 func (r *reader) line(limit int) ([]byte, error) {
 	searched := 0
 	for {
@@ -211,7 +208,7 @@ func (r *reader) line(limit int) ([]byte, error) {
 	}
 }
 
-// most is how long a line may be that begins with b.
+// lineLimit returns the maximum length of a line that starts with b. AUTH lines may be longer than limit.
 func (r *reader) most(b []byte, limit int) int {
 	const auth = "AUTH "
 	if r.logins && len(b) >= len(auth) && strings.EqualFold(string(b[:len(auth)]), auth) {
@@ -220,7 +217,7 @@ func (r *reader) most(b []byte, limit int) int {
 	return limit
 }
 
-// skipLine drops a line that is too long.
+// skipLine discards an overlong line and returns errTooLong, or errEndless if it does not end.
 func (r *reader) skipLine(limit int) error {
 	for skipped := 0; skipped < limit*endless; {
 		b := r.buffered()
@@ -237,6 +234,7 @@ func (r *reader) skipLine(limit int) error {
 	return errEndless
 }
 
+// checkLine strips the final CRLF from b, and rejects bare LF, bare CR and NUL.
 func checkLine(b []byte) ([]byte, error) {
 	if len(b) < 2 || b[len(b)-2] != '\r' {
 		return nil, errBareLF

@@ -7,26 +7,26 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// Refusal is a reply that keeps a client from handing in mail.
+// Refusal describes a reply that rejected or deferred a client's mail.
 type Refusal struct {
-	// Stage is what was refused: connect, ehlo, auth, mail, rcpt or data.
+	// Stage is connect, ehlo, auth, mail, rcpt or data.
 	Stage string
-	// Address is that of a MAIL or RCPT, as the client has written it; "<>" for the null sender.
+	// Address is the path of MAIL or RCPT as the client wrote it, or "<>" for the null sender.
 	Address string
 	Reply   string
-	// Size is what a MAIL has announced, or the limit that a content has gone beyond; else 0.
+	// Size is the size announced by MAIL, or the limit that the content exceeded, or 0.
 	Size int64
 }
 
-// stages are the verbs whose refusals count.
+// stages maps the verbs whose rejections are reported to their stage.
 var stages = map[string]string{
 	"CONNECT": "connect", "EHLO": "ehlo", "HELO": "ehlo", "AUTH": "auth", "MAIL": "mail", "RCPT": "rcpt", "DATA": "data", "BDAT": "data", "DOT": "data",
 }
 
-// noteRefusal tells of a reply, if it is a refusal. What only follows from an earlier one is none:
-// a client that does not wait for replies sends RCPT and DATA after a MAIL that was refused.
+// reportRefusal passes a rejection to Options.Refused. It ignores follow-up errors, such as those for RCPT and
+// DATA pipelined after a rejected MAIL.
 func (c *Conn) noteRefusal(code int, enhanced gosmtp.EnhancedCode, text string) {
-	tooMany := c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors // the command has had its reply
+	tooMany := c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors // the command's own reply was already reported
 	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
 		return
 	}
@@ -56,5 +56,5 @@ func (c *Conn) noteRefusal(code int, enhanced gosmtp.EnhancedCode, text string) 
 	c.o.Refused(c, r)
 }
 
-// Session is the one of the last EHLO; nil before.
+// Session returns the session of the last EHLO or HELO, or nil.
 func (c *Conn) Session() gosmtp.Session { return c.session }

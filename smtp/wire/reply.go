@@ -11,21 +11,20 @@ import (
 )
 
 const (
-	// replyLine is the longest text of a reply line: 512 octets with code,
-	// enhanced code and CR LF (RFC 5321, section 4.5.3.1.5).
+	// maxReplyText keeps a reply line within 512 bytes, including its codes and CRLF (RFC 5321, section
+	// 4.5.3.1.5).
 	replyLine = 490
-	// replyRoom is after how many octets replies are written although more
-	// input is at hand.
+	// flushThreshold is the number of buffered reply bytes that forces a flush even if more input is pending.
 	replyRoom = 16 << 10
-	// replyKept is the largest buffer a waiting connection keeps.
+	// maxIdleReplyBuffer is the largest reply buffer kept after a flush.
 	replyKept = 1 << 10
 )
 
-// replies gathers replies until they are flushed.
+// replyWriter buffers replies until they are flushed.
 type replies struct {
 	conn net.Conn
 	buf  []byte
-	err  error // the first; nothing is written after it
+	err  error // first write error; nothing is written after it
 }
 
 // add appends a reply. Each line of the text becomes a line of the reply, with
@@ -50,11 +49,11 @@ func (w *replies) add(code int, enhanced gosmtp.EnhancedCode, text string) {
 		w.buf = append(w.buf, '\r', '\n')
 	}
 	if len(w.buf) >= replyRoom {
-		_ = w.flush() // the error stays in w.err and stops the next read
+		_ = w.flush() // w.err keeps the error and stops the next read
 	}
 }
 
-// flush writes what has been gathered.
+// flush writes the buffered replies.
 func (w *replies) flush() error {
 	if w.err != nil || len(w.buf) == 0 {
 		return w.err
@@ -69,7 +68,7 @@ func (w *replies) flush() error {
 	return w.err
 }
 
-// clean keeps a text to one line of printable characters.
+// sanitizeReplyLine truncates s to maxReplyText and replaces control characters with spaces.
 func clean(s string) string {
 	if len(s) > replyLine {
 		s = strings.ToValidUTF8(s[:replyLine], "")
@@ -82,8 +81,8 @@ func clean(s string) string {
 	}, s)
 }
 
-// enhancedOf is the reply's enhanced code, or the plain one of its class (RFC
-// 2034 wants one in every 2yz, 4yz and 5yz reply).
+// enhancedCode returns the enhanced code of e, or the generic one for its class. RFC 2034 requires one in
+// every 2xx, 4xx and 5xx reply.
 func enhancedOf(e *gosmtp.SMTPError) gosmtp.EnhancedCode {
 	if e.EnhancedCode != gosmtp.EnhancedCodeNotSet {
 		return e.EnhancedCode

@@ -7,26 +7,25 @@ import (
 	"syscall"
 )
 
-// noFD is the file descriptor of a socket whose reads wait.
+// noFD is the value of socket.fd while reads block.
 const noFD = -1
 
-// socket is a TCP connection whose reads do not wait while fd is set: they
-// return syscall.EAGAIN then, which a *tls.Conn above it takes as temporary.
+// socket is a TCP connection whose reads are nonblocking while fd is set. They then return syscall.EAGAIN,
+// which a *tls.Conn on top treats as temporary.
 type socket struct {
 	*net.TCPConn
 	raw syscall.RawConn
-	fd  int // within raw.Read, else noFD
+	fd  int // set during raw.Read, otherwise noFD
 }
 
-// Secure is the server's side of a connection in TLS from its beginning, for
-// NewConn.
+// Secure wraps conn in server-side implicit TLS, for NewConn.
 func Secure(conn net.Conn, config *tls.Config) *tls.Conn {
 	conn, _ = nonblocking(conn)
 	return tls.Server(conn, config)
 }
 
-// nonblocking returns a connection to speak on, and the socket under it if it
-// has one.
+// wrapSocket wraps a TCP connection in a socket. It returns the connection to use and the underlying socket,
+// or nil if there is none.
 func nonblocking(conn net.Conn) (net.Conn, *socket) {
 	switch conn := conn.(type) {
 	case *net.TCPConn:
@@ -43,6 +42,7 @@ func nonblocking(conn net.Conn) (net.Conn, *socket) {
 	return conn, nil
 }
 
+// Read implements io.Reader. It does not block while s.fd is set.
 func (s *socket) Read(b []byte) (int, error) {
 	if s.fd == noFD {
 		return s.TCPConn.Read(b)

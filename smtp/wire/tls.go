@@ -9,8 +9,7 @@ import (
 	gosmtp "github.com/emersion/go-smtp"
 )
 
-// startTLS answers STARTTLS (RFC 3207). The state is as after the greeting
-// then: what was said in the clear is forgotten.
+// startTLS handles STARTTLS (RFC 3207). It resets the connection to its state after the greeting.
 func (c *Conn) startTLS(cmd command) {
 	switch {
 	case !c.plain(cmd):
@@ -22,7 +21,7 @@ func (c *Conn) startTLS(cmd command) {
 		c.give(502, 5, 5, 1, "TLS is not offered")
 		return
 	case len(c.in.buffered()) > 0:
-		// What was sent in the clear must not count as said under TLS.
+		// Plaintext input must not be treated as if it had been sent over TLS.
 		c.give(521, 5, 5, 1, "Data received after STARTTLS before the handshake; closing")
 		return
 	}
@@ -46,7 +45,7 @@ func (c *Conn) startTLS(cmd command) {
 	}
 }
 
-// handshake reports whether TLS is on.
+// handshake performs the TLS handshake and reports whether it succeeded.
 func (c *Conn) handshake(conn *tls.Conn) bool {
 	ctx, cancel := context.WithTimeout(c.ctx, handshakeTime)
 	defer cancel()
@@ -62,9 +61,8 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	return true
 }
 
-// Refuse tells a client that is not to be served why, by 421 with the enhanced
-// code, and closes. It takes patience at most, which a *tls.Conn needs for its
-// handshake; in the clear a few octets fit into the socket's buffer.
+// Refuse sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a
+// plaintext reply fits in the socket buffer.
 func Refuse(conn net.Conn, code gosmtp.EnhancedCode, text string, patience time.Duration) {
 	w := replies{}
 	w.add(421, code, text)

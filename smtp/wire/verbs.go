@@ -11,7 +11,7 @@ import (
 	"quorumta/smtp/wire/parameter"
 )
 
-// handle answers one command. Verbs that need EHLO say so themselves.
+// handle dispatches one command. Each handler checks its own preconditions.
 func (c *Conn) handle(cmd command) {
 	switch cmd.verb {
 	case "EHLO", "HELO":
@@ -55,12 +55,13 @@ func (c *Conn) handle(cmd command) {
 	}
 }
 
-// Hearer is a session that is told of commands that nobody here knows.
+// Hearer is an optional interface of sessions that handle unknown commands.
 type Hearer interface {
-	// Unknown returns an SMTPError where the client is to hear another reply than the usual one.
+	// Unknown returns an SMTPError to replace the default reply, or nil.
 	Unknown(command string) error
 }
 
+// handleUnknown replies to an unknown command, after offering it to the session.
 func (c *Conn) unknown(cmd command) {
 	if h, ok := c.session.(Hearer); ok {
 		if err := h.Unknown(strings.TrimSpace(cmd.verb + " " + cmd.arg)); err != nil {
@@ -71,7 +72,7 @@ func (c *Conn) unknown(cmd command) {
 	c.give(500, 5, 5, 2, "Command not recognized")
 }
 
-// plain refuses an argument where none belongs.
+// requireNoArgument reports whether cmd has no argument, and replies 501 if it has one.
 func (c *Conn) plain(cmd command) bool {
 	if cmd.arg == "" {
 		return true
@@ -80,6 +81,7 @@ func (c *Conn) plain(cmd command) bool {
 	return false
 }
 
+// handleHello handles EHLO and HELO by starting a new session.
 func (c *Conn) greet(cmd command) {
 	name, ok := helloName(cmd.arg)
 	if !ok {
@@ -102,7 +104,7 @@ func (c *Conn) greet(cmd command) {
 	c.reply(250, gosmtp.NoEnhancedCode, c.o.Hostname+"\n"+strings.Join(c.extensions(), "\n"))
 }
 
-// extensions are the lines of the answer to EHLO.
+// extensions returns the extension lines of the EHLO reply.
 func (c *Conn) extensions() []string {
 	offers := c.offers()
 	list := []string{
@@ -131,16 +133,17 @@ func (c *Conn) extensions() []string {
 	return append(list, offers.Extensions(c.o.now())...)
 }
 
-// offers are what the client is offered of what not every client is.
+// offers returns the client-specific extensions for this connection.
 func (c *Conn) offers() parameter.Offers {
 	offers := c.o.offers(c.ctx)
 	offers.Auth = c.mayLogIn()
 	if c.mended {
-		offers.Withheld = append(offers.Withheld, "CHUNKING") // it counts octets
+		offers.Withheld = append(offers.Withheld, "CHUNKING") // normalization would break its byte counts
 	}
 	return offers
 }
 
+// mail handles the MAIL command.
 func (c *Conn) mail(arg string) {
 	c.tx.announced = 0
 	switch {
@@ -186,6 +189,7 @@ func (c *Conn) mail(arg string) {
 	c.give(250, 2, 1, 0, "Ok")
 }
 
+// rcpt handles the RCPT command.
 func (c *Conn) rcpt(arg string) {
 	if !c.tx.open {
 		c.give(503, 5, 5, 1, "Send MAIL first")
@@ -217,7 +221,7 @@ func (c *Conn) rcpt(arg string) {
 	c.give(250, 2, 1, 5, "Ok")
 }
 
-// ready reports whether content may come, and says why not.
+// requireRecipients reports whether the transaction is ready for content, and replies with an error if not.
 func (c *Conn) ready() bool {
 	switch {
 	case !c.tx.open:
@@ -230,6 +234,7 @@ func (c *Conn) ready() bool {
 	return false
 }
 
+// data handles the DATA command and the content that follows.
 func (c *Conn) data(arg string) {
 	if arg != "" {
 		c.give(501, 5, 5, 4, "DATA takes no argument")
@@ -251,7 +256,8 @@ func (c *Conn) data(arg string) {
 	c.contentEnded(err, d.guard.fault)
 }
 
-// whole guards against a session that says yes to content it did not read.
+// requireFullRead returns errUnread if a session accepted content without reading all of it, and err
+// otherwise.
 func whole(err error, ended bool) error {
 	if !ended && accepts(err) {
 		return errUnread
@@ -259,15 +265,15 @@ func whole(err error, ended bool) error {
 	return err
 }
 
-// accepts reports whether a session took the message: an SMTPError with a code
-// 2yz is go-smtp's way to choose the text of success.
+// isAccepted reports whether the result of Session.Data accepts the message. In go-smtp, an SMTPError with a
+// 2xx code is a custom success reply.
 func accepts(err error) bool {
 	var e *gosmtp.SMTPError
 	return err == nil || errors.As(err, &e) && e.Code/100 == 2
 }
 
-// contentEnded answers content that has come to its end. A fault of the
-// content comes before what the session made of the part that it saw.
+// replyToContent replies at the end of the content and resets the transaction. A content fault takes
+// precedence over the session's result.
 func (c *Conn) contentEnded(err error, f fault) {
 	if f == sound && accepts(err) {
 		c.errors = 0
@@ -283,11 +289,11 @@ func (c *Conn) contentEnded(err error, f fault) {
 	c.reset()
 }
 
-// contentBroken ends a connection in the middle of content: it cannot be told
-// any more where the next command starts.
+// abortContent closes the connection after an error inside the content, since the start of the next command is
+// unknown.
 func (c *Conn) contentBroken(err error, f fault) {
 	if c.closing {
-		return // it was said why
+		return // the reason has already been sent
 	}
 	var e *gosmtp.SMTPError
 	switch {
@@ -296,7 +302,7 @@ func (c *Conn) contentBroken(err error, f fault) {
 	case err == errTooMuch && f != sound:
 		c.refuse(f.reply())
 	case !c.broken(err):
-		c.out.err = err // nobody hears what would be said now
+		c.out.err = err // the client is gone; suppress further replies
 	}
 	c.closing = true
 }

@@ -6,7 +6,7 @@ import (
 	"quorumta/mail"
 )
 
-// Return is what RET asks for.
+// Return converts a RET parameter to a mail.Return.
 func Return(r gosmtp.DSNReturn) mail.Return {
 	switch r {
 	case gosmtp.DSNReturnFull:
@@ -17,7 +17,7 @@ func Return(r gosmtp.DSNReturn) mail.Return {
 	return mail.ReturnUnset
 }
 
-// Notify is what NOTIFY asks for.
+// Notify converts a NOTIFY parameter to a mail.Notify.
 func Notify(list []gosmtp.DSNNotify) mail.Notify {
 	var n mail.Notify
 	for _, word := range list {

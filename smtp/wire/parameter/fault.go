@@ -2,7 +2,7 @@ package parameter
 
 import gosmtp "github.com/emersion/go-smtp"
 
-// fault is what is wrong with a parameter.
+// fault identifies an error in a parameter.
 type fault uint8
 
 const (
@@ -25,7 +25,7 @@ const (
 	badAuth
 )
 
-// faults are the replies.
+// faults holds the reply for each fault.
 var faults = [...]gosmtp.SMTPError{
 	syntax:       {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 5, 4}, Message: "Syntax error in the parameters"},
 	twice:        {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 5, 4}, Message: "Duplicate parameter"},
@@ -46,7 +46,8 @@ var faults = [...]gosmtp.SMTPError{
 	badAuth:      {Code: 501, EnhancedCode: gosmtp.EnhancedCode{5, 5, 4}, Message: "AUTH must be <> or an xtext-encoded address"},
 }
 
+// reply returns the SMTP reply for f.
 func (f fault) reply() *gosmtp.SMTPError { return &faults[f] }
 
-// Unknown is what a client is told of a parameter that is not offered.
+// Unknown returns the reply to an unknown or unsupported parameter.
 func Unknown() *gosmtp.SMTPError { return unknown.reply() }

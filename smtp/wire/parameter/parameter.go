@@ -1,5 +1,5 @@
-// Package parameter reads what clients say behind the path of MAIL and RCPT: the
-// parameters of ESMTP (RFC 5321, section 4.1.2), as go-smtp's contract has them.
+// Package parameter parses the ESMTP parameters of MAIL and RCPT (RFC 5321, section 4.1.2) into go-smtp's
+// types. Its functions are pure.
 package parameter
 
 import (
@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// longestEnvID and longestORCPT are those of RFC 3461, sections 4.4 and 4.2.
+	// maxEnvID and maxORCPT are the length limits of RFC 3461, sections 4.4 and 4.2.
 	longestEnvID = 100
 	longestORCPT = 500
 )
@@ -24,6 +24,7 @@ type parameter struct {
 	valued  bool
 }
 
+// parse splits s into parameters, and rejects bad syntax and duplicates.
 func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 	var list []parameter
 	for word := range strings.FieldsSeq(s) {
@@ -43,6 +44,7 @@ func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 	return list, nil
 }
 
+// isKeyword reports whether s is a valid uppercase esmtp-keyword.
 func isKeyword(s string) bool {
 	for i, c := range []byte(s) {
 		alnum := c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
@@ -53,8 +55,8 @@ func isKeyword(s string) bool {
 	return s != ""
 }
 
-// Mail reads the parameters of MAIL, said at the time now by a client with the
-// offers; an error is what it is told.
+// Mail parses the parameters of MAIL for a client with the given offers. Relative times start at now. An error
+// is the reply to send.
 func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, *gosmtp.SMTPError) {
 	var wishes Wishes
 	list, refused := parse(s)
@@ -77,6 +79,7 @@ func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, 
 	return opts, wishes, wishes.agree(now)
 }
 
+// setMailOption stores a MAIL parameter in opts. It returns Unknown() for one that it does not handle.
 func mailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 	switch p.keyword {
 	case "SIZE":
@@ -121,8 +124,7 @@ func mailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 	return nil
 }
 
-// Rcpt reads the parameters of RCPT, said by a client with the offers; an error
-// is what it is told.
+// Rcpt parses the parameters of RCPT for a client with the given offers. An error is the reply to send.
 func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 	list, refused := parse(s)
 	if refused != nil {
@@ -152,7 +154,7 @@ func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 	return opts, nil
 }
 
-// parseNotify reads NEVER, or a list of the others (RFC 3461, section 4.1).
+// parseNotify parses NOTIFY: either NEVER or a list of the other values (RFC 3461, section 4.1).
 func parseNotify(s string) ([]gosmtp.DSNNotify, bool) {
 	var list []gosmtp.DSNNotify
 	for word := range strings.SplitSeq(strings.ToUpper(s), ",") {
@@ -170,8 +172,8 @@ func parseNotify(s string) ([]gosmtp.DSNNotify, bool) {
 	return list, len(list) == 1 || !slices.Contains(list, gosmtp.DSNNotifyNever)
 }
 
-// parseOriginal reads ORCPT: an address type and the address in xtext (RFC
-// 3461, section 4.2), or in one of the forms of RFC 6533, section 3.
+// parseORCPT parses an address type and an address, in xtext (RFC 3461, section 4.2) or a form of RFC 6533,
+// section 3.
 func parseOriginal(s string) (kind gosmtp.DSNAddressType, address string, ok bool) {
 	name, encoded, _ := strings.Cut(s, ";")
 	name = strings.ToUpper(name)

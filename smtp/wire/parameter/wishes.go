@@ -11,61 +11,54 @@ import (
 	"quorumta/mail"
 )
 
-// longestHold is the largest interval that can be written (RFC 4865, section
-// 4): nine digits of seconds.
+// maxHold is the longest interval that nine digits of seconds can express (RFC 4865, section 4).
 const longestHold = 999_999_999 * time.Second
 
-// Offers are the extensions that not every client is offered. Zero: none.
+// Offers describes the extensions that depend on the client. The zero value adds and withholds none.
 type Offers struct {
-	// Withheld are extensions that others are offered, by their keywords in EHLO, in
-	// upper case; their parameters are unknown to this client's server.
+	// Withheld lists the uppercase EHLO keywords not offered to this client. Their parameters are treated as
+	// unknown.
 	Withheld []string
-	// Auth: a client may say who has submitted its message (RFC 4954, section 5).
+	// Auth allows the AUTH parameter (RFC 4954, section 5).
 	Auth bool
-	// Hold is for how long a client may have its message held back (RFC 4865),
-	// in whole seconds.
+	// Hold is the longest future release (RFC 4865), in whole seconds.
 	Hold time.Duration
-	// Priority: a client may say how urgent its message is (RFC 6710).
+	// Priority allows MT-PRIORITY (RFC 6710).
 	Priority bool
-	// DeliverBy: a client may say by when its message is to be delivered (RFC 2852),
-	// and get it back otherwise, if that is Least from now at least.
+	// DeliverBy allows BY (RFC 2852). Least is its minimum time in return mode.
 	DeliverBy bool
 	Least     time.Duration
 }
 
-// Wishes are what MAIL says that go-smtp's contract has no words for.
+// Wishes holds the MAIL parameters that go-smtp's MailOptions lacks.
 type Wishes struct {
-	// Release is when the message is to be released (RFC 4865); zero: at once.
+	// Release is the release time (RFC 4865); zero means immediately.
 	Release time.Time
 	// QueueOnly is the private parameter XQUEUEONLY, which "sendmail -odq" sends: a queue run
 	// may deliver the message before Release.
 	QueueOnly bool
-	// Priority is that of the message (RFC 6710, which has the parameter at MAIL;
-	// go-smtp has it at RCPT).
+	// Priority is MT-PRIORITY. RFC 6710 puts it on MAIL, but go-smtp on RCPT.
 	Priority mail.Priority
-	// DeliverBy is by when it is to be delivered (RFC 2852, which has the parameter
-	// at MAIL; go-smtp has it at RCPT).
+	// DeliverBy is the BY deadline. RFC 2852 puts it on MAIL, but go-smtp on RCPT.
 	DeliverBy mail.DeliverBy
-	// Author is who has written the message, as the client says (RFC 4954, section 5); "" where
-	// it does not know, or says nothing.
+	// Author is the submitter claimed in the AUTH parameter (RFC 4954, section 5), or "".
 	Author string
 }
 
 // Withholds reports whether an extension is withheld.
 func (o Offers) Withholds(keyword string) bool { return slices.Contains(o.Withheld, keyword) }
 
-// extensionOf are the extensions that parameters belong to, of those that may be
-// withheld.
+// extensionOf maps parameters to their extension, if that can be withheld.
 var extensionOf = map[string]string{
 	"RET": "DSN", "ENVID": "DSN", "NOTIFY": "DSN", "ORCPT": "DSN", "SMTPUTF8": "SMTPUTF8",
 }
 
-// knows reports whether a parameter belongs to nothing that is withheld.
+// allows reports whether p does not belong to a withheld extension.
 func (o Offers) knows(p parameter) bool {
 	return len(o.Withheld) == 0 || !o.Withholds(extensionOf[p.keyword])
 }
 
-// Extensions are the lines of the answer to EHLO at the time now.
+// Extensions returns the EHLO lines for the optional extensions at the time now.
 func (o Offers) Extensions(now time.Time) []string {
 	var list []string
 	if o.Hold > 0 {
@@ -84,12 +77,12 @@ func (o Offers) Extensions(now time.Time) []string {
 	return list
 }
 
-// wish reads a parameter that not every client is offered.
+// parseOptional stores in w a parameter of an extension that depends on the client.
 func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 	switch {
 	case p.keyword == "AUTH" && o.Auth:
-		// It is passed on to filters, and believed by nobody: section 5 leaves that to those who
-		// trust the client.
+		// The value is passed to filters but not trusted. Section 5 leaves that to servers that trust the
+		// client.
 		who, ok := decodeXtext(p.value)
 		if !ok || who == "" {
 			return badAuth.reply()
@@ -126,12 +119,12 @@ func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 	return Unknown()
 }
 
-// hold takes a time of release. One that has come means that there is nothing
-// to wait for: clocks differ, and a message may have been under way for long.
+// setRelease validates and stores a release time. A time in the past is allowed, since clocks differ and the
+// message may have been delayed.
 func (o Offers) hold(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
 	switch {
 	case !w.Release.IsZero():
-		return twice.reply() // RFC 4865, section 4: one of the two
+		return twice.reply() // RFC 4865, section 4: only one of HOLDFOR and HOLDUNTIL
 	case until.Sub(now) > o.Hold:
 		return tooFar.reply()
 	}
@@ -139,9 +132,8 @@ func (o Offers) hold(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
 	return nil
 }
 
-// by takes a time by which to deliver: seconds from now, of one to nine digits, and
-// what is to be done then (RFC 2852, section 4). Where the sender is to be told
-// alone, the time may have passed on the way here.
+// parseDeliverBy parses BY: up to nine digits of seconds from now, and a mode (RFC 2852, section 4). In notify
+// mode the deadline may already have passed.
 func (o Offers) by(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
 	digits, mode, _ := strings.Cut(strings.ToUpper(value), ";")
 	seconds, err := strconv.ParseInt(digits, 10, 64)
@@ -159,9 +151,8 @@ func (o Offers) by(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
 	return nil
 }
 
-// agree reports whether the wishes can be met together: a message that is held back
-// until the time by which it is to be delivered, or longer, cannot be in time,
-// whatever is to become of it then (RFC 4865, section 5.2.2).
+// validate rejects a future release time that is not before the delivery deadline, in either mode (RFC 4865,
+// section 5.2.2).
 func (w *Wishes) agree(now time.Time) *gosmtp.SMTPError {
 	if !w.DeliverBy.IsZero() && w.Release.After(now) && !w.Release.Before(w.DeliverBy.At) {
 		return never.reply()

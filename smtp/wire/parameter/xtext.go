@@ -7,9 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// decodeXtext decodes xtext of RFC 3461, section 4: printable ASCII but + and
-// =, and any octet as + and two upper-case hexadecimal digits. What comes out
-// must be printable ASCII, too, as ENVID and ORCPT want it.
+// decodeXtext decodes xtext (RFC 3461, section 4): printable ASCII except "+" and "=", or "+" and two
+// uppercase hex digits. The result must be printable ASCII too, as ENVID and ORCPT require.
 func decodeXtext(s string) (string, bool) {
 	var b strings.Builder
 	for i := 0; i < len(s); i++ {
@@ -30,6 +29,7 @@ func decodeXtext(s string) (string, bool) {
 	return b.String(), true
 }
 
+// parseHexPair parses two uppercase hex digits at the start of s.
 func hexPair(s string) (byte, bool) {
 	const digits = "0123456789ABCDEF"
 	if len(s) < 2 {
@@ -39,8 +39,8 @@ func hexPair(s string) (byte, bool) {
 	return byte(hi<<4 | lo&15), hi >= 0 && lo >= 0
 }
 
-// decodeUTF8Xtext decodes utf-8-addr-xtext and utf-8-addr-unitext of RFC 6533,
-// section 3: characters stand for themselves, or as \x{HEX}.
+// decodeUTF8Xtext decodes utf-8-addr-xtext and utf-8-addr-unitext (RFC 6533, section 3), in which characters
+// are literal or written as \x{HEX}.
 func decodeUTF8Xtext(s string) (string, bool) {
 	var b strings.Builder
 	for s != "" {
@@ -61,7 +61,7 @@ func decodeUTF8Xtext(s string) (string, bool) {
 	return b.String(), true
 }
 
-// embedded reads \x{HEX} with two to six digits; size is 0 where there is none.
+// parseEmbeddedRune parses \x{HEX} with two to six digits. size is 0 if s does not start with one.
 func embedded(s string) (r rune, size int) {
 	hex, ok := strings.CutPrefix(s, `\x{`)
 	end := strings.IndexByte(hex, '}')
