@@ -83,12 +83,12 @@ type countingWriter struct {
 // Write implements io.Writer.
 func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.to.Write(p)
-	c.n, c.eight = c.n+int64(n), c.eight || eightBit(p)
+	c.n, c.eight = c.n+int64(n), c.eight || hasEightBit(p)
 	return n, err
 }
 
 // hasEightBit reports whether p contains a byte above 127. It tests eight bytes at a time.
-func eightBit(p []byte) bool {
+func hasEightBit(p []byte) bool {
 	for len(p) >= 8 {
 		if binary.NativeEndian.Uint64(p)&0x8080808080808080 != 0 {
 			return true

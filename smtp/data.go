@@ -22,25 +22,25 @@ import (
 )
 
 // chunkSize is the number of content bytes passed to the queue at a time.
-const piece = 32 << 10
+const chunkSize = 32 << 10
 
 // pooledBuffer is a buffer of chunkSize bytes taken from a pool.
-type borrowed struct {
+type pooledBuffer struct {
 	pool  *sync.Pool
 	bytes *[]byte
 }
 
 // getBuffer takes a buffer from pool, or allocates one.
-func borrow(pool *sync.Pool) borrowed {
+func getBuffer(pool *sync.Pool) pooledBuffer {
 	bytes, _ := pool.Get().(*[]byte)
 	if bytes == nil {
-		bytes = new(make([]byte, piece))
+		bytes = new(make([]byte, chunkSize))
 	}
-	return borrowed{pool, bytes}
+	return pooledBuffer{pool, bytes}
 }
 
 // release returns the buffer to its pool. It is idempotent.
-func (b *borrowed) giveBack() {
+func (b *pooledBuffer) release() {
 	if b.bytes != nil {
 		b.pool.Put(b.bytes)
 		b.bytes = nil
@@ -54,51 +54,51 @@ const loggedRecipients = 20
 // which the interface allows.
 func (s *session) Data(r io.Reader) error {
 	t := s.tx
-	buf := borrow(&s.server.pieces)
-	defer buf.giveBack()
+	buf := getBuffer(&s.server.chunkPool)
+	defer buf.release()
 	var h watch.Header
-	s.server.rest(s.conn.Context())
+	s.server.throttle(s.conn.Context())
 	head, err := readHead(r, *buf.bytes, &h)
 	s.startTrace(t, h.Traceparent)
 	if err != nil {
-		return s.refused(t, err)
+		return s.rejectMessage(t, err)
 	}
 	if h.Received > s.server.limits.Load().Received {
-		return s.refused(t, looping.reply())
+		return s.rejectMessage(t, looping.reply())
 	}
 	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
-		return s.nothing(t, r, head, *buf.bytes, &h)
+		return s.discardContent(t, r, head, *buf.bytes, &h)
 	}
-	t.lead()
-	if err := s.completeHead(t, head, h.Over); err != nil {
-		return s.refused(t, err)
+	t.applyRedirects()
+	if err := s.completeHeaderEarly(t, head, h.Over); err != nil {
+		return s.rejectMessage(t, err)
 	}
 	if err := s.rewriteSender(rewrite.EnvelopeFrom); err != nil {
-		return s.refused(t, err)
+		return s.rejectMessage(t, err)
 	}
-	if err := s.prioritiseHead(t, head); err != nil {
-		return s.refused(t, err)
+	if err := s.prioritizeByHeader(t, head); err != nil {
+		return s.rejectMessage(t, err)
 	}
 	id, err := s.store(t, head, r, &buf, &h)
 	switch {
 	case err == errDiscarded:
-		return s.forgotten(t)
+		return s.acknowledgeDiscarded(t)
 	case err != nil:
-		return s.refused(t, err)
+		return s.rejectMessage(t, err)
 	}
-	s.accepted(t, id)
-	return queued(id)
+	s.recordAccepted(t, id)
+	return queuedReply(id)
 }
 
 // chunkPause is the wait before each chunk under memory pressure. It limits a session to 128 KiB/s.
-const pieceRest = 250 * time.Millisecond
+const chunkPause = 250 * time.Millisecond
 
 // throttle pauses a session for chunkPause if memory is low.
-func (s *Server) rest(ctx context.Context) {
+func (s *Server) throttle(ctx context.Context) {
 	if !s.o.Pressed() {
 		return
 	}
-	timer := time.NewTimer(pieceRest)
+	timer := time.NewTimer(chunkPause)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -117,7 +117,7 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 			break
 		}
 		if err != nil {
-			return nil, reading(err)
+			return nil, wrapReadError(err)
 		}
 	}
 	return buf[:n], nil
@@ -125,9 +125,9 @@ func readHead(r io.Reader, buf []byte, h *watch.Header) ([]byte, error) {
 
 // store streams the content into the queue, commits it and returns the message ID. head is the part that has
 // already been read into buf.
-func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed, h *watch.Header) (mail.MessageID, error) {
+func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuffer, h *watch.Header) (mail.MessageID, error) {
 	fingerprint := s.fingerprint(t, h.MessageID)
-	upload, err := s.arrive(t, head, fingerprint)
+	upload, err := s.beginUpload(t, head, fingerprint)
 	if err != nil {
 		return "", err
 	}
@@ -140,8 +140,8 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 		t.size += int64(len(p))
 		_, _ = fingerprint.Write(p)
 		// RFC 6152, section 3: the next hop must be told about 8-bit content, whatever the client declared.
-		t.envelope.EightBit = t.envelope.EightBit || eightBit(p)
-		s.server.rest(t.trace.ctx)
+		t.envelope.EightBit = t.envelope.EightBit || hasEightBit(p)
+		s.server.throttle(t.trace.ctx)
 		n, err := r.Read(*buf.bytes)
 		p = (*buf.bytes)[:n]
 		h.Pass(p)
@@ -149,8 +149,8 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 		case err == nil && h.Received > s.server.limits.Load().Received:
 			err = looping.reply()
 		case err == io.EOF:
-			buf.giveBack() // filters and the commit may be slow
-			submission, err := s.submit(t, upload, h)
+			buf.release() // filters and the commit may be slow
+			submission, err := s.prepareSubmission(t, upload, h)
 			if err != nil {
 				upload.Abort()
 				return "", err
@@ -159,62 +159,62 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *borrowed,
 		}
 		if err != nil {
 			upload.Abort()
-			return "", reading(err)
+			return "", wrapReadError(err)
 		}
 	}
 }
 
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
-func (s *session) submit(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
+func (s *session) prepareSubmission(t *transaction, upload *arrival, h *watch.Header) (queue.Submission, error) {
 	t.recorded.whole, t.recorded.size = true, t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
 	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
-	if err := s.countRest(t); err != nil {
+	if err := s.countActualSize(t); err != nil {
 		return queue.Submission{}, err
 	}
-	edits, err := s.judge(t, upload)
+	edits, err := s.inspectContent(t, upload)
 	if err == nil || err == errDiscarded {
 		err = cmp.Or(s.recordFeedback(t, h, upload.Content), err)
 	}
 	if err != nil {
 		return queue.Submission{}, err
 	}
-	above, behind := t.parted(edits)
+	above, behind := t.splitTopEdits(edits)
 	submission := queue.Submission{
 		Envelope: t.envelope,
 		Client:   s.client,
-		HeaderID: cmp.Or(h.MessageID, addedID(edits)),
+		HeaderID: cmp.Or(h.MessageID, addedMessageID(edits)),
 		Subject:  h.Subject(),
-		Trace:    t.trace.event(),
+		Trace:    t.trace.eventTrace(),
 		Rules:    t.rules,
 		Release:  t.release,
 		Header:   behind,
 		Above:    above,
 
-		Treatments: t.treated.List, Application: s.visit.app.Event(), Inputs: string(s.acceptedInputs(t)),
+		Treatments: t.treated.List, Application: s.state.app.Event(), Inputs: string(s.acceptedInputs(t)),
 	}
-	if submission.Journal, err = s.journal(t, &submission, upload, edits); err != nil {
-		return queue.Submission{}, s.undecided(stageJournal, err)
+	if submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits); err != nil {
+		return queue.Submission{}, s.stageFailure(stageJournal, err)
 	}
 	return submission, nil
 }
 
 // beginUpload starts the upload of a message and starts the filters whose conditions match.
-func (s *session) arrive(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*arrival, error) {
+func (s *session) beginUpload(t *transaction, head []byte, fingerprint *queue.Fingerprint) (*arrival, error) {
 	at := s.server.o.Now()
 	a := &arrival{Begin: func() (Upload, error) {
 		return s.server.o.Store.Begin(t.trace.ctx, fingerprint, func(id mail.MessageID) []byte {
-			return s.hidden(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
+			return s.hideClient(receivedField(s.server.o.Hostname, s.client, &t.envelope, s.cipher, id, at))
 		})
 	}}
-	chain, err := s.chain(t)
+	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
-		a.Looks, err = chain.Begin(t.trace.ctx, s.shown(t), s.facts(mail.Address{}))
-		a.First, a.Late = t.whole(head), s.submission != nil && t.completed == nil
+		a.Looks, err = chain.Begin(t.trace.ctx, s.filterMail(t), s.facts(mail.Address{}))
+		a.First, a.Late = t.withCompletedHeader(head), s.submission != nil && t.completed == nil
 	}
 	if err != nil {
-		return nil, s.undecided(stageFilters, err)
+		return nil, s.stageFailure(stageFilters, err)
 	}
 	if a.Upload, err = a.Begin(); err != nil {
 		a.Over()
@@ -227,7 +227,7 @@ var errCutOff = errors.New("the message was not received completely")
 
 // wrapReadError returns the SMTP reply in an error from the content reader, or wraps the error in errCutOff if
 // it has none.
-func reading(err error) error {
+func wrapReadError(err error) error {
 	var told *gosmtp.SMTPError
 	if errors.As(err, &told) {
 		return told
@@ -237,9 +237,9 @@ func reading(err error) error {
 
 // rejectMessage records why a message was not accepted and returns the reply for the client. An error that is
 // not an SMTP reply is a queue or connection failure and becomes a 4xx reply.
-func (s *session) refused(t *transaction, err error) error {
+func (s *session) rejectMessage(t *transaction, err error) error {
 	var told *gosmtp.SMTPError
-	var by *refusedBy
+	var by *rejection
 	reason := "content"
 	if errors.As(err, &by) {
 		reason = by.reason
@@ -258,13 +258,13 @@ func (s *session) refused(t *transaction, err error) error {
 }
 
 // recordAccepted marks the transaction as accepted, adds the ID to its span and logs it.
-func (s *session) accepted(t *transaction, id mail.MessageID) {
+func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 	t.accepted = true
-	t.trace.named(id)
+	t.trace.setMessageID(id)
 	attrs := []slog.Attr{
 		slog.String("id", string(id)),
 		slog.String("from", t.envelope.From.String()),
-		slog.String("to", listed(t.envelope.Recipients)),
+		slog.String("to", formatRecipients(t.envelope.Recipients)),
 		slog.Int("recipients", len(t.envelope.Recipients)),
 		slog.String("client", s.client.IP),
 		slog.String("helo", s.client.Helo),
@@ -300,7 +300,7 @@ func (s *session) accepted(t *transaction, id mail.MessageID) {
 }
 
 // formatRecipients joins the first loggedRecipients addresses with commas.
-func listed(recipients []mail.Recipient) string {
+func formatRecipients(recipients []mail.Recipient) string {
 	var b strings.Builder
 	for i, r := range recipients[:min(len(recipients), loggedRecipients)] {
 		if i > 0 {

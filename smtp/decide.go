@@ -28,17 +28,17 @@ const (
 )
 
 // rejection is an SMTP reply that rejects or defers mail, with the reason label for metrics.
-type refusedBy struct {
+type rejection struct {
 	*gosmtp.SMTPError
 	reason string
 }
 
 // Unwrap returns the SMTP reply.
-func (r *refusedBy) Unwrap() error { return r.SMTPError }
+func (r *rejection) Unwrap() error { return r.SMTPError }
 
 // runStage runs a policy stage, records its verdict and applies its delay. The rejection is nil only if the
 // mail may proceed.
-func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refusedBy) {
+func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *rejection) {
 	t, ctx := s.tx, s.conn.Context()
 	if t.trace != nil {
 		ctx = t.trace.ctx
@@ -47,7 +47,7 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 		m.told = func(x rules.Step) { t.policy.Explain(name, x) }
 	}
 	began, asked := s.server.o.Now(), time.Now()
-	d, err := s.within(ctx, stage, m)
+	d, err := s.decideWithTimeout(ctx, stage, m)
 	if err == nil {
 		instead := d.IfTaken
 		if name == stageRcpt { // a recipient that no rule accepts is rejected
@@ -56,18 +56,18 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 		if d.Do == "" && instead.Do != "" {
 			d.Decision = instead
 		}
-		err = complete(name, &d.Decision)
+		err = normalizeDecision(name, &d.Decision)
 	}
 	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(asked) {
 		// An address that was just added to a table must not be rejected permanently.
 		d.Do, d.Reply = policy.Defer, mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
-	s.note(verdict{stage: name, rule: d.Rule, do: d.Do, err: err, began: began, ended: s.server.o.Now()})
+	s.traceVerdict(verdict{stage: name, rule: d.Rule, do: d.Do, err: err, began: began, ended: s.server.o.Now()})
 	if err != nil {
-		return Decision{}, s.undecided(name, err)
+		return Decision{}, s.stageFailure(name, err)
 	}
 	s.server.metrics.Decided(ctx, name, d.Do)
-	s.limited(ctx, &d.Decision)
+	s.countLimitedLogin(ctx, &d.Decision)
 	s.logNotes(ctx, name, d.Notes)
 	s.delay(ctx, d.Delay)
 	switch d.Do {
@@ -76,20 +76,20 @@ func (s *session) runStage(name string, stage Stage, m *Mail) (Decision, *refuse
 	}
 	to := m.Facts.Rcpt.String()
 	if m.upload != nil {
-		to = listed(m.Envelope.Recipients)
+		to = formatRecipients(m.Envelope.Recipients)
 	}
-	return Decision{}, s.refuse(name, &d.Decision, to)
+	return Decision{}, s.rejectByRule(name, &d.Decision, to)
 }
 
 // rejectByRule logs a rule's reject or defer decision and converts it to a rejection.
-func (s *session) refuse(name string, d *policy.Decision, to string) *refusedBy {
-	s.visit.refusedBy = d.Rule
+func (s *session) rejectByRule(name string, d *policy.Decision, to string) *rejection {
+	s.state.refusedBy = d.Rule
 	s.server.o.Log.InfoContext(s.conn.Context(), "refused", "stage", name, "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to, "rule", d.Rule, "reply", d.Reply.String())
 	if d.Limited {
-		return &refusedBy{decided(d.Reply), "rate"}
+		return &rejection{toSMTPError(d.Reply), "rate"}
 	}
-	return &refusedBy{decided(d.Reply), "policy"}
+	return &rejection{toSMTPError(d.Reply), "policy"}
 }
 
 // logNotes logs the messages of rules, the reasons why rules were skipped, and the verdicts of trial rules.
@@ -105,7 +105,7 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.Note)
 			continue
 		}
 		if n.Err != nil {
-			level, _ := blame(n.Err, slog.LevelWarn)
+			level, _ := logLevelFor(n.Err, slog.LevelWarn)
 			s.server.o.Log.Log(ctx, level, "rule skipped", "stage", name, "rule", n.Rule, "client", s.client.IP, "error", n.Err)
 			continue
 		}
@@ -131,12 +131,12 @@ func (s *session) delay(ctx context.Context, most time.Duration) {
 
 // decideWithTimeout calls stage.Decide with the StageTime timeout. Built-in rules and replays run without it:
 // rules block only on lookups, which have their own timeouts.
-func (s *session) within(ctx context.Context, stage Stage, m *Mail) (Decision, error) {
+func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *Mail) (Decision, error) {
 	switch stage.(type) {
 	case Rules, ContentRules:
 		return stage.Decide(ctx, m)
 	}
-	if s.visit.replayed {
+	if s.state.replayed {
 		return stage.Decide(ctx, m)
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.tx.policy.StageTime)
@@ -146,7 +146,7 @@ func (s *session) within(ctx context.Context, stage Stage, m *Mail) (Decision, e
 
 // normalizeDecision validates a verdict and fills in its default reply. A rejection must have a 4xx or 5xx
 // reply, or the client would believe that its message was accepted.
-func complete(name string, d *policy.Decision) error {
+func normalizeDecision(name string, d *policy.Decision) error {
 	if d.Do == "" && name == stageRcpt { // relaying is denied by default
 		*d = policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Relaying denied"}}
 	}
@@ -168,28 +168,28 @@ func complete(name string, d *policy.Decision) error {
 
 // stageFailure converts the error of a stage to a rejection. Most errors are ours and yield a 4xx reply. An
 // oversized header, unparsable content and a message too large for a filter are permanent.
-func (s *session) undecided(name string, err error) *refusedBy {
-	s.visit.failure = err
+func (s *session) stageFailure(name string, err error) *rejection {
+	s.state.failure = err
 	switch {
 	case errors.Is(err, fields.ErrTooLong):
-		return &refusedBy{longHeader.reply(), "content"}
+		return &rejection{longHeader.reply(), "content"}
 	case errors.Is(err, parts.ErrMalformed):
-		return &refusedBy{malformed.reply(), "content"}
+		return &rejection{malformed.reply(), "content"}
 	case s.tx.trace != nil && context.Cause(s.tx.trace.ctx) == wire.ErrGone:
-		return &refusedBy{policyFailed.reply(), "cut_off"}
+		return &rejection{policyFailed.reply(), "cut_off"}
 	case errors.Is(err, filter.ErrRefused): // a retry would be just as large
 		s.server.o.Log.Warn("message rejected because a filter cannot process it", "client", s.client.IP, "from", s.tx.envelope.From.String(), "error", err)
-		return &refusedBy{unchecked.reply(), "content"}
+		return &rejection{unchecked.reply(), "content"}
 	}
-	level, advice := blame(err, slog.LevelError)
+	level, advice := logLevelFor(err, slog.LevelError)
 	s.server.o.Log.Log(s.conn.Context(), level, "policy failed"+advice, "stage", name, "client", s.client.IP,
 		"from", s.tx.envelope.From.String(), "error", err)
-	return &refusedBy{policyFailed.reply(), "policy_error"}
+	return &rejection{policyFailed.reply(), "policy_error"}
 }
 
 // logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
 // occasional warning with advice, not one per deferred message.
-func blame(err error, otherwise slog.Level) (level slog.Level, advice string) {
+func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice string) {
 	var away *policy.Unanswered
 	if !errors.As(err, &away) {
 		return otherwise, ""
@@ -202,7 +202,7 @@ func blame(err error, otherwise slog.Level) (level slog.Level, advice string) {
 
 // runRcptStage runs the rcpt stage for a recipient. It returns the decision, or the SMTP reply as an error if
 // the recipient is rejected.
-func (s *session) decide(facts *policy.Facts) (Decision, error) {
+func (s *session) runRcptStage(facts *policy.Facts) (Decision, error) {
 	stage := s.tx.policy.Rcpt
 	if stage == nil {
 		stage = Rules(nil)
@@ -212,10 +212,10 @@ func (s *session) decide(facts *policy.Facts) (Decision, error) {
 		s.server.metrics.Refused(s.conn.Context(), refused.reason)
 		return d, refused.SMTPError
 	}
-	if s.visit.met.Do == policy.Discard {
-		d.Decision = s.visit.met
-	} else if s.tx.above.Do == policy.Discard {
-		d.Decision = s.tx.above
+	if s.state.connectDecision.Do == policy.Discard {
+		d.Decision = s.state.connectDecision
+	} else if s.tx.overLimit.Do == policy.Discard {
+		d.Decision = s.tx.overLimit
 	}
 	return d, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // filterChain returns the filters that apply to the transaction. It caches the result in t.
-func (s *session) chain(t *transaction) (filter.Chain, error) {
+func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 	if t.filters != nil || len(t.policy.Looks.Filters) == 0 {
 		return t.filters, nil
 	}
@@ -39,17 +39,17 @@ func (s *session) chain(t *transaction) (filter.Chain, error) {
 }
 
 // filterMail returns the description of the transaction that is passed to filters.
-func (s *session) shown(t *transaction) *filter.Mail {
+func (s *session) filterMail(t *transaction) *filter.Mail {
 	if t.mail == nil {
 		// As in Postfix and Exim, a client whose lookup fails is passed without a name.
 		name, _ := s.clientName()
-		c := s.connection()
+		c := s.connectionInfo()
 		t.mail = &filter.Mail{
 			Client: filter.Client{
-				IP: s.visit.addr, Port: s.visit.port, Server: s.visit.server, Name: name, Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
+				IP: s.state.addr, Port: s.state.port, Server: s.state.server, Name: name, Helo: s.client.Helo, Login: s.client.Login, Listener: s.client.Listener,
 				TLS: c.TLS, Cipher: c.Cipher, Mechanism: c.Mechanism, Certificate: s.certificate, Issuer: c.Issuer, Hostname: s.server.o.Hostname,
 			},
-			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Visit: &s.visit.filters,
+			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Visit: &s.state.filters,
 		}
 	}
 	t.mail.Envelope = t.envelope
@@ -57,9 +57,9 @@ func (s *session) shown(t *transaction) *filter.Mail {
 }
 
 // connectionInfo returns the connection details that are passed to filters and policy services.
-func (s *session) connection() policy.Connection {
+func (s *session) connectionInfo() policy.Connection {
 	version, _, _ := strings.Cut(s.client.TLS, " TLS_")
-	c := policy.Connection{Port: s.visit.port, Server: s.visit.server, Old: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
+	c := policy.Connection{Port: s.state.port, Server: s.state.server, Old: !s.extended, TLS: strings.ReplaceAll(version, "TLS ", "TLSv"), Cipher: s.cipher}
 	if s.client.Login != "" {
 		c.Mechanism = s.conn.Mechanism()
 	}
@@ -78,7 +78,7 @@ func (s *session) connection() policy.Connection {
 
 // finishFilters waits for the filters and applies their verdict and changes. It adds their results to the
 // facts for content rules.
-func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
+func (s *session) finishFilters(t *transaction, a *arrival, m *Mail) error {
 	if a.Looks == nil {
 		return nil
 	}
@@ -88,17 +88,17 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 			_, err = io.Copy(a.Looks, struct{ io.Reader }{content})
 		}
 		if err != nil {
-			return s.undecided(stageFilters, err)
+			return s.stageFailure(stageFilters, err)
 		}
 	}
 	found, err := a.Looks.Finish(t.trace.ctx, m.Content)
 	if err != nil {
-		return s.undecided(stageFilters, err)
+		return s.stageFailure(stageFilters, err)
 	}
 	for name, err := range found.Passed {
 		s.server.o.Log.WarnContext(t.trace.ctx, "filter failed and was skipped", "filter", name, "client", s.client.IP, "error", err)
 	}
-	t.keepFindings(found)
+	t.recordFilterInputs(found)
 	m.Facts.Content.Filters = map[string]policy.Found{}
 	for name, f := range found.By {
 		m.Facts.Content.Filters[name] = policy.Found{Score: f.Score, Found: f.Found}
@@ -106,11 +106,11 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 			t.found = append(t.found, strings.TrimSpace(fmt.Sprintf("%s: %.1f %s", name, f.Score, f.Found)))
 		}
 	}
-	if err := s.obey(t, m, &found.All.Decision); err != nil {
+	if err := s.applyFilterVerdict(t, m, &found.All.Decision); err != nil {
 		return err
 	}
-	if err := s.altered(t, a, m, &found.All); err != nil {
-		return s.undecided(stageFilters, err)
+	if err := s.applyFilterChanges(t, a, m, &found.All); err != nil {
+		return s.stageFailure(stageFilters, err)
 	}
 	if len(t.envelope.Recipients) == 0 {
 		return errDiscarded
@@ -120,17 +120,17 @@ func (s *session) filtered(t *transaction, a *arrival, m *Mail) error {
 
 // applyFilterVerdict applies a filter's decision. It returns a rejection, errDiscarded, or nil if the message
 // proceeds.
-func (s *session) obey(t *transaction, m *Mail, d *policy.Decision) error {
+func (s *session) applyFilterVerdict(t *transaction, m *Mail, d *policy.Decision) error {
 	if d.Do == "" {
 		return nil
 	}
-	if err := complete(stageContent, d); err != nil {
-		return s.undecided(stageFilters, err)
+	if err := normalizeDecision(stageContent, d); err != nil {
+		return s.stageFailure(stageFilters, err)
 	}
 	s.server.metrics.Decided(t.trace.ctx, stageFilters, d.Do)
 	switch d.Do {
 	case policy.Reject, policy.Defer:
-		return s.refuse(stageFilters, d, listed(t.envelope.Recipients))
+		return s.rejectByRule(stageFilters, d, formatRecipients(t.envelope.Recipients))
 	case policy.Discard:
 		t.addRule(d.Rule)
 		return errDiscarded
@@ -142,13 +142,13 @@ func (s *session) obey(t *transaction, m *Mail, d *policy.Decision) error {
 }
 
 // applyFilterChanges applies the envelope, header and body changes that filters requested.
-func (s *session) altered(t *transaction, a *arrival, m *Mail, f *filter.Finding) error {
+func (s *session) applyFilterChanges(t *transaction, a *arrival, m *Mail, f *filter.Finding) error {
 	if f.Sender != nil {
-		s.replaced(t, f)
+		s.replaceSender(t, f)
 		m.Facts.Sender = *f.Sender
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Changed(f.RemoveRcpt, s.added(f))
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Changed(f.RemoveRcpt, s.addedRecipients(f))
 		t.envelope.Recipients, t.treated.List = l.Recipients, l.Treatments
 	}
 	if len(f.Edits) > 0 {
@@ -167,12 +167,12 @@ func (s *session) altered(t *transaction, a *arrival, m *Mail, f *filter.Finding
 	if f.Body == nil {
 		return nil
 	}
-	if t.vouched != nil { // verify signatures against the original body
-		if _, err := t.vouched.Results(); err != nil {
+	if t.senderAuth != nil { // verify signatures against the original body
+		if _, err := t.senderAuth.Results(); err != nil {
 			return err
 		}
 	}
-	head, err := m.sent().Header()
+	head, err := m.unedited().Header()
 	if err != nil {
 		return err
 	}

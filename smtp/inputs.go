@@ -59,12 +59,12 @@ type recording struct {
 }
 
 // collectInputs returns the inputs of the transaction so far, or of the connection if there is no transaction.
-func (s *session) inputs(answers int) policy.Inputs {
-	in, t := s.visit.inputs, s.tx
+func (s *session) collectInputs(answers int) policy.Inputs {
+	in, t := s.state.inputs, s.tx
 	if s.certificate != "" {
 		in = in.With(inCert, s.certificate)
 	}
-	if s.reversed {
+	if s.nameResolved {
 		in = in.With(inName, "")
 	}
 	if t == nil {
@@ -88,16 +88,16 @@ func (s *session) inputs(answers int) policy.Inputs {
 
 // acceptedInputs returns the inputs to store with an accepted message.
 func (s *session) acceptedInputs(t *transaction) policy.Inputs {
-	in := s.inputs(manyAnswers)
+	in := s.collectInputs(manyAnswers)
 	if t.given != t.envelope.From {
 		in = in.WithAll(inFrom, t.given.String())
 	}
-	return t.withNamed(in, len(t.envelope.Recipients))
+	return t.withGivenRecipients(in, len(t.envelope.Recipients))
 }
 
 // withGivenRecipients adds the recipients as the client gave them, unless they equal the first recorded
 // recipients of the envelope.
-func (t *transaction) withNamed(in policy.Inputs, recorded int) policy.Inputs {
+func (t *transaction) withGivenRecipients(in policy.Inputs, recorded int) policy.Inputs {
 	same := func(a mail.Address, r mail.Recipient) bool { return a == r.Address }
 	if slices.EqualFunc(t.recorded.named, t.envelope.Recipients[:min(recorded, len(t.envelope.Recipients))], same) {
 		return in
@@ -129,7 +129,7 @@ func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 	if told.Stage == "rcpt" {
 		answers = fewAnswers
 	}
-	in := s.inputs(answers).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
+	in := s.collectInputs(answers).WithAll(inTLS, strconv.FormatBool(s.client.TLS != ""))
 	switch {
 	case t == nil && told.Size > 0:
 		in = in.WithAll(inAnnounced, strconv.FormatInt(told.Size, 10))
@@ -140,13 +140,13 @@ func (s *session) refusedInputs(told *wire.Refusal, rule string) policy.Inputs {
 		if told.Size > 0 {
 			in = in.WithAll(inOver, strconv.FormatInt(told.Size, 10))
 		}
-		in = t.withNamed(in, loggedRecipients)
+		in = t.withGivenRecipients(in, loggedRecipients)
 	}
 	return in
 }
 
 // recordHeaderInputs records the header fields that the configuration reads.
-func (s *session) keepHeader(t *transaction, m *Mail) {
+func (s *session) recordHeaderInputs(t *transaction, m *Mail) {
 	kept := t.policy.Looks.Kept
 	if s.client.Login != "" && len(s.port.Logins) > 0 && !slices.Contains(kept, policy.Authors) {
 		kept = append(slices.Clip(kept), policy.Authors)
@@ -173,7 +173,7 @@ func (s *session) keepHeader(t *transaction, m *Mail) {
 
 // recordFilterInputs records the results of filters. It records nothing if they changed the envelope or body,
 // which a replay cannot reproduce.
-func (t *transaction) keepFindings(found *filter.Findings) {
+func (t *transaction) recordFilterInputs(found *filter.Findings) {
 	if f := &found.All; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
 		return
 	}

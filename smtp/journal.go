@@ -25,11 +25,11 @@ type Routers interface {
 }
 
 // routerHeaderLimit is the number of header bytes that router conditions can see.
-const routedHeader = 64 << 10
+const routerHeaderLimit = 64 << 10
 
 // buildJournalReport returns the journal report for a fully received message, whose header is changed by
 // edits. It returns nil if no rule or router requests one (PROTOCOL 53).
-func (s *session) journal(t *transaction, x *queue.Submission, upload Upload, edits []mail.HeaderEdit) (*queue.Journal, error) {
+func (s *session) buildJournalReport(t *transaction, x *queue.Submission, upload Upload, edits []mail.HeaderEdit) (*queue.Journal, error) {
 	var routers Routers
 	if t.policy.Looks.Routers != nil {
 		routers = t.policy.Looks.Routers()
@@ -37,13 +37,13 @@ func (s *session) journal(t *transaction, x *queue.Submission, upload Upload, ed
 	if len(t.archives) == 0 && (routers == nil || !routers.Journals()) {
 		return nil, nil
 	}
-	defer s.attend(t)()
+	defer s.cancelOnDisconnect(t)()
 	m := &Mail{upload: upload, ctx: t.trace.ctx, changed: edits}
-	members, err := s.preview(t, routers, m)
+	members, err := s.previewRouting(t, routers, m)
 	if err != nil {
 		return nil, err
 	}
-	archives := distinct(t.archives)
+	archives := uniqueAddresses(t.archives)
 	if len(archives) == 0 || s.wouldLoop(&t.envelope, archives) {
 		return nil, nil
 	}
@@ -55,12 +55,12 @@ func (s *session) journal(t *transaction, x *queue.Submission, upload Upload, ed
 	if r.header, err = m.Header(); err != nil && !errors.Is(err, fields.ErrTooLong) {
 		return nil, err
 	}
-	return r.journal(), nil
+	return r.build(), nil
 }
 
 // previewRouting previews the routing of every recipient and adds the routers' archives to the transaction. It
 // returns each recipient's expansion, which is empty if unknown.
-func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Address, error) {
+func (s *session) previewRouting(t *transaction, routers Routers, m *Mail) ([][]mail.Address, error) {
 	members := make([][]mail.Address, len(t.envelope.Recipients))
 	if routers == nil {
 		return members, nil
@@ -72,7 +72,7 @@ func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Ad
 		if err != nil {
 			return nil, err
 		}
-		text, err := io.ReadAll(io.LimitReader(content, routedHeader))
+		text, err := io.ReadAll(io.LimitReader(content, routerHeaderLimit))
 		return fields.Texts(text), err
 	})
 	letter := rules.Letter{Treatments: t.treated.List}
@@ -90,7 +90,7 @@ func (s *session) preview(t *transaction, routers Routers, m *Mail) ([][]mail.Ad
 }
 
 // uniqueAddresses removes duplicates from list in place.
-func distinct(list []mail.Address) []mail.Address {
+func uniqueAddresses(list []mail.Address) []mail.Address {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(a mail.Address) bool {
 		again := seen[a.Key()]

@@ -45,7 +45,7 @@ type journalReport struct {
 
 // build returns the report for the queue. Its sender is the postmaster, who gets the full report back if an
 // archive bounces it after a next hop accepted it.
-func (r *journalReport) journal() *queue.Journal {
+func (r *journalReport) build() *queue.Journal {
 	e := mail.Envelope{From: r.postmaster.InASCII(), Return: mail.ReturnFull, EightBit: r.message.Envelope.EightBit}
 	e.UTF8 = !e.From.ASCII()
 	for _, a := range r.archives {
@@ -64,7 +64,7 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	// The boundary is random, so no message can contain it.
 	boundary, id := "=_"+rand.Text(), "<"+string(report)+"@"+r.hostname+">"
 	date := r.at.UTC().Format("Mon, 2 Jan 2006 15:04:05 -0700")
-	subject := inOneLine(encoded.Words(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
+	subject := sanitizeLine(encoded.Words(cmp.Or(r.header.Get("Subject").Text(), r.message.Subject)))
 	var to []string
 	for _, archive := range e.Recipients {
 		to = append(to, "<"+archive.Address.String()+">")
@@ -89,15 +89,15 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 		b.WriteString(string(fields.Folded(f[0], f[1])))
 	}
 	fmt.Fprintf(&b, "X-MS-Journal-Report:\r\n\r\n--%s\r\n", boundary)
-	writeText(&b, r.envelope(subject, message))
+	writeTextPart(&b, r.envelopePart(subject, message))
 	fmt.Fprintf(&b, "\r\n--%s\r\nContent-Type: message/rfc822\r\nContent-Transfer-Encoding: %s\r\n\r\n", boundary, encoding)
 	return queue.Frame{HeaderID: id, Before: b.Bytes(), After: []byte("\r\n--" + boundary + "--\r\n")}
 }
 
 // writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the
 // part.
-func writeText(b *bytes.Buffer, text []byte) {
-	if !eightBit(text) {
+func writeTextPart(b *bytes.Buffer, text []byte) {
+	if !hasEightBit(text) {
 		b.WriteString("Content-Type: text/plain; charset=us-ascii\r\nContent-Transfer-Encoding: 7bit\r\n\r\n")
 		b.Write(text)
 		return
@@ -110,12 +110,12 @@ func writeText(b *bytes.Buffer, text []byte) {
 
 // envelopePart returns the Envelope-Part ([MS-XJRNL], section 2.1). A message without a Message-ID is
 // identified by its queue ID.
-func (r *journalReport) envelope(subject string, id mail.MessageID) []byte {
+func (r *journalReport) envelopePart(subject string, id mail.MessageID) []byte {
 	var b bytes.Buffer
 	e := &r.message.Envelope
-	headerID := inOneLine(cmp.Or(r.header.Get("Message-ID").Text(), r.message.HeaderID, "<"+string(id)+"@"+r.hostname+">"))
+	headerID := sanitizeLine(cmp.Or(r.header.Get("Message-ID").Text(), r.message.HeaderID, "<"+string(id)+"@"+r.hostname+">"))
 	fmt.Fprintf(&b, "Sender: %s\r\nSubject: %s\r\nMessage-Id: %s\r\n", cmp.Or(e.From.String(), "<>"), subject, headerID)
-	addressed, unnamed := r.addressed(), "Recipient"
+	addressed, unnamed := r.recipientHeaders(), "Recipient"
 	if r.submitted {
 		unnamed = "Bcc"
 	}
@@ -145,7 +145,7 @@ func (r *journalReport) envelope(subject string, id mail.MessageID) []byte {
 }
 
 // recipientHeaders maps the Address.Key of each address in To, Cc or Bcc to the name of that header.
-func (r *journalReport) addressed() map[string]string {
+func (r *journalReport) recipientHeaders() map[string]string {
 	found := map[string]string{}
 	for _, name := range []string{"Bcc", "Cc", "To"} { // later names take precedence
 		for _, f := range r.header.All(name) {
@@ -162,7 +162,7 @@ func (r *journalReport) addressed() map[string]string {
 
 // sanitizeLine truncates untrusted text and makes it printable, so that it cannot start another line of the
 // envelope part.
-func inOneLine(text string) string {
+func sanitizeLine(text string) string {
 	text = mail.Printable(text[:min(len(text), 2*journalLine)])
 	return strings.ToValidUTF8(text[:min(len(text), journalLine)], "")
 }

@@ -33,9 +33,9 @@ type Logins interface {
 
 const (
 	// sendAsTimeout limits a lookup of a login's permitted senders.
-	sendAsTime = 10 * time.Second
+	sendAsTimeout = 10 * time.Second
 	// maxAuthors limits the From addresses in mail from an authenticated client.
-	mostAuthors = 50
+	maxAuthors = 50
 )
 
 // errNoLogins means that the listener names authentication backends but the policy has none.
@@ -43,7 +43,7 @@ var errNoLogins = errors.New("no authentication backend is configured")
 
 // checkPassword verifies credentials against the listener's backends. It returns the lowercase login, or "" if
 // they are wrong.
-func (p *port) logIn(ctx context.Context, name, password string) (string, error) {
+func (p *port) checkPassword(ctx context.Context, name, password string) (string, error) {
 	known := p.server.policy.Load().Logins
 	if known == nil {
 		p.server.o.Log.Error("AUTH is enabled but no logins are configured, so every login will fail", "listener", p.Name)
@@ -54,7 +54,7 @@ func (p *port) logIn(ctx context.Context, name, password string) (string, error)
 }
 
 // certificateName returns the name in the client's verified certificate (client.certificate), or "".
-func (p *port) certificate(state *tls.ConnectionState) string {
+func (p *port) certificateName(state *tls.ConnectionState) string {
 	if p.Config == nil {
 		return ""
 	}
@@ -66,8 +66,8 @@ func (p *port) certificate(state *tls.ConnectionState) string {
 }
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
-func (p *port) certified(state *tls.ConnectionState) string {
-	known, name := p.server.policy.Load().Logins, p.certificate(state)
+func (p *port) certificateLogin(state *tls.ConnectionState) string {
+	known, name := p.server.policy.Load().Logins, p.certificateName(state)
 	if known == nil || name == "" {
 		return ""
 	}
@@ -84,15 +84,15 @@ type Accounts interface {
 }
 
 // setLogin stores the client's login and the other names of its account.
-func (s *session) logIn(login string) {
+func (s *session) setLogin(login string) {
 	s.client.Login, s.logins = login, nil
 	if known, ok := s.server.policy.Load().Logins.(Accounts); ok && login != "" {
-		s.logins = known.Names(s.port.Logins, login, s.domains())
+		s.logins = known.Names(s.port.Logins, login, s.relayDomains())
 	}
 }
 
 // relayDomains returns the domains that a login without a domain may belong to.
-func (s *session) domains() []string {
+func (s *session) relayDomains() []string {
 	list := mail.RelayDomains(s.server.o.Hostname)
 	if s.submission != nil && s.submission.Domain != "" {
 		list = append(list, s.submission.Domain)
@@ -101,13 +101,13 @@ func (s *session) domains() []string {
 }
 
 // checkLoginValid returns a 421 reply if the client's login was revoked during the connection.
-func (s *session) stillIn() error {
+func (s *session) checkLoginValid() error {
 	at := s.conn.LoggedIn()
 	known, ok := s.tx.policy.Logins.(Accounts)
 	if at.IsZero() || !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTime)
+	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTimeout)
 	defer cancel()
 	if known.Holds(ctx, s.port.Logins, s.client.Login, at) {
 		return nil
@@ -119,11 +119,11 @@ func (s *session) stillIn() error {
 
 // authorizeSender returns a rejection if the client's login may not use the envelope sender. The null sender
 // is always allowed, since mail clients use it for read receipts (RFC 8098).
-func (s *session) maySend(from mail.Address) error {
+func (s *session) authorizeSender(from mail.Address) error {
 	if from.IsNull() {
 		return nil
 	}
-	if refused := s.mayUse(foreignSender, from); refused != nil {
+	if refused := s.authorizeAddresses(foreignSender, from); refused != nil {
 		s.server.metrics.Refused(s.conn.Context(), refused.reason)
 		return refused
 	}
@@ -132,31 +132,31 @@ func (s *session) maySend(from mail.Address) error {
 
 // authorizeAddresses returns a rejection if the client's login may not use one of the addresses. It returns
 // nil for clients that did not authenticate with one of the listener's backends.
-func (s *session) mayUse(why refusal, addresses ...mail.Address) *refusedBy {
+func (s *session) authorizeAddresses(why refusal, addresses ...mail.Address) *rejection {
 	known := s.tx.policy.Logins
 	if s.client.Login == "" || known == nil || len(s.port.Logins) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTime)
+	ctx, cancel := context.WithTimeout(s.conn.Context(), sendAsTimeout)
 	defer cancel()
 	for _, a := range addresses {
 		may, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)
 		if err != nil {
-			level, _ := blame(err, slog.LevelError)
+			level, _ := logLevelFor(err, slog.LevelError)
 			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
-			return &refusedBy{policyFailed.reply(), "policy_error"}
+			return &rejection{policyFailed.reply(), "policy_error"}
 		}
 		if !may {
 			s.server.o.Log.Info("refused", "stage", "login", "client", s.client.IP, "login", s.client.Login,
 				"from", s.tx.envelope.From.String(), "address", a.String(), "reply", why.reply().Message)
-			return &refusedBy{why.reply(), "policy"}
+			return &rejection{why.reply(), "policy"}
 		}
 	}
 	return nil
 }
 
 // authorizeAuthors checks that an authenticated client may use the addresses in the From header.
-func (s *session) authored(m *Mail) error {
+func (s *session) authorizeAuthors(m *Mail) error {
 	if s.client.Login == "" || len(s.port.Logins) == 0 {
 		return nil
 	}
@@ -167,11 +167,11 @@ func (s *session) authored(m *Mail) error {
 	case err != nil:
 		return fmt.Errorf("read From: %w", err)
 	}
-	list := authors(h)
-	if len(list) > mostAuthors {
+	list := fromAddresses(h)
+	if len(list) > maxAuthors {
 		return manyAuthors.reply()
 	}
-	if refused := s.mayUse(foreignAuthor, list...); refused != nil {
+	if refused := s.authorizeAddresses(foreignAuthor, list...); refused != nil {
 		return refused
 	}
 	return nil
@@ -179,7 +179,7 @@ func (s *session) authored(m *Mail) error {
 
 // fromAddresses returns the distinct addresses in From, at most maxAuthors+1. The null Address stands for an
 // unparsable one.
-func authors(h fields.Header) []mail.Address {
+func fromAddresses(h fields.Header) []mail.Address {
 	var list []mail.Address
 	for _, f := range h.All("From") {
 		value := f.Value()
@@ -195,7 +195,7 @@ func authors(h fields.Header) []mail.Address {
 			if !slices.Contains(list, a) {
 				list = append(list, a)
 			}
-			if len(list) > mostAuthors {
+			if len(list) > maxAuthors {
 				return list
 			}
 		}
@@ -205,8 +205,8 @@ func authors(h fields.Header) []mail.Address {
 
 // firstAuthor returns the first parsable address in From. Failing that, it returns an Address with only a
 // domain, if one can be found.
-func author(h fields.Header) mail.Address {
-	for _, a := range authors(h) {
+func firstAuthor(h fields.Header) mail.Address {
+	for _, a := range fromAddresses(h) {
 		if a.Domain != "" {
 			return a
 		}

@@ -237,9 +237,9 @@ func setDefault[T comparable](v *T, d T) {
 }
 
 // normalize validates the options and fills in the defaults.
-func (o *Options) complete() error {
+func (o *Options) normalize() error {
 	if o.Store == nil && o.Queue != nil {
-		o.Store = replicated{o.Queue}
+		o.Store = queueStore{o.Queue}
 	}
 	if o.Store == nil || o.Policy.Env == nil || o.Hostname == "" {
 		return errors.New("smtp: Queue, Policy.Env and Hostname are required")

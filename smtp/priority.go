@@ -7,18 +7,18 @@ import (
 )
 
 // prioritizeByHeader applies the priority rules, using the header in the first bytes of the content.
-func (s *session) prioritiseHead(t *transaction, head []byte) error {
+func (s *session) prioritizeByHeader(t *transaction, head []byte) error {
 	if len(t.policy.Priorities) == 0 || !s.server.o.Store.MayWish() {
 		return nil
 	}
 	facts := s.facts(mail.Address{})
-	facts.Header = func() (map[string]string, error) { return fields.Texts(t.whole(head)), nil }
-	return s.prioritise(t, facts)
+	facts.Header = func() (map[string]string, error) { return fields.Texts(t.withCompletedHeader(head)), nil }
+	return s.prioritize(t, facts)
 }
 
 // prioritize sets the priority from the first matching rule. If none matches, the client's priority stays. A
 // rule error defers the message.
-func (s *session) prioritise(t *transaction, facts *policy.Facts) error {
+func (s *session) prioritize(t *transaction, facts *policy.Facts) error {
 	for _, r := range t.policy.Priorities {
 		holds, err := r.If.Eval(facts)
 		if err != nil {

@@ -19,11 +19,11 @@ func (s *session) countMessage() error {
 	}
 	d, size, notes, err := t.policy.Rates.Message(ctx, t.announced, s.facts(mail.Address{}))
 	t.counted = size
-	return s.bound(ctx, d, notes, err)
+	return s.applyRateDecision(ctx, d, notes, err)
 }
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
-func (s *session) countRest(t *transaction) error {
+func (s *session) countActualSize(t *transaction) error {
 	if t.size <= t.announced || !t.policy.Rates.Counts(rates.Bytes) {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (s *session) countRest(t *transaction) error {
 	t.policy.Rates.Settle(ctx, t.counted, 0)
 	d, size, notes, err := t.policy.Rates.Count(ctx, rates.Bytes, t.size, s.facts(mail.Address{}))
 	t.counted = size
-	if err = s.bound(ctx, d, notes, err); err == nil && d.Do == policy.Discard {
+	if err = s.applyRateDecision(ctx, d, notes, err); err == nil && d.Do == policy.Discard {
 		t.addRule(d.Rule)
 		return errDiscarded
 	}
@@ -40,30 +40,30 @@ func (s *session) countRest(t *transaction) error {
 
 // applyRateDecision applies the result of a rate limit check to the transaction. It returns a rejection if the
 // mail must not proceed.
-func (s *session) bound(ctx context.Context, d policy.Decision, notes []rules.Note, err error) error {
+func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, notes []rules.Note, err error) error {
 	t := s.tx
 	s.logNotes(ctx, "rates", notes)
-	s.limited(ctx, &d)
+	s.countLimitedLogin(ctx, &d)
 	switch {
 	case err != nil:
-		return s.undecided("rates", err)
+		return s.stageFailure("rates", err)
 	case d.Do == policy.Hold:
 		t.treated.List = append(t.treated.List, event.Treatment{Rule: d.Rule, Hold: true})
 	case d.Do == policy.Discard:
-		t.above = d
+		t.overLimit = d
 	case d.Do != "":
-		s.visit.refusedBy = d.Rule
+		s.state.refusedBy = d.Rule
 		s.server.metrics.Refused(ctx, "rate")
 		s.server.o.Log.InfoContext(ctx, "refused", "stage", "rates", "client", s.client.IP, "login", s.client.Login,
 			"from", t.envelope.From.String(), "rule", d.Rule, "reply", d.Reply.String())
-		return &refusedBy{decided(d.Reply), "rate"}
+		return &rejection{toSMTPError(d.Reply), "rate"}
 	}
 	return nil
 }
 
 // countLimitedLogin updates the metric for logins that exceed a rate limit, which may indicate a stolen
 // password.
-func (s *session) limited(ctx context.Context, d *policy.Decision) {
+func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
 	if d.Limited && s.client.Login != "" {
 		s.server.metrics.LoginLimited(ctx, d.Rule)
 	}
@@ -71,7 +71,7 @@ func (s *session) limited(ctx context.Context, d *policy.Decision) {
 
 // correctCountedSize replaces the size counted at MAIL with the actual size, or with zero if the message was
 // not accepted.
-func (s *session) countSize(t *transaction) {
+func (s *session) correctCountedSize(t *transaction) {
 	if len(t.counted) > 0 {
 		t.policy.Rates.Taken(context.WithoutCancel(s.conn.Context()), t.counted, t.accepted, t.size)
 	}

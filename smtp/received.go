@@ -25,7 +25,7 @@ import (
 // SMTPUTF8.
 func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher string, id mail.MessageID, at time.Time) []byte {
 	var b strings.Builder
-	b.WriteString("Received: from " + greetedName(c.Helo) + " (")
+	b.WriteString("Received: from " + asciiHelo(c.Helo) + " (")
 	if c.Name != "" {
 		b.WriteString(c.Name + " ")
 	}
@@ -46,7 +46,7 @@ func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher str
 }
 
 // asciiHelo returns the client's HELO name in ASCII, or "unknown" if it cannot be converted.
-func greetedName(helo string) string {
+func asciiHelo(helo string) string {
 	if a := (mail.Address{Local: "x", Domain: helo}).InASCII(); a.ASCII() {
 		return a.Domain
 	}
@@ -66,7 +66,7 @@ func addressLiteral(ip string) string {
 }
 
 // protocolName returns the protocol for the "with" clause (RFC 3848 and RFC 6531, section 4.3).
-func protocolName(extended, utf8, secure, known bool) string {
+func protocolName(extended, utf8, secure, authenticated bool) string {
 	name := "SMTP"
 	switch {
 	case !extended:
@@ -79,7 +79,7 @@ func protocolName(extended, utf8, secure, known bool) string {
 	if secure {
 		name += "S"
 	}
-	if known {
+	if authenticated {
 		name += "A"
 	}
 	return name

@@ -31,8 +31,8 @@ type Refusal struct {
 }
 
 // reportRefusal adds session details to a rejection and passes it to Options.Refused.
-func (p *port) refused(c *wire.Conn, told wire.Refusal) {
-	v := visitOf(c.Context())
+func (p *port) reportRefusal(c *wire.Conn, told wire.Refusal) {
+	v := connStateFrom(c.Context())
 	r := Refusal{Stage: told.Stage, Reply: told.Reply, App: v.app.Event().Name, Rule: v.refusedBy}
 	v.refusedBy = ""
 	s, ok := c.Session().(*session)
@@ -59,7 +59,7 @@ func (p *port) refused(c *wire.Conn, told wire.Refusal) {
 }
 
 // reportRejectedConnection passes a connection that is not served to Options.Refused.
-func (p *port) turnedAway(conn net.Conn, code gosmtp.EnhancedCode, why error) {
+func (p *port) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode, why error) {
 	r := Refusal{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], why)}
 	if addr := caller.Addr(conn); addr.IsValid() {
 		r.Client.IP = addr.String()

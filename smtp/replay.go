@@ -98,19 +98,19 @@ type Replayer struct {
 	mail *Recorded
 	// mailDecisions caches the result of MAIL for transactions with several records, keyed by node, listener
 	// and number. The older map is dropped when the newer one is full.
-	begun [2]map[string]policy.Decision
+	mailDecisions [2]map[string]policy.Decision
 }
 
 // maxMailDecisions is the capacity of each map in mailDecisions.
-const mostBegun = 50_000
+const maxMailDecisions = 50_000
 
 // NewReplayer returns a Replayer that uses the hostname, listeners, limits, policy and postmaster of o.
 // Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same
 // name.
 func NewReplayer(o Options) (*Replayer, error) {
-	r := &Replayer{ports: map[string]*port{}, looks: o.Policy.Looks, begun: [2]map[string]policy.Decision{{}, {}}}
+	r := &Replayer{ports: map[string]*port{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
-	o.Listeners, o.Store, o.Log, o.Now, o.Reverse = nil, nowhere{}, slog.New(slog.DiscardHandler), r.now, r.name
+	o.Listeners, o.Store, o.Log, o.Now, o.Reverse = nil, replayStore{}, slog.New(slog.DiscardHandler), r.now, r.recordedClientName
 	o.Policy.Looks, o.Policy.ClientNames, o.Policy.Sources.Past = Looks{}, false, &r.Past
 	var err error
 	if r.server, err = New(o); err != nil {
@@ -119,26 +119,26 @@ func NewReplayer(o Options) (*Replayer, error) {
 	r.server.stop() // the server never runs
 	for _, l := range listeners {
 		p := &port{Listener: l, server: r.server}
-		p.limit(r.server.limits.Load())
+		p.applyLimits(r.server.limits.Load())
 		r.ports[l.Name] = p
 	}
 	return r, nil
 }
 
 // replayStore is a Store that supports every feature and never receives a message.
-type nowhere struct{ Store }
+type replayStore struct{ Store }
 
 // Await implements Store.
-func (nowhere) Await(context.Context) error { return nil }
+func (replayStore) Await(context.Context) error { return nil }
 
 // MayWish implements Store.
-func (nowhere) MayWish() bool { return true }
+func (replayStore) MayWish() bool { return true }
 
 // now returns the time of the current mail.
 func (r *Replayer) now() time.Time { return r.mail.At }
 
 // recordedClientName returns the client's name if it was looked up when the mail arrived.
-func (r *Replayer) name(context.Context, netip.Addr) (string, error) {
+func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, error) {
 	name, kept := r.Past.Inputs.Get(inName)
 	if !kept {
 		return "", r.Past.Miss("client.name")
@@ -150,7 +150,7 @@ func (r *Replayer) name(context.Context, netip.Addr) (string, error) {
 }
 
 // intInput returns a numeric input, or 0 if it is absent.
-func (r *Replayer) number(name string) int64 {
+func (r *Replayer) intInput(name string) int64 {
 	text, kept := r.Past.Inputs.Get(name)
 	if !kept {
 		return 0
@@ -174,24 +174,24 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 	}
 	p := r.ports[m.Client.Listener]
 	if p == nil {
-		out.rest(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
+		out.applyFinalOutcome(Named{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
 		return out
 	}
-	s := r.session(ctx, p)
-	defer s.visit.over()
-	end := r.begin(s)
+	s := r.newReplaySession(ctx, p)
+	defer s.state.close()
+	end := r.playConnectAndMail(s)
 	if end.Do == policy.Accept && len(to) > 0 {
-		end = r.transact(s, out)
+		end = r.playTransaction(s, out)
 	}
-	out.rest(end)
+	out.applyFinalOutcome(end)
 	out.Unseen = m.Stage != "data" && (m.Stage != "rcpt" || r.server.policy.Load().Content != nil || len(r.looks.Filters) > 0)
 	if t := s.tx; t != nil {
 		t.accepted = end.Do == policy.Accept && m.Stage == "data"
-		s.countSize(t)
+		s.correctCountedSize(t)
 		out.Rules = t.rules
 		if end.Do == policy.Accept {
 			out.Letter = rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}
-			out.Sender, out.Priority, out.Facts = t.envelope.From, t.envelope.Priority, r.routed(s)
+			out.Sender, out.Priority, out.Facts = t.envelope.From, t.envelope.Priority, r.routerFacts(s)
 		}
 	}
 	return out
@@ -201,9 +201,9 @@ func (r *Replayer) Play(ctx context.Context, m *Recorded) *Replayed {
 func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 	r.mail, r.Past = m, policy.Past{}
 	out := &Replayed{Sender: a.Envelope.From, Facts: &policy.Facts{Sender: a.Envelope.From, Size: a.Size, Report: true}}
-	r.informOfHeader(out.Facts)
+	r.addHeaderFacts(out.Facts)
 	for i, to := range a.Envelope.Recipients {
-		out.Named = append(out.Named, Named{Address: m.To[i], Decision: accepted().Decision})
+		out.Named = append(out.Named, Named{Address: m.To[i], Decision: acceptedOutcome().Decision})
 		out.Recipients = append(out.Recipients, mail.Recipient{Address: to.Address, Original: originType + ";" + strconv.Itoa(i)})
 	}
 	return out
@@ -211,7 +211,7 @@ func (r *Replayer) Report(m *Recorded, a *event.Accepted) *Replayed {
 
 // applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
 // individually.
-func (p *Replayed) rest(end Named) {
+func (p *Replayed) applyFinalOutcome(end Named) {
 	for i := range p.Named {
 		if n := &p.Named[i]; n.Do == "" || end.Do != policy.Accept && (n.Do == policy.Accept || n.Do == policy.Discard && end.Do != policy.Discard) {
 			n.Decision, n.Unknown = end.Decision, end.Unknown
@@ -220,17 +220,17 @@ func (p *Replayed) rest(end Named) {
 }
 
 // newReplaySession returns a session for the recorded client.
-func (r *Replayer) session(ctx context.Context, p *port) *session {
+func (r *Replayer) newReplaySession(ctx context.Context, p *port) *session {
 	m := r.mail
-	v := &visit{replayed: true}
+	v := &connState{replayed: true}
 	v.addr, _ = netip.ParseAddr(m.Client.IP) // local programs have no address
-	s := &session{server: r.server, port: p, conn: wire.Recorded(withVisit(ctx, v), m.Client.Login), visit: v}
+	s := &session{server: r.server, port: p, conn: wire.Recorded(withConnState(ctx, v), m.Client.Login), state: v}
 	s.client = event.Client{IP: m.Client.IP, Listener: m.Client.Listener}
 	return s
 }
 
 // playConnectAndMail replays the connect stage and MAIL, and returns the outcome.
-func (r *Replayer) begin(s *session) Named {
+func (r *Replayer) playConnectAndMail(s *session) Named {
 	m, in := r.mail, r.Past.Inputs
 	tls := m.Client.TLS
 	if said, _ := in.Get(inTLS); said == "true" {
@@ -240,47 +240,47 @@ func (r *Replayer) begin(s *session) Named {
 	if s.port.TLS == TLSImplicit {
 		s.client.TLS, s.certificate = tls, certificate
 	}
-	if _, refused := s.greet(); refused != nil {
+	if _, refused := s.runConnectStage(); refused != nil {
 		return r.outcome(s, refused)
 	}
 	s.tx = nil
 	if m.Stage == "connect" {
-		return accepted()
+		return acceptedOutcome()
 	}
-	s.client.Helo, s.client.TLS, s.certificate, s.submission = m.Client.Helo, tls, certificate, s.port.submitted(s.visit.addr)
-	opts := &gosmtp.MailOptions{Size: r.number(inAnnounced)}
+	s.client.Helo, s.client.TLS, s.certificate, s.submission = m.Client.Helo, tls, certificate, s.port.submissionRules(s.state.addr)
+	opts := &gosmtp.MailOptions{Size: r.intInput(inAnnounced)}
 	_, opts.UTF8 = in.Get(inUTF8)
 	if opts.Size > s.port.wire.Load().MaxMessage {
-		return tooLarge()
+		return tooLargeOutcome()
 	}
-	return r.mailOnce(s, m.Sender(), opts)
+	return r.playMail(s, m.Sender(), opts)
 }
 
 // acceptedOutcome returns the outcome for accepted mail.
-func accepted() Named { return Named{Decision: policy.Decision{Do: policy.Accept}} }
+func acceptedOutcome() Named { return Named{Decision: policy.Decision{Do: policy.Accept}} }
 
 // tooLargeOutcome returns the size limit reply of package wire, which a replay bypasses.
-func tooLarge() Named {
+func tooLargeOutcome() Named {
 	return Named{Decision: policy.Decision{Do: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
 }
 
 // tooManyOutcome returns the recipient limit reply of package wire, which a replay bypasses.
-func tooMany() Named {
+func tooManyOutcome() Named {
 	return Named{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
 }
 
 // playMail replays MAIL. Only the first record of a transaction counts against rate limits.
-func (r *Replayer) mailOnce(s *session, from string, opts *gosmtp.MailOptions) Named {
+func (r *Replayer) playMail(s *session, from string, opts *gosmtp.MailOptions) Named {
 	number, several := r.Past.Inputs.Get(inNumber)
 	key := r.mail.Node + " " + s.port.Name + " " + number
-	before, again := r.begun[0][key]
+	before, again := r.mailDecisions[0][key]
 	if !again {
-		before, again = r.begun[1][key]
+		before, again = r.mailDecisions[1][key]
 	}
 	if again && before.Do != policy.Accept {
 		return Named{Decision: before}
 	}
-	err := s.begin(from, opts)
+	err := s.beginTransaction(from, opts)
 	if err == nil && !again {
 		err = s.countMessage()
 	}
@@ -289,21 +289,21 @@ func (r *Replayer) mailOnce(s *session, from string, opts *gosmtp.MailOptions) N
 	}
 	end := r.outcome(s, err)
 	if several && !again && end.Do != "" {
-		if len(r.begun[0]) == mostBegun {
-			r.begun = [2]map[string]policy.Decision{{}, r.begun[0]}
+		if len(r.mailDecisions[0]) == maxMailDecisions {
+			r.mailDecisions = [2]map[string]policy.Decision{{}, r.mailDecisions[0]}
 		}
-		r.begun[0][key] = end.Decision
+		r.mailDecisions[0][key] = end.Decision
 	}
 	return end
 }
 
 // playTransaction replays the recipients and the content, and returns the outcome of the transaction.
-func (r *Replayer) transact(s *session, out *Replayed) Named {
+func (r *Replayer) playTransaction(s *session, out *Replayed) Named {
 	t := s.tx
-	t.recorded.before = int(r.number(inTaken))
+	t.recorded.before = int(r.intInput(inTaken))
 	for i := range out.Named {
 		n, known := &out.Named[i], len(t.envelope.Recipients)
-		end := tooMany()
+		end := tooManyOutcome()
 		if t.recorded.before+len(t.recorded.named) < s.port.wire.Load().MaxRecipients {
 			end = r.outcome(s, s.Rcpt(n.Address, &gosmtp.RcptOptions{OriginalRecipientType: originType, OriginalRecipient: strconv.Itoa(i)}))
 		}
@@ -318,24 +318,24 @@ func (r *Replayer) transact(s *session, out *Replayed) Named {
 		}
 	}
 	if len(t.envelope.Recipients) == 0 {
-		return accepted()
+		return acceptedOutcome()
 	}
-	t.lead()
+	t.applyRedirects()
 	if err := s.rewriteSender(rewrite.EnvelopeFrom); err != nil {
 		return r.outcome(s, err)
 	}
 	if r.mail.Stage != "data" {
-		return r.beforeContent(s)
+		return r.playRecipientFilters(s)
 	}
-	return r.content(s, out)
+	return r.playContent(s, out)
 }
 
 // outcome converts the result of a session method to a replay outcome.
 func (r *Replayer) outcome(s *session, err error) Named {
-	rule := s.visit.refusedBy
-	s.visit.refusedBy = ""
+	rule := s.state.refusedBy
+	s.state.refusedBy = ""
 	if err == nil {
-		return accepted()
+		return acceptedOutcome()
 	}
 	if err == errDiscarded {
 		return Named{Decision: policy.Decision{Do: policy.Discard, Rule: s.tx.lastRule()}}
@@ -347,12 +347,12 @@ func (r *Replayer) outcome(s *session, err error) Named {
 	if told == policyFailed.reply() && r.Past.Missed != "" {
 		return Named{Unknown: r.Past.Missed}
 	}
-	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: replyOf(told)}
+	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(told)}
 	if told.Code < 500 {
 		d.Do = policy.Defer
 	}
-	if told == policyFailed.reply() && s.visit.failure != nil {
-		d.Reply.Text = s.visit.failure.Error()
+	if told == policyFailed.reply() && s.state.failure != nil {
+		d.Reply.Text = s.state.failure.Error()
 	}
 	return Named{Decision: d}
 }

@@ -19,14 +19,14 @@ import (
 
 // playRecipientFilters finishes the replay of a rejected recipient. A filter's rejection is repeated if that
 // filter still applies.
-func (r *Replayer) beforeContent(s *session) Named {
+func (r *Replayer) playRecipientFilters(s *session) Named {
 	refused := r.mail.Refused
-	chain, err := r.shown(s)
+	chain, err := r.matchingFilters(s)
 	if err != nil {
-		return r.outcome(s, s.undecided(stageFilters, err))
+		return r.outcome(s, s.stageFailure(stageFilters, err))
 	}
 	if !slices.ContainsFunc(chain, func(f filter.Named) bool { return f.Name == refused.Rule }) {
-		return accepted()
+		return acceptedOutcome()
 	}
 	d := policy.Decision{Do: policy.Defer, Rule: refused.Rule, Reply: parseReply(refused.Reply)}
 	if d.Reply.Code >= 500 {
@@ -43,33 +43,33 @@ func parseReply(text string) mail.Reply {
 }
 
 // playContent replays the steps of Data and prepareSubmission in the same order.
-func (r *Replayer) content(s *session, out *Replayed) Named {
+func (r *Replayer) playContent(s *session, out *Replayed) Named {
 	t, most := s.tx, s.port.wire.Load().MaxMessage
 	_, whole := r.Past.Inputs.Get(inSize)
-	t.size = r.number(inSize)
+	t.size = r.intInput(inSize)
 	switch {
-	case t.size > most, r.number(inOver) >= most:
-		return tooLarge()
+	case t.size > most, r.intInput(inOver) >= most:
+		return tooLargeOutcome()
 	case !whole:
 		return Named{Unknown: "the content, which was not received completely"}
 	}
 	noAuthor := false
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope}
-	r.inform(m.Facts, &noAuthor)
-	err := s.prioritise(t, m.Facts)
+	r.addContentFacts(m.Facts, &noAuthor)
+	err := s.prioritize(t, m.Facts)
 	if err == nil {
-		err = s.countRest(t)
+		err = s.countActualSize(t)
 	}
 	if err == nil && s.client.Login != "" && len(s.port.Logins) > 0 {
-		if m.header, err = r.authors(); err == nil {
-			err = s.authored(m)
+		if m.header, err = r.fromHeader(); err == nil {
+			err = s.authorizeAuthors(m)
 		}
 	}
 	if err == nil {
-		err = r.filtered(s, m)
+		err = r.playFilters(s, m)
 	}
 	if err == nil {
-		err = s.decideContent(t, m)
+		err = s.runContentStage(t, m)
 	}
 	if noAuthor {
 		return Named{Unknown: "from"}
@@ -100,13 +100,13 @@ func (p *Replayed) markDiscarded(t *transaction) {
 
 // addContentFacts makes the recorded content available in f. The author fact cannot return an error, so
 // *noAuthor is set if it is unavailable.
-func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
-	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.open("the content, which is no longer stored") })
-	r.informOfHeader(f)
+func (r *Replayer) addContentFacts(f *policy.Facts, noAuthor *bool) {
+	f.Content = policy.ContentOf(func() (io.Reader, error) { return r.openContent("the content, which is no longer stored") })
+	r.addHeaderFacts(f)
 	f.Author = func() mail.Address {
 		if r.mail.author == nil {
-			h, err := r.authors()
-			a := author(h)
+			h, err := r.fromHeader()
+			a := firstAuthor(h)
 			if err != nil {
 				*noAuthor = true
 				return a
@@ -118,16 +118,16 @@ func (r *Replayer) inform(f *policy.Facts, noAuthor *bool) {
 }
 
 // addHeaderFacts makes the recorded header available in f.
-func (r *Replayer) informOfHeader(f *policy.Facts) {
+func (r *Replayer) addHeaderFacts(f *policy.Facts) {
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
-		h, err := r.header("the complete header")
+		h, err := r.readHeader("the complete header")
 		return fields.Texts(h.Bytes()), err
 	})
 	f.Field = func(name string) (string, bool, error) {
 		if text, kept := r.Past.Inputs.Get(inField + name); kept {
 			return strings.TrimPrefix(text, ":"), text != "", nil
 		}
-		if subject := r.mail.Subject; name == "subject" && asWritten(subject) {
+		if subject := r.mail.Subject; name == "subject" && isVerbatimSubject(subject) {
 			return strings.TrimSpace(subject), true, nil
 		}
 		if r.mail.Content == nil {
@@ -141,15 +141,15 @@ func (r *Replayer) informOfHeader(f *policy.Facts) {
 
 // isVerbatimSubject reports whether a recorded subject is certainly what rules saw: not truncated, decoded or
 // unfolded. A subject that was decoded because of its length has more than 60 bytes.
-func asWritten(subject string) bool {
+func isVerbatimSubject(subject string) bool {
 	const surelyWhole = 60
-	return subject != "" && len(subject) <= surelyWhole && !eightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
+	return subject != "" && len(subject) <= surelyWhole && !hasEightBit([]byte(subject)) && !strings.Contains(subject, "\t") && !strings.Contains(subject, "  ")
 }
 
 // openContent returns the content as the client sent it. If it is gone, what is reported as missing.
-func (r *Replayer) open(what string) (io.Reader, error) {
+func (r *Replayer) openContent(what string) (io.Reader, error) {
 	if r.mail.Content != nil {
-		if content, err := r.mail.Content(r.number(inSize)); err == nil {
+		if content, err := r.mail.Content(r.intInput(inSize)); err == nil {
 			return content, nil
 		}
 	}
@@ -157,26 +157,26 @@ func (r *Replayer) open(what string) (io.Reader, error) {
 }
 
 // readHeader parses the header of the stored content. If it is gone, what is reported as missing.
-func (r *Replayer) header(what string) (fields.Header, error) {
-	content, err := r.open(what)
+func (r *Replayer) readHeader(what string) (fields.Header, error) {
+	content, err := r.openContent(what)
 	if err != nil {
 		return nil, err
 	}
-	return fields.Read(bufio.NewReader(content), mostHeader)
+	return fields.Read(bufio.NewReader(content), maxHeaderBytes)
 }
 
 // fromHeader returns a header that contains at least the recorded From fields.
-func (r *Replayer) authors() (fields.Header, error) {
+func (r *Replayer) fromHeader() (fields.Header, error) {
 	text, kept := r.Past.Inputs.Get(inAuthors)
 	if !kept {
-		return r.header("from")
+		return r.readHeader("from")
 	}
-	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), mostHeader)
+	h, err := fields.Read(bufio.NewReaderSize(strings.NewReader(text), len(text)+1), maxHeaderBytes)
 	return append(fields.Header{}, h...), err
 }
 
 // matchingFilters returns the filters that would receive the mail.
-func (r *Replayer) shown(s *session) (chain filter.Chain, err error) {
+func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
 	for _, f := range r.looks.Filters {
 		holds := false
 		for i := 0; !holds && i < len(s.tx.envelope.Recipients); i++ {
@@ -193,17 +193,17 @@ func (r *Replayer) shown(s *session) (chain filter.Chain, err error) {
 }
 
 // playFilters applies the recorded results of the filters that would receive the mail.
-func (r *Replayer) filtered(s *session, m *Mail) error {
-	chain, err := r.shown(s)
+func (r *Replayer) playFilters(s *session, m *Mail) error {
+	chain, err := r.matchingFilters(s)
 	if err != nil {
-		return s.undecided(stageFilters, err)
+		return s.stageFailure(stageFilters, err)
 	}
 	said, _ := r.Past.Inputs.Get(inVerdict)
 	verdict := strings.SplitN(said, "\n", 3)
 	for _, f := range chain {
 		text, kept := r.Past.Inputs.Get(inFilter + f.Name)
 		if !kept || f.Filter == nil {
-			return s.undecided(stageFilters, r.Past.Miss("the result of filter "+f.Name))
+			return s.stageFailure(stageFilters, r.Past.Miss("the result of filter "+f.Name))
 		}
 		score, found, _ := strings.Cut(text, " ")
 		n, _ := strconv.ParseFloat(score, 64) // we formatted it
@@ -212,23 +212,23 @@ func (r *Replayer) filtered(s *session, m *Mail) error {
 		}
 		m.Facts.Content.Filters[f.Name] = policy.Found{Score: n, Found: found}
 		if len(verdict) == 3 && verdict[0] == f.Name {
-			return r.obey(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
+			return r.applyFilterVerdict(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
 		}
 	}
 	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // the later filters never ran
-		return s.undecided(stageFilters, r.Past.Miss("the results of the filters after "+verdict[0]))
+		return s.stageFailure(stageFilters, r.Past.Miss("the results of the filters after "+verdict[0]))
 	}
 	return nil
 }
 
 // applyFilterVerdict applies a filter's recorded decision.
-func (r *Replayer) obey(s *session, d *policy.Decision) error {
+func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
 	switch d.Do {
 	case policy.Reject, policy.Defer:
-		if err := complete(stageContent, d); err != nil {
+		if err := normalizeDecision(stageContent, d); err != nil {
 			return err
 		}
-		return s.refuse(stageFilters, d, "")
+		return s.rejectByRule(stageFilters, d, "")
 	case policy.Discard:
 		s.tx.addRule(d.Rule)
 		return errDiscarded
@@ -239,10 +239,10 @@ func (r *Replayer) obey(s *session, d *policy.Decision) error {
 }
 
 // routerFacts returns the facts that routers see for the message, without a recipient.
-func (r *Replayer) routed(s *session) *policy.Facts {
+func (r *Replayer) routerFacts(s *session) *policy.Facts {
 	f := s.facts(mail.Address{})
 	f.Fields = policy.Fields{Name: s.clientName}
-	r.informOfHeader(f)
+	r.addHeaderFacts(f)
 	if f.Size = r.mail.Stored; f.Size == 0 { // rejected mail has no stored size
 		f.Size = max(s.tx.size, s.tx.announced)
 	}

@@ -63,7 +63,7 @@ func queueReply(err error) *gosmtp.SMTPError {
 }
 
 // toSMTPError converts a policy reply to an SMTPError.
-func decided(r mail.Reply) *gosmtp.SMTPError {
+func toSMTPError(r mail.Reply) *gosmtp.SMTPError {
 	e := &gosmtp.SMTPError{Code: r.Code, Message: r.Text}
 	c := &e.EnhancedCode
 	if _, err := fmt.Sscanf(r.Enhanced, "%d.%d.%d", &c[0], &c[1], &c[2]); err != nil {
@@ -73,7 +73,7 @@ func decided(r mail.Reply) *gosmtp.SMTPError {
 }
 
 // fromSMTPError is the inverse of toSMTPError.
-func replyOf(e *gosmtp.SMTPError) mail.Reply {
+func fromSMTPError(e *gosmtp.SMTPError) mail.Reply {
 	r := mail.Reply{Code: e.Code, Text: e.Message}
 	if c := e.EnhancedCode; c[0] > 0 {
 		r.Enhanced = fmt.Sprintf("%d.%d.%d", c[0], c[1], c[2])
@@ -82,7 +82,7 @@ func replyOf(e *gosmtp.SMTPError) mail.Reply {
 }
 
 // queuedReply returns the 250 reply with the queue ID. go-smtp's Session passes it as an error.
-func queued(id mail.MessageID) *gosmtp.SMTPError {
+func queuedReply(id mail.MessageID) *gosmtp.SMTPError {
 	return &gosmtp.SMTPError{
 		Code: 250, EnhancedCode: gosmtp.EnhancedCode{2, 0, 0},
 		Message: "Ok: queued as " + string(id),

@@ -7,7 +7,7 @@ import (
 
 // rewriteSender applies the rewrite rules for in to the envelope sender.
 func (s *session) rewriteSender(in rewrite.Place) error {
-	to, err := s.rewritten(s.tx.envelope.From, in)
+	to, err := s.rewriteAddress(s.tx.envelope.From, in)
 	if err == nil {
 		s.tx.envelope.From = to
 	}
@@ -16,7 +16,7 @@ func (s *session) rewriteSender(in rewrite.Place) error {
 
 // rewriteRecipient applies the rewrite rules for in to r.
 func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
-	to, err := s.rewritten(r.Address, in)
+	to, err := s.rewriteAddress(r.Address, in)
 	if err == nil {
 		*r = r.Instead(to)
 	}
@@ -24,24 +24,24 @@ func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
 }
 
 // recipientKey identifies a recipient together with its NOTIFY setting.
-type wanted struct {
+type recipientKey struct {
 	address mail.Address
 	notify  mail.Notify
 }
 
 // isDuplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
 // not. As in Exim, the message is delivered there once, unless the NOTIFY settings differ.
-func (t *transaction) again(r *mail.Recipient, given mail.Address) bool {
+func (t *transaction) isDuplicateRecipient(r *mail.Recipient, given mail.Address) bool {
 	if !t.policy.Rewrites.In(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
 	}
-	key, changed := wanted{r.Address, r.Notify}, r.Address != given
+	key, changed := recipientKey{r.Address, r.Notify}, r.Address != given
 	before, known := t.named[key]
 	if known && (before || changed) {
 		return true
 	}
 	if t.named == nil {
-		t.named = map[wanted]bool{}
+		t.named = map[recipientKey]bool{}
 	}
 	t.named[key] = changed
 	return false
@@ -49,7 +49,7 @@ func (t *transaction) again(r *mail.Recipient, given mail.Address) bool {
 
 // rewriteAddress applies the rewrite rules for in to a, and adds the rules that changed it to the transaction.
 // A rule error defers the mail.
-func (s *session) rewritten(a mail.Address, in rewrite.Place) (mail.Address, error) {
+func (s *session) rewriteAddress(a mail.Address, in rewrite.Place) (mail.Address, error) {
 	t := s.tx
 	if !t.policy.Rewrites.In(in) {
 		return a, nil

@@ -18,18 +18,18 @@ import (
 
 // Server receives mail on its listeners.
 type Server struct {
-	o       Options
-	metrics *meters
-	ports   []*port
-	policy  atomic.Pointer[Policy]
-	limits  atomic.Pointer[Limits]
-	pieces  sync.Pool // *[]byte of length chunkSize
+	o         Options
+	metrics   *meters
+	ports     []*port
+	policy    atomic.Pointer[Policy]
+	limits    atomic.Pointer[Limits]
+	chunkPool sync.Pool // *[]byte of length chunkSize
 
 	// abortCtx is canceled by stop to close all connections.
-	hard context.Context
-	stop context.CancelFunc
+	abortCtx context.Context
+	stop     context.CancelFunc
 
-	partings partings
+	rejecters rejecters
 
 	mu       sync.Mutex
 	draining bool
@@ -40,15 +40,15 @@ type Server struct {
 }
 
 // rejecters tracks the goroutines that reject connections. slots limits their number.
-type partings struct {
-	room  *semaphore.Weighted
-	words sync.WaitGroup
+type rejecters struct {
+	slots   *semaphore.Weighted
+	running sync.WaitGroup
 }
 
 // New binds the listeners. Connections wait in the backlog until Run is called. It fails if an address cannot
 // be bound or the options are inconsistent.
 func New(o Options) (*Server, error) {
-	if err := o.complete(); err != nil {
+	if err := o.normalize(); err != nil {
 		return nil, err
 	}
 	m, err := newMeters(o.Meter)
@@ -57,12 +57,12 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{
 		o: o, metrics: m,
-		partings: partings{room: semaphore.NewWeighted(mostPartings)},
-		conns:    map[*wire.Conn]struct{}{},
-		clients:  map[caller.Caller]int{},
-		idle:     make(chan struct{}),
+		rejecters: rejecters{slots: semaphore.NewWeighted(maxRejecters)},
+		conns:     map[*wire.Conn]struct{}{},
+		clients:   map[caller.Caller]int{},
+		idle:      make(chan struct{}),
 	}
-	s.hard, s.stop = context.WithCancel(context.Background())
+	s.abortCtx, s.stop = context.WithCancel(context.Background())
 	s.SetPolicy(o.Policy)
 	s.SetLimits(o.Limits)
 	for _, l := range o.Listeners {
@@ -81,7 +81,7 @@ func (s *Server) SetPolicy(p Policy) {
 	if p.Rcpt == nil {
 		p.Rcpt = Rules(nil)
 	}
-	setDefault(&p.StageTime, stageTime)
+	setDefault(&p.StageTime, defaultStageTime)
 	s.policy.Store(&p)
 }
 
@@ -91,7 +91,7 @@ func (s *Server) SetLimits(l Limits) {
 	l = l.withDefaults()
 	s.limits.Store(&l)
 	for _, p := range s.ports {
-		p.limit(&l)
+		p.applyLimits(&l)
 	}
 }
 
@@ -113,7 +113,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var g errgroup.Group
 	for _, p := range s.ports {
 		g.Go(func() error {
-			if err := p.run(); err != nil {
+			if err := p.acceptLoop(); err != nil {
 				s.close()
 				return err
 			}
@@ -125,7 +125,7 @@ func (s *Server) Run(ctx context.Context) error {
 		s.awaitDrain(ctx)
 	}
 	<-s.idle
-	s.partings.words.Wait()
+	s.rejecters.running.Wait()
 	return err
 }
 
@@ -195,11 +195,11 @@ var (
 var results = map[error]string{errDraining: "draining", errConnections: "connections", errPerClient: "per_client", errPressed: "memory", errCrowded: "files"}
 
 // resultLabel returns the metric label for a rejected connection. Unlisted errors come from the PROXY header.
-func resultOf(err error) string { return cmp.Or(results[err], "proxy") }
+func resultLabel(err error) string { return cmp.Or(results[err], "proxy") }
 
 // acquireSlot counts a new connection against the global limit. If it succeeds, releaseSlot must follow.
 // In-process connections (conn is nil) have extra slots, so that socket clients cannot lock them out.
-func (s *Server) enter(conn net.Conn) error {
+func (s *Server) acquireSlot(conn net.Conn) error {
 	most := s.limits.Load().Connections
 	if conn == nil {
 		most += max(most/4, 1)
@@ -221,7 +221,7 @@ func (s *Server) enter(conn net.Conn) error {
 }
 
 // releaseSlot undoes acquireSlot, and signals the end of a drain after the last connection.
-func (s *Server) leave() {
+func (s *Server) releaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open--; s.open == 0 && s.draining {
@@ -230,7 +230,7 @@ func (s *Server) leave() {
 }
 
 // registerClient counts a connection against its client's limit. If it succeeds, unregisterClient must follow.
-func (s *Server) join(c *wire.Conn, client caller.Caller, most int) error {
+func (s *Server) registerClient(c *wire.Conn, client caller.Caller, most int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.draining {
@@ -245,7 +245,7 @@ func (s *Server) join(c *wire.Conn, client caller.Caller, most int) error {
 }
 
 // unregisterClient undoes registerClient.
-func (s *Server) part(c *wire.Conn, client caller.Caller) {
+func (s *Server) unregisterClient(c *wire.Conn, client caller.Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)

@@ -25,7 +25,7 @@ type session struct {
 	server   *Server
 	port     *port
 	conn     *wire.Conn
-	visit    *visit
+	state    *connState
 	client   event.Client
 	extended bool
 	cipher   string
@@ -34,11 +34,11 @@ type session struct {
 	// logins holds all names of the client's account.
 	logins []string
 	// nameResolved is set once client.Name holds the reverse DNS result.
-	reversed bool
+	nameResolved bool
 	// submission completes the client's messages. It is nil for relayed mail.
 	submission *submission.Rules
 	// nameErr is the reverse DNS failure in this transaction, if any.
-	unnamed error
+	nameErr error
 	tx      *transaction // nil between transactions
 }
 
@@ -52,11 +52,11 @@ type transaction struct {
 	// given is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
 	given    mail.Address
-	named    map[wanted]bool
+	named    map[recipientKey]bool
 	began    time.Time
 	verdicts []verdict
-	ruled
-	trace    *traced // nil until the header has been read
+	policyState
+	trace    *transactionSpan // nil until the header has been read
 	accepted bool
 	size     int64
 	// completed holds the submission edits to the header. It is nil until they are known.
@@ -66,7 +66,7 @@ type transaction struct {
 }
 
 // newSession returns a session with the current HELO and TLS state of c.
-func newSession(p *port, c *wire.Conn, v *visit) *session {
+func newSession(p *port, c *wire.Conn, v *connState) *session {
 	helo, extended := c.Helo()
 	ip := ""
 	if v.addr.IsValid() {
@@ -83,17 +83,17 @@ func newSession(p *port, c *wire.Conn, v *visit) *session {
 			Listener: p.Name,
 			TLS:      both,
 		},
-		visit:    v,
+		state:    v,
 		extended: extended,
 		cipher:   cipher,
 
-		certificate: p.certificate(c.TLS()),
+		certificate: p.certificateName(c.TLS()),
 	}
 }
 
 // Mail implements go-smtp's Session.
 func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
-	err := s.begin(from, opts)
+	err := s.beginTransaction(from, opts)
 	if err == nil {
 		err = s.countMessage()
 	}
@@ -104,18 +104,18 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 }
 
 // beginTransaction starts a transaction, and validates, authorizes and rewrites its sender.
-func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
+func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions) error {
 	if err := s.server.o.Store.Await(s.conn.Context()); err != nil {
 		s.server.metrics.Refused(s.conn.Context(), "unavailable")
 		return queueReply(err)
 	}
-	sender, err := mail.ParseAddress(s.wholeSender(from))
+	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || !sender.IsNull() && sender.Domain == "" {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
 		return badSender.reply()
 	}
-	s.unnamed = nil
-	s.logIn(s.conn.Login()) // the client may have authenticated since EHLO
+	s.nameErr = nil
+	s.setLogin(s.conn.Login()) // the client may have authenticated since EHLO
 	s.client.Protocol = protocolName(s.extended, opts.UTF8, s.client.TLS != "", s.client.Login != "")
 	s.tx = &transaction{
 		envelope: mail.Envelope{
@@ -129,20 +129,20 @@ func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 			Priority:   s.conn.Wishes().Priority,
 			DeliverBy:  s.conn.Wishes().DeliverBy,
 		},
-		given:     sender,
-		announced: opts.Size,
-		release:   s.conn.Wishes().Release,
-		policy:    s.server.policy.Load(),
-		began:     s.server.o.Now(),
-		ruled:     ruled{treated: rules.Treated{List: s.visit.treatments()}},
+		given:       sender,
+		announced:   opts.Size,
+		release:     s.conn.Wishes().Release,
+		policy:      s.server.policy.Load(),
+		began:       s.server.o.Now(),
+		policyState: policyState{treated: rules.Treated{List: s.state.treatments()}},
 	}
 	if s.conn.Wishes().QueueOnly {
 		s.tx.rules = []string{event.QueueOnly}
 	}
-	s.tx.vouched = newVouched(s.tx.policy.Looks.Vouch, s.visit.addr, s.client.Helo, sender)
-	s.tx.inquiry = s.inquire(s.tx.policy)
-	if err = s.stillIn(); err == nil {
-		err = s.maySend(sender)
+	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
+	s.tx.inquiry = s.newInquiry(s.tx.policy)
+	if err = s.checkLoginValid(); err == nil {
+		err = s.authorizeSender(sender)
 	}
 	if err == nil {
 		err = s.rewriteSender(rewrite.SMTP)
@@ -152,12 +152,12 @@ func (s *session) begin(from string, opts *gosmtp.MailOptions) error {
 
 // Rcpt implements go-smtp's Session.
 func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
-	address, err := mail.ParseAddress(s.wholeRecipient(to))
+	address, err := mail.ParseAddress(s.qualifyRecipient(to))
 	if err != nil || address.IsNull() {
 		s.server.metrics.Refused(s.conn.Context(), "syntax")
 		return badRecipient.reply()
 	}
-	recipient := recipient(address, opts)
+	recipient := newRecipient(address, opts)
 	d := Decision{Decision: policy.Decision{Rule: "postmaster", Do: policy.Accept}}
 	if s.isPostmaster(address) {
 		// RFC 5321, section 4.5.1: postmaster is accepted regardless of policy.
@@ -165,29 +165,29 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	} else {
 		var err error
 		known := len(s.tx.rules)
-		if d, err = s.take(&recipient); err != nil {
+		if d, err = s.checkRecipient(&recipient); err != nil {
 			s.tx.rules = s.tx.rules[:known] // forget the rules of a rejected recipient
 			return err
 		}
 	}
-	if err := s.nameClient(); err != nil {
+	if err := s.requireClientName(); err != nil {
 		return err
 	}
 	s.tx.addRule(d.Rule)
 	recorded := &s.tx.recorded
 	recorded.named, recorded.rule, recorded.discarded = append(recorded.named, address), d.Rule, d.Do == policy.Discard
 	if d.Do == policy.Discard {
-		s.discarded(recipient.Address, d.Rule)
+		s.logDiscardedRecipient(recipient.Address, d.Rule)
 		return nil
 	}
-	if !s.tx.again(&recipient, address) {
-		s.tx.add(recipient, s.visit, &d)
+	if !s.tx.isDuplicateRecipient(&recipient, address) {
+		s.tx.addRecipient(recipient, s.state, &d)
 	}
 	return nil
 }
 
 // newRecipient returns a recipient with the DSN parameters of its RCPT command.
-func recipient(a mail.Address, opts *gosmtp.RcptOptions) mail.Recipient {
+func newRecipient(a mail.Address, opts *gosmtp.RcptOptions) mail.Recipient {
 	r := mail.Recipient{Address: a, Notify: parameter.Notify(opts.Notify)}
 	if opts.OriginalRecipient != "" {
 		r.Original = strings.ToLower(string(opts.OriginalRecipientType)) + ";" + opts.OriginalRecipient
@@ -204,7 +204,7 @@ func (s *session) isPostmaster(a mail.Address) bool {
 // checkRecipient rewrites a recipient and runs the policy and filters on it. It returns the decision, or the
 // rejection as an error. One of our return paths is decoded to the address that it stands for; the original
 // recipient (RFC 3461, section 4.2) keeps the given one.
-func (s *session) take(r *mail.Recipient) (Decision, error) {
+func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
 	d := Decision{Decision: policy.Decision{Rule: "srs", Do: policy.Accept}}
 	if err := s.rewriteRecipient(r, rewrite.SMTP); err != nil {
 		return d, err
@@ -212,8 +212,8 @@ func (s *session) take(r *mail.Recipient) (Decision, error) {
 	facts := s.facts(r.Address)
 	to, accepted, err := s.tx.policy.Returns.In(facts, s.server.o.Now())
 	if err != nil {
-		err = s.notReturned(r.Address, err)
-		s.unwelcome(*r, facts, err)
+		err = s.rejectReturnPath(r.Address, err)
+		s.notifyFiltersOfRejection(*r, facts, err)
 		return d, err
 	}
 	if to != r.Address {
@@ -221,12 +221,12 @@ func (s *session) take(r *mail.Recipient) (Decision, error) {
 		*r, facts.Rcpt = r.Instead(to), to
 	}
 	if !accepted {
-		if d, err = s.decide(facts); err != nil {
-			s.unwelcome(*r, facts, err)
+		if d, err = s.runRcptStage(facts); err != nil {
+			s.notifyFiltersOfRejection(*r, facts, err)
 			return d, err
 		}
 	}
-	if err := s.welcome(*r, facts); err != nil {
+	if err := s.filterRecipient(*r, facts); err != nil {
 		return d, err
 	}
 	return d, s.rewriteRecipient(r, rewrite.EnvelopeTo)
@@ -234,7 +234,7 @@ func (s *session) take(r *mail.Recipient) (Decision, error) {
 
 // rejectReturnPath logs and returns the reply for a forged, expired or untagged return path, or for a failure
 // to check it.
-func (s *session) notReturned(to mail.Address, err error) error {
+func (s *session) rejectReturnPath(to mail.Address, err error) error {
 	reply := policyFailed.reply()
 	switch {
 	case errors.Is(err, returnpath.ErrForged):
@@ -255,9 +255,9 @@ func (s *session) notReturned(to mail.Address, err error) error {
 // facts returns the policy variables for the transaction and the given recipient.
 func (s *session) facts(rcpt mail.Address) *policy.Facts {
 	f := &policy.Facts{
-		ClientIP:   s.visit.addr,
+		ClientIP:   s.state.addr,
 		ClientName: s.client.Name,
-		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.visit.vars, Inquiry: s.tx.inquiry, Connection: s.connection},
+		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Inquiry: s.tx.inquiry, Connection: s.connectionInfo},
 		Helo:       s.client.Helo,
 		Login:      s.client.Login,
 		TLS:        s.client.TLS != "",
@@ -267,7 +267,7 @@ func (s *session) facts(rcpt mail.Address) *policy.Facts {
 		Size:       s.tx.announced,
 		Recipients: s.tx.recorded.before + len(s.tx.envelope.Recipients),
 	}
-	f.Resubmitted = s.visit.app != nil && s.visit.app.Resubmitted
+	f.Resubmitted = s.state.app != nil && s.state.app.Resubmitted
 	return f
 }
 
@@ -288,7 +288,7 @@ func (s *session) Reset() {
 	}
 	t := s.tx
 	s.tx = nil
-	s.countSize(t)
+	s.correctCountedSize(t)
 	if t.trace == nil {
 		s.startTrace(t, "")
 	}

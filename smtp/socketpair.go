@@ -13,8 +13,8 @@ func socketpair() (a, b *net.UnixConn, err error) {
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
-	a, err = socketEnd(fds[0])
-	b, other := socketEnd(fds[1])
+	a, err = connFromFD(fds[0])
+	b, other := connFromFD(fds[1])
 	if err = errors.Join(err, other); err == nil {
 		return a, b, nil
 	}
@@ -27,7 +27,7 @@ func socketpair() (a, b *net.UnixConn, err error) {
 }
 
 // connFromFD returns a connection for a Unix socket. It always closes fd.
-func socketEnd(fd int) (*net.UnixConn, error) {
+func connFromFD(fd int) (*net.UnixConn, error) {
 	file := os.NewFile(uintptr(fd), "socketpair")
 	defer file.Close()
 	conn, err := net.FileConn(file)

@@ -42,7 +42,7 @@ type Mail struct {
 	// treatments holds the per-recipient actions of earlier rules.
 	treatments []event.Treatment
 	// visit is the connection state. It is set only for the connect stage.
-	visit *visit
+	visit *connState
 	// explain, if not nil, receives the result of each rule.
 	told func(rules.Step)
 }
@@ -72,7 +72,7 @@ type Decision struct {
 // AtEnd registers f to be called when the connection closes. It has no effect outside the connect stage.
 func (m *Mail) AtEnd(f func()) {
 	if m.visit != nil {
-		m.visit.ends = append(m.visit.ends, f)
+		m.visit.onClose = append(m.visit.onClose, f)
 	}
 }
 
@@ -89,17 +89,17 @@ func (m *Mail) Content() (io.Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return fields.Edited(&attended{m.ctx, content}, m.changed), nil
+	return fields.Edited(&contextReader{m.ctx, content}, m.changed), nil
 }
 
 // contextReader is a reader that fails once its context has ended.
-type attended struct {
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
 // Read implements io.Reader.
-func (a *attended) Read(b []byte) (int, error) {
+func (a *contextReader) Read(b []byte) (int, error) {
 	if a.ctx != nil && a.ctx.Err() != nil {
 		return 0, context.Cause(a.ctx)
 	}
@@ -114,7 +114,7 @@ func (m *Mail) Header() (fields.Header, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m.header, err = fields.Read(bufio.NewReader(content), mostHeader); err != nil {
+		if m.header, err = fields.Read(bufio.NewReader(content), maxHeaderBytes); err != nil {
 			return nil, fmt.Errorf("read the header: %w", err)
 		}
 	}
@@ -122,7 +122,7 @@ func (m *Mail) Header() (fields.Header, error) {
 }
 
 // setEdits replaces the header edits and clears the cached header.
-func (m *Mail) change(edits []mail.HeaderEdit) { m.changed, m.header = edits, nil }
+func (m *Mail) setEdits(edits []mail.HeaderEdit) { m.changed, m.header = edits, nil }
 
 // Rules is a Stage made of configured rules. The first verdict decides. Rules block only on lookups, which
 // have their own timeouts.
@@ -146,10 +146,10 @@ func (r ContentRules) Decide(ctx context.Context, m *Mail) (Decision, error) {
 const (
 	// defaultStageTime is the default of Policy.StageTime. A client waits ten minutes for the reply to its
 	// message and five for the reply to RCPT (RFC 5321, section 4.5.3.2).
-	stageTime = time.Minute
+	defaultStageTime = time.Minute
 	// maxHeaderBytes is the size of the largest header that stages can read.
-	mostHeader = 1 << 20
+	maxHeaderBytes = 1 << 20
 	// maxAddedBytes and maxEdits limit the header edits, which are stored in the message's event.
-	mostAdded = 64 << 10
-	mostEdits = 1000
+	maxAddedBytes = 64 << 10
+	maxEdits      = 1000
 )

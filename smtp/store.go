@@ -21,10 +21,10 @@ type Store interface {
 }
 
 // queueStore adapts the replicated queue to Store.
-type replicated struct{ *queue.Queue }
+type queueStore struct{ *queue.Queue }
 
 // Begin implements Store.
-func (r replicated) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
+func (r queueStore) Begin(ctx context.Context, f *queue.Fingerprint, received func(mail.MessageID) []byte) (Upload, error) {
 	u, err := r.BeginOnce(ctx, f, received)
 	if err != nil {
 		return nil, err

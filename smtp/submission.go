@@ -21,7 +21,7 @@ type Submission struct {
 }
 
 // submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
-func (p *port) submitted(client netip.Addr) *submission.Rules {
+func (p *port) submissionRules(client netip.Addr) *submission.Rules {
 	if p.Submission == nil || p.Submission.From != "" && !p.server.policy.Load().Env.In(client, p.Submission.From) {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (p *port) submitted(client netip.Addr) *submission.Rules {
 }
 
 // qualifySender completes the envelope sender of a submission.
-func (s *session) wholeSender(address string) string {
+func (s *session) qualifySender(address string) string {
 	if s.submission == nil {
 		return address
 	}
@@ -37,7 +37,7 @@ func (s *session) wholeSender(address string) string {
 }
 
 // qualifyRecipient completes an envelope recipient of a submission.
-func (s *session) wholeRecipient(address string) string {
+func (s *session) qualifyRecipient(address string) string {
 	if s.submission == nil {
 		return address
 	}
@@ -45,7 +45,7 @@ func (s *session) wholeRecipient(address string) string {
 }
 
 // hideClient removes the "from" clause from our Received header if HideClient is set.
-func (s *session) hidden(received []byte) []byte {
+func (s *session) hideClient(received []byte) []byte {
 	if s.submission == nil || !s.submission.HideClient {
 		return received
 	}
@@ -61,41 +61,41 @@ func (s *session) completeHeader(m *Mail) error {
 	if s.tx.completed == nil { // the header did not fit in the first chunk
 		h, err := m.Header()
 		if err == nil {
-			err = s.complete(h)
+			err = s.computeSubmissionEdits(h)
 		}
 		if err != nil {
 			return fmt.Errorf("complete the header: %w", err)
 		}
 	}
-	m.change(s.tx.completed)
+	m.setEdits(s.tx.completed)
 	return nil
 }
 
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
-func (s *session) complete(h fields.Header) error {
-	edits, err := s.edits(h, s.submission.Header(h, s.origin()))
+func (s *session) computeSubmissionEdits(h fields.Header) error {
+	edits, err := s.diffHeader(h, s.submission.Header(h, s.submissionOrigin()))
 	s.tx.completed = append([]mail.HeaderEdit{}, edits...)
 	return err
 }
 
 // completeHeaderEarly computes the submission edits if head contains the whole header. Priority rules and
 // streaming filters need them while the content is still arriving.
-func (s *session) completeHead(t *transaction, head []byte, over bool) error {
+func (s *session) completeHeaderEarly(t *transaction, head []byte, over bool) error {
 	if s.submission == nil || !over {
 		return nil
 	}
-	h, err := fields.Read(bufio.NewReader(bytes.NewReader(head)), mostHeader)
+	h, err := fields.Read(bufio.NewReader(bytes.NewReader(head)), maxHeaderBytes)
 	if err == nil {
-		err = s.complete(h)
+		err = s.computeSubmissionEdits(h)
 	}
 	if err != nil {
-		return s.undecided(stageContent, fmt.Errorf("complete the header: %w", err))
+		return s.stageFailure(stageContent, fmt.Errorf("complete the header: %w", err))
 	}
 	return nil
 }
 
 // withCompletedHeader returns head, the start of the content, with the submission edits applied.
-func (t *transaction) whole(head []byte) []byte {
+func (t *transaction) withCompletedHeader(head []byte) []byte {
 	if len(t.completed) == 0 {
 		return head
 	}
@@ -105,19 +105,19 @@ func (t *transaction) whole(head []byte) []byte {
 }
 
 // submissionOrigin returns the sender, time and a random ID with which missing headers are filled in.
-func (s *session) origin() submission.Origin {
+func (s *session) submissionOrigin() submission.Origin {
 	return submission.Origin{From: s.tx.given, ID: strings.ToLower(rand.Text()), At: s.server.o.Now(), UTF8: s.tx.envelope.UTF8}
 }
 
 // unedited returns a copy of m with the header as the client sent it.
-func (m *Mail) sent() *Mail {
+func (m *Mail) unedited() *Mail {
 	as := *m
-	as.change(nil)
+	as.setEdits(nil)
 	return &as
 }
 
 // addedMessageID returns the Message-ID that edits add, or "".
-func addedID(edits []mail.HeaderEdit) string {
+func addedMessageID(edits []mail.HeaderEdit) string {
 	for _, e := range edits {
 		for _, line := range e.Lines() {
 			if id, ok := strings.CutPrefix(line, "+Message-ID: "); ok {

@@ -15,11 +15,11 @@ import (
 )
 
 // maxTracedVerdicts limits the verdicts buffered until a transaction's span starts.
-const tracedVerdicts = 100
+const maxTracedVerdicts = 100
 
 // transactionSpan is the span of a transaction. Only the header can name its parent, so it starts once the
 // header has been read and is backdated to MAIL.
-type traced struct {
+type transactionSpan struct {
 	ctx  context.Context
 	span trace.Span
 }
@@ -34,12 +34,12 @@ type verdict struct {
 }
 
 // traceVerdict emits the span of a verdict, or buffers it until the transaction's span has started.
-func (s *session) note(v verdict) {
+func (s *session) traceVerdict(v verdict) {
 	switch t := s.tx; {
-	case s.visit.replayed:
+	case s.state.replayed:
 	case t.trace != nil:
-		s.trace(t.trace.ctx, v)
-	case len(t.verdicts) < tracedVerdicts:
+		s.emitVerdictSpan(t.trace.ctx, v)
+	case len(t.verdicts) < maxTracedVerdicts:
 		t.verdicts = append(t.verdicts, v)
 	}
 }
@@ -51,7 +51,7 @@ const (
 )
 
 // emitVerdictSpan creates and ends the span of a verdict.
-func (s *session) trace(ctx context.Context, v verdict) {
+func (s *session) emitVerdictSpan(ctx context.Context, v verdict) {
 	name := spanRcpt
 	if v.stage == stageContent {
 		name = spanContent
@@ -68,14 +68,14 @@ func (s *session) trace(ctx context.Context, v verdict) {
 // could join unrelated traces or force sampling.
 func (s *session) startTrace(t *transaction, traceparent string) {
 	ctx := s.conn.Context()
-	if traceparent != "" && t.policy.Trusted != "" && t.policy.Env.In(s.visit.addr, t.policy.Trusted) {
+	if traceparent != "" && t.policy.Trusted != "" && t.policy.Env.In(s.state.addr, t.policy.Trusted) {
 		carrier := propagation.MapCarrier{"traceparent": traceparent}
 		ctx = propagation.TraceContext{}.Extract(ctx, carrier)
 	}
 	ctx, span := s.server.o.Tracer.Start(ctx, "smtp.transaction",
 		trace.WithTimestamp(t.began),
 		trace.WithSpanKind(trace.SpanKindServer))
-	t.trace = &traced{ctx, span}
+	t.trace = &transactionSpan{ctx, span}
 	if !span.IsRecording() {
 		t.verdicts = nil
 		return
@@ -85,18 +85,18 @@ func (s *session) startTrace(t *transaction, traceparent string) {
 		attribute.String("smtp.listener", s.client.Listener),
 		attribute.Int("smtp.recipients", len(t.envelope.Recipients)))
 	for _, v := range t.verdicts {
-		s.trace(ctx, v)
+		s.emitVerdictSpan(ctx, v)
 	}
 	t.verdicts = nil
 }
 
 // setMessageID adds the queue ID to the span.
-func (t *traced) named(id mail.MessageID) {
+func (t *transactionSpan) setMessageID(id mail.MessageID) {
 	t.span.SetAttributes(attribute.String("quorumta.message.id", string(id)), attribute.String("message.id", string(id)))
 }
 
 // eventTrace returns the span context in the form stored in events.
-func (t *traced) event() event.Trace {
+func (t *transactionSpan) eventTrace() event.Trace {
 	c := t.span.SpanContext()
 	return event.Trace{TraceID: c.TraceID(), SpanID: c.SpanID(), Flags: byte(c.TraceFlags())}
 }

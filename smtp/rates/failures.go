@@ -13,7 +13,7 @@ func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		x, ok, err := r.about(Failures, f)
+		x, ok, err := r.limitFor(Failures, f)
 		if err == nil && ok {
 			_, err = t.add(ctx, counted{Set(r.Name, Tried), x.key, 1, x.Per}, -1)
 		}
@@ -29,7 +29,7 @@ func (t *Table) Outcome(ctx context.Context, failed bool, f *policy.Facts) error
 
 // failureRateExceeded reports whether the share of failed recipients exceeds the limit. It reads the attempt
 // count only if necessary, since most senders have few failures.
-func (t *Table) failing(ctx context.Context, r *Rate, x limit) (bool, error) {
+func (t *Table) failureRateExceeded(ctx context.Context, r *Rate, x limit) (bool, error) {
 	if x.Most < 0 {
 		return false, nil
 	}

@@ -100,7 +100,7 @@ func (t *Table) Count(ctx context.Context, what What, n int64, f *policy.Facts) 
 	var notes []rules.Note
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		d, x, err := t.one(ctx, r, what, n, f)
+		d, x, err := t.countRate(ctx, r, what, n, f)
 		switch {
 		case err != nil && r.Skip && !policy.NotKept(err):
 			notes = append(notes, rules.Note{Rule: r.Name, Err: err})
@@ -166,7 +166,7 @@ type limit struct {
 }
 
 // limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
-func (r *Rate) about(what What, f *policy.Facts) (x limit, ok bool, err error) {
+func (r *Rate) limitFor(what What, f *policy.Facts) (x limit, ok bool, err error) {
 	for _, l := range r.Limits {
 		if l.What != what || f.Resubmitted {
 			continue
@@ -188,16 +188,16 @@ func (r *Rate) about(what What, f *policy.Facts) (x limit, ok bool, err error) {
 }
 
 // countRate counts against a single rate and returns its decision.
-func (t *Table) one(ctx context.Context, r *Rate, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
-	x, ok, err := r.about(what, f)
+func (t *Table) countRate(ctx context.Context, r *Rate, what What, n int64, f *policy.Facts) (policy.Decision, Receipt, error) {
+	x, ok, err := r.limitFor(what, f)
 	if err != nil || !ok {
 		return policy.Decision{}, nil, err
 	}
 	if what == Failures {
-		if over, err := t.failing(ctx, r, x); err != nil || !over {
+		if over, err := t.failureRateExceeded(ctx, r, x); err != nil || !over {
 			return policy.Decision{}, nil, err
 		}
-		d, err := r.above(what, f)
+		d, err := r.exceededDecision(what, f)
 		return d, nil, err
 	}
 	counts := counted{x.set, x.key, n, x.Per}
@@ -205,12 +205,12 @@ func (t *Table) one(ctx context.Context, r *Rate, what What, n int64, f *policy.
 	if err != nil || !count.Over {
 		return policy.Decision{}, Receipt{counts}, err
 	}
-	d, err := r.above(what, f)
+	d, err := r.exceededDecision(what, f)
 	return d, nil, err
 }
 
 // exceededDecision returns the decision for mail that exceeds the rate's limit.
-func (r *Rate) above(what What, f *policy.Facts) (d policy.Decision, err error) {
+func (r *Rate) exceededDecision(what What, f *policy.Facts) (d policy.Decision, err error) {
 	d = policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply, Limited: true}
 	if d.Do == "" {
 		d.Do = policy.Defer
@@ -221,13 +221,13 @@ func (r *Rate) above(what What, f *policy.Facts) (d policy.Decision, err error) 
 		}
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = usual(d.Do, what)
+		d.Reply = defaultReply(d.Do, what)
 	}
 	return d, nil
 }
 
 // defaultReply returns the reply for an exceeded limit if the rate configures none.
-func usual(do policy.Verdict, what What) mail.Reply {
+func defaultReply(do policy.Verdict, what What) mail.Reply {
 	text := map[What]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
 		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
@@ -247,7 +247,7 @@ func (t *Table) Note(ctx context.Context, what What, n int64, f *policy.Facts) e
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		x, ok, err := r.about(what, f)
+		x, ok, err := r.limitFor(what, f)
 		if err == nil && ok {
 			_, err = t.add(ctx, counted{x.set, x.key, n, x.Per}, -1)
 		}
@@ -274,7 +274,7 @@ func (t *Table) Used(ctx context.Context, rate string, f *policy.Facts) (int64, 
 		if r.Name != rate || len(r.Limits) == 0 {
 			continue
 		}
-		x, ok, err := r.about(r.Limits[0].What, f)
+		x, ok, err := r.limitFor(r.Limits[0].What, f)
 		if err != nil || !ok {
 			return 0, err
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // evalVerdict evaluates the rule's Verdict expression and applies the resulting access table action to a.
-func (r *Rule) act(f *policy.Facts, a *answer) error {
+func (r *Rule) evalVerdict(f *policy.Facts, a *ruleResult) error {
 	text, err := r.Verdict.Eval(f)
 	if err != nil {
 		return err
@@ -21,13 +21,13 @@ func (r *Rule) act(f *policy.Facts, a *answer) error {
 	if len(x.Restrictions) > 0 {
 		return r.Restrictions.apply(r.Name, x.Restrictions, f, a)
 	}
-	a.decide(r.Name, &x)
+	a.setVerdict(r.Name, &x)
 	a.note, a.warn = x.Note, x.Warn
 	if x.Field != "" {
 		if name, _, ok := strings.Cut(x.Field, ":"); !ok || !header.IsName(name) {
 			return fmt.Errorf("%q: expected PREPEND Name: value", text)
 		}
-		a.said.Handling.Add = append(a.said.Handling.Add, x.Field)
+		a.effects.Handling.Add = append(a.effects.Handling.Add, x.Field)
 	}
 	if x.To+x.Copy+x.Next == "" {
 		return nil
@@ -39,11 +39,11 @@ func (r *Rule) act(f *policy.Facts, a *answer) error {
 	if err != nil {
 		return err
 	}
-	return a.lead(&x)
+	return a.addRouting(&x)
 }
 
 // setVerdict stores the verdict of an action, as conditional if the action is.
-func (a *answer) decide(rule string, x *policy.Action) {
+func (a *ruleResult) setVerdict(rule string, x *policy.Action) {
 	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
 	switch policy.Verdict(x.If) {
 	case policy.Accept:
@@ -56,7 +56,7 @@ func (a *answer) decide(rule string, x *policy.Action) {
 }
 
 // addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
-func (a *answer) lead(x *policy.Action) error {
+func (a *ruleResult) addRouting(x *policy.Action) error {
 	to, err := policy.ParseAddresses(x.To)
 	if err != nil {
 		return fmt.Errorf("REDIRECT: %w", err)
@@ -66,11 +66,11 @@ func (a *answer) lead(x *policy.Action) error {
 		return fmt.Errorf("BCC: %w", err)
 	}
 	if len(to) > 0 {
-		a.said.To = to
+		a.effects.To = to
 	}
-	a.said.Copies = append(a.said.Copies, copies...)
+	a.effects.Copies = append(a.effects.Copies, copies...)
 	if x.Next != "" {
-		a.said.Handling.Vars = a.said.Handling.Vars.With(policy.FilterVar, x.Next)
+		a.effects.Handling.Vars = a.effects.Handling.Vars.With(policy.FilterVar, x.Next)
 	}
 	return nil
 }

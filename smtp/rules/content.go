@@ -46,10 +46,10 @@ type Gone struct {
 //
 // It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
 // permanently.
-func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told func(Step)) (Judgement, error) {
-	d := &round{rules: rules, told: told}
+func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, explain func(Step)) (Judgement, error) {
+	d := &evaluator{rules: rules, explain: explain}
 	if len(l.Recipients) > 1 {
-		d.known = make([]map[string]*answer, len(rules))
+		d.cache = make([]map[string]*ruleResult, len(rules))
 	}
 	var j Judgement
 	var unknown error
@@ -79,7 +79,7 @@ func Judge(ctx context.Context, rules []Rule, f *policy.Facts, l Letter, told fu
 	if unknown != nil || j.Do != "" {
 		return j, unknown
 	}
-	j.deliver(l, outcomes)
+	j.applyOutcomes(l, outcomes)
 	return j, nil
 }
 
@@ -94,7 +94,7 @@ func (l *Letter) Vars(n uint32, all mail.Vars) mail.Vars {
 }
 
 // applyOutcomes builds j.Letter from l by applying the discards, redirects and copies in outcomes.
-func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
+func (j *Judgement) applyOutcomes(l Letter, outcomes []Outcome) {
 	places := make([][]uint32, len(outcomes)) // new indexes of each recipient
 	var copies []mail.Address
 	for i := range outcomes {
@@ -106,10 +106,10 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 				to = said.To // the last redirect wins
 			}
 			if len(said.To)+len(said.Copies)+len(said.Archives) > 0 {
-				j.by(said.Rule)
+				j.addRule(said.Rule)
 			}
 		}
-		j.by(o.Rule)
+		j.addRule(o.Rule)
 		if o.Do == policy.Discard {
 			j.Gone = append(j.Gone, Gone{r.Address, o.Rule})
 			continue
@@ -119,7 +119,7 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 			j.Letter.Recipients = append(j.Letter.Recipients, r.Instead(a))
 		}
 	}
-	treated := Treated{List: moved(l.Treatments, places)}
+	treated := Treated{List: reindexTreatments(l.Treatments, places)}
 	for i := range outcomes {
 		for _, n := range places[i] {
 			treated.Add(n, &outcomes[i])
@@ -128,7 +128,7 @@ func (j *Judgement) deliver(l Letter, outcomes []Outcome) {
 	j.Letter.Treatments = treated.List
 	for _, a := range copies {
 		// The sender must not get DSNs about copies.
-		j.Letter.add(mail.Recipient{Address: a, Notify: mail.NotifyNever})
+		j.Letter.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever})
 	}
 	if len(j.Letter.Recipients) == 0 && len(j.Gone) > 0 {
 		j.Decision = policy.Decision{Do: policy.Discard, Rule: j.Gone[0].Rule}
@@ -145,7 +145,7 @@ func (l Letter) Led(said [][]Said) Letter {
 			outcomes[i].Said = append(outcomes[i].Said, Said{Rule: x.Rule, To: x.To, Copies: x.Copies})
 		}
 	}
-	j.deliver(l, outcomes)
+	j.applyOutcomes(l, outcomes)
 	return j.Letter
 }
 
@@ -164,7 +164,7 @@ func (l Letter) Changed(without []mail.Address, with []mail.Recipient) Letter {
 			to.Recipients = append(to.Recipients, r)
 		}
 	}
-	to.Treatments = moved(l.Treatments, places)
+	to.Treatments = reindexTreatments(l.Treatments, places)
 	for _, r := range with {
 		if !there[r.Address] {
 			there[r.Address] = true
@@ -175,14 +175,14 @@ func (l Letter) Changed(without []mail.Address, with []mail.Recipient) Letter {
 }
 
 // addRecipient adds a recipient unless its address is already present.
-func (l *Letter) add(to mail.Recipient) {
+func (l *Letter) addRecipient(to mail.Recipient) {
 	if !slices.ContainsFunc(l.Recipients, func(r mail.Recipient) bool { return r.Address == to.Address }) {
 		l.Recipients = append(l.Recipients, to)
 	}
 }
 
 // addRule adds a rule name to j.By unless it is empty or already there.
-func (j *Judgement) by(rule string) {
+func (j *Judgement) addRule(rule string) {
 	if rule != "" && !slices.Contains(j.By, rule) {
 		j.By = append(j.By, rule)
 	}
@@ -190,7 +190,7 @@ func (j *Judgement) by(rule string) {
 
 // reindexTreatments maps the recipient indexes in list through places, and drops treatments whose recipients
 // are all gone.
-func moved(list []event.Treatment, places [][]uint32) []event.Treatment {
+func reindexTreatments(list []event.Treatment, places [][]uint32) []event.Treatment {
 	var left []event.Treatment
 	for _, t := range list {
 		if len(t.Recipients) > 0 {

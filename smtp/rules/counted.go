@@ -15,8 +15,8 @@ func Counted(f *policy.Facts) *policy.Facts {
 	if len(x.Logins) > 0 {
 		x.Login = x.Logins[0]
 	}
-	x.Login = plainLogin(x.Login)
-	x.Sender, x.Rcpt = plain(x.Sender), plain(x.Rcpt)
+	x.Login = normalizeLogin(x.Login)
+	x.Sender, x.Rcpt = normalizeAddress(x.Sender), normalizeAddress(x.Rcpt)
 	if ip := x.ClientIP.Unmap(); ip.Is6() {
 		if net, err := ip.WithZone("").Prefix(64); err == nil {
 			x.ClientIP = net.Addr()
@@ -26,7 +26,7 @@ func Counted(f *policy.Facts) *policy.Facts {
 }
 
 // normalizeAddress lowercases a and removes its +detail.
-func plain(a mail.Address) mail.Address {
+func normalizeAddress(a mail.Address) mail.Address {
 	local, _, _ := strings.Cut(a.Local, "+")
 	if local == "" { // a local part that starts with + is kept
 		local = a.Local
@@ -35,11 +35,11 @@ func plain(a mail.Address) mail.Address {
 }
 
 // normalizeLogin is normalizeAddress for a login, which may lack a domain.
-func plainLogin(login string) string {
+func normalizeLogin(login string) string {
 	at := strings.LastIndexByte(login, '@')
 	if at < 0 {
-		return plain(mail.Address{Local: login}).Local
+		return normalizeAddress(mail.Address{Local: login}).Local
 	}
-	a := plain(mail.Address{Local: login[:at], Domain: login[at+1:]})
+	a := normalizeAddress(mail.Address{Local: login[:at], Domain: login[at+1:]})
 	return a.Local + "@" + a.Domain
 }

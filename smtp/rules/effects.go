@@ -72,12 +72,12 @@ func (e *Effects) eval(f *policy.Facts) (said Said, delay time.Duration, err err
 	if said.Archives, err = e.Journal.Addresses(f); err != nil {
 		return said, 0, fmt.Errorf("journal: %w", err)
 	}
-	delay, err = e.wait(f)
+	delay, err = e.evalDelay(f)
 	return said, delay, err
 }
 
 // evalDelay evaluates Delay and caps it at MostDelay.
-func (e *Effects) wait(f *policy.Facts) (delay time.Duration, err error) {
+func (e *Effects) evalDelay(f *policy.Facts) (delay time.Duration, err error) {
 	if e.Delay == nil {
 		return 0, nil
 	}
@@ -110,12 +110,12 @@ func (x *Field) eval(f *policy.Facts) (string, error) {
 	case !ok || !header.IsName(name):
 		return "", fmt.Errorf("%q: expected Name: value", policy.Plain(text))
 	}
-	return policy.Plain(oneLine(text)), nil
+	return policy.Plain(replaceControls(text)), nil
 }
 
 // replaceControls replaces control characters other than tab with spaces, whether or not they carry a taint
 // marker.
-func oneLine(text string) string {
+func replaceControls(text string) string {
 	return strings.Map(func(r rune) rune {
 		plain := r
 		if mail.Marked(r) {

@@ -32,17 +32,17 @@ const GreylistSet = "greylist"
 const (
 	// pendingTTL is how long a new entry waits for a retry. passedTTL is how long an entry is kept after the
 	// last mail that passed.
-	chance, trust = 2 * 24 * time.Hour, 35 * 24 * time.Hour
+	pendingTTL, passedTTL = 2 * 24 * time.Hour, 35 * 24 * time.Hour
 	// greylistTimeout limits a greylist check.
-	greylistTime = 10 * time.Second
+	greylistTimeout = 10 * time.Second
 )
 
 // decide defers mail that was first seen less than g.For ago.
 func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), greylistTime)
+	ctx, cancel := context.WithTimeout(context.Background(), greylistTimeout)
 	defer cancel()
 	key := greylistKey(f)
-	age, known, err := g.Memory.Seen(ctx, GreylistSet, key, chance)
+	age, known, err := g.Memory.Seen(ctx, GreylistSet, key, pendingTTL)
 	if err != nil {
 		return policy.Decision{}, fmt.Errorf("greylist: %w", err)
 	}
@@ -52,7 +52,7 @@ func (g *Greylist) decide(f *policy.Facts) (policy.Decision, error) {
 			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, try again in %v", left),
 		}}, nil
 	}
-	_, _, err = g.Memory.Seen(ctx, GreylistSet, key, trust)
+	_, _, err = g.Memory.Seen(ctx, GreylistSet, key, passedTTL)
 	return policy.Decision{}, err
 }
 

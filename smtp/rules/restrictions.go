@@ -27,7 +27,7 @@ func NewRestrictions(env *policy.Env, groups []string) *Restrictions {
 }
 
 // maxCompiled limits the cache of compiled conditions. Tables use few.
-const mostCompiled = 1000
+const maxCompiled = 1000
 
 // restriction rejects mail that matches If. A %s in If stands for the restriction's argument.
 type restriction struct {
@@ -36,7 +36,7 @@ type restriction struct {
 }
 
 // newReply returns a reply with the given codes and text.
-func refused(code int, enhanced, text string) mail.Reply {
+func newReply(code int, enhanced, text string) mail.Reply {
 	return mail.Reply{Code: code, Enhanced: enhanced, Text: text}
 }
 
@@ -44,24 +44,24 @@ const listed = "Rejected: listed on a DNS blocklist"
 
 // restrictions maps each name to its condition and its reply, with Postfix's default codes.
 var restrictions = map[string]restriction{
-	"reject_unknown_sender_domain":    {`!dns.takes_mail(sender.domain)`, refused(450, "4.1.8", "Sender domain does not accept mail")},
-	"reject_unknown_recipient_domain": {`!dns.takes_mail(rcpt.domain)`, refused(450, "4.1.2", "Recipient domain does not accept mail")},
-	"reject_unknown_client_hostname":  {`client.name == ""`, refused(450, "4.7.25", "Client address has no verified reverse DNS name")},
-	"reject_unknown_helo_hostname":    {`!client.helo.startsWith("[") && !dns.takes_mail(client.helo)`, refused(450, "4.7.1", "HELO host name not found")},
-	"reject_non_fqdn_sender":          {`sender.address != "" && !sender.domain.contains(".")`, refused(504, "5.5.2", "Sender address must have a fully qualified domain")},
-	"reject_non_fqdn_recipient":       {`!rcpt.domain.contains(".")`, refused(504, "5.5.2", "Recipient address must have a fully qualified domain")},
-	"reject_non_fqdn_helo_hostname":   {`!client.helo.contains(".")`, refused(504, "5.5.2", "HELO requires a fully qualified host name")},
-	"reject_invalid_helo_hostname":    {`!client.helo.matches("^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?([.]|$))+$|^[[].*[]]$")`, refused(501, "5.5.2", "Invalid HELO host name")},
-	"reject_unlisted_recipient":       {`!rcpt.known`, refused(550, "5.1.1", "No such user")},
-	"reject_unverified_recipient":     {`!rcpt.verified`, refused(450, "4.1.1", "Recipient address verification failed")},
-	"reject_unverified_sender":        {`!sender.verified`, refused(450, "4.1.7", "Sender address verification failed")},
-	"reject_plaintext_session":        {`!client.tls`, refused(450, "4.7.1", "TLS is required")},
-	"reject_rbl_client":               {`dnsbl(%s, client.ip) != ""`, refused(554, "5.7.1", listed)},
-	"reject_rhsbl_sender":             {`dnsbl(%s, sender.domain) != ""`, refused(554, "5.7.1", listed)},
-	"reject_rhsbl_recipient":          {`dnsbl(%s, rcpt.domain) != ""`, refused(554, "5.7.1", listed)},
-	"reject_rhsbl_helo":               {`dnsbl(%s, client.helo) != ""`, refused(554, "5.7.1", listed)},
-	"reject_rhsbl_client":             {`dnsbl(%s, client.name) != ""`, refused(554, "5.7.1", listed)},
-	"reject_rhsbl_reverse_client":     {`dnsbl(%s, client.name) != ""`, refused(554, "5.7.1", listed)},
+	"reject_unknown_sender_domain":    {`!dns.takes_mail(sender.domain)`, newReply(450, "4.1.8", "Sender domain does not accept mail")},
+	"reject_unknown_recipient_domain": {`!dns.takes_mail(rcpt.domain)`, newReply(450, "4.1.2", "Recipient domain does not accept mail")},
+	"reject_unknown_client_hostname":  {`client.name == ""`, newReply(450, "4.7.25", "Client address has no verified reverse DNS name")},
+	"reject_unknown_helo_hostname":    {`!client.helo.startsWith("[") && !dns.takes_mail(client.helo)`, newReply(450, "4.7.1", "HELO host name not found")},
+	"reject_non_fqdn_sender":          {`sender.address != "" && !sender.domain.contains(".")`, newReply(504, "5.5.2", "Sender address must have a fully qualified domain")},
+	"reject_non_fqdn_recipient":       {`!rcpt.domain.contains(".")`, newReply(504, "5.5.2", "Recipient address must have a fully qualified domain")},
+	"reject_non_fqdn_helo_hostname":   {`!client.helo.contains(".")`, newReply(504, "5.5.2", "HELO requires a fully qualified host name")},
+	"reject_invalid_helo_hostname":    {`!client.helo.matches("^([A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?([.]|$))+$|^[[].*[]]$")`, newReply(501, "5.5.2", "Invalid HELO host name")},
+	"reject_unlisted_recipient":       {`!rcpt.known`, newReply(550, "5.1.1", "No such user")},
+	"reject_unverified_recipient":     {`!rcpt.verified`, newReply(450, "4.1.1", "Recipient address verification failed")},
+	"reject_unverified_sender":        {`!sender.verified`, newReply(450, "4.1.7", "Sender address verification failed")},
+	"reject_plaintext_session":        {`!client.tls`, newReply(450, "4.7.1", "TLS is required")},
+	"reject_rbl_client":               {`dnsbl(%s, client.ip) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rhsbl_sender":             {`dnsbl(%s, sender.domain) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rhsbl_recipient":          {`dnsbl(%s, rcpt.domain) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rhsbl_helo":               {`dnsbl(%s, client.helo) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rhsbl_client":             {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", listed)},
+	"reject_rhsbl_reverse_client":     {`dnsbl(%s, client.name) != ""`, newReply(554, "5.7.1", listed)},
 	// No-ops: relaying is denied by default, and the protocol layer handles pipelining.
 	"reject_unauth_destination": {}, "defer_unauth_destination": {}, "reject_unauth_pipelining": {},
 }
@@ -73,7 +73,7 @@ var permits = map[string]string{
 }
 
 // apply evaluates the restrictions in words until one decides, and stores the result in a.
-func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *answer) error {
+func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *ruleResult) error {
 	try := false
 	for i := 0; i < len(words); i++ {
 		word, argument := strings.ToLower(words[i]), ""
@@ -86,7 +86,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *a
 			try = true
 			continue
 		}
-		x, ends, err := rs.one(word, argument, last, f, a)
+		x, ends, err := rs.evalRestriction(word, argument, last, f, a)
 		switch {
 		case err != nil:
 			return err
@@ -95,7 +95,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *a
 		case x.Do != "" && try:
 			a.note, a.warn = "would have rejected: "+x.Reply.String(), true
 		case x.Do != "":
-			a.decide(rule, &x)
+			a.setVerdict(rule, &x)
 			return nil
 		}
 		try = false
@@ -105,7 +105,7 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Facts, a *a
 
 // evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
 // to be skipped.
-func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a *answer) (x policy.Action, ends bool, err error) {
+func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Facts, a *ruleResult) (x policy.Action, ends bool, err error) {
 	if word == "reject" || word == "defer" || word == "defer_if_permit" || word == "defer_if_reject" {
 		x, err = policy.ParseAction(word)
 		return x, false, err
@@ -116,7 +116,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 		return x, false, err
 	}
 	if expr, ok := permits[word]; ok {
-		ends, err = rs.holds(expr, f)
+		ends, err = rs.evalCondition(expr, f)
 		return x, ends, err
 	}
 	r, ok := restrictions[word]
@@ -128,7 +128,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 	case r.If == "":
 		return x, false, nil
 	}
-	holds, err := rs.holds(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
+	holds, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
 	if holds {
 		x.Do, x.Reply = string(policy.Reject), r.Reply
 		if r.Reply.Code < 500 {
@@ -139,7 +139,7 @@ func (rs *Restrictions) one(word, argument string, last bool, f *policy.Facts, a
 }
 
 // evalCondition evaluates expr, compiling and caching it on first use.
-func (rs *Restrictions) holds(expr string, f *policy.Facts) (bool, error) {
+func (rs *Restrictions) evalCondition(expr string, f *policy.Facts) (bool, error) {
 	if rs == nil {
 		return false, fmt.Errorf("%s cannot be evaluated at this stage", expr)
 	}
@@ -152,7 +152,7 @@ func (rs *Restrictions) holds(expr string, f *policy.Facts) (bool, error) {
 			return false, fmt.Errorf("a restriction in a table cannot be evaluated at this stage: %w", err)
 		}
 		rs.mu.Lock()
-		if len(rs.compiled) < mostCompiled {
+		if len(rs.compiled) < maxCompiled {
 			rs.compiled[expr] = c
 		}
 		rs.mu.Unlock()

@@ -96,42 +96,42 @@ type Step struct {
 
 // Decide evaluates rules until one ends the stage, updating f.Vars as it goes. explain, if not nil, receives
 // the result of each rule. An error names the failing rule.
-func Decide(rules []Rule, f *policy.Facts, told func(Step)) (Outcome, error) {
-	return (&round{rules: rules, told: told}).decide(f)
+func Decide(rules []Rule, f *policy.Facts, explain func(Step)) (Outcome, error) {
+	return (&evaluator{rules: rules, explain: explain}).decide(f)
 }
 
 // evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
 // unchanged.
-func (r *Rule) evaluate(f *policy.Facts, a *answer) *answer {
+func (r *Rule) evaluate(f *policy.Facts, a *ruleResult) *ruleResult {
 	holds, err := r.If.Eval(f)
 	if err == nil && !holds {
 		return nil
 	}
-	*a = answer{holds: holds, err: err}
+	*a = ruleResult{matched: holds, err: err}
 	if err != nil {
 		return a
 	}
-	if a.said, a.delay, a.err = r.Effects.eval(f); a.err != nil {
+	if a.effects, a.delay, a.err = r.Effects.eval(f); a.err != nil {
 		return a
 	}
-	a.said.Rule = r.Name
+	a.effects.Rule = r.Name
 	before := f.Vars
-	f.Vars = f.Vars.And(a.said.Handling.Vars) // the verdict sees the rule's own variables
+	f.Vars = f.Vars.And(a.effects.Handling.Vars) // the verdict sees the rule's own variables
 	if r.Verdict == nil {
-		a.decision, a.err = r.own(f)
-	} else if err := r.act(f, a); err != nil {
+		a.decision, a.err = r.fixedDecision(f)
+	} else if err := r.evalVerdict(f, a); err != nil {
 		a.decision, a.err = policy.Decision{Rule: r.Name}, fmt.Errorf("verdict: %w", err)
 	}
 	f.Vars = before
 	if r.Provisional {
-		a.wait()
+		a.makeProvisional()
 	}
 	return a
 }
 
 // makeProvisional clears an accept or hold verdict, so that later rules decide. A hold still applies if they
 // accept.
-func (a *answer) wait() {
+func (a *ruleResult) makeProvisional() {
 	switch d := a.decision; d.Do {
 	case policy.Hold:
 		a.ifTaken = d
@@ -142,7 +142,7 @@ func (a *answer) wait() {
 }
 
 // fixedDecision returns the decision of a rule without a Verdict expression, from Do or Greylist.
-func (r *Rule) own(f *policy.Facts) (policy.Decision, error) {
+func (r *Rule) fixedDecision(f *policy.Facts) (policy.Decision, error) {
 	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
 	if r.Greylist != nil {
 		grey, err := r.Greylist.decide(f)

@@ -9,35 +9,35 @@ import (
 type Treated struct {
 	List []event.Treatment
 	// indexes maps a rule and its actions to an index in List, since most recipients share the same actions.
-	places map[string]int
+	indexes map[string]int
 }
 
 // Add records the actions in o for recipient n.
 func (t *Treated) Add(n uint32, o *Outcome) {
 	for _, said := range o.Said {
 		if !said.Handling.IsZero() {
-			t.one(n, event.Treatment{Rule: said.Rule, Handling: said.Handling})
+			t.addTreatment(n, event.Treatment{Rule: said.Rule, Handling: said.Handling})
 		}
 	}
 	if o.Do == policy.Hold {
-		t.one(n, event.Treatment{Rule: o.Rule, Hold: true})
+		t.addTreatment(n, event.Treatment{Rule: o.Rule, Hold: true})
 	}
 }
 
 // addTreatment applies x to recipient n, reusing an identical entry of List if there is one.
-func (t *Treated) one(n uint32, x event.Treatment) {
+func (t *Treated) addTreatment(n uint32, x event.Treatment) {
 	key := x.Rule + "\x00" + x.Handling.Key()
 	if x.Hold {
 		key += "\x00"
 	}
-	if at, ok := t.places[key]; ok {
+	if at, ok := t.indexes[key]; ok {
 		t.List[at].Recipients = append(t.List[at].Recipients, n)
 		return
 	}
-	if t.places == nil {
-		t.places = map[string]int{}
+	if t.indexes == nil {
+		t.indexes = map[string]int{}
 	}
-	t.places[key] = len(t.List)
+	t.indexes[key] = len(t.List)
 	x.Recipients = []uint32{n}
 	t.List = append(t.List, x)
 }

@@ -53,18 +53,18 @@ passdb {
 // "" to disable OAuth.
 func DovecotSASL(t testing.TB, tokens string, users ...string) string {
 	t.Helper()
-	server := program(t, "dovecot-core", "dovecot")
-	dir := room(t, "run")
-	write(t, filepath.Join(dir, "users"), "%s\n", strings.Join(users, "\n"))
+	server := requireRootProgram(t, "dovecot-core", "dovecot")
+	dir := sharedTempDir(t, "run")
+	writeFile(t, filepath.Join(dir, "users"), "%s\n", strings.Join(users, "\n"))
 	passdb := ""
 	if tokens != "" {
 		passdb = strings.ReplaceAll(dovecotTokens, "%[1]s", dir)
-		write(t, filepath.Join(dir, "oauth2"), "introspection_mode = get\nintrospection_url = %s\nactive_attribute = active\nactive_value = true\nusername_attribute = username\n", tokens)
+		writeFile(t, filepath.Join(dir, "oauth2"), "introspection_mode = get\nintrospection_url = %s\nactive_attribute = active\nactive_value = true\nusername_attribute = username\n", tokens)
 	}
 	conf := filepath.Join(dir, "dovecot.conf")
-	write(t, conf, dovecotConf, dir, passdb)
-	start(t, filepath.Join(dir, "said"), nil, server, "-F", "-c", conf)
+	writeFile(t, conf, dovecotConf, dir, passdb)
+	startProgram(t, filepath.Join(dir, "said"), nil, server, "-F", "-c", conf)
 	socket := filepath.Join(dir, "sasl")
-	wait(t, "Dovecot's socket", func() bool { return isListening(t, socket) })
+	waitUntil(t, "Dovecot's socket", func() bool { return isListening(t, socket) })
 	return socket
 }

@@ -70,7 +70,7 @@ begin authenticators
 `
 
 // removeOverridden removes from conf the settings that others defines, since Exim rejects duplicates.
-func without(conf, others string) string {
+func removeOverridden(conf, others string) string {
 	for line := range strings.Lines(others) {
 		name, _, _ := strings.Cut(line, " =")
 		if before, rest, ok := strings.Cut(conf, "\n"+name+" ="); ok && name != "" {
@@ -86,9 +86,9 @@ func without(conf, others string) string {
 // more[0] holds settings that override the defaults, and more[1] authenticators.
 func Exim(t testing.TB, relay string, more ...string) *Server {
 	t.Helper()
-	server := program(t, "exim4-daemon-light", "exim4")
+	server := requireRootProgram(t, "exim4-daemon-light", "exim4")
 	testenv.User(t, "exim4-base", "Debian-exim")
-	dir := room(t, "spool", "log", "mail")
+	dir := sharedTempDir(t, "spool", "log", "mail")
 	for _, folder := range []string{"spool", "log", "mail"} {
 		if out, err := exec.Command("chown", "Debian-exim:Debian-exim", filepath.Join(dir, folder)).CombinedOutput(); err != nil {
 			t.Fatalf("chown: %v: %s", err, out)
@@ -100,8 +100,8 @@ func Exim(t testing.TB, relay string, more ...string) *Server {
 	}
 	port, conf := testenv.Port(t), filepath.Join(dir, "exim.conf")
 	more = append(more, "", "")
-	write(t, conf, without(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
-	start(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")
+	writeFile(t, conf, removeOverridden(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
+	startProgram(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, name := range []string{"mainlog", "paniclog"} {

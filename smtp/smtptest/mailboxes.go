@@ -91,12 +91,12 @@ type Mailboxes struct {
 func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	t.Helper()
 	const owner = 65534
-	d := &Mailboxes{UID: owner, program: program(t, "dovecot-core", "dovecot")}
+	d := &Mailboxes{UID: owner, program: requireRootProgram(t, "dovecot-core", "dovecot")}
 	for _, part := range []string{"imap", "lmtp", "pop3"} {
 		testenv.Program(t, "dovecot-"+part+"d", "/usr/lib/dovecot/"+part)
 	}
 	testenv.Python(t, "python3", "imaplib", "poplib")
-	dir := room(t, "run", "state", "mail")
+	dir := sharedTempDir(t, "run", "state", "mail")
 	d.Dir, d.Socket = filepath.Join(dir, "mail"), filepath.Join(dir, "run", "lmtp")
 	var rows strings.Builder
 	for _, u := range users {
@@ -117,8 +117,8 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 	lmtp := testenv.Port(t)
 	d.imap, d.pop3, d.Address = testenv.Port(t), testenv.Port(t), fmt.Sprintf("127.0.0.1:%d", lmtp)
 	d.conf, d.said = filepath.Join(dir, "dovecot.conf"), filepath.Join(dir, "said")
-	write(t, filepath.Join(dir, "users"), "%s", rows.String())
-	write(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)
+	writeFile(t, filepath.Join(dir, "users"), "%s", rows.String())
+	writeFile(t, d.conf, mailboxesConf, dir, d.imap, d.pop3, lmtp)
 	t.Cleanup(func() {
 		if t.Failed() {
 			said, _ := os.ReadFile(filepath.Join(dir, "log"))
@@ -131,8 +131,8 @@ func DovecotMailboxes(t testing.TB, users ...string) *Mailboxes {
 // Start runs Dovecot until the test ends.
 func (d *Mailboxes) Start(t testing.TB) {
 	t.Helper()
-	start(t, d.said, nil, d.program, "-F", "-c", d.conf)
-	wait(t, "Dovecot's LMTP", func() bool { return isListening(t, d.Socket) })
+	startProgram(t, d.said, nil, d.program, "-F", "-c", d.conf)
+	waitUntil(t, "Dovecot's LMTP", func() bool { return isListening(t, d.Socket) })
 }
 
 // The clients use Python's standard library, as an independent implementation.

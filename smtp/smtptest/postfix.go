@@ -77,8 +77,8 @@ func Override(config string, settings []string) string {
 // settings override the defaults.
 func Postfix(t testing.TB, relay string, settings ...string) *Server {
 	t.Helper()
-	program(t, "postfix", "postfix")
-	dir := room(t, "etc", "queue", "data", "mail")
+	requireRootProgram(t, "postfix", "postfix")
+	dir := sharedTempDir(t, "etc", "queue", "data", "mail")
 	for owner, folder := range map[string]string{"nobody": "mail", "postfix": "data"} {
 		if out, err := exec.Command("chown", owner, filepath.Join(dir, folder)).CombinedOutput(); err != nil {
 			t.Fatalf("chown: %v: %s", err, out)
@@ -88,10 +88,10 @@ func Postfix(t testing.TB, relay string, settings ...string) *Server {
 		relay = "[" + host + "]:" + port
 	}
 	port, conf := testenv.Port(t), filepath.Join(dir, "etc")
-	write(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
-	write(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
+	writeFile(t, filepath.Join(conf, "main.cf"), "%s", Override(fmt.Sprintf(postfixMain, dir, relay), settings))
+	writeFile(t, filepath.Join(conf, "master.cf"), postfixMaster, port)
 	stop := func() { _ = exec.Command("postfix", "-c", conf, "stop").Run() }
-	start(t, filepath.Join(dir, "said"), stop, "postfix", "-c", conf, "start-fg")
+	startProgram(t, filepath.Join(dir, "said"), stop, "postfix", "-c", conf, "start-fg")
 	s := &Server{Address: fmt.Sprintf("127.0.0.1:%d", port), Config: filepath.Join(conf, "main.cf"), inbox: filepath.Join(dir, "mail/inbox/new")}
 	awaitGreeting(t, s.Address)
 	return s

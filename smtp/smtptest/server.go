@@ -26,7 +26,7 @@ import (
 const Domain = "them.example"
 
 // waitTimeout limits how long a test waits for another program.
-const patience = 60 * time.Second
+const waitTimeout = 60 * time.Second
 
 // Server is a mail server that runs until the test ends.
 type Server struct {
@@ -41,7 +41,7 @@ type Server struct {
 func (s *Server) Arrivals(t testing.TB, n int) []string {
 	t.Helper()
 	var contents []string
-	wait(t, fmt.Sprintf("%d messages in the mailbox", n), func() bool {
+	waitUntil(t, fmt.Sprintf("%d messages in the mailbox", n), func() bool {
 		files, _ := filepath.Glob(filepath.Join(s.inbox, "*"))
 		if len(files) < n {
 			return false
@@ -67,14 +67,14 @@ func Body(content string) string {
 
 // requireRootProgram returns the path of a program from a Debian package, and requires the test to run as
 // root.
-func program(t testing.TB, debian, name string) string {
+func requireRootProgram(t testing.TB, debian, name string) string {
 	t.Helper()
 	testenv.Root(t, name+" of the Debian package "+debian+" runs its parts as users of their own")
 	return testenv.Program(t, debian, name)
 }
 
 // startProgram runs a program in the foreground until the test ends. end, if not nil, is called to stop it.
-func start(t testing.TB, log string, end func(), name string, args ...string) {
+func startProgram(t testing.TB, log string, end func(), name string, args ...string) {
 	t.Helper()
 	out, err := os.Create(log)
 	if err != nil {
@@ -90,7 +90,7 @@ func start(t testing.TB, log string, end func(), name string, args ...string) {
 			end()
 		}
 		_ = cmd.Process.Signal(os.Interrupt)
-		over := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
+		over := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
 		_ = cmd.Wait()
 		over.Stop()
 		_ = out.Close()
@@ -102,7 +102,7 @@ func start(t testing.TB, log string, end func(), name string, args ...string) {
 }
 
 // sharedTempDir creates a temporary directory with the given subdirectories, accessible to the server's users.
-func room(t testing.TB, folders ...string) string {
+func sharedTempDir(t testing.TB, folders ...string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "smtptest")
 	if err != nil {
@@ -121,7 +121,7 @@ func room(t testing.TB, folders ...string) string {
 }
 
 // writeFile writes formatted text to path, or fails the test.
-func write(t testing.TB, path, format string, args ...any) {
+func writeFile(t testing.TB, path, format string, args ...any) {
 	t.Helper()
 	if err := os.WriteFile(path, fmt.Appendf(nil, format, args...), 0o644); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func write(t testing.TB, path, format string, args ...any) {
 // awaitGreeting waits until the server at address sends a 220 greeting.
 func awaitGreeting(t testing.TB, address string) {
 	t.Helper()
-	wait(t, "the greeting of "+address, func() bool {
+	waitUntil(t, "the greeting of "+address, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -148,9 +148,9 @@ func awaitGreeting(t testing.TB, address string) {
 }
 
 // waitUntil polls a condition until it is true, and fails the test after waitTimeout.
-func wait(t testing.TB, what string, yes func() bool) {
+func waitUntil(t testing.TB, what string, yes func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for !yes() {
@@ -192,9 +192,9 @@ func Pair(t testing.TB, name string) (cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := room(t)
+	dir := sharedTempDir(t)
 	cert, key = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	write(t, cert, "%s", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
-	write(t, key, "%s", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}))
+	writeFile(t, cert, "%s", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	writeFile(t, key, "%s", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}))
 	return cert, key
 }

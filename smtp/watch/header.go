@@ -37,35 +37,35 @@ func (h *Header) Pass(p []byte) {
 	for !h.Over && len(p) > 0 {
 		i := bytes.IndexByte(p, '\n')
 		if i < 0 {
-			h.keep(p)
+			h.bufferLine(p)
 			return
 		}
-		h.keep(p[:i])
+		h.bufferLine(p[:i])
 		p = p[i+1:]
-		h.take(bytes.TrimSuffix(h.line, []byte("\r")))
+		h.scanLine(bytes.TrimSuffix(h.line, []byte("\r")))
 		h.line = h.line[:0]
 	}
 }
 
 // bufferLine appends p to the current line, up to lineKept bytes.
-func (h *Header) keep(p []byte) {
+func (h *Header) bufferLine(p []byte) {
 	h.line = append(h.line, p[:min(len(p), lineKept-len(h.line))]...)
 }
 
 // scanLine processes one complete header line.
-func (h *Header) take(line []byte) {
+func (h *Header) scanLine(line []byte) {
 	switch {
 	case len(line) == 0:
 		h.Over, h.line, h.field = true, nil, nil
 	case line[0] == ' ' || line[0] == '\t':
-		h.add(line)
+		h.appendValue(line)
 	default:
-		h.begin(line)
+		h.beginField(line)
 	}
 }
 
 // beginField processes the first line of a field. Only the first field of each name is kept.
-func (h *Header) begin(line []byte) {
+func (h *Header) beginField(line []byte) {
 	h.field = nil
 	name, value, ok := bytes.Cut(line, []byte(":"))
 	if !ok {
@@ -92,11 +92,11 @@ func (h *Header) begin(line []byte) {
 		h.field = nil
 		return
 	}
-	h.add(value)
+	h.appendValue(value)
 }
 
 // appendValue appends to the field that is being kept, if any.
-func (h *Header) add(value []byte) {
+func (h *Header) appendValue(value []byte) {
 	if h.field == nil {
 		return
 	}

@@ -14,12 +14,12 @@ import (
 
 const (
 	// maxAuthLine is the maximum length of an AUTH line, including CRLF (RFC 4954, section 4).
-	longestAuth = 12288
+	maxAuthLine = 12288
 	// loginTimeout limits one authentication over all backends.
-	loginTime = 90 * time.Second
+	loginTimeout = 90 * time.Second
 	// failureDelay is the additional delay after each failed login. maxFailures of them close the connection.
-	failureRest  = time.Second
-	mostFailures = 4
+	failureDelay = time.Second
+	maxFailures  = 4
 )
 
 // external is the SASL mechanism of clients that are identified without a password.
@@ -30,10 +30,10 @@ type identity struct {
 	tls   *tls.ConnectionState // nil without TLS
 	login string
 	// mechanism is the SASL mechanism used (RFC 4422).
-	mechanism string
-	since     time.Time // time of a password login, or zero
-	failures  int       // failed logins
-	mended    bool      // lines may end with a bare LF
+	mechanism   string
+	since       time.Time // time of a password login, or zero
+	failures    int       // failed logins
+	allowBareLF bool      // lines may end with a bare LF
 }
 
 // Login returns the authenticated user, or "". Neither RSET nor EHLO clears it.
@@ -49,45 +49,45 @@ func (c *Conn) LoggedIn() time.Time { return c.since }
 func (c *Conn) Identify(login string) { c.login, c.mechanism = login, external }
 
 // authAvailable reports whether AUTH is offered. It requires TLS.
-func (c *Conn) mayLogIn() bool { return c.o.Login != nil && c.tls != nil }
+func (c *Conn) authAvailable() bool { return c.o.Login != nil && c.tls != nil }
 
 // auth handles AUTH (RFC 4954). The client's credentials never appear in logs or replies.
 func (c *Conn) auth(arg string) {
 	switch {
 	case c.o.Login == nil:
-		c.give(502, 5, 5, 1, "Command not implemented")
+		c.replyStatus(502, 5, 5, 1, "Command not implemented")
 	case c.tls == nil && c.o.RequireTLS:
-		c.give(530, 5, 7, 0, "Send STARTTLS first")
+		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
 	case c.tls == nil:
-		c.give(538, 5, 7, 11, "Authentication requires TLS")
+		c.replyStatus(538, 5, 7, 11, "Authentication requires TLS")
 	case c.session == nil || !c.hello.extended:
-		c.give(503, 5, 5, 1, "Send EHLO first")
+		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
 	case c.login != "":
-		c.give(503, 5, 5, 1, "Already authenticated")
+		c.replyStatus(503, 5, 5, 1, "Already authenticated")
 	case c.tx.open:
-		c.give(503, 5, 5, 1, "AUTH is not allowed during a mail transaction")
+		c.replyStatus(503, 5, 5, 1, "AUTH is not allowed during a mail transaction")
 	default:
 		mechanism, initial, _ := strings.Cut(arg, " ")
 		initial = strings.Trim(initial, " ")
 		c.mechanism = strings.ToUpper(mechanism)
 		if c.mechanism == external {
-			c.external(initial)
-		} else if name, password, ok := c.credentials(initial); ok {
-			c.logIn(name, password)
+			c.authExternal(initial)
+		} else if name, password, ok := c.readCredentials(initial); ok {
+			c.checkPassword(name, password)
 		}
 	}
 }
 
 // authExtension returns the AUTH line of the EHLO reply.
-func (c *Conn) mechanisms() string {
-	if c.certified() != "" {
+func (c *Conn) authExtension() string {
+	if c.certificateLogin() != "" {
 		return "AUTH PLAIN LOGIN EXTERNAL"
 	}
 	return "AUTH PLAIN LOGIN"
 }
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
-func (c *Conn) certified() string {
+func (c *Conn) certificateLogin() string {
 	if c.o.Certified == nil || c.tls == nil {
 		return ""
 	}
@@ -95,35 +95,35 @@ func (c *Conn) certified() string {
 }
 
 // authExternal authenticates the client by its certificate (RFC 4422, appendix A).
-func (c *Conn) external(initial string) {
-	login := c.certified()
+func (c *Conn) authExternal(initial string) {
+	login := c.certificateLogin()
 	if login == "" {
-		c.give(504, 5, 5, 4, "No authorized client certificate was presented; use PLAIN or LOGIN")
+		c.replyStatus(504, 5, 5, 4, "No authorized client certificate was presented; use PLAIN or LOGIN")
 		return
 	}
-	as, ok := c.response(initial, "")
+	as, ok := c.readSASLResponse(initial, "")
 	switch {
 	case !ok:
 	case as != "" && !strings.EqualFold(as, login): // acting as another user is not supported
-		c.wrongLogin()
+		c.rejectLogin()
 	default:
 		c.login = login
-		c.give(235, 2, 7, 0, "Authentication successful")
+		c.replyStatus(235, 2, 7, 0, "Authentication successful")
 	}
 }
 
 // readCredentials runs the PLAIN or LOGIN exchange. If ok is false, the failure has already been handled.
-func (c *Conn) credentials(initial string) (name, password string, ok bool) {
+func (c *Conn) readCredentials(initial string) (name, password string, ok bool) {
 	switch c.mechanism {
 	case "PLAIN":
-		message, ok := c.response(initial, "")
+		message, ok := c.readSASLResponse(initial, "")
 		if !ok {
 			return "", "", false
 		}
 		// RFC 4616: authzid, authcid, password. Acting as another user is not supported.
 		parts := strings.Split(message, "\x00")
 		if len(parts) != 3 {
-			c.give(501, 5, 5, 2, "Malformed PLAIN response: expected a user name and a password, each preceded by NUL")
+			c.replyStatus(501, 5, 5, 2, "Malformed PLAIN response: expected a user name and a password, each preceded by NUL")
 			return "", "", false
 		}
 		if parts[0] != "" && !strings.EqualFold(parts[0], parts[1]) {
@@ -131,33 +131,33 @@ func (c *Conn) credentials(initial string) (name, password string, ok bool) {
 		}
 		return parts[1], parts[2], true
 	case "LOGIN":
-		if name, ok = c.response(initial, "Username:"); ok {
-			password, ok = c.response("", "Password:")
+		if name, ok = c.readSASLResponse(initial, "Username:"); ok {
+			password, ok = c.readSASLResponse("", "Password:")
 		}
 		return name, password, ok
 	}
-	c.give(504, 5, 5, 4, "Unsupported authentication mechanism; use PLAIN or LOGIN")
+	c.replyStatus(504, 5, 5, 4, "Unsupported authentication mechanism; use PLAIN or LOGIN")
 	return "", "", false
 }
 
 // readSASLResponse returns the decoded initial response, or sends the challenge and reads one. If it returns
 // false, the failure has already been handled.
-func (c *Conn) response(initial, challenge string) (string, bool) {
+func (c *Conn) readSASLResponse(initial, challenge string) (string, bool) {
 	switch initial {
 	case "":
 		c.reply(334, gosmtp.NoEnhancedCode, base64.StdEncoding.EncodeToString([]byte(challenge)))
-		c.waitFor(false)
-		line, err := c.in.line(longestAuth)
+		c.startTimeout(false)
+		line, err := c.in.readLine(maxAuthLine)
 		switch err {
 		case nil:
 		case errTooLong:
-			c.give(500, 5, 5, 6, "Authentication line is too long")
+			c.replyStatus(500, 5, 5, 6, "Authentication line is too long")
 			return "", false
 		case errBareLF, errBareCR, errNUL:
-			c.give(501, 5, 5, 2, "Syntax error: "+err.Error())
+			c.replyStatus(501, 5, 5, 2, "Syntax error: "+err.Error())
 			return "", false
 		default:
-			if !c.broken(err) {
+			if !c.handleReadError(err) {
 				c.out.err = err // the client is gone; suppress further replies
 			}
 			c.closing = true
@@ -168,56 +168,56 @@ func (c *Conn) response(initial, challenge string) (string, bool) {
 		initial = ""
 	}
 	if initial == "*" {
-		c.give(501, 5, 7, 0, "Authentication canceled")
+		c.replyStatus(501, 5, 7, 0, "Authentication canceled")
 		return "", false
 	}
 	text, err := base64.StdEncoding.DecodeString(initial)
 	if err != nil {
-		c.give(501, 5, 5, 2, "Invalid base64 data")
+		c.replyStatus(501, 5, 5, 2, "Invalid base64 data")
 		return "", false
 	}
 	return string(text), true
 }
 
 // checkPassword verifies the credentials and sends the reply. It blocks only this connection.
-func (c *Conn) logIn(name, password string) {
+func (c *Conn) checkPassword(name, password string) {
 	if c.out.flush() != nil {
 		c.closing = true
 		return
 	}
 	login, err := "", error(nil)
-	if isName(name) && password != "" && !strings.Contains(password, "\x00") {
-		ctx, cancel := context.WithTimeout(c.ctx, loginTime)
+	if isValidUserName(name) && password != "" && !strings.Contains(password, "\x00") {
+		ctx, cancel := context.WithTimeout(c.ctx, loginTimeout)
 		login, err = c.o.Login(ctx, name, password)
 		cancel()
 	}
 	switch {
 	case err != nil:
-		c.give(454, 4, 7, 0, "Temporary authentication failure, try again later")
+		c.replyStatus(454, 4, 7, 0, "Temporary authentication failure, try again later")
 	case login == "":
-		c.wrongLogin()
+		c.rejectLogin()
 	default:
 		c.login, c.since = login, time.Now()
-		c.give(235, 2, 7, 0, "Authentication successful")
+		c.replyStatus(235, 2, 7, 0, "Authentication successful")
 	}
 }
 
 // isValidUserName reports whether s is non-empty UTF-8 without control characters, and thus safe to log.
-func isName(s string) bool {
+func isValidUserName(s string) bool {
 	return s != "" && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
 // rejectLogin replies to a failed login after an increasing delay, to slow down password guessing.
-func (c *Conn) wrongLogin() {
+func (c *Conn) rejectLogin() {
 	c.failures++
-	rest := time.NewTimer(time.Duration(c.failures) * failureRest)
+	rest := time.NewTimer(time.Duration(c.failures) * failureDelay)
 	defer rest.Stop()
 	select {
 	case <-rest.C:
 	case <-c.ctx.Done():
 	}
-	c.give(535, 5, 7, 8, "Invalid user name or password")
-	if c.failures >= mostFailures {
-		c.give(421, 4, 7, 0, "Too many failed logins, closing")
+	c.replyStatus(535, 5, 7, 8, "Invalid user name or password")
+	if c.failures >= maxFailures {
+		c.replyStatus(421, 4, 7, 0, "Too many failed logins, closing")
 	}
 }

@@ -84,8 +84,8 @@ func BenchmarkContent(b *testing.B) {
 			text := []byte(content)
 			defer perCore(b, len(content))()
 			for b.Loop() {
-				g := newGuard(size, 1<<20)
-				for p := text; len(p) > 0 && g.fault == sound; p = p[min(32<<10, len(p)):] {
+				g := newContentValidator(size, 1<<20)
+				for p := text; len(p) > 0 && g.fault == noFault; p = p[min(32<<10, len(p)):] {
 					g.scan(p[:min(32<<10, len(p))])
 				}
 			}

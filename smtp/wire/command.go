@@ -33,7 +33,7 @@ func parseCommand(line []byte) (command, error) {
 }
 
 // verbLabel returns verb if it is an SMTP verb and "?" otherwise, so that clients cannot create metric labels.
-func known(verb string) string {
+func verbLabel(verb string) string {
 	switch verb {
 	case "EHLO", "HELO", "MAIL", "RCPT", "DATA", "BDAT", "RSET", "NOOP", "QUIT", "STARTTLS", "VRFY", "EXPN", "HELP", "AUTH", "ETRN":
 		return verb
@@ -43,7 +43,7 @@ func known(verb string) string {
 
 // isHTTPVerb reports whether verb is an HTTP method. A browser that was directed to an SMTP port must be
 // disconnected before it sends its request body.
-func foreign(verb string) bool {
+func isHTTPVerb(verb string) bool {
 	switch verb {
 	case "GET", "POST", "PUT", "HEAD", "OPTIONS", "CONNECT", "DELETE", "PATCH", "TRACE", "PRI":
 		return true
@@ -53,7 +53,7 @@ func foreign(verb string) bool {
 
 // parseHelloName validates the argument of EHLO or HELO. It allows names that are invalid in DNS, which are
 // common, but not characters that would corrupt a Received header.
-func helloName(arg string) (string, bool) {
+func parseHelloName(arg string) (string, bool) {
 	if arg == "" || len(arg) > 255 || strings.ContainsAny(arg, " ()<>@,;\\\"") {
 		return "", false
 	}

@@ -31,22 +31,22 @@ type Conn struct {
 	ctx  context.Context
 	conn net.Conn
 	in   reader
-	out  replies
+	out  replyWriter
 
 	session gosmtp.Session // nil before EHLO
 	hello   hello
 	identity
-	tx       transaction
-	pending  *command // read between BDAT chunks and not yet handled
-	errors   int      // 5xx replies since the last accepted message
-	closing  bool
-	answered present
-	wait     wait
-	gate     gate
+	tx      transaction
+	pending *command // read between BDAT chunks and not yet handled
+	errors  int      // 5xx replies since the last accepted message
+	closing bool
+	current currentCommand
+	wait    readWait
+	gate    drainGate
 }
 
 // currentCommand is the command being handled: the verb under which replies are counted, and its argument.
-type present struct{ verb, arg string }
+type currentCommand struct{ verb, arg string }
 
 // hello is the client's EHLO or HELO.
 type hello struct {
@@ -65,14 +65,14 @@ type transaction struct {
 }
 
 // readWait describes the current wait for input, from which read deadlines are computed.
-type wait struct {
+type readWait struct {
 	content bool
 	since   time.Time
 	before  int64 // bytes read before the wait began
 }
 
 // drainGate holds the state that lets Drain interrupt a connection between transactions.
-type gate struct {
+type drainGate struct {
 	mu       sync.Mutex
 	conn     net.Conn
 	between  bool
@@ -83,11 +83,11 @@ type gate struct {
 // NewConn returns a connection for Serve. For implicit TLS, conn is a *tls.Conn and Serve performs the
 // handshake.
 func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
-	conn, socket := nonblocking(conn)
+	conn, socket := wrapSocket(conn)
 	c := &Conn{o: o, ctx: ctx, conn: conn}
-	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, room: max(smallBuffer, o.MaxCommand)}
-	c.out = replies{conn: conn}
-	c.gate = gate{conn: conn, between: true}
+	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBuffer, o.MaxCommand)}
+	c.out = replyWriter{conn: conn}
+	c.gate = drainGate{conn: conn, between: true}
 	return c
 }
 
@@ -136,7 +136,7 @@ func (c *Conn) Serve() {
 	if t, ok := c.conn.(*tls.Conn); ok && !c.handshake(t) {
 		return
 	}
-	for c.meet(); !c.closing && c.step(); {
+	for c.sendGreeting(); !c.closing && c.handleNext(); {
 	}
 	if c.out.flush() == nil && c.closing {
 		c.linger()
@@ -144,74 +144,74 @@ func (c *Conn) Serve() {
 }
 
 // handleNext reads and handles one command, and reports whether the loop should continue.
-func (c *Conn) step() (goesOn bool) {
-	defer func() { goesOn = c.caught(recover()) || goesOn }()
-	cmd, err := c.next()
+func (c *Conn) handleNext() (goesOn bool) {
+	defer func() { goesOn = c.handlePanic(recover()) || goesOn }()
+	cmd, err := c.readCommand()
 	if err != nil {
-		return c.broken(err)
+		return c.handleReadError(err)
 	}
 	c.handle(cmd)
 	return true
 }
 
 // handlePanic takes the result of recover. After a panic it logs it, replies 421 and returns true.
-func (c *Conn) caught(panicked any) bool {
+func (c *Conn) handlePanic(panicked any) bool {
 	if panicked == nil {
 		return false
 	}
 	c.o.log().Error("smtp session panicked", "panic", fmt.Sprint(panicked), "stack", string(debug.Stack()))
-	c.give(421, 4, 3, 0, "Internal error, closing; try again later")
+	c.replyStatus(421, 4, 3, 0, "Internal error, closing; try again later")
 	return true
 }
 
 // readCommand returns the next command. It replies to malformed lines itself.
-func (c *Conn) next() (command, error) {
+func (c *Conn) readCommand() (command, error) {
 	if p := c.pending; p != nil {
 		c.pending = nil
-		c.answered = present{known(p.verb), p.arg}
+		c.current = currentCommand{verbLabel(p.verb), p.arg}
 		return *p, nil
 	}
-	c.waitFor(false)
-	c.in.shrink()
+	c.startTimeout(false)
+	c.in.releaseLargeBuffer()
 	for !c.closing {
-		c.answered = present{verb: "?"}
-		line, err := c.in.line(c.o.MaxCommand)
+		c.current = currentCommand{verb: "?"}
+		line, err := c.in.readLine(c.o.MaxCommand)
 		var cmd command
 		if err == nil {
 			cmd, err = parseCommand(line)
 		}
 		switch err {
 		case nil:
-			c.answered = present{known(cmd.verb), cmd.arg}
+			c.current = currentCommand{verbLabel(cmd.verb), cmd.arg}
 			return cmd, nil
 		case errTooLong:
-			c.give(500, 5, 5, 2, fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand))
+			c.replyStatus(500, 5, 5, 2, fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand))
 		case errBareLF, errBareCR, errNUL, errControl, errNotUTF8:
-			c.give(500, 5, 5, 2, "Syntax error: "+err.Error())
+			c.replyStatus(500, 5, 5, 2, "Syntax error: "+err.Error())
 		default:
 			return command{}, err
 		}
-		c.waitFor(false)
+		c.startTimeout(false)
 	}
 	return command{}, io.EOF
 }
 
 // handleReadError queues a final reply for a read error if the client can still receive one, and reports
 // whether it did.
-func (c *Conn) broken(err error) bool {
-	c.answered = present{verb: "?"}
+func (c *Conn) handleReadError(err error) bool {
+	c.current = currentCommand{verb: "?"}
 	var timeout net.Error
 	switch {
 	case c.closing:
 		return false
 	case errors.Is(err, errDraining), c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded):
-		c.give(421, 4, 3, 2, c.o.Hostname+" is shutting down, try another server")
+		c.replyStatus(421, 4, 3, 2, c.o.Hostname+" is shutting down, try another server")
 	case errors.Is(err, errEndless):
-		c.give(500, 5, 5, 2, "Line too long, closing")
+		c.replyStatus(500, 5, 5, 2, "Line too long, closing")
 	case errors.Is(err, errSlow):
-		c.give(421, 4, 4, 2, "Data rate too low, closing")
+		c.replyStatus(421, 4, 4, 2, "Data rate too low, closing")
 	case errors.As(err, &timeout) && timeout.Timeout():
-		c.give(421, 4, 4, 2, "Idle timeout, closing")
+		c.replyStatus(421, 4, 4, 2, "Idle timeout, closing")
 	default:
 		return false
 	}
@@ -226,8 +226,8 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		return
 	}
 	c.out.add(code, enhanced, text)
-	c.o.observe(c.answered.verb, code)
-	c.noteRefusal(code, enhanced, text)
+	c.o.observe(c.current.verb, code)
+	c.reportRefusal(code, enhanced, text)
 	if code == 421 || code == 521 {
 		c.closing = true
 	}
@@ -240,24 +240,24 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 }
 
 // replyStatus is reply with the enhanced status code given as three numbers.
-func (c *Conn) give(code, class, subject, detail int, text string) {
+func (c *Conn) replyStatus(code, class, subject, detail int, text string) {
 	c.reply(code, gosmtp.EnhancedCode{class, subject, detail}, text)
 }
 
 // replyError sends an SMTPError as the reply. Any other error is logged and becomes 451.
-func (c *Conn) refuse(err error) {
+func (c *Conn) replyError(err error) {
 	var e *gosmtp.SMTPError
 	if !errors.As(err, &e) {
 		c.o.log().Error("smtp session failed", "error", err)
-		c.give(451, 4, 3, 0, "Internal error, try again later")
+		c.replyStatus(451, 4, 3, 0, "Internal error, try again later")
 		return
 	}
-	c.reply(e.Code, enhancedOf(e), e.Message)
+	c.reply(e.Code, enhancedCode(e), e.Message)
 }
 
 // startTimeout starts the timeout for a command, or for content.
-func (c *Conn) waitFor(content bool) {
-	c.wait = wait{content: content, since: time.Now(), before: c.in.total}
+func (c *Conn) startTimeout(content bool) {
+	c.wait = readWait{content: content, since: time.Now(), before: c.in.total}
 }
 
 // beforeRead flushes the replies and sets the deadline of the next read.
@@ -289,14 +289,14 @@ func (c *Conn) beforeRead() error {
 }
 
 // drainingBetween reports whether the connection is draining and has no open transaction.
-func (g *gate) drainingBetween() bool {
+func (g *drainGate) drainingBetween() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.draining && g.between
 }
 
 // set records whether the connection is between transactions, and the net.Conn that Drain must interrupt.
-func (g *gate) set(between bool, conn net.Conn) {
+func (g *drainGate) set(between bool, conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.between, g.conn = between, conn

@@ -22,7 +22,7 @@ const (
 
 // contentValidator checks the size, line lengths, line endings and NUL bytes of content. It keeps the first
 // fault.
-type guard struct {
+type contentValidator struct {
 	max   int64 // maximum content size
 	line  int   // maximum line length, including CRLF
 	size  int64
@@ -33,16 +33,16 @@ type guard struct {
 }
 
 // newContentValidator returns a validator with the given limits on content size and line length.
-func newGuard(size int64, line int) guard {
-	return guard{max: size, line: line, at: afterCRLF}
+func newContentValidator(size int64, line int) contentValidator {
+	return contentValidator{max: size, line: line, at: afterCRLF}
 }
 
 // scan validates the next bytes of the content.
-func (g *guard) scan(p []byte) {
+func (g *contentValidator) scan(p []byte) {
 	for len(p) > 0 {
-		n := g.run(p, false)
+		n := g.scanValidLines(p, false)
 		if n == 0 {
-			n = g.look(p)
+			n = g.scanLine(p)
 		}
 		p = p[n:]
 	}
@@ -51,8 +51,8 @@ func (g *guard) scan(p []byte) {
 // scanValidLines is the fast path: it consumes well-formed lines and returns the number of bytes, or zero if
 // scanLine is needed. With dots, it stops before a line that starts with a dot. It makes one search per line
 // and detects bare LFs by counting all LFs.
-func (g *guard) run(p []byte, dots bool) int {
-	if g.cr || g.fault != sound {
+func (g *contentValidator) scanValidLines(p []byte, dots bool) int {
+	if g.cr || g.fault != noFault {
 		return 0
 	}
 	n, lines, col := 0, 0, g.col
@@ -81,7 +81,7 @@ func (g *guard) run(p []byte, dots bool) int {
 		return 0
 	}
 	if n > 0 {
-		g.count(p[:n])
+		g.checkSizeAndNUL(p[:n])
 		g.col, g.at = col, midLine
 		if col == 0 {
 			g.at = afterCRLF
@@ -91,15 +91,15 @@ func (g *guard) run(p []byte, dots bool) int {
 }
 
 // scanLine validates the bytes up to and including the next LF, and returns their number.
-func (g *guard) look(p []byte) int {
+func (g *contentValidator) scanLine(p []byte) int {
 	i := bytes.IndexByte(p, '\n')
 	if i < 0 {
-		g.count(p)
-		g.text(p)
+		g.checkSizeAndNUL(p)
+		g.scanText(p)
 		return len(p)
 	}
-	g.count(p[:i+1])
-	g.text(p[:i])
+	g.checkSizeAndNUL(p[:i+1])
+	g.scanText(p[:i])
 	g.at = afterCRLF
 	if !g.cr {
 		g.at = afterLF
@@ -113,7 +113,7 @@ func (g *guard) look(p []byte) int {
 }
 
 // scanText validates part of a line, which must not contain LF.
-func (g *guard) text(p []byte) {
+func (g *contentValidator) scanText(p []byte) {
 	if len(p) == 0 {
 		return
 	}
@@ -127,7 +127,7 @@ func (g *guard) text(p []byte) {
 }
 
 // checkSizeAndNUL adds p to the size and performs the checks that do not depend on lines.
-func (g *guard) count(p []byte) {
+func (g *contentValidator) checkSizeAndNUL(p []byte) {
 	if g.size += int64(len(p)); g.size > g.max {
 		g.fail(tooBig)
 	}
@@ -137,22 +137,22 @@ func (g *guard) count(p []byte) {
 }
 
 // checkEnd rejects content that ends with a bare CR.
-func (g *guard) end() {
+func (g *contentValidator) checkEnd() {
 	if g.cr {
 		g.fail(bareCR)
 	}
 }
 
 // fail records f unless there is an earlier fault.
-func (g *guard) fail(f fault) {
-	if g.fault == sound {
+func (g *contentValidator) fail(f fault) {
+	if g.fault == noFault {
 		g.fault = f
 	}
 }
 
 // discard reads and drops content up to its end. It returns errTooMuch if the client continues far beyond the
 // size limit.
-func (g *guard) skip(next func([]byte) (int, error)) error {
+func (g *contentValidator) discard(next func([]byte) (int, error)) error {
 	limit := 2*g.max + largeBuffer
 	scratch := make([]byte, 4<<10)
 	for {
@@ -171,39 +171,39 @@ func (g *guard) skip(next func([]byte) (int, error)) error {
 // dotReader decodes the content of DATA (RFC 5321, section 4.5.2). Read fails as soon as it finds a fault;
 // io.EOF means that the content is complete and valid.
 type dotReader struct {
-	in    *reader
-	guard guard
-	done  bool
-	err   error // connection error, or the reply to SMTP smuggling
+	in        *reader
+	validator contentValidator
+	done      bool
+	err       error // connection error, or the reply to SMTP smuggling
 }
 
 // newDotReader returns a dotReader with the given limits on content size and line length.
 func newDotReader(in *reader, size int64, line int) *dotReader {
-	return &dotReader{in: in, guard: newGuard(size, line)}
+	return &dotReader{in: in, validator: newContentValidator(size, line)}
 }
 
 // Read implements io.Reader.
 func (d *dotReader) Read(p []byte) (int, error) {
-	if d.guard.fault != sound {
-		return 0, d.guard.fault.reply()
+	if d.validator.fault != noFault {
+		return 0, d.validator.fault.reply()
 	}
-	n, err := d.next(p)
-	if d.guard.fault != sound {
-		return 0, d.guard.fault.reply()
+	n, err := d.decode(p)
+	if d.validator.fault != noFault {
+		return 0, d.validator.fault.reply()
 	}
 	return n, err
 }
 
 // discardRest reads and drops the rest of the content. After an error the connection is unusable.
-func (d *dotReader) finish() error {
+func (d *dotReader) discardRest() error {
 	if d.done {
 		return nil
 	}
-	return d.guard.skip(d.next)
+	return d.validator.discard(d.decode)
 }
 
 // decode decodes the buffered input into p. It blocks only for the first byte.
-func (d *dotReader) next(p []byte) (int, error) {
+func (d *dotReader) decode(p []byte) (int, error) {
 	n := 0
 	for n < len(p) {
 		if d.done {
@@ -216,14 +216,14 @@ func (d *dotReader) next(p []byte) (int, error) {
 			if n > 0 {
 				return n, nil
 			}
-			if d.err = unexpected(d.in.fill()); d.err != nil {
+			if d.err = unexpectedEOF(d.in.fill()); d.err != nil {
 				break
 			}
 		}
-		if d.guard.at != midLine && d.dot() {
+		if d.validator.at != midLine && d.handleDot() {
 			continue
 		}
-		n += d.copy(p[n:])
+		n += d.copyLines(p[n:])
 	}
 	switch {
 	case n > 0:
@@ -237,18 +237,18 @@ func (d *dotReader) next(p []byte) (int, error) {
 }
 
 // handleDot handles a dot at the start of a line. It reports whether the content ended or an error occurred.
-func (d *dotReader) dot() bool {
-	at := d.guard.at
-	d.guard.at = midLine
+func (d *dotReader) handleDot() bool {
+	at := d.validator.at
+	d.validator.at = midLine
 	b := d.in.buffered()
 	if b[0] != '.' {
 		return false
 	}
-	if d.err = unexpected(d.in.need(2)); d.err != nil {
+	if d.err = unexpectedEOF(d.in.ensureBuffered(2)); d.err != nil {
 		return true
 	}
 	if d.in.buffered()[1] == '\r' {
-		if d.err = unexpected(d.in.need(3)); d.err != nil {
+		if d.err = unexpectedEOF(d.in.ensureBuffered(3)); d.err != nil {
 			return true
 		}
 	}
@@ -257,12 +257,12 @@ func (d *dotReader) dot() bool {
 	switch {
 	case strict && at == afterCRLF:
 		d.in.advance(3)
-		d.in.shrink() // the session now waits for its commit
+		d.in.releaseLargeBuffer() // the session now waits for its commit
 		d.done = true
-		d.guard.end()
+		d.validator.checkEnd()
 		return true
 	case strict || b[1] == '\n':
-		d.guard.fail(smuggled)
+		d.validator.fail(smuggled)
 		d.err = smuggled.reply()
 		return true
 	case at == afterCRLF:
@@ -273,12 +273,12 @@ func (d *dotReader) dot() bool {
 
 // copyLines validates buffered lines and copies them to p, stopping before a leading dot. It returns the
 // number of bytes.
-func (d *dotReader) copy(p []byte) int {
+func (d *dotReader) copyLines(p []byte) int {
 	b := d.in.buffered()
 	b = b[:min(len(b), len(p))]
-	n := d.guard.run(b, true)
+	n := d.validator.scanValidLines(b, true)
 	if n == 0 {
-		n = d.guard.look(b)
+		n = d.validator.scanLine(b)
 	}
 	copy(p, b[:n])
 	d.in.advance(n)
@@ -286,7 +286,7 @@ func (d *dotReader) copy(p []byte) int {
 }
 
 // unexpectedEOF converts io.EOF, so that a closed connection is not mistaken for the end of the content.
-func unexpected(err error) error {
+func unexpectedEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}

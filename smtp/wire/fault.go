@@ -6,7 +6,7 @@ import gosmtp "github.com/emersion/go-smtp"
 type fault uint8
 
 const (
-	sound fault = iota
+	noFault fault = iota
 	bareLF
 	bareCR
 	nul

@@ -77,9 +77,9 @@ type Options struct {
 const (
 	defaultMinRate = 500
 	// handshakeTimeout limits a TLS handshake.
-	handshakeTime = 30 * time.Second
+	handshakeTimeout = 30 * time.Second
 	// writeTimeout limits a write of replies.
-	writeTime = time.Minute
+	writeTimeout = time.Minute
 	// drainingIdle caps Idle while the server is draining.
 	drainingIdle = 30 * time.Second
 )

@@ -15,7 +15,7 @@ const (
 	// largeBuffer is the buffer size for content.
 	largeBuffer = 64 << 10
 	// maxSkipFactor is the multiple of its limit after which an overlong line is no longer skipped.
-	endless = 32
+	maxSkipFactor = 32
 )
 
 // Command line errors. errBareLF, errBareCR, errNUL and errTooLong leave the reader after the line.
@@ -36,14 +36,14 @@ type buffers struct {
 // reader buffers a client's input. Before each read that may block it calls before, which flushes replies and
 // sets the deadline.
 type reader struct {
-	src    io.Reader
-	socket *socket // underlies src if it supports waiting without a buffer
-	before func() error
-	pools  *buffers
-	room   int                   // size of the small buffer; holds a command line
-	logins bool                  // AUTH lines may be maxAuthLine long
-	ready  func(fd uintptr) bool // tryRead
-	failed error                 // result of tryRead
+	src       io.Reader
+	socket    *socket // underlies src if it supports waiting without a buffer
+	before    func() error
+	pools     *buffers
+	smallSize int                   // size of the small buffer; holds a command line
+	logins    bool                  // AUTH lines may be maxAuthLine long
+	ready     func(fd uintptr) bool // tryRead
+	failed    error                 // result of tryRead
 
 	buf   []byte
 	held  *[]byte // buf, if it came from a pool
@@ -61,10 +61,10 @@ func (r *reader) advance(n int) { r.r += n }
 // fill blocks until at least one more byte is buffered.
 func (r *reader) fill() error {
 	if r.r == r.w && !r.large && r.socket != nil {
-		return r.await()
+		return r.awaitInput()
 	}
 	if r.buf == nil {
-		r.swap(&r.pools.small, r.room)
+		r.swapBuffer(&r.pools.small, r.smallSize)
 	}
 	if r.r == r.w {
 		r.r, r.w = 0, 0
@@ -94,7 +94,7 @@ func (r *reader) fill() error {
 }
 
 // ensureBuffered blocks until n bytes are buffered. n must be small.
-func (r *reader) need(n int) error {
+func (r *reader) ensureBuffered(n int) error {
 	for r.w-r.r < n {
 		if err := r.fill(); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (r *reader) need(n int) error {
 }
 
 // awaitInput waits for input without holding a buffer, since most connections are idle most of the time.
-func (r *reader) await() error {
+func (r *reader) awaitInput() error {
 	if err := r.before(); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *reader) await() error {
 // tryRead makes a nonblocking read and reports whether it got data or an error. If not, it releases the
 // buffer.
 func (r *reader) tryRead(fd uintptr) bool {
-	r.swap(&r.pools.small, r.room)
+	r.swapBuffer(&r.pools.small, r.smallSize)
 	r.socket.fd = int(fd)
 	n, err := r.src.Read(r.buf)
 	r.socket.fd = noFD
@@ -139,7 +139,7 @@ func (r *reader) tryRead(fd uintptr) bool {
 }
 
 // swapBuffer moves the unread bytes to a buffer from pool and releases the old buffer.
-func (r *reader) swap(pool *sync.Pool, size int) {
+func (r *reader) swapBuffer(pool *sync.Pool, size int) {
 	p, _ := pool.Get().(*[]byte)
 	if p == nil || len(*p) < size {
 		b := make([]byte, size)
@@ -163,43 +163,43 @@ func (r *reader) release() {
 }
 
 // useLargeBuffer switches to a large buffer for content.
-func (r *reader) enlarge() {
+func (r *reader) useLargeBuffer() {
 	if !r.large {
-		r.swap(&r.pools.large, largeBuffer)
+		r.swapBuffer(&r.pools.large, largeBuffer)
 		r.large = true
 	}
 }
 
 // releaseLargeBuffer returns the large buffer to its pool if the unread bytes fit in a small one.
-func (r *reader) shrink() {
+func (r *reader) releaseLargeBuffer() {
 	switch unread := r.w - r.r; {
 	case !r.large:
 	case unread == 0:
 		r.release()
-	case unread <= r.room:
-		r.swap(&r.pools.small, r.room)
+	case unread <= r.smallSize:
+		r.swapBuffer(&r.pools.small, r.smallSize)
 	}
 }
 
 // readLine reads a line of at most limit bytes including CRLF, and returns it without CRLF. It is valid until
 // the next call. A bare LF ends the line with an error, since such a client is waiting for a reply.
-func (r *reader) line(limit int) ([]byte, error) {
+func (r *reader) readLine(limit int) ([]byte, error) {
 	searched := 0
 	for {
 		b := r.buffered()
 		if i := bytes.IndexByte(b[searched:], '\n'); i >= 0 {
 			end := searched + i + 1
 			r.advance(end)
-			if end > r.most(b, limit) {
+			if end > r.lineLimit(b, limit) {
 				return nil, errTooLong
 			}
 			return checkLine(b[:end])
 		}
-		if len(b) >= r.most(b, limit) {
+		if len(b) >= r.lineLimit(b, limit) {
 			return nil, r.skipLine(limit)
 		}
-		if len(b) >= r.room {
-			r.enlarge()
+		if len(b) >= r.smallSize {
+			r.useLargeBuffer()
 		}
 		searched = len(b)
 		if err := r.fill(); err != nil {
@@ -209,17 +209,17 @@ func (r *reader) line(limit int) ([]byte, error) {
 }
 
 // lineLimit returns the maximum length of a line that starts with b. AUTH lines may be longer than limit.
-func (r *reader) most(b []byte, limit int) int {
+func (r *reader) lineLimit(b []byte, limit int) int {
 	const auth = "AUTH "
 	if r.logins && len(b) >= len(auth) && strings.EqualFold(string(b[:len(auth)]), auth) {
-		return max(limit, longestAuth)
+		return max(limit, maxAuthLine)
 	}
 	return limit
 }
 
 // skipLine discards an overlong line and returns errTooLong, or errEndless if it does not end.
 func (r *reader) skipLine(limit int) error {
-	for skipped := 0; skipped < limit*endless; {
+	for skipped := 0; skipped < limit*maxSkipFactor; {
 		b := r.buffered()
 		if i := bytes.IndexByte(b, '\n'); i >= 0 {
 			r.advance(i + 1)

@@ -25,12 +25,12 @@ var stages = map[string]string{
 
 // reportRefusal passes a rejection to Options.Refused. It ignores follow-up errors, such as those for RCPT and
 // DATA pipelined after a rejected MAIL.
-func (c *Conn) noteRefusal(code int, enhanced gosmtp.EnhancedCode, text string) {
+func (c *Conn) reportRefusal(code int, enhanced gosmtp.EnhancedCode, text string) {
 	tooMany := c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors // the command's own reply was already reported
 	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
 		return
 	}
-	r := Refusal{Stage: stages[c.answered.verb], Reply: strconv.Itoa(code) + " " + text}
+	r := Refusal{Stage: stages[c.current.verb], Reply: strconv.Itoa(code) + " " + text}
 	if r.Stage == "" || r.Stage == "data" && c.tx.recipients == 0 {
 		return
 	}
@@ -38,9 +38,9 @@ func (c *Conn) noteRefusal(code int, enhanced gosmtp.EnhancedCode, text string) 
 		r.Reply = fmt.Sprintf("%d %d.%d.%d %s", code, enhanced[0], enhanced[1], enhanced[2], text)
 	}
 	if keyword := map[string]string{"mail": "FROM:", "rcpt": "TO:"}[r.Stage]; keyword != "" {
-		switch address, _, ok := cutPath(c.answered.arg, keyword); {
+		switch address, _, ok := cutPath(c.current.arg, keyword); {
 		case !ok:
-			r.Address = c.answered.arg
+			r.Address = c.current.arg
 		case address == "":
 			r.Address = "<>"
 		default:

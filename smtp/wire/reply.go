@@ -13,15 +13,15 @@ import (
 const (
 	// maxReplyText keeps a reply line within 512 bytes, including its codes and CRLF (RFC 5321, section
 	// 4.5.3.1.5).
-	replyLine = 490
+	maxReplyText = 490
 	// flushThreshold is the number of buffered reply bytes that forces a flush even if more input is pending.
-	replyRoom = 16 << 10
+	flushThreshold = 16 << 10
 	// maxIdleReplyBuffer is the largest reply buffer kept after a flush.
-	replyKept = 1 << 10
+	maxIdleReplyBuffer = 1 << 10
 )
 
 // replyWriter buffers replies until they are flushed.
-type replies struct {
+type replyWriter struct {
 	conn net.Conn
 	buf  []byte
 	err  error // first write error; nothing is written after it
@@ -29,7 +29,7 @@ type replies struct {
 
 // add appends a reply. Each line of the text becomes a line of the reply, with
 // the enhanced code on each (RFC 2034, section 4).
-func (w *replies) add(code int, enhanced gosmtp.EnhancedCode, text string) {
+func (w *replyWriter) add(code int, enhanced gosmtp.EnhancedCode, text string) {
 	for more := true; more; {
 		var line string
 		line, text, more = strings.Cut(text, "\n")
@@ -45,33 +45,33 @@ func (w *replies) add(code int, enhanced gosmtp.EnhancedCode, text string) {
 				w.buf = append(w.buf, ".. "[i])
 			}
 		}
-		w.buf = append(w.buf, clean(line)...)
+		w.buf = append(w.buf, sanitizeReplyLine(line)...)
 		w.buf = append(w.buf, '\r', '\n')
 	}
-	if len(w.buf) >= replyRoom {
+	if len(w.buf) >= flushThreshold {
 		_ = w.flush() // w.err keeps the error and stops the next read
 	}
 }
 
 // flush writes the buffered replies.
-func (w *replies) flush() error {
+func (w *replyWriter) flush() error {
 	if w.err != nil || len(w.buf) == 0 {
 		return w.err
 	}
-	if w.err = w.conn.SetWriteDeadline(time.Now().Add(writeTime)); w.err == nil {
+	if w.err = w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); w.err == nil {
 		_, w.err = w.conn.Write(w.buf)
 	}
 	w.buf = w.buf[:0]
-	if cap(w.buf) > replyKept {
+	if cap(w.buf) > maxIdleReplyBuffer {
 		w.buf = nil
 	}
 	return w.err
 }
 
 // sanitizeReplyLine truncates s to maxReplyText and replaces control characters with spaces.
-func clean(s string) string {
-	if len(s) > replyLine {
-		s = strings.ToValidUTF8(s[:replyLine], "")
+func sanitizeReplyLine(s string) string {
+	if len(s) > maxReplyText {
+		s = strings.ToValidUTF8(s[:maxReplyText], "")
 	}
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -83,7 +83,7 @@ func clean(s string) string {
 
 // enhancedCode returns the enhanced code of e, or the generic one for its class. RFC 2034 requires one in
 // every 2xx, 4xx and 5xx reply.
-func enhancedOf(e *gosmtp.SMTPError) gosmtp.EnhancedCode {
+func enhancedCode(e *gosmtp.SMTPError) gosmtp.EnhancedCode {
 	if e.EnhancedCode != gosmtp.EnhancedCodeNotSet {
 		return e.EnhancedCode
 	}

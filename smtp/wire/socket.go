@@ -20,13 +20,13 @@ type socket struct {
 
 // Secure wraps conn in server-side implicit TLS, for NewConn.
 func Secure(conn net.Conn, config *tls.Config) *tls.Conn {
-	conn, _ = nonblocking(conn)
+	conn, _ = wrapSocket(conn)
 	return tls.Server(conn, config)
 }
 
 // wrapSocket wraps a TCP connection in a socket. It returns the connection to use and the underlying socket,
 // or nil if there is none.
-func nonblocking(conn net.Conn) (net.Conn, *socket) {
+func wrapSocket(conn net.Conn) (net.Conn, *socket) {
 	switch conn := conn.(type) {
 	case *net.TCPConn:
 		raw, err := conn.SyscallConn()

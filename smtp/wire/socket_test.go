@@ -27,7 +27,7 @@ func TestInputBeforeAnAlert(t *testing.T) {
 		{ending{"", syscall.EAGAIN}, false, nil},
 		{ending{"", io.EOF}, true, io.EOF},
 	} {
-		r := reader{src: c.ending, socket: &socket{}, pools: new(buffers), room: smallBuffer}
+		r := reader{src: c.ending, socket: &socket{}, pools: new(buffers), smallSize: smallBuffer}
 		if ready := r.tryRead(0); ready != c.ready || string(r.buffered()) != c.text || r.failed != c.failed {
 			t.Errorf("%+v: ready %v, %q, %v", c.ending, ready, r.buffered(), r.failed)
 		}

@@ -12,30 +12,30 @@ import (
 // startTLS handles STARTTLS (RFC 3207). It resets the connection to its state after the greeting.
 func (c *Conn) startTLS(cmd command) {
 	switch {
-	case !c.plain(cmd):
+	case !c.requireNoArgument(cmd):
 		return
 	case c.tls != nil:
-		c.give(503, 5, 5, 1, "TLS is already active")
+		c.replyStatus(503, 5, 5, 1, "TLS is already active")
 		return
 	case c.o.TLS == nil:
-		c.give(502, 5, 5, 1, "TLS is not offered")
+		c.replyStatus(502, 5, 5, 1, "TLS is not offered")
 		return
 	case len(c.in.buffered()) > 0:
 		// Plaintext input must not be treated as if it had been sent over TLS.
-		c.give(521, 5, 5, 1, "Data received after STARTTLS before the handshake; closing")
+		c.replyStatus(521, 5, 5, 1, "Data received after STARTTLS before the handshake; closing")
 		return
 	}
 	c.reset()
 	c.logout()
 	c.hello = hello{}
-	c.give(220, 2, 0, 0, "Ready to start TLS")
+	c.replyStatus(220, 2, 0, 0, "Ready to start TLS")
 	if c.out.flush() != nil {
 		c.closing = true
 		return
 	}
 	conn := tls.Server(c.conn, c.o.TLS)
 	c.conn, c.out.conn, c.in.src = conn, conn, conn
-	if c.mended {
+	if c.allowBareLF {
 		c.Mend()
 	}
 	c.gate.set(true, conn)
@@ -47,9 +47,9 @@ func (c *Conn) startTLS(cmd command) {
 
 // handshake performs the TLS handshake and reports whether it succeeded.
 func (c *Conn) handshake(conn *tls.Conn) bool {
-	ctx, cancel := context.WithTimeout(c.ctx, handshakeTime)
+	ctx, cancel := context.WithTimeout(c.ctx, handshakeTimeout)
 	defer cancel()
-	_ = conn.SetDeadline(time.Now().Add(handshakeTime))
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		c.o.log().Info("tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
 		return false
@@ -57,16 +57,16 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	_ = conn.SetDeadline(time.Time{})
 	state := conn.ConnectionState()
 	c.tls = &state
-	c.in.logins = c.mayLogIn()
+	c.in.logins = c.authAvailable()
 	return true
 }
 
 // Refuse sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a
 // plaintext reply fits in the socket buffer.
-func Refuse(conn net.Conn, code gosmtp.EnhancedCode, text string, patience time.Duration) {
-	w := replies{}
+func Refuse(conn net.Conn, code gosmtp.EnhancedCode, text string, timeout time.Duration) {
+	w := replyWriter{}
 	w.add(421, code, text)
-	_ = conn.SetDeadline(time.Now().Add(patience))
+	_ = conn.SetDeadline(time.Now().Add(timeout))
 	_, _ = conn.Write(w.buf)
 	_ = conn.Close()
 }

@@ -15,7 +15,7 @@ import (
 func (c *Conn) handle(cmd command) {
 	switch cmd.verb {
 	case "EHLO", "HELO":
-		c.greet(cmd)
+		c.handleHello(cmd)
 	case "MAIL":
 		c.mail(cmd.arg)
 	case "RCPT":
@@ -25,33 +25,33 @@ func (c *Conn) handle(cmd command) {
 	case "BDAT":
 		c.bdat(cmd.arg)
 	case "RSET":
-		if c.plain(cmd) {
+		if c.requireNoArgument(cmd) {
 			c.reset()
-			c.give(250, 2, 0, 0, "Ok")
+			c.replyStatus(250, 2, 0, 0, "Ok")
 		}
 	case "NOOP":
-		c.give(250, 2, 0, 0, "Ok")
+		c.replyStatus(250, 2, 0, 0, "Ok")
 	case "QUIT":
-		if c.plain(cmd) {
-			c.give(221, 2, 0, 0, "Bye")
+		if c.requireNoArgument(cmd) {
+			c.replyStatus(221, 2, 0, 0, "Bye")
 			c.closing = true
 		}
 	case "STARTTLS":
 		c.startTLS(cmd)
 	case "VRFY":
-		c.give(252, 2, 1, 5, "Cannot verify the address, but will attempt delivery")
+		c.replyStatus(252, 2, 1, 5, "Cannot verify the address, but will attempt delivery")
 	case "HELP":
-		c.give(214, 2, 0, 0, "See RFC 5321")
+		c.replyStatus(214, 2, 0, 0, "See RFC 5321")
 	case "AUTH":
 		c.auth(cmd.arg)
 	case "EXPN", "ETRN":
-		c.give(502, 5, 5, 1, "Command not implemented")
+		c.replyStatus(502, 5, 5, 1, "Command not implemented")
 	default:
-		if foreign(cmd.verb) {
-			c.give(521, 5, 5, 1, "This is a mail server, closing")
+		if isHTTPVerb(cmd.verb) {
+			c.replyStatus(521, 5, 5, 1, "This is a mail server, closing")
 			return
 		}
-		c.unknown(cmd)
+		c.handleUnknown(cmd)
 	}
 }
 
@@ -62,30 +62,30 @@ type Hearer interface {
 }
 
 // handleUnknown replies to an unknown command, after offering it to the session.
-func (c *Conn) unknown(cmd command) {
+func (c *Conn) handleUnknown(cmd command) {
 	if h, ok := c.session.(Hearer); ok {
 		if err := h.Unknown(strings.TrimSpace(cmd.verb + " " + cmd.arg)); err != nil {
-			c.refuse(err)
+			c.replyError(err)
 			return
 		}
 	}
-	c.give(500, 5, 5, 2, "Command not recognized")
+	c.replyStatus(500, 5, 5, 2, "Command not recognized")
 }
 
 // requireNoArgument reports whether cmd has no argument, and replies 501 if it has one.
-func (c *Conn) plain(cmd command) bool {
+func (c *Conn) requireNoArgument(cmd command) bool {
 	if cmd.arg == "" {
 		return true
 	}
-	c.give(501, 5, 5, 4, cmd.verb+" takes no argument")
+	c.replyStatus(501, 5, 5, 4, cmd.verb+" takes no argument")
 	return false
 }
 
 // handleHello handles EHLO and HELO by starting a new session.
-func (c *Conn) greet(cmd command) {
-	name, ok := helloName(cmd.arg)
+func (c *Conn) handleHello(cmd command) {
+	name, ok := parseHelloName(cmd.arg)
 	if !ok {
-		c.give(501, 5, 5, 4, cmd.verb+" requires a domain or an address literal")
+		c.replyStatus(501, 5, 5, 4, cmd.verb+" requires a domain or an address literal")
 		return
 	}
 	c.reset()
@@ -93,7 +93,7 @@ func (c *Conn) greet(cmd command) {
 	c.hello = hello{name: name, extended: cmd.verb == "EHLO"}
 	session, err := c.o.Backend.NewSession(c)
 	if err != nil {
-		c.refuse(err)
+		c.replyError(err)
 		return
 	}
 	c.session = session
@@ -123,8 +123,8 @@ func (c *Conn) extensions() []string {
 	if c.tls != nil && c.o.mayRequireTLS() {
 		list = append(list, "REQUIRETLS") // RFC 8689, section 2: over TLS only
 	}
-	if c.mayLogIn() && c.login == "" {
-		list = append(list, c.mechanisms())
+	if c.authAvailable() && c.login == "" {
+		list = append(list, c.authExtension())
 	}
 	list = slices.DeleteFunc(list, func(line string) bool {
 		keyword, _, _ := strings.Cut(line, " ")
@@ -136,8 +136,8 @@ func (c *Conn) extensions() []string {
 // offers returns the client-specific extensions for this connection.
 func (c *Conn) offers() parameter.Offers {
 	offers := c.o.offers(c.ctx)
-	offers.Auth = c.mayLogIn()
-	if c.mended {
+	offers.Auth = c.authAvailable()
+	if c.allowBareLF {
 		offers.Withheld = append(offers.Withheld, "CHUNKING") // normalization would break its byte counts
 	}
 	return offers
@@ -148,86 +148,86 @@ func (c *Conn) mail(arg string) {
 	c.tx.announced = 0
 	switch {
 	case c.session == nil:
-		c.give(503, 5, 5, 1, "Send EHLO first")
+		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
 		return
 	case c.o.RequireTLS && c.tls == nil:
-		c.give(530, 5, 7, 0, "Send STARTTLS first")
+		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
 		return
 	case c.tx.open:
-		c.give(503, 5, 5, 1, "A mail transaction is already in progress")
+		c.replyStatus(503, 5, 5, 1, "A mail transaction is already in progress")
 		return
 	}
 	from, rest, ok := cutPath(arg, "FROM:")
 	if !ok {
-		c.give(501, 5, 5, 4, "Syntax: MAIL FROM:<address> [parameters]")
+		c.replyStatus(501, 5, 5, 4, "Syntax: MAIL FROM:<address> [parameters]")
 		return
 	}
 	offers := c.offers()
 	opts, wishes, refused := parameter.Mail(rest, offers, c.o.now())
 	if refused != nil {
-		c.refuse(refused)
+		c.replyError(refused)
 		return
 	}
 	switch c.tx.announced = opts.Size; {
 	case opts.RequireTLS && (c.tls == nil || !c.o.mayRequireTLS()):
-		c.refuse(parameter.Unknown())
+		c.replyError(parameter.Unknown())
 		return
 	case !opts.UTF8 && !isASCII(arg):
-		c.refuse(needsUTF8.reply())
+		c.replyError(needsUTF8.reply())
 		return
 	case opts.Size > c.o.MaxMessage:
-		c.refuse(tooBig.reply())
+		c.replyError(tooBig.reply())
 		return
 	}
 	c.tx.wishes = wishes
 	if err := c.session.Mail(from, opts); err != nil {
-		c.refuse(err)
+		c.replyError(err)
 		return
 	}
 	c.tx = transaction{open: true, utf8: opts.UTF8, wishes: wishes, offers: offers}
 	c.gate.set(false, c.conn)
-	c.give(250, 2, 1, 0, "Ok")
+	c.replyStatus(250, 2, 1, 0, "Ok")
 }
 
 // rcpt handles the RCPT command.
 func (c *Conn) rcpt(arg string) {
 	if !c.tx.open {
-		c.give(503, 5, 5, 1, "Send MAIL first")
+		c.replyStatus(503, 5, 5, 1, "Send MAIL first")
 		return
 	}
 	to, rest, ok := cutPath(arg, "TO:")
 	if !ok || to == "" {
-		c.give(501, 5, 5, 4, "Syntax: RCPT TO:<address> [parameters]")
+		c.replyStatus(501, 5, 5, 4, "Syntax: RCPT TO:<address> [parameters]")
 		return
 	}
 	if c.tx.recipients >= c.o.MaxRecipients {
-		c.give(452, 4, 5, 3, "Too many recipients, send the rest in another transaction")
+		c.replyStatus(452, 4, 5, 3, "Too many recipients, send the rest in another transaction")
 		return
 	}
 	opts, refused := parameter.Rcpt(rest, c.tx.offers)
 	switch {
 	case refused != nil:
-		c.refuse(refused)
+		c.replyError(refused)
 		return
 	case !c.tx.utf8 && !isASCII(arg):
-		c.refuse(needsUTF8.reply())
+		c.replyError(needsUTF8.reply())
 		return
 	}
 	if err := c.session.Rcpt(to, opts); err != nil {
-		c.refuse(err)
+		c.replyError(err)
 		return
 	}
 	c.tx.recipients++
-	c.give(250, 2, 1, 5, "Ok")
+	c.replyStatus(250, 2, 1, 5, "Ok")
 }
 
 // requireRecipients reports whether the transaction is ready for content, and replies with an error if not.
-func (c *Conn) ready() bool {
+func (c *Conn) requireRecipients() bool {
 	switch {
 	case !c.tx.open:
-		c.give(503, 5, 5, 1, "Send MAIL first")
+		c.replyStatus(503, 5, 5, 1, "Send MAIL first")
 	case c.tx.recipients == 0:
-		c.give(554, 5, 5, 1, "No valid recipients")
+		c.replyStatus(554, 5, 5, 1, "No valid recipients")
 	default:
 		return true
 	}
@@ -237,29 +237,29 @@ func (c *Conn) ready() bool {
 // data handles the DATA command and the content that follows.
 func (c *Conn) data(arg string) {
 	if arg != "" {
-		c.give(501, 5, 5, 4, "DATA takes no argument")
+		c.replyStatus(501, 5, 5, 4, "DATA takes no argument")
 		return
 	}
-	if !c.ready() {
+	if !c.requireRecipients() {
 		return
 	}
 	c.reply(354, gosmtp.NoEnhancedCode, "End data with <CR><LF>.<CR><LF>")
-	c.in.enlarge()
-	c.waitFor(true)
-	c.answered = present{verb: "DOT"}
+	c.in.useLargeBuffer()
+	c.startTimeout(true)
+	c.current = currentCommand{verb: "DOT"}
 	d := newDotReader(&c.in, c.o.MaxMessage, c.o.MaxLine)
-	err := whole(c.session.Data(d), d.done)
-	if broken := d.finish(); broken != nil {
-		c.contentBroken(broken, d.guard.fault)
+	err := requireFullRead(c.session.Data(d), d.done)
+	if broken := d.discardRest(); broken != nil {
+		c.abortContent(broken, d.validator.fault)
 		return
 	}
-	c.contentEnded(err, d.guard.fault)
+	c.replyToContent(err, d.validator.fault)
 }
 
 // requireFullRead returns errUnread if a session accepted content without reading all of it, and err
 // otherwise.
-func whole(err error, ended bool) error {
-	if !ended && accepts(err) {
+func requireFullRead(err error, ended bool) error {
+	if !ended && isAccepted(err) {
 		return errUnread
 	}
 	return err
@@ -267,41 +267,41 @@ func whole(err error, ended bool) error {
 
 // isAccepted reports whether the result of Session.Data accepts the message. In go-smtp, an SMTPError with a
 // 2xx code is a custom success reply.
-func accepts(err error) bool {
+func isAccepted(err error) bool {
 	var e *gosmtp.SMTPError
 	return err == nil || errors.As(err, &e) && e.Code/100 == 2
 }
 
 // replyToContent replies at the end of the content and resets the transaction. A content fault takes
 // precedence over the session's result.
-func (c *Conn) contentEnded(err error, f fault) {
-	if f == sound && accepts(err) {
+func (c *Conn) replyToContent(err error, f fault) {
+	if f == noFault && isAccepted(err) {
 		c.errors = 0
 	}
 	switch {
-	case f != sound:
-		c.refuse(f.reply())
+	case f != noFault:
+		c.replyError(f.reply())
 	case err != nil:
-		c.refuse(err)
+		c.replyError(err)
 	default:
-		c.give(250, 2, 0, 0, "Ok")
+		c.replyStatus(250, 2, 0, 0, "Ok")
 	}
 	c.reset()
 }
 
 // abortContent closes the connection after an error inside the content, since the start of the next command is
 // unknown.
-func (c *Conn) contentBroken(err error, f fault) {
+func (c *Conn) abortContent(err error, f fault) {
 	if c.closing {
 		return // the reason has already been sent
 	}
 	var e *gosmtp.SMTPError
 	switch {
 	case errors.As(err, &e):
-		c.refuse(e)
-	case err == errTooMuch && f != sound:
-		c.refuse(f.reply())
-	case !c.broken(err):
+		c.replyError(e)
+	case err == errTooMuch && f != noFault:
+		c.replyError(f.reply())
+	case !c.handleReadError(err):
 		c.out.err = err // the client is gone; suppress further replies
 	}
 	c.closing = true

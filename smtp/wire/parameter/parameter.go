@@ -13,8 +13,8 @@ import (
 
 const (
 	// maxEnvID and maxORCPT are the length limits of RFC 3461, sections 4.4 and 4.2.
-	longestEnvID = 100
-	longestORCPT = 500
+	maxEnvID = 100
+	maxORCPT = 500
 )
 
 // parameter is one ESMTP parameter (RFC 5321, section 4.1.2).
@@ -36,7 +36,7 @@ func parse(s string) ([]parameter, *gosmtp.SMTPError) {
 		}
 		for _, other := range list {
 			if other.keyword == p.keyword {
-				return nil, twice.reply()
+				return nil, duplicate.reply()
 			}
 		}
 		list = append(list, p)
@@ -66,21 +66,21 @@ func Mail(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, Wishes, 
 	opts := &gosmtp.MailOptions{}
 	for _, p := range list {
 		refused := Unknown()
-		if offers.knows(p) {
-			refused = mailOption(opts, p)
+		if offers.allows(p) {
+			refused = setMailOption(opts, p)
 		}
 		if refused == &faults[unknown] {
-			refused = offers.wish(&wishes, p, now)
+			refused = offers.parseOptional(&wishes, p, now)
 		}
 		if refused != nil {
 			return nil, wishes, refused
 		}
 	}
-	return opts, wishes, wishes.agree(now)
+	return opts, wishes, wishes.validate(now)
 }
 
 // setMailOption stores a MAIL parameter in opts. It returns Unknown() for one that it does not handle.
-func mailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
+func setMailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 	switch p.keyword {
 	case "SIZE":
 		size, err := strconv.ParseUint(p.value, 10, 63)
@@ -114,7 +114,7 @@ func mailOption(opts *gosmtp.MailOptions, p parameter) *gosmtp.SMTPError {
 		}
 	case "ENVID":
 		id, ok := decodeXtext(p.value)
-		if !ok || id == "" || len(p.value) > longestEnvID {
+		if !ok || id == "" || len(p.value) > maxEnvID {
 			return badEnvID.reply()
 		}
 		opts.EnvelopeID = id
@@ -132,7 +132,7 @@ func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 	}
 	opts := &gosmtp.RcptOptions{}
 	for _, p := range list {
-		if !offers.knows(p) {
+		if !offers.allows(p) {
 			return nil, Unknown()
 		}
 		switch p.keyword {
@@ -142,8 +142,8 @@ func Rcpt(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
 				return nil, badNotify.reply()
 			}
 		case "ORCPT":
-			kind, address, ok := parseOriginal(p.value)
-			if !ok || len(p.value) > longestORCPT {
+			kind, address, ok := parseORCPT(p.value)
+			if !ok || len(p.value) > maxORCPT {
 				return nil, badORCPT.reply()
 			}
 			opts.OriginalRecipientType, opts.OriginalRecipient = kind, address
@@ -174,7 +174,7 @@ func parseNotify(s string) ([]gosmtp.DSNNotify, bool) {
 
 // parseORCPT parses an address type and an address, in xtext (RFC 3461, section 4.2) or a form of RFC 6533,
 // section 3.
-func parseOriginal(s string) (kind gosmtp.DSNAddressType, address string, ok bool) {
+func parseORCPT(s string) (kind gosmtp.DSNAddressType, address string, ok bool) {
 	name, encoded, _ := strings.Cut(s, ";")
 	name = strings.ToUpper(name)
 	if !isKeyword(name) || encoded == "" {

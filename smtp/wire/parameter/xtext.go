@@ -17,7 +17,7 @@ func decodeXtext(s string) (string, bool) {
 			return "", false
 		}
 		if c == '+' {
-			v, ok := hexPair(s[i+1:])
+			v, ok := parseHexPair(s[i+1:])
 			if !ok || v < ' ' || v > '~' {
 				return "", false
 			}
@@ -30,7 +30,7 @@ func decodeXtext(s string) (string, bool) {
 }
 
 // parseHexPair parses two uppercase hex digits at the start of s.
-func hexPair(s string) (byte, bool) {
+func parseHexPair(s string) (byte, bool) {
 	const digits = "0123456789ABCDEF"
 	if len(s) < 2 {
 		return 0, false
@@ -46,7 +46,7 @@ func decodeUTF8Xtext(s string) (string, bool) {
 	for s != "" {
 		r, size := utf8.DecodeRuneInString(s)
 		if r == '\\' {
-			if r, size = embedded(s); size == 0 {
+			if r, size = parseEmbeddedRune(s); size == 0 {
 				return "", false
 			}
 		} else if r == '+' || r == '=' || r == ' ' {
@@ -62,7 +62,7 @@ func decodeUTF8Xtext(s string) (string, bool) {
 }
 
 // parseEmbeddedRune parses \x{HEX} with two to six digits. size is 0 if s does not start with one.
-func embedded(s string) (r rune, size int) {
+func parseEmbeddedRune(s string) (r rune, size int) {
 	hex, ok := strings.CutPrefix(s, `\x{`)
 	end := strings.IndexByte(hex, '}')
 	if !ok || end < 2 || end > 6 || strings.ToUpper(hex[:end]) != hex[:end] {

@@ -12,11 +12,11 @@ import (
 
 // chooseGreeting runs the connect stage and returns how to greet the client. The stage's effects apply to all
 // mail on the connection.
-func (p *port) meet(c *wire.Conn) wire.Greeting {
+func (p *port) chooseGreeting(c *wire.Conn) wire.Greeting {
 	if p.server.policy.Load().Connect == nil {
 		return wire.Greeting{}
 	}
-	silence, refused := newSession(p, c, visitOf(c.Context())).greet()
+	silence, refused := newSession(p, c, connStateFrom(c.Context())).runConnectStage()
 	if refused != nil {
 		p.server.metrics.Refused(c.Context(), refused.reason)
 		return wire.Greeting{Refuse: refused.SMTPError}
@@ -26,28 +26,28 @@ func (p *port) meet(c *wire.Conn) wire.Greeting {
 
 // runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting
 // delay.
-func (s *session) greet() (time.Duration, *refusedBy) {
-	p, v := s.server.policy.Load(), s.visit
+func (s *session) runConnectStage() (time.Duration, *rejection) {
+	p, v := s.server.policy.Load(), s.state
 	if p.Connect == nil {
 		return 0, nil
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
-	s.tx = &transaction{policy: p, ruled: ruled{delayed: rules.MostDelay, inquiry: s.inquire(p)}}
+	s.tx = &transaction{policy: p, policyState: policyState{delayed: rules.MostDelay, inquiry: s.newInquiry(p)}}
 	d, refused := s.runStage(stageConnect, p.Connect, &Mail{Facts: s.facts(mail.Address{}), Envelope: &s.tx.envelope, visit: v})
-	if v.inputs = s.tx.inquiry.AddAnswers("", manyAnswers); s.reversed {
+	if v.inputs = s.tx.inquiry.AddAnswers("", manyAnswers); s.nameResolved {
 		v.inputs = v.inputs.With(inName, s.client.Name)
 	}
-	v.said, v.vars, v.met = d.Said, d.Vars, d.Decision
+	v.said, v.vars, v.connectDecision = d.Said, d.Vars, d.Decision
 	return d.Delay, refused
 }
 
 // newInquiry returns a cache for the lookups of rule conditions. The client may have to wait for several, so
 // each is limited to reverseTimeout at most.
-func (s *session) inquire(p *Policy) *policy.Inquiry {
+func (s *session) newInquiry(p *Policy) *policy.Inquiry {
 	sources := p.Sources
 	sources.Name = func(context.Context) (string, error) { return s.clientName() }
-	if s.tx != nil && s.tx.vouched != nil {
-		sources.SPF = func(ctx context.Context, _ *policy.Facts) (string, error) { return s.tx.vouched.SPF(ctx), nil }
+	if s.tx != nil && s.tx.senderAuth != nil {
+		sources.SPF = func(ctx context.Context, _ *policy.Facts) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
 	}
-	return policy.NewInquiry(s.conn.Context(), min(p.StageTime, reverseTime), &sources)
+	return policy.NewInquiry(s.conn.Context(), min(p.StageTime, reverseTimeout), &sources)
 }

@@ -58,17 +58,17 @@ func newMeters(m metric.Meter) (*meters, error) {
 		metric.WithDescription("Bounces and complaints received: recorded, repeated, unmatched, upgrade_unfinished; by kind, result"))
 	err := errors.Join(errs[:]...)
 	if err == nil {
-		x.begin()
+		x.initCounters()
 	}
 	return x, err
 }
 
 // initCounters exports the counters at zero. An alert on a counter's increase would miss the event that
 // creates it.
-func (x *meters) begin() {
+func (x *meters) initCounters() {
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
-			x.replies.Add(context.Background(), 0, x.labels.of(replyKey{verb, class})...)
+			x.replies.Add(context.Background(), 0, x.labels.attributes(replyKey{verb, class})...)
 		}
 	}
 	for _, reason := range []string{"policy", "policy_error", "rate", "return_path", "content", "syntax", "login", "unavailable", "cut_off"} {
@@ -104,7 +104,7 @@ type replyLabels struct {
 }
 
 // attributes returns the cached attributes for k, building them on first use.
-func (l *replyLabels) of(k replyKey) []metric.AddOption {
+func (l *replyLabels) attributes(k replyKey) []metric.AddOption {
 	l.mu.RLock()
 	options := l.made[k]
 	l.mu.RUnlock()
@@ -126,7 +126,7 @@ func (l *replyLabels) of(k replyKey) []metric.AddOption {
 
 // Reply implements wire.Options.Observe.
 func (x *meters) Reply(verb string, code int) {
-	x.replies.Add(context.Background(), 1, x.labels.of(replyKey{verb, code / 100})...)
+	x.replies.Add(context.Background(), 1, x.labels.attributes(replyKey{verb, code / 100})...)
 }
 
 // Refused counts a rejected sender, recipient or message.

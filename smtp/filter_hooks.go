@@ -13,23 +13,23 @@ import (
 
 // filterRecipient passes a recipient to the filters that check recipients at RCPT. It returns the SMTP reply
 // if one rejects it or fails.
-func (s *session) welcome(to mail.Recipient, facts *policy.Facts) error {
+func (s *session) filterRecipient(to mail.Recipient, facts *policy.Facts) error {
 	var d policy.Decision
-	chain, err := s.chain(s.tx)
+	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Rcpt(s.conn.Context(), s.shown(s.tx), facts, to)
+		d, err = chain.Rcpt(s.conn.Context(), s.filterMail(s.tx), facts, to)
 	}
 	if err == nil && d.Do != "" {
-		err = complete(stageRcpt, &d)
+		err = normalizeDecision(stageRcpt, &d)
 	}
-	var refused *refusedBy
+	var refused *rejection
 	switch {
 	case err != nil:
-		refused = s.undecided(stageFilters, err)
+		refused = s.stageFailure(stageFilters, err)
 	case d.Do == "":
 		return nil
 	default:
-		refused = s.refuse(stageFilters, &d, to.Address.String())
+		refused = s.rejectByRule(stageFilters, &d, to.Address.String())
 	}
 	s.server.metrics.Refused(s.conn.Context(), refused.reason)
 	return refused.SMTPError
@@ -37,11 +37,11 @@ func (s *session) welcome(to mail.Recipient, facts *policy.Facts) error {
 
 // notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
 // response is ignored.
-func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
+func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Facts, why error) {
 	told, ok := why.(*gosmtp.SMTPError)
-	chain, err := s.chain(s.tx)
+	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
-		err = chain.Refused(s.conn.Context(), s.shown(s.tx), facts, to, replyOf(told))
+		err = chain.Refused(s.conn.Context(), s.filterMail(s.tx), facts, to, fromSMTPError(told))
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of a rejected recipient", "client", s.client.IP, "error", err)
@@ -53,16 +53,16 @@ func (s *session) unwelcome(to mail.Recipient, facts *policy.Facts, why error) {
 func (s *session) Unknown(command string) error {
 	if s.tx == nil {
 		s.tx = &transaction{policy: s.server.policy.Load()}
-		s.tx.inquiry = s.inquire(s.tx.policy)
+		s.tx.inquiry = s.newInquiry(s.tx.policy)
 		defer func() { s.tx = nil }()
 	}
 	var d policy.Decision
-	chain, err := s.chain(s.tx)
+	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Unknown(s.conn.Context(), s.shown(s.tx), s.facts(mail.Address{}), command)
+		d, err = chain.Unknown(s.conn.Context(), s.filterMail(s.tx), s.facts(mail.Address{}), command)
 	}
 	if err == nil && d.Do != "" {
-		err = complete(stageFilters, &d)
+		err = normalizeDecision(stageFilters, &d)
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of an unknown command", "client", s.client.IP, "error", err)
@@ -70,31 +70,31 @@ func (s *session) Unknown(command string) error {
 	if err != nil || d.Do == "" {
 		return nil
 	}
-	defer func() { s.visit.refusedBy = "" }() // this reply rejects no mail
-	return s.refuse(stageFilters, &d, "").SMTPError
+	defer func() { s.state.refusedBy = "" }() // this reply rejects no mail
+	return s.rejectByRule(stageFilters, &d, "").SMTPError
 }
 
 // addedRecipients returns the recipients that filters added, with their ESMTP parameters.
-func (s *session) added(f *filter.Finding) []mail.Recipient {
+func (s *session) addedRecipients(f *filter.Finding) []mail.Recipient {
 	list := make([]mail.Recipient, len(f.AddRcpt))
 	for i, a := range f.AddRcpt {
 		list[i].Address = a
 		opts, refused := parameter.Rcpt(f.Parameters.Rcpt[a], parameter.Offers{})
 		if refused != nil {
-			s.misread(f.Parameters.Rcpt[a], refused)
+			s.logInvalidParameters(f.Parameters.Rcpt[a], refused)
 			continue
 		}
-		list[i] = recipient(a, opts)
+		list[i] = newRecipient(a, opts)
 	}
 	return list
 }
 
 // replaceSender applies the sender and the MAIL parameters that a filter requested.
-func (s *session) replaced(t *transaction, f *filter.Finding) {
+func (s *session) replaceSender(t *transaction, f *filter.Finding) {
 	t.envelope.From = *f.Sender
 	opts, _, refused := parameter.Mail(f.Parameters.Mail, parameter.Offers{}, s.server.o.Now())
 	if refused != nil {
-		s.misread(f.Parameters.Mail, refused)
+		s.logInvalidParameters(f.Parameters.Mail, refused)
 		return
 	}
 	if opts.Return != "" {
@@ -107,6 +107,6 @@ func (s *session) replaced(t *transaction, f *filter.Finding) {
 
 // logInvalidParameters warns that a filter supplied invalid ESMTP parameters. The address is used without
 // them.
-func (s *session) misread(parameters string, why *gosmtp.SMTPError) {
+func (s *session) logInvalidParameters(parameters string, why *gosmtp.SMTPError) {
 	s.server.o.Log.Warn("ignoring invalid ESMTP parameters from a filter", "parameters", parameters, "error", why.Message)
 }

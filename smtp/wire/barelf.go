@@ -9,49 +9,49 @@ import "io"
 //   - If it ended with CRLF, only CRLF "." CRLF does. A lone dot next to a bare LF then comes from a message
 //     written by a third party, who could use it to smuggle in another message. It is dot-stuffed and stays in
 //     the content.
-type mender struct {
-	src  io.Reader
-	owed []byte // normalized but not yet read
+type crlfNormalizer struct {
+	src     io.Reader
+	pending []byte // normalized but not yet read
 
-	told   bool // the first line has ended
-	strict bool // it ended with CRLF
-	cr     bool // the previous byte was CR
-	bare   bool // the previous line ended with a bare LF
-	begins bool // at the start of a line
-	dot    bool // the line so far is a single dot
+	firstLineSeen bool // the first line has ended
+	strict        bool // it ended with CRLF
+	cr            bool // the previous byte was CR
+	bare          bool // the previous line ended with a bare LF
+	begins        bool // at the start of a line
+	dot           bool // the line so far is a single dot
 }
 
 // Read implements io.Reader. It passes on the connection's errors, including EAGAIN.
-func (m *mender) Read(p []byte) (int, error) {
-	if len(m.owed) > 0 {
-		return m.give(p), nil
+func (m *crlfNormalizer) Read(p []byte) (int, error) {
+	if len(m.pending) > 0 {
+		return m.readPending(p), nil
 	}
 	// Each byte expands to at most two, and one of them to three. Read into the end of p, so that the output
 	// never overtakes the input.
 	if k := (len(p) - 1) / 2; k > 0 {
 		in := p[len(p)-k:]
 		n, err := m.src.Read(in)
-		return len(m.mend(p[:0], in[:n])), err
+		return len(m.appendNormalized(p[:0], in[:n])), err
 	}
 	var in [1]byte
 	n, err := m.src.Read(in[:min(1, len(p))])
-	m.owed = m.mend(nil, in[:n])
-	return m.give(p), err
+	m.pending = m.appendNormalized(nil, in[:n])
+	return m.readPending(p), err
 }
 
 // readPending moves pending output to p and returns the number of bytes.
-func (m *mender) give(p []byte) int {
-	n := copy(p, m.owed)
-	m.owed = m.owed[n:]
+func (m *crlfNormalizer) readPending(p []byte) int {
+	n := copy(p, m.pending)
+	m.pending = m.pending[n:]
 	return n
 }
 
 // appendNormalized appends in to out with its line endings normalized.
-func (m *mender) mend(out, in []byte) []byte {
+func (m *crlfNormalizer) appendNormalized(out, in []byte) []byte {
 	for _, c := range in {
 		alone := c == '\n' && !m.cr
-		if c == '\n' && !m.told {
-			m.told, m.strict = true, m.cr
+		if c == '\n' && !m.firstLineSeen {
+			m.firstLineSeen, m.strict = true, m.cr
 		}
 		if m.strict && m.dot && (alone || m.bare && c == '\r') {
 			out = append(out, '.')
@@ -71,6 +71,6 @@ func (m *mender) mend(out, in []byte) []byte {
 
 // Mend allows the client to end lines with a bare LF. It must be called before Serve.
 func (c *Conn) Mend() {
-	c.mended = true
-	c.in.src = &mender{src: c.in.src}
+	c.allowBareLF = true
+	c.in.src = &crlfNormalizer{src: c.in.src}
 }

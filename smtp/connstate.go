@@ -12,16 +12,16 @@ import (
 )
 
 // connState is the state of a connection that outlasts each EHLO.
-type visit struct {
+type connState struct {
 	addr netip.Addr
 	app  *caller.Application // nil unless the message came through the API
 	// replayed marks a replay, which has no timeouts or spans.
 	replayed bool
 	// effects, vars and connectDecision are the results of the connect stage. A hold or discard there applies
 	// to all mail of the connection.
-	said []rules.Said
-	vars mail.Vars
-	met  policy.Decision
+	said            []rules.Said
+	vars            mail.Vars
+	connectDecision policy.Decision
 	// port is the client's TCP port.
 	port uint16
 	// server is the local address of the connection.
@@ -34,30 +34,30 @@ type visit struct {
 	// inputs holds the inputs of the connect stage.
 	inputs policy.Inputs
 	// onClose holds the functions to call when the connection closes.
-	ends []func()
+	onClose []func()
 }
 
 // close closes the filters' connections and calls the onClose functions.
-func (v *visit) over() {
+func (v *connState) close() {
 	_ = v.filters.Close()
-	for _, end := range v.ends {
+	for _, end := range v.onClose {
 		end()
 	}
 }
 
 // connStateKey is the context key of the connState.
-type visitKey struct{}
+type connStateKey struct{}
 
 // withConnState returns a context that carries v.
-func withVisit(ctx context.Context, v *visit) context.Context {
-	return context.WithValue(ctx, visitKey{}, v)
+func withConnState(ctx context.Context, v *connState) context.Context {
+	return context.WithValue(ctx, connStateKey{}, v)
 }
 
 // connStateFrom returns the connState in ctx, or an empty one.
-func visitOf(ctx context.Context) *visit {
-	v, _ := ctx.Value(visitKey{}).(*visit)
+func connStateFrom(ctx context.Context) *connState {
+	v, _ := ctx.Value(connStateKey{}).(*connState)
 	if v == nil {
-		v = &visit{}
+		v = &connState{}
 	}
 	return v
 }

@@ -21,7 +21,7 @@ import (
 )
 
 // policyState holds the lookups and results of rules in one transaction.
-type ruled struct {
+type policyState struct {
 	// inquiry caches the lookups of conditions.
 	inquiry *policy.Inquiry
 	// delayed is the total reply delay so far.
@@ -29,14 +29,14 @@ type ruled struct {
 	treated rules.Treated
 	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
 	// or copies the mail.
-	said [][]rules.Said
-	led  bool
+	effects    [][]rules.Said
+	redirected bool
 	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
 	// exceeded limit.
-	counted rates.Receipt
-	above   policy.Decision
+	counted   rates.Receipt
+	overLimit policy.Decision
 	// senderAuth holds the sender authentication state, or nil if that is disabled.
-	vouched *vouchedMessage
+	senderAuth *senderAuth
 	// filters and mail cache the results of filterChain and filterMail. found lists the filters' findings for
 	// the log.
 	filters filter.Chain
@@ -50,39 +50,39 @@ type ruled struct {
 }
 
 // treatments returns the actions that connect rules apply to all mail of the connection.
-func (v *visit) treatments() []event.Treatment {
+func (v *connState) treatments() []event.Treatment {
 	var list []event.Treatment
 	for _, said := range v.said {
 		list = append(list, event.Treatment{Rule: said.Rule, Handling: said.Handling})
 	}
-	if v.met.Do == policy.Hold {
-		list = append(list, event.Treatment{Rule: v.met.Rule, Hold: true})
+	if v.connectDecision.Do == policy.Hold {
+		list = append(list, event.Treatment{Rule: v.connectDecision.Rule, Hold: true})
 	}
 	return list
 }
 
 // addRecipient appends a recipient to the envelope and records the effects of its rules.
-func (t *transaction) add(to mail.Recipient, v *visit, d *Decision) {
+func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision) {
 	t.treated.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Said: d.Said})
 	t.envelope.Recipients = append(t.envelope.Recipients, to)
 	said := slices.Concat(v.said, d.Said)
-	t.said = append(t.said, said)
+	t.effects = append(t.effects, said)
 	for i := range said {
 		t.archives = append(t.archives, said[i].Archives...)
 	}
-	t.led = t.led || slices.ContainsFunc(said, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
+	t.redirected = t.redirected || slices.ContainsFunc(said, func(x rules.Said) bool { return len(x.To)+len(x.Copies) > 0 })
 }
 
 // applyRedirects applies the redirects and copies that rules requested to the envelope.
-func (t *transaction) lead() {
-	if t.led {
-		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Led(t.said)
-		t.envelope.Recipients, t.treated.List, t.led = l.Recipients, l.Treatments, false
+func (t *transaction) applyRedirects() {
+	if t.redirected {
+		l := rules.Letter{Recipients: t.envelope.Recipients, Treatments: t.treated.List}.Led(t.effects)
+		t.envelope.Recipients, t.treated.List, t.redirected = l.Recipients, l.Treatments, false
 	}
 }
 
 // logDiscardedRecipient logs that a recipient was silently discarded.
-func (s *session) discarded(to mail.Address, rule string) {
+func (s *session) logDiscardedRecipient(to mail.Address, rule string) {
 	s.server.o.Log.InfoContext(s.conn.Context(), "discarded", "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to.String(), "rule", rule)
 }
@@ -91,28 +91,28 @@ func (s *session) discarded(to mail.Address, rule string) {
 var errDiscarded = errors.New("discarded by a rule")
 
 // discardContent reads and drops a message that has no recipients left, and returns the reply.
-func (s *session) nothing(t *transaction, r io.Reader, head, buf []byte, h *watch.Header) error {
+func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *watch.Header) error {
 	var first bytes.Buffer // a discarded bounce is still recorded as feedback
 	if mayBeFeedback(t, h) {
 		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxRead))); err != nil {
-			return s.refused(t, reading(err))
+			return s.rejectMessage(t, wrapReadError(err))
 		}
 	}
 	n, err := io.CopyBuffer(io.Discard, struct{ io.Reader }{r}, buf)
 	if err != nil {
-		return s.refused(t, reading(err))
+		return s.rejectMessage(t, wrapReadError(err))
 	}
 	t.size = int64(max(len(head), first.Len())) + n
 	if err := s.recordFeedback(t, h, func() (io.Reader, error) { return &first, nil }); err != nil {
-		return s.refused(t, err)
+		return s.rejectMessage(t, err)
 	}
-	return s.forgotten(t)
+	return s.acknowledgeDiscarded(t)
 }
 
 // acknowledgeDiscarded logs a discarded message and returns a 250 reply without a queue ID.
-func (s *session) forgotten(t *transaction) error {
+func (s *session) acknowledgeDiscarded(t *transaction) error {
 	t.accepted = true
 	s.server.o.Log.InfoContext(t.trace.ctx, "discarded", "client", s.client.IP, "helo", s.client.Helo,
-		"from", t.envelope.From.String(), "to", listed(t.envelope.Recipients), "size", t.size, "rule", strings.Join(t.rules, ","))
+		"from", t.envelope.From.String(), "to", formatRecipients(t.envelope.Recipients), "size", t.size, "rule", strings.Join(t.rules, ","))
 	return &gosmtp.SMTPError{Code: 250, EnhancedCode: gosmtp.EnhancedCode{2, 0, 0}, Message: "Ok"}
 }

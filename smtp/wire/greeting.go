@@ -17,9 +17,9 @@ type Greeting struct {
 }
 
 // sendGreeting greets or rejects the client, as Options.Meet decides.
-func (c *Conn) meet() {
-	defer func() { c.caught(recover()) }()
-	c.answered = present{verb: "CONNECT"}
+func (c *Conn) sendGreeting() {
+	defer func() { c.handlePanic(recover()) }()
+	c.current = currentCommand{verb: "CONNECT"}
 	var g Greeting
 	if c.o.Meet != nil {
 		g = c.o.Meet(c)
@@ -31,9 +31,9 @@ func (c *Conn) meet() {
 		if g.Refuse.Code/100 == 4 {
 			code = 421
 		}
-		c.reply(code, enhancedOf(g.Refuse), g.Refuse.Message)
+		c.reply(code, enhancedCode(g.Refuse), g.Refuse.Message)
 		c.closing = true
-	case g.Silence > 0 && !c.silent(g.Silence):
+	case g.Silence > 0 && !c.awaitSilence(g.Silence):
 		c.reply(554, gosmtp.EnhancedCode{5, 5, 0}, "Protocol error: command sent before the greeting")
 		c.closing = true
 	default:
@@ -42,7 +42,7 @@ func (c *Conn) meet() {
 }
 
 // awaitSilence waits for the given time and reports whether the client sent nothing.
-func (c *Conn) silent(most time.Duration) bool {
+func (c *Conn) awaitSilence(most time.Duration) bool {
 	until := time.Now().Add(most)
 	before := c.in.before
 	c.in.before = func() error { return c.conn.SetReadDeadline(until) }

@@ -12,7 +12,7 @@ import (
 )
 
 // maxHold is the longest interval that nine digits of seconds can express (RFC 4865, section 4).
-const longestHold = 999_999_999 * time.Second
+const maxHold = 999_999_999 * time.Second
 
 // Offers describes the extensions that depend on the client. The zero value adds and withholds none.
 type Offers struct {
@@ -54,7 +54,7 @@ var extensionOf = map[string]string{
 }
 
 // allows reports whether p does not belong to a withheld extension.
-func (o Offers) knows(p parameter) bool {
+func (o Offers) allows(p parameter) bool {
 	return len(o.Withheld) == 0 || !o.Withholds(extensionOf[p.keyword])
 }
 
@@ -62,7 +62,7 @@ func (o Offers) knows(p parameter) bool {
 func (o Offers) Extensions(now time.Time) []string {
 	var list []string
 	if o.Hold > 0 {
-		hold := min(o.Hold, longestHold).Truncate(time.Second)
+		hold := min(o.Hold, maxHold).Truncate(time.Second)
 		list = append(list, "FUTURERELEASE "+strconv.FormatInt(int64(hold/time.Second), 10)+" "+now.Add(hold).UTC().Format(time.RFC3339), "XQUEUEONLY")
 	}
 	if o.Priority {
@@ -78,7 +78,7 @@ func (o Offers) Extensions(now time.Time) []string {
 }
 
 // parseOptional stores in w a parameter of an extension that depends on the client.
-func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
+func (o Offers) parseOptional(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 	switch {
 	case p.keyword == "AUTH" && o.Auth:
 		// The value is passed to filters but not trusted. Section 5 leaves that to servers that trust the
@@ -96,13 +96,13 @@ func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 		if err != nil || len(p.value) > 9 || seconds == 0 {
 			return badHoldFor.reply()
 		}
-		return o.hold(w, now.Add(time.Duration(seconds)*time.Second), now)
+		return o.setRelease(w, now.Add(time.Duration(seconds)*time.Second), now)
 	case p.keyword == "HOLDUNTIL" && o.Hold > 0:
 		until, err := time.Parse(time.RFC3339, p.value)
 		if err != nil {
 			return badHoldUntil.reply()
 		}
-		return o.hold(w, until.UTC(), now)
+		return o.setRelease(w, until.UTC(), now)
 	case p.keyword == "XQUEUEONLY" && o.Hold > 0 && p.value == "":
 		w.QueueOnly = true
 		return nil
@@ -114,17 +114,17 @@ func (o Offers) wish(w *Wishes, p parameter, now time.Time) *gosmtp.SMTPError {
 		w.Priority = mail.Priority(n)
 		return nil
 	case p.keyword == "BY" && o.DeliverBy:
-		return o.by(w, p.value, now)
+		return o.parseDeliverBy(w, p.value, now)
 	}
 	return Unknown()
 }
 
 // setRelease validates and stores a release time. A time in the past is allowed, since clocks differ and the
 // message may have been delayed.
-func (o Offers) hold(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
+func (o Offers) setRelease(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
 	switch {
 	case !w.Release.IsZero():
-		return twice.reply() // RFC 4865, section 4: only one of HOLDFOR and HOLDUNTIL
+		return duplicate.reply() // RFC 4865, section 4: only one of HOLDFOR and HOLDUNTIL
 	case until.Sub(now) > o.Hold:
 		return tooFar.reply()
 	}
@@ -134,7 +134,7 @@ func (o Offers) hold(w *Wishes, until, now time.Time) *gosmtp.SMTPError {
 
 // parseDeliverBy parses BY: up to nine digits of seconds from now, and a mode (RFC 2852, section 4). In notify
 // mode the deadline may already have passed.
-func (o Offers) by(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
+func (o Offers) parseDeliverBy(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
 	digits, mode, _ := strings.Cut(strings.ToUpper(value), ";")
 	seconds, err := strconv.ParseInt(digits, 10, 64)
 	mode, trace := strings.CutSuffix(mode, "T")
@@ -153,9 +153,9 @@ func (o Offers) by(w *Wishes, value string, now time.Time) *gosmtp.SMTPError {
 
 // validate rejects a future release time that is not before the delivery deadline, in either mode (RFC 4865,
 // section 5.2.2).
-func (w *Wishes) agree(now time.Time) *gosmtp.SMTPError {
+func (w *Wishes) validate(now time.Time) *gosmtp.SMTPError {
 	if !w.DeliverBy.IsZero() && w.Release.After(now) && !w.Release.Before(w.DeliverBy.At) {
-		return never.reply()
+		return deadlineBeforeRelease.reply()
 	}
 	return nil
 }

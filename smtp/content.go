@@ -16,41 +16,41 @@ import (
 
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
 // message. It returns the header edits.
-func (s *session) judge(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
-	if t.policy.Content == nil && a.Looks == nil && t.vouched == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
+func (s *session) inspectContent(t *transaction, a *arrival) ([]mail.HeaderEdit, error) {
+	if t.policy.Content == nil && a.Looks == nil && t.senderAuth == nil && s.submission == nil && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
 		return nil, nil // nothing inspects the content
 	}
-	defer s.attend(t)()
+	defer s.cancelOnDisconnect(t)()
 	m := &Mail{Facts: s.facts(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
-	defer s.keepHeader(t, m)
+	defer s.recordHeaderInputs(t, m)
 	if err := s.completeHeader(m); err != nil {
-		return nil, s.undecided(stageContent, err)
+		return nil, s.stageFailure(stageContent, err)
 	}
-	if err := s.authored(m); err != nil {
+	if err := s.authorizeAuthors(m); err != nil {
 		return nil, err
 	}
-	unread := s.inform(t, m)
-	if err := s.filtered(t, a, m); err != nil {
+	unread := s.addContentFacts(t, m)
+	if err := s.finishFilters(t, a, m); err != nil {
 		return nil, err
 	}
-	if err := s.decideContent(t, m); err != nil {
+	if err := s.runContentStage(t, m); err != nil {
 		return nil, err
 	}
 	err := unread()
 	if err == nil {
-		err = s.stamp(t, m)
+		err = s.addAuthResults(t, m)
 	}
 	if err == nil {
 		err = context.Cause(t.trace.ctx)
 	}
 	if err != nil {
-		return nil, s.undecided(stageContent, err)
+		return nil, s.stageFailure(stageContent, err)
 	}
 	return m.changed, nil
 }
 
 // cancelOnDisconnect cancels all work on the message soon after the client disconnects, until end is called.
-func (s *session) attend(t *transaction) (end func()) {
+func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	ctx := t.trace.ctx
 	attended, stop := s.conn.Attend(ctx)
 	t.trace.ctx = attended
@@ -64,7 +64,7 @@ func (s *session) attend(t *transaction) (end func()) {
 
 // addContentFacts adds lazily computed facts about the content to m.Facts. The returned function gives the
 // header error, if any, that made the author fact empty.
-func (s *session) inform(t *transaction, m *Mail) (unread func() error) {
+func (s *session) addContentFacts(t *transaction, m *Mail) (unread func() error) {
 	f, failed := m.Facts, error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := m.Header()
@@ -75,11 +75,11 @@ func (s *session) inform(t *transaction, m *Mail) (unread func() error) {
 		if failed = err; err != nil {
 			return mail.Address{}
 		}
-		return author(h)
+		return firstAuthor(h)
 	})
 	f.Content = policy.ContentOf(m.Content)
-	if v := t.vouched; v != nil {
-		came := m.sent()
+	if v := t.senderAuth; v != nil {
+		came := m.unedited()
 		v.Arrived(t.trace.ctx, came.Content)
 		f.Content.SPF = func() (string, error) { return v.SPF(t.trace.ctx), nil }
 		f.Content.DKIM, f.Content.DMARC, f.Content.Wanted = v.Domains, v.DMARC, v.Wanted
@@ -88,7 +88,7 @@ func (s *session) inform(t *transaction, m *Mail) (unread func() error) {
 }
 
 // runContentStage runs the content stage and applies its decision to the transaction.
-func (s *session) decideContent(t *transaction, m *Mail) error {
+func (s *session) runContentStage(t *transaction, m *Mail) error {
 	if t.policy.Content == nil {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (s *session) decideContent(t *transaction, m *Mail) error {
 	if refused != nil {
 		return refused
 	}
-	if err := s.settle(t, &d); err != nil {
+	if err := s.applyContentDecision(t, &d); err != nil {
 		return err
 	}
 	if d.Header == nil {
@@ -111,14 +111,14 @@ func (s *session) decideContent(t *transaction, m *Mail) error {
 		err = s.rewriteHeader(m, h)
 	}
 	if err != nil {
-		return s.undecided(stageContent, err)
+		return s.stageFailure(stageContent, err)
 	}
 	return nil
 }
 
 // applyContentDecision records the content stage's decision about the message and its recipients in t. It
 // returns errDiscarded if the message is discarded.
-func (s *session) settle(t *transaction, d *Decision) error {
+func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 	if d.Rule != "" {
 		t.addRule(d.Rule)
 	}
@@ -132,7 +132,7 @@ func (s *session) settle(t *transaction, d *Decision) error {
 		}
 		if d.Do != policy.Discard { // otherwise one log line lists them all
 			for _, gone := range j.Gone {
-				s.discarded(gone.Rcpt, gone.Rule)
+				s.logDiscardedRecipient(gone.Rcpt, gone.Rule)
 				t.recorded.gone = gone.Rule
 			}
 			t.envelope.Recipients, t.treated.List = j.Letter.Recipients, j.Letter.Treatments
@@ -149,8 +149,8 @@ func (s *session) settle(t *transaction, d *Decision) error {
 
 // addAuthResults adds the sender authentication results to the header if they were requested. It always
 // removes inbound results that claim to be ours.
-func (s *session) stamp(t *transaction, m *Mail) error {
-	if t.vouched == nil {
+func (s *session) addAuthResults(t *transaction, m *Mail) error {
+	if t.senderAuth == nil {
 		return nil
 	}
 	wanted, err := t.policy.Looks.Results.Eval(m.Facts)
@@ -161,8 +161,8 @@ func (s *session) stamp(t *transaction, m *Mail) error {
 	if err != nil {
 		return err
 	}
-	if wanted || t.vouched.Asked() {
-		r, err := t.vouched.Results()
+	if wanted || t.senderAuth.Asked() {
+		r, err := t.senderAuth.Results()
 		if err != nil {
 			return err
 		}
@@ -178,19 +178,19 @@ func (s *session) stamp(t *transaction, m *Mail) error {
 
 // rewriteHeader records in m the edits that turn the client's header into to.
 func (s *session) rewriteHeader(m *Mail, to fields.Header) error {
-	from, err := m.sent().Header()
+	from, err := m.unedited().Header()
 	if err != nil {
 		return err
 	}
-	edits, err := s.edits(from, to)
+	edits, err := s.diffHeader(from, to)
 	if err == nil {
-		m.change(edits)
+		m.setEdits(edits)
 	}
 	return err
 }
 
 // splitTopEdits separates the fields that go above our Received header from the remaining edits.
-func (t *transaction) parted(edits []mail.HeaderEdit) (above string, rest []mail.HeaderEdit) {
+func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (above string, rest []mail.HeaderEdit) {
 	if t.topmost == "" || len(edits) == 0 || edits[0].At > 0 || !strings.HasPrefix(edits[0].Put, t.topmost) {
 		return "", edits
 	}
@@ -203,22 +203,22 @@ func (t *transaction) parted(edits []mail.HeaderEdit) (above string, rest []mail
 
 // diffHeader returns the edits that turn from into to. It fails if they exceed the limits or the cluster
 // cannot store them yet.
-func (s *session) edits(from, to fields.Header) ([]mail.HeaderEdit, error) {
+func (s *session) diffHeader(from, to fields.Header) ([]mail.HeaderEdit, error) {
 	e := &s.tx.envelope
 	edits := fields.Edits(from, to)
 	if len(edits) == 0 {
 		return nil, nil
 	}
-	if len(edits) > mostEdits {
+	if len(edits) > maxEdits {
 		return nil, fmt.Errorf("%d header changes: %w", len(edits), fields.ErrTooLong)
 	}
 	added := 0
 	for _, x := range edits {
 		added += len(x.Put)
-		e.EightBit = e.EightBit || eightBit([]byte(x.Put))
+		e.EightBit = e.EightBit || hasEightBit([]byte(x.Put))
 	}
-	if added > mostAdded {
-		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, mostAdded)
+	if added > maxAddedBytes {
+		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, maxAddedBytes)
 	}
 	// Defer the message until every member supports header edits. Otherwise it would be delivered without
 	// them.

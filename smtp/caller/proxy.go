@@ -9,7 +9,7 @@ import (
 )
 
 // headerTimeout limits the wait for a PROXY header.
-const headerTime = 5 * time.Second
+const headerTimeout = 5 * time.Second
 
 // errNoHeader is returned if a load balancer sends no PROXY header.
 var errNoHeader = errors.New("the connection does not begin with a PROXY header")
@@ -19,7 +19,7 @@ var errNoHeader = errors.New("the connection does not begin with a PROXY header"
 func BehindBalancer(conn net.Conn) (net.Conn, error) {
 	proxied := proxyproto.NewConn(conn,
 		proxyproto.WithPolicy(proxyproto.REQUIRE),
-		proxyproto.SetReadHeaderTimeout(headerTime))
+		proxyproto.SetReadHeaderTimeout(headerTimeout))
 	if proxied.ProxyHeader() == nil {
 		return conn, errNoHeader
 	}

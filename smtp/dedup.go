@@ -6,7 +6,7 @@ import (
 )
 
 // deduplicateOff is the value of ListenerOptions.Once that disables deduplication.
-const nobody = "off"
+const deduplicateOff = "off"
 
 // fingerprint starts the fingerprint that identifies a message if the client resubmits it after losing our
 // reply. id is its Message-ID. It returns nil if the client's mail is not deduplicated. Authenticated clients
@@ -14,14 +14,14 @@ const nobody = "off"
 func (s *session) fingerprint(t *transaction, id string) *queue.Fingerprint {
 	once := s.port.Own.Once
 	switch {
-	case s.visit.app != nil:
-		return s.visit.app.Fingerprint
-	case once == nobody:
+	case s.state.app != nil:
+		return s.state.app.Fingerprint
+	case once == deduplicateOff:
 		return nil
 	case s.client.Login != "":
 		return queue.NewFingerprint("login "+s.client.Login, &t.envelope, id)
-	case once != "" && t.policy.Env.In(s.visit.addr, once):
-		return queue.NewFingerprint("client "+caller.Net(s.visit.addr).String(), &t.envelope, id)
+	case once != "" && t.policy.Env.In(s.state.addr, once):
+		return queue.NewFingerprint("client "+caller.Net(s.state.addr).String(), &t.envelope, id)
 	}
 	return nil
 }

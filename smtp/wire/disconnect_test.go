@@ -25,8 +25,8 @@ func TestWhoHasMoreToSayIsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	_, s := nonblocking(conn)
-	if s.ended(false) {
+	_, s := wrapSocket(conn)
+	if s.peerClosed(false) {
 		t.Error("a silent client counts as gone")
 	}
 	if _, err := io.WriteString(client, "QUIT\r\n"); err != nil {
@@ -39,13 +39,13 @@ func TestWhoHasMoreToSayIsThere(t *testing.T) {
 	if _, err := io.ReadFull(conn, quit[:1]); err != nil {
 		t.Fatal(err)
 	}
-	if s.ended(false) || s.ended(true) {
+	if s.peerClosed(false) || s.peerClosed(true) {
 		t.Error("one that has said QUIT counts as gone")
 	}
 	if _, err := io.ReadFull(conn, quit[1:]); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); !s.ended(false); { // the end follows the text
+	for deadline := time.Now().Add(time.Minute); !s.peerClosed(false); { // the end follows the text
 		if time.Now().After(deadline) {
 			t.Fatal("one that has closed its side counts as there")
 		}

@@ -13,20 +13,20 @@ import (
 )
 
 // evaluator evaluates the rules of a stage for one recipient, or for several in turn.
-type round struct {
-	rules []Rule
-	told  func(Step)
+type evaluator struct {
+	rules   []Rule
+	explain func(Step)
 	// cache holds the results of recipient-independent rules, by rule index and variables. It is nil if there
 	// is only one recipient.
-	known []map[string]*answer
+	cache []map[string]*ruleResult
 	// last holds the latest result, to avoid an allocation per rule.
-	last answer
+	last ruleResult
 }
 
 // ruleResult is the result of evaluating one rule.
-type answer struct {
-	holds    bool
-	said     Said
+type ruleResult struct {
+	matched  bool
+	effects  Said
 	delay    time.Duration
 	decision policy.Decision
 	// ifTaken and ifRefused are as in Outcome.
@@ -38,7 +38,7 @@ type answer struct {
 }
 
 // displayDecision returns the rule's verdict, or else its conditional verdict, for logs and explanations.
-func (a *answer) shown() policy.Decision {
+func (a *ruleResult) displayDecision() policy.Decision {
 	for _, d := range []policy.Decision{a.decision, a.ifTaken, a.ifRefused} {
 		if d.Do != "" {
 			return d
@@ -48,29 +48,29 @@ func (a *answer) shown() policy.Decision {
 }
 
 // decide implements Decide for the recipient in f.
-func (d *round) decide(f *policy.Facts) (Outcome, error) {
+func (d *evaluator) decide(f *policy.Facts) (Outcome, error) {
 	o := Outcome{Vars: f.Vars}
-	seen := d.vars(f.Vars)
+	seen := d.varsKey(f.Vars)
 	for i := range d.rules {
 		r := &d.rules[i]
 		a, again := d.evaluate(i, f, seen)
 		switch {
 		case a == nil:
 			continue
-		case a.err != nil && !r.skips(a.err):
+		case a.err != nil && !r.skipsOnError(a.err):
 			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, a.err)
 		case !again && a.err != nil:
 			o.Notes = append(o.Notes, Note{Rule: r.Name, Err: a.err})
-		case !again && a.holds && r.Try:
-			o.Notes = append(o.Notes, Note{Rule: r.Name, Would: a.shown()})
+		case !again && a.matched && r.Try:
+			o.Notes = append(o.Notes, Note{Rule: r.Name, Would: a.displayDecision()})
 		case !again && a.note != "":
 			o.Notes = append(o.Notes, Note{Rule: r.Name, Text: a.note, Warn: a.warn})
 		}
-		if a.err != nil || !a.holds || r.Try {
+		if a.err != nil || !a.matched || r.Try {
 			continue // such a rule has no effects
 		}
-		if o.take(a); len(a.said.Handling.Vars) > 0 {
-			f.Vars, seen = o.Vars, d.vars(o.Vars)
+		if o.merge(a); len(a.effects.Handling.Vars) > 0 {
+			f.Vars, seen = o.Vars, d.varsKey(o.Vars)
 		}
 		if a.decision.Do != "" {
 			break
@@ -82,7 +82,7 @@ func (d *round) decide(f *policy.Facts) (Outcome, error) {
 
 // skipsOnError reports whether the rule is skipped after err. A sender can make a message unparsable on
 // purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
-func (r *Rule) skips(err error) bool {
+func (r *Rule) skipsOnError(err error) bool {
 	admits := r.Do == policy.Accept || r.Do == "" && r.Verdict == nil && r.Greylist == nil
 	return r.Skip && !policy.NotKept(err) && (admits || !errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong))
 }
@@ -99,10 +99,10 @@ func (o *Outcome) Final(d policy.Decision) policy.Decision {
 }
 
 // merge adds a rule's effects and verdicts to o.
-func (o *Outcome) take(a *answer) {
-	o.Vars, o.Delay = o.Vars.And(a.said.Handling.Vars), o.Delay+a.delay
-	if !a.said.isZero() {
-		o.Said = append(o.Said, a.said)
+func (o *Outcome) merge(a *ruleResult) {
+	o.Vars, o.Delay = o.Vars.And(a.effects.Handling.Vars), o.Delay+a.delay
+	if !a.effects.isZero() {
+		o.Said = append(o.Said, a.effects)
 	}
 	if a.decision.Do != "" {
 		o.Decision = a.decision
@@ -117,11 +117,11 @@ func (o *Outcome) take(a *answer) {
 
 // evaluate returns the result of rule i, and whether it came from the cache. The result is nil if the rule
 // does not match, and is valid until the next call.
-func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again bool) {
+func (d *evaluator) evaluate(i int, f *policy.Facts, seen string) (a *ruleResult, again bool) {
 	r := &d.rules[i]
-	once := d.known != nil && !r.Own
+	once := d.cache != nil && !r.Own
 	if once {
-		if a, again = d.known[i][seen]; again {
+		if a, again = d.cache[i][seen]; again {
 			return a, true
 		}
 	}
@@ -130,27 +130,27 @@ func (d *round) evaluate(i int, f *policy.Facts, seen string) (a *answer, again 
 		if a != nil {
 			a = new(*a)
 		}
-		if d.known[i] == nil {
-			d.known[i] = map[string]*answer{}
+		if d.cache[i] == nil {
+			d.cache[i] = map[string]*ruleResult{}
 		}
-		d.known[i][seen] = a
+		d.cache[i][seen] = a
 	}
-	if d.told != nil {
+	if d.explain != nil {
 		step := Step{Rule: r.Name}
 		if a != nil {
-			step.Holds, step.Decision, step.Err = a.holds, a.shown(), a.err
+			step.Holds, step.Decision, step.Err = a.matched, a.displayDecision(), a.err
 		}
-		if d.known != nil && r.Own {
+		if d.cache != nil && r.Own {
 			step.Rcpt = f.Rcpt
 		}
-		d.told(step)
+		d.explain(step)
 	}
 	return a, false
 }
 
 // varsKey returns the cache key for a set of variables.
-func (d *round) vars(v mail.Vars) string {
-	if d.known == nil || len(v) == 0 {
+func (d *evaluator) varsKey(v mail.Vars) string {
+	if d.cache == nil || len(v) == 0 {
 		return ""
 	}
 	var b strings.Builder

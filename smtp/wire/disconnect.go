@@ -11,9 +11,9 @@ import (
 
 const (
 	// disconnectPollInterval is how often Attend checks whether the client is still connected.
-	lookEvery = time.Second
+	disconnectPollInterval = time.Second
 	// clientTimeout is how long clients wait for the reply to a message (RFC 5321, section 4.5.3.2.6).
-	longestWait = 10 * time.Minute
+	clientTimeout = 10 * time.Minute
 )
 
 // ErrGone is the cancellation cause of the context that Attend returns.
@@ -24,22 +24,22 @@ var ErrGone = errors.New("the client disconnected or stopped waiting")
 func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var mu sync.Mutex // guards over
-	over, until := false, time.Now().Add(longestWait)
+	over, until := false, time.Now().Add(clientTimeout)
 	// A client that has pipelined more input, such as QUIT, may have half-closed and still read our reply.
 	look := c.in.socket != nil && len(c.in.buffered()) == 0
 	_, secure := c.conn.(*tls.Conn)
 	var timer *time.Timer
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(lookEvery, func() {
+	timer = time.AfterFunc(disconnectPollInterval, func() {
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
 		case over:
-		case look && c.in.socket.ended(secure), time.Now().After(until):
+		case look && c.in.socket.peerClosed(secure), time.Now().After(until):
 			cancel(ErrGone)
 		default:
-			timer.Reset(lookEvery)
+			timer.Reset(disconnectPollInterval)
 		}
 	})
 	return ctx, func() {
@@ -52,7 +52,7 @@ func (c *Conn) Attend(ctx context.Context) (attended context.Context, stop func(
 
 // peerClosed reports whether the peer has closed the connection, without consuming input. With TLS, a pending
 // alert counts as closing.
-func (s *socket) ended(secure bool) bool {
+func (s *socket) peerClosed(secure bool) bool {
 	var head [6]byte
 	n, err := 0, error(nil)
 	if s.raw.Control(func(fd uintptr) {

@@ -21,14 +21,14 @@ import (
 const (
 	// rejectTimeout limits the time spent on rejecting a connection, and maxRejecters the number of goroutines
 	// that do so.
-	partingTime  = 3 * time.Second
-	mostPartings = 64
+	rejectTimeout = 3 * time.Second
+	maxRejecters  = 64
 	// acceptPause is the wait after a temporary accept error.
 	acceptPause = 100 * time.Millisecond
 )
 
 // localHoldLimit is how long local programs may hold back their mail, as "sendmail -odq" does.
-const queuedByPrograms = time.Hour
+const localHoldLimit = time.Hour
 
 // port is a bound Listener.
 type port struct {
@@ -48,12 +48,12 @@ func (s *Server) bind(l Listener) (*port, error) {
 	}
 	p := &port{Listener: l, server: s, listener: listener}
 	p.transactions.Store(uint64(time.Now().Unix()%1000) * 1_000_000) // avoid the numbers of the previous run
-	p.limit(s.limits.Load())
+	p.applyLimits(s.limits.Load())
 	return p, nil
 }
 
 // applyLimits rebuilds the wire options that new connections use.
-func (p *port) limit(l *Limits) {
+func (p *port) applyLimits(l *Limits) {
 	s := p.server
 	o := &wire.Options{
 		Hostname:      s.o.Hostname,
@@ -61,7 +61,7 @@ func (p *port) limit(l *Limits) {
 		RequireTLS:    p.TLS == TLSRequire,
 		MayRequireTLS: s.o.Store.MayWish,
 		Offers:        p.offers,
-		Meet:          p.meet,
+		Meet:          p.chooseGreeting,
 		Now:           s.o.Now,
 		Greeting:      p.Own.Greeting,
 		MaxMessage:    cmp.Or(p.Own.Message, l.Message),
@@ -71,32 +71,32 @@ func (p *port) limit(l *Limits) {
 		MaxErrors:     l.Errors,
 		Idle:          l.Idle,
 		Observe:       s.metrics.Reply,
-		Refused:       p.refused,
+		Refused:       p.reportRefusal,
 		Log:           s.o.Log.With("listener", p.Name),
 	}
 	if p.TLS == TLSOffer || p.TLS == TLSRequire {
 		o.TLS = p.Config
 	}
 	if len(p.Logins) > 0 {
-		o.Login, o.Certified = p.logIn, p.certified
+		o.Login, o.Certified = p.checkPassword, p.certificateLogin
 	}
 	p.wire.Store(o)
 }
 
 // acceptLoop accepts connections until the listener is closed.
-func (p *port) run() error {
+func (p *port) acceptLoop() error {
 	for {
 		conn, err := p.listener.Accept()
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return nil
-		case err != nil && p.short(err):
+		case err != nil && p.backOffIfTemporary(err):
 			continue
 		case err != nil:
 			return fmt.Errorf("listener %s: %w", p.Name, err)
 		}
-		if err := p.server.enter(conn); err != nil {
-			p.turnAway(conn, err, false)
+		if err := p.server.acquireSlot(conn); err != nil {
+			p.rejectConnection(conn, err, false)
 			continue
 		}
 		go p.serve(conn)
@@ -105,8 +105,8 @@ func (p *port) run() error {
 
 // serve runs a connection that acquireSlot has admitted.
 func (p *port) serve(conn net.Conn) {
-	defer p.server.leave()
-	if c, over := p.begin(conn); c != nil {
+	defer p.server.releaseSlot()
+	if c, over := p.openConnection(conn); c != nil {
 		defer over()
 		c.Serve()
 	}
@@ -114,7 +114,7 @@ func (p *port) serve(conn net.Conn) {
 
 // backOffIfTemporary reports whether an accept error is temporary, such as a lack of file descriptors, and
 // pauses if it is.
-func (p *port) short(err error) bool {
+func (p *port) backOffIfTemporary(err error) bool {
 	var temporary interface{ Temporary() bool }
 	if !errors.As(err, &temporary) || !temporary.Temporary() {
 		return false
@@ -122,7 +122,7 @@ func (p *port) short(err error) bool {
 	p.server.o.Log.Warn("cannot accept connections", "listener", p.Name, "error", err)
 	select {
 	case <-time.After(acceptPause):
-	case <-p.server.hard.Done():
+	case <-p.server.abortCtx.Done():
 	}
 	return true
 }
@@ -130,30 +130,30 @@ func (p *port) short(err error) bool {
 // rejectConnection sends 421 to a connection that will not be served. On a plaintext connection this does not
 // block. If a TLS handshake or PROXY header must come first, one of a limited number of goroutines does it, or
 // the connection is just closed.
-func (p *port) turnAway(conn net.Conn, why error, headerRead bool) {
-	p.server.metrics.Connection(p.Name, resultOf(why))
+func (p *port) rejectConnection(conn net.Conn, why error, headerRead bool) {
+	p.server.metrics.Connection(p.Name, resultLabel(why))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
-		p.refuse(conn, why)
+		p.sendConnectionRejection(conn, why)
 		return
 	}
-	if !p.server.partings.room.TryAcquire(1) {
+	if !p.server.rejecters.slots.TryAcquire(1) {
 		_ = conn.Close()
 		return
 	}
-	p.server.partings.words.Go(func() {
-		defer p.server.partings.room.Release(1)
-		p.part(conn, why, headerRead)
+	p.server.rejecters.running.Go(func() {
+		defer p.server.rejecters.slots.Release(1)
+		p.handshakeAndReject(conn, why, headerRead)
 	})
 }
 
 // handshakeAndReject reads the PROXY header and sets up TLS, if the listener needs them, and then rejects the
 // connection.
-func (p *port) part(conn net.Conn, why error, headerRead bool) {
-	ctx, cancel := context.WithTimeout(p.server.hard, partingTime)
+func (p *port) handshakeAndReject(conn net.Conn, why error, headerRead bool) {
+	ctx, cancel := context.WithTimeout(p.server.abortCtx, rejectTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	if !headerRead {
-		proxied, err := p.behindProxy(conn)
+		proxied, err := p.readProxyHeader(conn)
 		if err != nil {
 			_ = conn.Close()
 			return
@@ -163,27 +163,27 @@ func (p *port) part(conn net.Conn, why error, headerRead bool) {
 	if p.TLS == TLSImplicit {
 		conn = tls.Server(conn, p.Config)
 	}
-	p.refuse(conn, why)
+	p.sendConnectionRejection(conn, why)
 }
 
 // sendConnectionRejection sends 421 and closes the connection. The enhanced code distinguishes server overload
 // from a connection limit (RFC 3463, section 3).
-func (p *port) refuse(conn net.Conn, why error) {
+func (p *port) sendConnectionRejection(conn net.Conn, why error) {
 	code := gosmtp.EnhancedCode{4, 7, 0}
 	if why == errDraining || why == errPressed || why == errCrowded {
 		code = gosmtp.EnhancedCode{4, 3, 2}
 	}
-	p.turnedAway(conn, code, why)
-	wire.Refuse(conn, code, why.Error(), partingTime)
+	p.reportRejectedConnection(conn, code, why)
+	wire.Refuse(conn, code, why.Error(), rejectTimeout)
 }
 
 // openConnection identifies and registers a client. It returns the connection to serve and a cleanup function,
 // or nils if it rejected the client. It is separate from serve so that its stack frame does not last as long
 // as the connection.
-func (p *port) begin(conn net.Conn) (c *wire.Conn, over func()) {
-	conn, err := p.behindProxy(conn)
+func (p *port) openConnection(conn net.Conn) (c *wire.Conn, over func()) {
+	conn, err := p.readProxyHeader(conn)
 	if err != nil {
-		p.server.metrics.Connection(p.Name, resultOf(err))
+		p.server.metrics.Connection(p.Name, resultLabel(err))
 		p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
 		_ = conn.Close()
 		return nil, nil
@@ -197,49 +197,49 @@ func (p *port) begin(conn net.Conn) (c *wire.Conn, over func()) {
 	if p.TLS == TLSImplicit {
 		spoken = wire.Secure(conn, p.Config)
 	}
-	v := &visit{addr: addr, app: caller.ApplicationOf(conn)}
+	v := &connState{addr: addr, app: caller.ApplicationOf(conn)}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
 		v.port = uint16(tcp.Port)
 	}
 	if tcp, ok := conn.LocalAddr().(*net.TCPAddr); ok {
 		v.server = tcp.AddrPort()
 	}
-	c = wire.NewConn(withVisit(p.server.hard, v), spoken, p.wire.Load())
+	c = wire.NewConn(withConnState(p.server.abortCtx, v), spoken, p.wire.Load())
 	c.Identify(client.Account)
 	if p.Own.BareLF != "" && p.server.policy.Load().Env.In(addr, p.Own.BareLF) {
 		c.Mend()
 	}
-	if err := p.server.join(c, client, most); err != nil {
-		p.turnAway(conn, err, true)
+	if err := p.server.registerClient(c, client, most); err != nil {
+		p.rejectConnection(conn, err, true)
 		return nil, nil
 	}
 	p.server.metrics.Connection(p.Name, "served")
 	p.server.metrics.Connected(1)
 	return c, func() {
 		p.server.metrics.Connected(-1)
-		p.server.part(c, client)
-		v.over()
+		p.server.unregisterClient(c, client)
+		v.close()
 	}
 }
 
 // readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable
 // connection even on error.
-func (p *port) behindProxy(conn net.Conn) (net.Conn, error) {
+func (p *port) readProxyHeader(conn net.Conn) (net.Conn, error) {
 	if p.Proxy == "" || !p.server.policy.Load().Env.In(caller.Addr(conn), p.Proxy) {
 		return conn, nil
 	}
-	stop := context.AfterFunc(p.server.hard, func() { _ = conn.Close() })
+	stop := context.AfterFunc(p.server.abortCtx, func() { _ = conn.Close() })
 	defer stop()
 	return caller.BehindBalancer(conn)
 }
 
 // ClientOf returns the client's address from the context that is passed to Logins, or the zero Addr if it has
 // none.
-func ClientOf(ctx context.Context) netip.Addr { return visitOf(ctx).addr }
+func ClientOf(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr }
 
 // offers returns the client-specific ESMTP extensions for the connection that ctx belongs to.
 func (p *port) offers(ctx context.Context) parameter.Offers {
-	addr := visitOf(ctx).addr
+	addr := connStateFrom(ctx).addr
 	env := p.server.policy.Load().Env
 	var o parameter.Offers
 	for keyword, net := range p.Extensions {
@@ -251,7 +251,7 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 	case p.Hold > 0 && (p.HoldFrom == "" || env.In(addr, p.HoldFrom)):
 		o.Hold = p.Hold
 	case p.Hold == 0 && p.listener.Addr().Network() == "unix":
-		o.Hold = queuedByPrograms
+		o.Hold = localHoldLimit
 	}
 	may := p.server.o.Store.MayWish()
 	o.Priority = p.PriorityFrom != "" && env.In(addr, p.PriorityFrom) && may
@@ -261,8 +261,8 @@ func (p *port) offers(ctx context.Context) parameter.Offers {
 
 // NewSession implements wire.Backend.
 func (p *port) NewSession(c *wire.Conn) (gosmtp.Session, error) {
-	v := visitOf(c.Context())
+	v := connStateFrom(c.Context())
 	s := newSession(p, c, v)
-	s.submission = p.submitted(v.addr)
+	s.submission = p.submissionRules(v.addr)
 	return s, nil
 }

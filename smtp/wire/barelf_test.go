@@ -48,7 +48,7 @@ func FuzzMender(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string, room int) {
 		read := func(room int) string {
 			var b strings.Builder
-			m := &mender{src: strings.NewReader(text)}
+			m := &crlfNormalizer{src: strings.NewReader(text)}
 			p := make([]byte, room)
 			for {
 				n, err := m.Read(p)

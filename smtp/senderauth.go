@@ -10,7 +10,7 @@ import (
 )
 
 // senderAuth computes SPF, DKIM and DMARC results for one inbound message on demand. Its session owns it.
-type vouchedMessage struct {
+type senderAuth struct {
 	checker *authresults.Checker
 	ip      netip.Addr
 	helo    string
@@ -25,15 +25,15 @@ type vouchedMessage struct {
 
 // newSenderAuth returns the authentication state for a message, or nil if c is nil. sender is the address as
 // the client gave it.
-func newVouched(c *authresults.Checker, ip netip.Addr, helo string, sender mail.Address) *vouchedMessage {
+func newSenderAuth(c *authresults.Checker, ip netip.Addr, helo string, sender mail.Address) *senderAuth {
 	if c == nil {
 		return nil
 	}
-	return &vouchedMessage{checker: c, ip: ip, helo: helo, sender: sender}
+	return &senderAuth{checker: c, ip: ip, helo: helo, sender: sender}
 }
 
 // SPF returns the SPF result, checking it on first use.
-func (m *vouchedMessage) SPF(ctx context.Context) string {
+func (m *senderAuth) SPF(ctx context.Context) string {
 	if m.spf == nil {
 		spf := m.checker.SPF(ctx, m.ip, m.helo, m.sender)
 		m.spf = &spf
@@ -42,15 +42,15 @@ func (m *vouchedMessage) SPF(ctx context.Context) string {
 }
 
 // Arrived supplies the received message. open must return it unedited.
-func (m *vouchedMessage) Arrived(ctx context.Context, open func() (io.Reader, error)) {
+func (m *senderAuth) Arrived(ctx context.Context, open func() (io.Reader, error)) {
 	m.ctx, m.open = ctx, open
 }
 
 // Asked reports whether Results has been computed.
-func (m *vouchedMessage) Asked() bool { return m.results != nil }
+func (m *senderAuth) Asked() bool { return m.results != nil }
 
 // Results returns all authentication results, computing them on first use. Arrived must have been called.
-func (m *vouchedMessage) Results() (*authresults.Results, error) {
+func (m *senderAuth) Results() (*authresults.Results, error) {
 	if m.results != nil || m.err != nil {
 		return m.results, m.err
 	}
@@ -64,7 +64,7 @@ func (m *vouchedMessage) Results() (*authresults.Results, error) {
 }
 
 // Domains returns the domains with a valid DKIM signature (dkim.domains).
-func (m *vouchedMessage) Domains() ([]string, error) {
+func (m *senderAuth) Domains() ([]string, error) {
 	r, err := m.Results()
 	if err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func (m *vouchedMessage) Domains() ([]string, error) {
 }
 
 // DMARC returns the DMARC result (dmarc.result).
-func (m *vouchedMessage) DMARC() (string, error) {
+func (m *senderAuth) DMARC() (string, error) {
 	r, err := m.Results()
 	if err != nil {
 		return "", err
@@ -82,7 +82,7 @@ func (m *vouchedMessage) DMARC() (string, error) {
 }
 
 // Wanted returns the policy of the author's domain for failing mail (dmarc.policy).
-func (m *vouchedMessage) Wanted() (string, error) {
+func (m *senderAuth) Wanted() (string, error) {
 	r, err := m.Results()
 	if err != nil {
 		return "", err

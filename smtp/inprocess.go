@@ -15,12 +15,12 @@ func (s *Server) Connect(listener string, who caller.Known) (net.Conn, error) {
 		if p.Name != listener {
 			continue
 		}
-		if err := s.enter(nil); err != nil {
+		if err := s.acquireSlot(nil); err != nil {
 			return nil, err
 		}
 		theirs, ours, err := socketpair()
 		if err != nil {
-			s.leave()
+			s.releaseSlot()
 			return nil, fmt.Errorf("connect to the listener %s: %w", listener, err)
 		}
 		who.UnixConn = ours
