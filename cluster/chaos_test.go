@@ -13,9 +13,8 @@ import (
 	"quorumta/cluster"
 )
 
-// Links are cut, nodes paused and killed, leads moved, all by a schedule that
-// a seed repeats, under load. At no time do two nodes hold the office of a
-// shard; afterwards nothing acknowledged is missing, and all replicas are equal.
+// Under load, a seeded schedule cuts links, pauses and kills nodes, and transfers leadership. No shard ever
+// has two active leaders, no acknowledged entry is lost, and all replicas end up equal.
 func TestChaos(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -24,7 +23,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// The same where two nodes are in another zone and have what is long from each other.
+// The same schedule runs with two nodes in another zone, which fetch large entries from each other.
 func TestChaosInZones(t *testing.T) {
 	for seed := range uint64(1) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -38,11 +37,11 @@ func TestChaosInZones(t *testing.T) {
 type chaos struct {
 	*world
 	rand  *rand.Rand
-	value string // of every key
+	value string // the value written under every key
 
-	mu    sync.Mutex // guards live; never held while time passes
+	mu    sync.Mutex // guards live; never held while sleeping
 	live  map[string]*cluster.Node
-	acked sync.Map // shard/key of what was acknowledged
+	acked sync.Map // shard/key of each acknowledged entry
 }
 
 func (c *chaos) run() {
@@ -67,7 +66,7 @@ func (c *chaos) run() {
 	c.verify()
 }
 
-// step does one thing to the cluster.
+// step injects one random fault or transfer.
 func (c *chaos) step() {
 	a := c.names[c.rand.IntN(3)]
 	b := c.names[c.rand.IntN(3)]
@@ -118,8 +117,7 @@ func (c *chaos) heal() {
 	}
 }
 
-// load proposes one key after the other, each until it is acknowledged or a
-// few attempts have failed.
+// load keeps proposing new keys, trying each on every live node until one acknowledges it.
 func (c *chaos) load(ctx context.Context, worker int) {
 	shard := uint16(worker%2 + 1)
 	for i := 0; ctx.Err() == nil; i++ {
@@ -135,7 +133,7 @@ func (c *chaos) load(ctx context.Context, worker int) {
 	}
 }
 
-// watchOffices finds two offices of a shard at once.
+// watchActiveLeaders fails the test if a shard ever has two active leaders.
 func (c *chaos) watchOffices(ctx context.Context) {
 	for ctx.Err() == nil {
 		for shard := range uint16(2) {
@@ -146,7 +144,7 @@ func (c *chaos) watchOffices(ctx context.Context) {
 				}
 			}
 			if len(holders) > 1 {
-				c.t.Errorf("shard %d: %v hold the office at once", shard+1, holders)
+				c.t.Errorf("shard %d has the active leaders %v, want at most one", shard+1, holders)
 			}
 		}
 		time.Sleep(7 * time.Millisecond)
@@ -169,7 +167,7 @@ func (c *chaos) verify() {
 	})
 	c.t.Logf("%d acknowledged", count)
 	if count < 200 {
-		c.t.Errorf("only %d entries were acknowledged", count)
+		c.t.Errorf("%d entries were acknowledged, want at least 200", count)
 	}
 	for shard := range uint16(2) {
 		c.equal(shard+1, c.names...)

@@ -11,10 +11,10 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// stopped is why the node's replica of shard 1 has stopped.
+// stopped returns why the node's replica of shard 1 has stopped, or "".
 func (w *world) stopped(name string) string { return w.node(name).Status()[0].Stopped }
 
-// spoil has a replica fold in its own way from now on.
+// diverge changes how the node's replica of shard 1 applies later entries.
 func (w *world) spoil(name string, f func(r *register)) {
 	m := w.nodes[name]
 	m.mu.Lock()
@@ -22,8 +22,8 @@ func (w *world) spoil(name string, f func(r *register)) {
 	m.regs[1].set(f)
 }
 
-// A replica that a majority disagrees with stops, says what to do, and stays
-// stopped; the others go on (PROTOCOL 23).
+// A replica that differs from the majority stops with instructions and stays stopped. The others continue
+// (PROTOCOL 23).
 func TestAReplicaThatDiffersStops(t *testing.T) {
 	for _, wrong := range []string{"n1", "n3"} { // the leader and a follower
 		t.Run(wrong, func(t *testing.T) {
@@ -47,8 +47,7 @@ func TestAReplicaThatDiffersStops(t *testing.T) {
 	}
 }
 
-// While no majority of the replicas is equal, entries are taken and nothing may
-// be delivered: nobody has the right to (PROTOCOL 23).
+// While no majority of the replicas agrees, proposals are accepted but no node may deliver (PROTOCOL 23).
 func TestWithoutAMajorityOfEqualReplicasDeliveryHolds(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
@@ -62,23 +61,23 @@ func TestWithoutAMajorityOfEqualReplicasDeliveryHolds(t *testing.T) {
 		}
 		w.within(3*time.Minute, "nobody may deliver", holds)
 		if err := w.node("n1").Accepting(1); err != nil {
-			w.t.Errorf("it does not accept: %v", err)
+			w.t.Errorf("Accepting(1) = %v, want nil", err)
 		}
 		if _, err := w.node("n1").Propose(w.t.Context(), 1, term, []byte("c=1")); err != nil {
-			w.t.Errorf("a proposal: %v", err)
+			w.t.Errorf("Propose() = %v, want nil", err)
 		}
-		w.kill("n1") // the next leader finds it out as well
+		w.kill("n1") // the next leader detects the divergence too
 		w.start("n1")
 		w.within(time.Minute, "another leads, and nobody may deliver", func() bool { return w.node("n2").Leader(1) != "" && holds() })
 		time.Sleep(time.Minute)
 		if !holds() {
-			w.t.Error("delivery goes on by itself")
+			w.t.Error("Term(1) is valid again, want delivery to stay paused")
 		}
 	})
 }
 
-// What the running digest cannot see, because the fold said the same and wrote
-// something else, is found when whole states are compared.
+// The running digest misses a replica that returns the same results but writes different data. Comparing
+// complete states finds it.
 func TestTheScrubberComparesStates(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.Scrub = 10 * time.Minute }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -87,13 +86,13 @@ func TestTheScrubberComparesStates(t *testing.T) {
 		w.put(1, "b=1")
 		time.Sleep(5 * time.Minute)
 		if s := w.stopped("n2"); s != "" {
-			w.t.Errorf("the running digest has found it: %s", s)
+			w.t.Errorf("n2 stopped before the scrub: %s", s)
 		}
 		w.within(10*time.Minute, "n2 stops", func() bool { return strings.Contains(w.stopped("n2"), "differs") })
 	})
 }
 
-// Who looks at the digests is told at once which replica is missing.
+// Digest promptly reports which replica is unreachable.
 func TestADigestWithoutOneReplica(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -109,11 +108,11 @@ func TestADigestWithoutOneReplica(t *testing.T) {
 			start := time.Now()
 			digests, err := w.node(leader).Digest(w.t.Context(), deep)
 			if took := time.Since(start); err != nil || took > 6*time.Second {
-				w.t.Errorf("deep %t: %v after %v", deep, err, took)
+				w.t.Errorf("Digest(deep=%t) returned %v after %v, want nil within 6s", deep, err, took)
 			}
 			missing := slices.IndexFunc(digests[0].Replicas, func(r cluster.ReplicaDigest) bool { return r.Error != "" })
 			if digests[0].Differs() || len(digests[0].Replicas) != 3 || missing < 0 || digests[0].Replicas[missing].Node != lost {
-				w.t.Errorf("deep %t, without %s: %+v", deep, lost, digests[0].Replicas)
+				w.t.Errorf("Digest(deep=%t) with %s paused = %+v, want three replicas with an error for that one", deep, lost, digests[0].Replicas)
 			}
 			w.net.Resume(lost)
 			time.Sleep(3 * time.Second)
@@ -121,7 +120,7 @@ func TestADigestWithoutOneReplica(t *testing.T) {
 	})
 }
 
-// A lead that moves is no fault of the replicas: the comparison waits for the next leader.
+// A leadership transfer does not fail a comparison, which waits for the next leader.
 func TestADigestWhileTheLeadMoves(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -145,7 +144,7 @@ func TestADigestWhileTheLeadMoves(t *testing.T) {
 				time.Sleep(time.Duration(i) * time.Millisecond)
 				digests, err := w.node(old).Digest(w.t.Context(), false)
 				if err != nil || len(digests[0].Replicas) != 3 || digests[0].Differs() {
-					w.t.Errorf("comparison %d: %+v, %v", i, digests, err)
+					w.t.Errorf("Digest() call %d = %+v, %v, want three equal replicas", i, digests, err)
 				}
 			})
 		}

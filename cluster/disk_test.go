@@ -13,15 +13,15 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// memDisk is a machine's disk. It is the simulation's, whose syncs cost less than those of a vfs.MemFS.
+// memDisk is a simulated disk, whose syncs are cheaper than those of vfs.MemFS.
 type memDisk struct {
 	*sim.Disk
-	usage atomic.Pointer[vfs.DiskUsage] // nil: it cannot tell
+	usage atomic.Pointer[vfs.DiskUsage] // nil means that usage is unsupported
 }
 
 func newMemDisk() *memDisk { return &memDisk{Disk: sim.NewDisk()} }
 
-// CrashClone is the disk as it is found after a loss of power.
+// CrashClone returns the disk as it would be after a power loss.
 func (d *memDisk) CrashClone(c vfs.CrashCloneCfg) *memDisk {
 	return &memDisk{Disk: d.PowerLoss(c.UnsyncedDataPercent, c.RNG)}
 }
@@ -33,7 +33,7 @@ func (d *memDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{}, vfs.ErrUnsupported
 }
 
-// inHangingWorld runs f with nodes whose disks it may slow down or hang.
+// inHangingWorld runs f with three nodes whose disks it can slow down or stall.
 func inHangingWorld(t *testing.T, f func(w *world, disks map[string]*memDisk)) {
 	sim.Apart(t, func() {
 		inWorld(t, 3, 1, func(w *world) {
@@ -58,8 +58,8 @@ func (w *world) fatal(name string) error {
 	return m.fatal
 }
 
-// A leader whose disk hangs falls silent, so that the others elect, and ends
-// when it lasts (PROTOCOL 30, hashicorp/raft#503).
+// A leader whose disk stalls steps down so that the others elect a new one, and exits if the stall lasts
+// (PROTOCOL 30, hashicorp/raft#503).
 func TestLeaderWithHungDisk(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
@@ -70,7 +70,7 @@ func TestLeaderWithHungDisk(t *testing.T) {
 		})
 		w.t.Log("followed after", time.Since(start))
 		if took := time.Since(start); took > 1500*time.Millisecond {
-			w.t.Errorf("it is followed after %v", took)
+			w.t.Errorf("failover took %v, want at most 1.5s", took)
 		}
 		w.within(time.Second, "a node with a hung disk takes mail for the new leader", func() bool {
 			return !w.node("n1").Healthy() && w.node("n1").Leader(1) != "n1" && w.node("n1").Accepting(1) == nil
@@ -78,15 +78,15 @@ func TestLeaderWithHungDisk(t *testing.T) {
 		w.put(1, "a=1")
 		w.within(12*time.Second, "n1 gives up", func() bool { return w.fatal("n1") != nil })
 		if lasted := time.Since(start); lasted < 9*time.Second {
-			w.t.Errorf("n1 gave up after %v", lasted)
+			w.t.Errorf("n1 failed after %v, want at least 9s", lasted)
 		}
 		if _, ok := w.node("n1").Term(1); ok {
-			w.t.Error("a node that gave up leads")
+			w.t.Error("Term(1) is valid on a failed node, want no leadership")
 		}
 	})
 }
 
-// A node that is told to stop would wait for its hung disk for ever, so it gives up all the same.
+// A node that is stopping would wait forever for its stalled disk, so it must still fail.
 func TestStopWithHungDisk(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
@@ -95,12 +95,12 @@ func TestStopWithHungDisk(t *testing.T) {
 		w.nodes["n1"].stop()
 		time.Sleep(time.Minute)
 		if w.fatal("n1") == nil {
-			w.t.Error("it still waits")
+			w.t.Error("Options.Fatal was not called, want the stopping node to fail")
 		}
 	})
 }
 
-// A disk that is slow for a while costs the lead, not the node.
+// A temporary stall costs the node its leadership, but it keeps running.
 func TestDiskRecovers(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
@@ -119,12 +119,12 @@ func TestDiskRecovers(t *testing.T) {
 	})
 }
 
-// A follower's hung disk disturbs nobody, and it has thirty seconds.
+// A follower's stalled disk does not affect the shard, and the follower fails only after 30 seconds.
 func TestFollowerWithHungDisk(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		name := "n3"
 		if w.node("n1").ControlStatus().Leader == name {
-			name = "n2" // who leads the control group is no follower
+			name = "n2" // the control group's leader has the shorter limit
 		}
 		disks[name].Hang()
 		start := time.Now()
@@ -135,13 +135,13 @@ func TestFollowerWithHungDisk(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if err := w.fatal(name); err != nil {
-			w.t.Errorf("after %v: %v", time.Since(start), err)
+			w.t.Errorf("the follower failed after %v with %v, want it to last 30s", time.Since(start), err)
 		}
 		w.within(15*time.Second, "it gives up", func() bool { return w.fatal(name) != nil })
 	})
 }
 
-// A storage fail-over that stops the disks of a majority must not end them.
+// A storage failover that stalls a majority of the disks must not fail those nodes.
 func TestMajorityOfHungDisks(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
@@ -150,7 +150,7 @@ func TestMajorityOfHungDisks(t *testing.T) {
 		time.Sleep(60 * time.Second)
 		for _, name := range w.names {
 			if err := w.fatal(name); err != nil {
-				w.t.Errorf("%s: %v", name, err)
+				w.t.Errorf("%s failed with %v, want it to keep running", name, err)
 			}
 		}
 		disks["n1"].Resume()
@@ -161,8 +161,8 @@ func TestMajorityOfHungDisks(t *testing.T) {
 	})
 }
 
-// Leads move away from a node whose disk is much slower than those of the others, and come back
-// when it is as good again.
+// Leadership moves away from a node whose disk is much slower than the others, and returns when it has
+// recovered.
 func TestLeadsLeaveASlowerDisk(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		for _, d := range disks {
@@ -180,13 +180,13 @@ func TestLeadsLeaveASlowerDisk(t *testing.T) {
 		})
 		time.Sleep(20 * time.Second)
 		if leader := w.leader(1); leader != "n1" {
-			t.Errorf("%s leads while all disks are alike", leader)
+			t.Errorf("leader with equal disks = %s, want n1", leader)
 		}
 		disks["n1"].Slow(60 * time.Millisecond)
 		w.within(30*time.Second, "another leads", func() bool { return w.leader(1) != "n1" && w.leader(1) != "" })
 		time.Sleep(2 * time.Minute)
 		if leader := w.leader(1); leader == "n1" {
-			t.Error("the lead comes back to the slow disk")
+			t.Error("leadership returned to n1 while its disk is still slow")
 		}
 		disks["n1"].Slow(2 * time.Millisecond)
 		w.within(3*time.Minute, "n1 leads again", func() bool { return w.leader(1) == "n1" })

@@ -14,8 +14,8 @@ import (
 	"quorumta/cluster"
 )
 
-// A dead leader is followed within about a second, not after Raft's time-out
-// of one to two seconds and an election (PROTOCOL 26).
+// A dead leader is replaced within about a second, without waiting for Raft's timeout of one to two seconds
+// (PROTOCOL 26).
 func TestDeadLeaderIsFollowedFast(t *testing.T) {
 	var gaps []time.Duration
 	for range 10 {
@@ -42,12 +42,12 @@ func TestDeadLeaderIsFollowedFast(t *testing.T) {
 	slices.Sort(gaps)
 	t.Log("gaps", gaps)
 	if median, worst := gaps[len(gaps)/2], gaps[len(gaps)-1]; median > 1100*time.Millisecond || worst > 3*time.Second {
-		t.Errorf("a new office after %v at the median, %v at worst", median, worst)
+		t.Errorf("failover took %v at the median and %v at worst, want at most 1.1s and 3s", median, worst)
 	}
 }
 
-// A follower that was away for long is replicated to as soon as it is back,
-// not when a back-off of ten seconds ends: the shard may live by it alone.
+// A follower that was down for long receives entries as soon as it returns, without a ten-second backoff,
+// because the quorum may depend on it.
 func TestAFollowerThatComesBackIsReplicatedTo(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
@@ -62,24 +62,23 @@ func TestAFollowerThatComesBackIsReplicatedTo(t *testing.T) {
 		began := time.Now()
 		w.put(1, "b=1")
 		if took := time.Since(began); took > time.Second {
-			w.t.Errorf("it took %v", took)
+			w.t.Errorf("the commit took %v, want at most 1s", took)
 		}
 	})
 }
 
-// A leader that is cut off loses its lease before another can be elected, and
-// says no at once; what it had in flight is unknown.
+// A partitioned leader's lease ends before another can be elected. It then rejects proposals, and those in
+// flight have an unknown outcome.
 func TestPartitionedLeader(t *testing.T) {
-	// Two candidates may share the votes, and a new election comes after that: seldom, and
-	// hardly ever twice.
+	// A split vote needs a second election. That is rare, and hardly ever happens twice.
 	if took := partitionLeader(t); took > 4*time.Second {
 		if took = partitionLeader(t); took > 4*time.Second {
-			t.Errorf("a new office after %v, twice", took)
+			t.Errorf("failover took %v on the second try too, want at most 4s", took)
 		}
 	}
 }
 
-// partitionLeader cuts a leader off, and tells how long the others were without one.
+// partitionLeader isolates a leader, and returns how long the others took to elect a new one.
 func partitionLeader(t *testing.T) (took time.Duration) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -102,24 +101,24 @@ func partitionLeader(t *testing.T) (took time.Duration) {
 			if second || third {
 				followed = time.Since(start)
 				if old {
-					w.t.Fatalf("two offices at once after %v", followed)
+					w.t.Fatalf("two active leaders at once, %v after the partition", followed)
 				}
 			}
 			time.Sleep(time.Millisecond)
 		}
 		w.t.Logf("lease over after %v, followed after %v", ended, followed)
 		if ended == 0 || ended > 850*time.Millisecond {
-			w.t.Errorf("the lease ran for %v after the cut", ended)
+			w.t.Errorf("the lease lasted %v after the partition, want at most 850ms", ended)
 		}
 		if followed == 0 {
-			w.t.Error("no new office")
+			w.t.Error("no new leader was elected within 20s")
 		}
 		took = followed
 		if err := <-outcome; !errors.Is(err, cluster.ErrUnknownOutcome) {
-			w.t.Errorf("what was in flight: %v", err)
+			w.t.Errorf("Propose() in flight = %v, want ErrUnknownOutcome", err)
 		}
 		if _, err := w.node("n1").Propose(w.t.Context(), 1, term, []byte("c=1")); !errors.Is(err, cluster.ErrNotLeader) {
-			w.t.Errorf("a proposal in the old term: %v", err)
+			w.t.Errorf("Propose() in the old term = %v, want ErrNotLeader", err)
 		}
 		w.within(2*time.Second, "the minority has noticed that nobody answers, and accepts nothing", func() bool {
 			return errors.Is(w.node("n1").Accepting(1), cluster.ErrNotLeader)
@@ -132,7 +131,7 @@ func partitionLeader(t *testing.T) (took time.Duration) {
 	return took
 }
 
-// Power is lost everywhere: what was acknowledged is there.
+// Acknowledged entries survive a power loss on all nodes.
 func TestPowerLossKeepsWhatWasAcknowledged(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		for round := range 3 {
@@ -159,7 +158,7 @@ func TestPowerLossKeepsWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// A member that was away longer than the log is kept gets a snapshot.
+// A member that was down for longer than the log is retained receives a snapshot.
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) {
 		o.SnapshotBytes, o.TrailingBytes = 64<<10, 16<<10
@@ -184,10 +183,10 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 		replayed := reg.applied
 		reg.mu.Unlock()
 		if replayed >= 100 {
-			w.t.Errorf("n3 folded %d entries: no snapshot was sent", replayed)
+			w.t.Errorf("n3 applied %d entries, want fewer than 100 because of a snapshot", replayed)
 		}
 		w.equal(1, w.names...)
-		// What came by snapshot survives a power loss like anything else.
+		// A received snapshot survives a power loss too.
 		w.kill("n3")
 		w.put(1, "last=1")
 		w.start("n3")
@@ -200,7 +199,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	})
 }
 
-// Closing all and opening all again finds everything, without a power loss.
+// All data survives a clean restart of every node.
 func TestRestartInGoodOrder(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.put(2, "a=1")
@@ -232,20 +231,20 @@ func TestDrainHandsLeadsAway(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		w.t.Log("drained after", time.Since(start))
-		if took := time.Since(start); took > 2*time.Second { // what the others say of themselves may be half a second old
-			w.t.Errorf("draining took %v", took)
+		if took := time.Since(start); took > 2*time.Second { // peers' reports may be half a second old
+			w.t.Errorf("Drain() took %v, want at most 2s", took)
 		}
 		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			for shard := range uint16(3) {
 				if _, ok := w.node("n1").Term(shard + 1); ok {
-					w.t.Fatal("a draining node leads")
+					w.t.Fatal("Term() is valid on the drained node, want no leadership")
 				}
 			}
 		}
 		for shard := range uint16(3) {
 			w.put(shard+1, "a=1")
 		}
-		// Nor does it campaign when the others are gone.
+		// Nor does it become the leader when another node dies.
 		w.kill("n2")
 		w.within(30*time.Second, "n3 leads all", func() bool {
 			return w.leader(1) == "n3" && w.leader(2) == "n3" && w.leader(3) == "n3"
@@ -253,7 +252,7 @@ func TestDrainHandsLeadsAway(t *testing.T) {
 	})
 }
 
-// When all drain at once, nobody waits for the others.
+// When all nodes drain at once, none waits for the others.
 func TestDrainOfAll(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.within(30*time.Second, "leads are even", func() bool {
@@ -271,7 +270,7 @@ func TestDrainOfAll(t *testing.T) {
 			<-ended
 		}
 		if took := time.Since(start); took > 5*time.Second {
-			w.t.Errorf("draining all took %v", took)
+			w.t.Errorf("Drain() on all nodes took %v, want at most 5s", took)
 		}
 	})
 }
@@ -285,13 +284,12 @@ func TestTransferOnRequest(t *testing.T) {
 		}
 		w.within(time.Second, "n3 leads", func() bool { _, ok := w.node("n3").Term(1); return ok })
 		if err := w.node("n2").Transfer(w.t.Context(), 1, "nobody"); err == nil {
-			w.t.Error("a lead can be given to nobody")
+			w.t.Error("Transfer() to a non-member succeeded, want an error")
 		}
 	})
 }
 
-// A lead that was handed over on request stays where it was put: the one who
-// got it does not give it back at once to the one that leads by custom
+// After a requested transfer, the new leader does not immediately return leadership to the preferred node
 // (PROTOCOL 29).
 func TestALeadStaysWhereItWasPut(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
@@ -304,14 +302,14 @@ func TestALeadStaysWhereItWasPut(t *testing.T) {
 		for range 50 {
 			time.Sleep(time.Second)
 			if leads := w.leader(1); leads != "n3" {
-				w.t.Fatalf("%s leads", leads)
+				w.t.Fatalf("leader during the cooldown = %s, want n3", leads)
 			}
 		}
 		w.within(30*time.Second, "n1 leads again", func() bool { return w.leader(1) == "n1" })
 	})
 }
 
-// A wiped disk must not vote: its promises are gone.
+// A node with a wiped disk must not vote, because it has lost its promises.
 func TestWipedDiskIsRefused(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -319,10 +317,10 @@ func TestWipedDiskIsRefused(t *testing.T) {
 		m := w.nodes["n3"]
 		m.fs = newMemDisk()
 		o := w.options(m)
-		o.ClusterID, o.Incarnations = "", nil // init's file was used up at the first start
+		o.ClusterID, o.Incarnations = "", nil // the first start consumed init's file
 		_, err := cluster.Open(o)
 		if err == nil || !strings.Contains(err.Error(), "cluster join") {
-			w.t.Errorf("an empty directory: %v", err)
+			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster join", err)
 		}
 	})
 }
@@ -341,50 +339,50 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 			o := w.options(m)
 			change(&o)
 			if _, err := cluster.Open(o); err == nil {
-				w.t.Errorf("%s: opened", why)
+				w.t.Errorf("%s: Open() succeeded, want an error", why)
 			}
 		}
 		if err := m.fs.Remove("data/id"); err != nil {
 			w.t.Fatal(err)
 		}
 		if _, err := cluster.Open(w.options(m)); err == nil || !strings.Contains(err.Error(), "rejoin") {
-			w.t.Errorf("without the id file: %v", err)
+			w.t.Errorf("Open() without the id file = %v, want advice to rejoin", err)
 		}
 	})
 }
 
-// A panic of the fold stops the shard, not the node (PROTOCOL 22).
+// A panic in Apply stops the shard, not the node (PROTOCOL 22).
 func TestFoldPanicStopsTheShard(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(1, "a=1")
 		w.put(2, "a=1")
-		w.within(5*time.Second, "all have it", func() bool { // or the panic would discard it with its batch
+		w.within(5*time.Second, "all have it", func() bool { // otherwise the panic could discard it with its batch
 			return !slices.ContainsFunc(w.names, func(n string) bool { _, ok := w.get(n, 1, "a"); return !ok })
 		})
 		leader := w.leader(1)
 		if err := w.try(leader, 1, "panic"); !errors.Is(err, cluster.ErrUnknownOutcome) {
-			w.t.Errorf("the entry that panics: %v", err)
+			w.t.Errorf("Propose() of a panicking entry = %v, want ErrUnknownOutcome", err)
 		}
 		w.within(5*time.Second, "the replica has stopped", func() bool {
 			return strings.Contains(w.node(leader).Status()[0].Stopped, "panicked")
 		})
-		time.Sleep(5 * time.Second) // whoever leads next stops as well
+		time.Sleep(5 * time.Second) // the next leader stops too
 		for _, name := range w.names {
 			if _, ok := w.node(name).Term(1); ok {
-				w.t.Errorf("%s leads a shard that cannot be folded", name)
+				w.t.Errorf("%s leads the stopped shard, want no leader", name)
 			}
 			if v, _ := w.get(name, 1, "a"); v != "1" {
-				w.t.Errorf("%s: what was applied before is %q", name, v)
+				w.t.Errorf("%s: value applied before the panic = %q, want 1", name, v)
 			}
 		}
 		if err := w.try(leader, 1, "b=1"); !errors.Is(err, cluster.ErrNotLeader) {
-			w.t.Errorf("a proposal to a stopped shard: %v", err)
+			w.t.Errorf("Propose() to a stopped shard = %v, want ErrNotLeader", err)
 		}
 		w.put(2, "b=1")
 	})
 }
 
-// inShallowWorld runs f with three nodes whose disks hold 4 MiB more than their floor.
+// inLowSpaceWorld runs f with three nodes whose disks have 4 MiB more than the minimum free space.
 func inShallowWorld(t *testing.T, f func(w *world, free func(name string, bytes uint64))) {
 	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 1 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -396,12 +394,12 @@ func inShallowWorld(t *testing.T, f func(w *world, free func(name string, bytes 
 		}
 		w.put(1, "a=1")
 		w.within(10*time.Second, "all accept", func() bool { return w.accepted(nil) })
-		time.Sleep(3 * time.Second) // of virtual time: all have answered each other
+		time.Sleep(3 * time.Second) // virtual time, until all have exchanged reports
 		f(w, free)
 	})
 }
 
-// accepted reports whether every node that runs says this of shard 1.
+// allAccepting reports whether Accepting(1) matches want on every node.
 func (w *world) accepted(want error) bool {
 	for _, name := range w.names {
 		if m := w.nodes[name]; m != nil && m.node != nil && !errors.Is(m.node.Accepting(1), want) {
@@ -411,7 +409,7 @@ func (w *world) accepted(want error) bool {
 	return true
 }
 
-// One full disk of three costs nothing but the leads of its node; two stop the mail.
+// One full disk out of three only moves leadership away. Two stop new mail.
 func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
 	inShallowWorld(t, func(w *world, free func(string, uint64)) {
 		first := w.leader(1)
@@ -422,7 +420,7 @@ func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
 		})
 		for range 50 {
 			if !w.accepted(nil) {
-				w.t.Fatal("one full disk stops the mail")
+				w.t.Fatal("Accepting(1) failed with one full disk, want nil")
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -439,23 +437,23 @@ func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
 		second := w.leader(1)
 		free(second, 700<<10)
 		w.within(2*time.Second, "two full disks stop it", func() bool { return w.accepted(cluster.ErrDiskFull) })
-		w.put(1, "outcome=1") // what was begun can be ended
+		w.put(1, "outcome=1") // other proposals still succeed, so queued mail can complete
 		free(first, 5<<20)
 		w.within(5*time.Second, "there is room again", func() bool { return w.accepted(nil) })
 	})
 }
 
-// A replica on a disk that has hardly any room takes nothing that the others can keep, so
-// that its node lives, and catches up when it has.
+// A replica on a nearly full disk accepts no entries while the others have a quorum, and catches up when it
+// has space again.
 func TestAReplicaWithoutDiskRests(t *testing.T) {
 	inShallowWorld(t, func(w *world, free func(string, uint64)) {
 		full := w.names[slices.IndexFunc(w.names, func(n string) bool { return n != w.leader(1) })]
 		free(full, 100<<10)
-		time.Sleep(2 * time.Second) // of virtual time: the others have heard of it
+		time.Sleep(2 * time.Second) // virtual time, until the others know
 		w.put(1, "b=1")
 		time.Sleep(2 * time.Second)
 		if _, has := w.get(full, 1, "b"); has {
-			w.t.Error("it goes on writing")
+			w.t.Error("the replica on the full disk stored the entry, want it to be paused")
 		}
 		if err := w.fatal(full); err != nil {
 			w.t.Error(err)
@@ -470,15 +468,15 @@ func TestEntryTooLarge(t *testing.T) {
 	inWorld(t, 1, 1, func(w *world) {
 		w.put(1, "a="+strings.Repeat("x", cluster.MaxEntry-2))
 		if err := w.try("n1", 1, strings.Repeat("x", cluster.MaxEntry+1)); !errors.Is(err, cluster.ErrTooLarge) {
-			w.t.Error(err)
+			w.t.Errorf("Propose() of MaxEntry+1 bytes = %v, want ErrTooLarge", err)
 		}
 		if _, err := w.node("n1").Propose(w.t.Context(), 2, 1, nil); !errors.Is(err, cluster.ErrNoSuchShard) {
-			w.t.Error(err)
+			w.t.Errorf("Propose() to an unknown shard = %v, want ErrNoSuchShard", err)
 		}
 	})
 }
 
-// Large entries in flight are bounded; who waits too long has proposed nothing.
+// Large entries in flight are limited. A proposal that times out while waiting has proposed nothing.
 func TestLargeEntriesArePaced(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -504,11 +502,11 @@ func TestLargeEntriesArePaced(t *testing.T) {
 			case errors.Is(err, cluster.ErrNotLeader):
 				refused++
 			case !errors.Is(err, cluster.ErrUnknownOutcome):
-				w.t.Error(err)
+				w.t.Errorf("Propose() = %v, want ErrNotLeader or ErrUnknownOutcome", err)
 			}
 		}
 		if refused != 2 {
-			w.t.Errorf("%d of 6 MiB were refused", refused)
+			w.t.Errorf("%d of 6 proposals of 1 MiB were rejected, want 2", refused)
 		}
 		w.net.Heal()
 		w.put(1, "b=1")

@@ -9,8 +9,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// A node that is cut off while its disk has no octet left, not even those that it had kept, waits
-// for room. It takes part again when there is some.
+// A partitioned node whose disk is completely full, including its reserve, waits for space and then rejoins.
 func TestANodeWithoutAnyRoomWaits(t *testing.T) { sim.Apart(t, func() { withoutAnyRoom(t) }) }
 
 func withoutAnyRoom(t *testing.T) {
@@ -25,7 +24,7 @@ func withoutAnyRoom(t *testing.T) {
 		w.put(1, "a=1")
 		w.net.Cut("n1", "n2")
 		w.net.Cut("n1", "n3")
-		for i := range 3 { // what n1 had kept is used up as well
+		for i := range 3 { // use up n1's reserve as well
 			disks["n1"].Fill(0)
 			go func() { _ = w.try("n1", 1, fmt.Sprintf("alone%d=1", i)) }()
 			time.Sleep(time.Second)
@@ -33,16 +32,16 @@ func withoutAnyRoom(t *testing.T) {
 		disks["n1"].Fill(0)
 		w.within(10*time.Second, "another leads", func() bool { return w.leader(1, "n1") != "" })
 		w.put(1, "b=1")
-		w.net.Heal() // it hears of the new term, which it has to write down
+		w.net.Heal() // n1 learns of the new term, which it must write
 		time.Sleep(time.Minute)
 		if err := w.fatal("n1"); err != nil {
-			t.Fatalf("it ends: %v", err)
+			t.Fatalf("n1 failed with %v, want it to wait for space", err)
 		}
 		w.put(1, "c=1")
 		disks["n1"].Empty()
 		w.within(30*time.Second, "it catches up", func() bool {
 			if err := w.fatal("n1"); err != nil {
-				w.t.Fatalf("it ends when there is room: %v", err)
+				w.t.Fatalf("n1 failed with %v after space was freed, want it to catch up", err)
 			}
 			_, has := w.get("n1", 1, "c")
 			return has

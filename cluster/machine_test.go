@@ -7,20 +7,18 @@ import (
 	"quorumta/cluster"
 )
 
-// register is a machine whose entries are "key=value". It counts in the state
-// how often each entry was applied.
+// register is a state machine whose entries are "key=value". It also counts how often each key was written.
 type register struct {
 	mu      sync.Mutex
-	term    uint64 // 0: does not lead
+	term    uint64 // 0 while not the leader
 	leads   int
 	applied int
-	// A replica that is broken folds another result, or writes another value.
+	// Setting these makes the replica diverge in its results or its values.
 	result, value byte
-	// empty is what the replica says of its shard.
+	// empty makes Empty report true, unless the key "late" exists.
 	empty  bool
 	closed bool
-	// hold, where it is not nil, holds the fold of every entry until it is
-	// closed.
+	// If hold is not nil, Apply blocks until it is closed.
 	hold chan struct{}
 }
 
@@ -39,7 +37,7 @@ func (r *register) Close() {
 	r.closed = true
 }
 
-// set changes the machine while it runs.
+// set modifies the machine while it runs.
 func (r *register) set(f func(r *register)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

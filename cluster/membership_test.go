@@ -15,14 +15,13 @@ import (
 	"quorumta/cluster/control"
 )
 
-// join has a new node of that name join by a member, with an empty disk, and
-// starts it.
+// join adds a node with an empty disk through an existing member, and starts it.
 func (w *world) join(name string) {
 	w.t.Helper()
 	w.joinAs(name, false)
 }
 
-// joinAs is join for a witness, too.
+// joinAs is like join, but can add a witness.
 func (w *world) joinAs(name string, witness bool) {
 	w.t.Helper()
 	if !slices.Contains(w.names, name) {
@@ -39,7 +38,7 @@ func (w *world) joinAs(name string, witness bool) {
 	w.start(name)
 }
 
-// callMember calls a member, any but those excepted.
+// callMember calls f on the first running node that is not listed in except.
 func (w *world) callMember(f func(ctx context.Context, node *cluster.Node) error, except ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -51,7 +50,7 @@ func (w *world) callMember(f func(ctx context.Context, node *cluster.Node) error
 	return errors.New("nobody runs")
 }
 
-// remove has a member leave, and waits until it has.
+// remove removes a member and waits until it has left.
 func (w *world) remove(name string, force bool) {
 	w.t.Helper()
 	if err := w.callMember(func(ctx context.Context, node *cluster.Node) error { return node.Remove(ctx, name, force) }, name); err != nil {
@@ -68,20 +67,20 @@ func (w *world) remove(name string, force bool) {
 	m := w.nodes[name]
 	if m.stop != nil {
 		select {
-		case <-m.ended: // by itself
+		case <-m.ended: // it stops by itself
 		case <-time.After(time.Minute):
-			w.t.Fatalf("%s has left and goes on", name)
+			w.t.Fatalf("%s is still running after its removal", name)
 		}
 		m.stop = nil
 		if m.ending == nil || !strings.Contains(m.ending.Error(), name+" has left the cluster") {
-			w.t.Errorf("%s ended with: %v", name, m.ending)
+			w.t.Errorf("%s: Run() = %v, want an error saying that it has left", name, m.ending)
 		}
 	}
 	w.names = slices.DeleteFunc(w.names, func(n string) bool { return n == name })
 }
 
-// placed waits until every shard has so many voters, no others, and all of
-// them are members that run.
+// awaitPlacement waits until there are the given number of shards, each with a leader and exactly that many
+// running voters.
 func (w *world) placed(shards, voters int) {
 	w.t.Helper()
 	w.within(5*time.Minute, fmt.Sprintf("%d shards have %d voters each", shards, voters), func() bool {
@@ -106,8 +105,7 @@ func (w *world) placed(shards, voters int) {
 	})
 }
 
-// traffic proposes to all shards that take entries, one key after the other,
-// until it is stopped.
+// traffic keeps proposing new keys to any shard that accepts them, until it is stopped.
 type traffic struct {
 	*world
 	stop    context.CancelFunc
@@ -117,7 +115,7 @@ type traffic struct {
 	live   map[string]*cluster.Node
 	acked  map[string]cluster.ShardID
 	failed []error
-	pause  time.Duration // the longest without an acknowledgement
+	pause  time.Duration // the longest time without an acknowledgement
 	newest time.Time
 }
 
@@ -136,7 +134,7 @@ func (w *world) traffic() *traffic {
 	return tr
 }
 
-// look notes which nodes run now.
+// refreshNodes records which nodes are running.
 func (tr *traffic) look() {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -177,18 +175,18 @@ func (tr *traffic) one(worker, i int) {
 	}
 }
 
-// end stops the traffic and finds everything acknowledged. Where nodes have died
-// the outcome of a proposal may be unknown.
+// end stops the traffic and checks that every acknowledged entry exists. mayFail permits unknown outcomes, for
+// tests that kill nodes.
 func (tr *traffic) end(longest time.Duration, mayFail bool) {
 	tr.t.Helper()
 	tr.stop()
 	tr.workers.Wait()
 	tr.t.Logf("%d acknowledged, the longest pause %v, %d unknown", len(tr.acked), tr.pause, len(tr.failed))
 	if tr.pause > longest {
-		tr.t.Errorf("nothing was acknowledged for %v", tr.pause)
+		tr.t.Errorf("the longest pause between acknowledgements was %v, which exceeds the limit", tr.pause)
 	}
 	if len(tr.failed) > 0 && !mayFail {
-		tr.t.Errorf("proposals failed, first: %v", tr.failed[0])
+		tr.t.Errorf("Propose() = %v, want nil or ErrNotLeader", tr.failed[0])
 	}
 	for key, shard := range tr.acked {
 		found := 0
@@ -203,7 +201,7 @@ func (tr *traffic) end(longest time.Duration, mayFail bool) {
 			done()
 		}
 		if found == 0 {
-			tr.t.Errorf("%s of shard %d was acknowledged and is nowhere", key, shard)
+			tr.t.Errorf("key %s of shard %d was acknowledged, but no replica has it", key, shard)
 		}
 	}
 	for _, shard := range tr.node(tr.running()[0]).Shards() {
@@ -211,8 +209,7 @@ func (tr *traffic) end(longest time.Duration, mayFail bool) {
 	}
 }
 
-// A cluster grows from one node to five and shrinks to three, while entries
-// flow.
+// A cluster grows from one node to five and shrinks to three under load.
 func TestGrowAndShrink(t *testing.T) {
 	inWorld(t, 1, 0, func(w *world) {
 		w.put(1, "first=1")
@@ -255,8 +252,8 @@ func TestGrowAndShrink(t *testing.T) {
 	})
 }
 
-// A member that is to leave ends its sessions first, whoever asked for that, and
-// is not dropped before they have ended.
+// A leaving member closes its sessions first, whichever node received the command, and stays on the map until
+// then.
 func TestAMemberEndsItsSessionsBeforeItLeaves(t *testing.T) {
 	inWorld(t, 4, 1, func(w *world) {
 		begun, sessions := make(chan struct{}), make(chan struct{})

@@ -12,8 +12,7 @@ import (
 	"quorumta/cluster"
 )
 
-// TestNodeTellsOfItsDisk: the gauges of the store are there while a node runs, and
-// not after that.
+// The storage gauges exist while a node runs, and not afterward.
 func TestNodeTellsOfItsDisk(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	node, err := cluster.Open(cluster.Options{
@@ -46,7 +45,7 @@ func TestNodeTellsOfItsDisk(t *testing.T) {
 	cancel()
 	<-done
 	if told() {
-		t.Error("a node that has ended measures its store")
+		t.Error("the storage gauges are still exported after Run has returned")
 	}
 	if err := node.Close(); err != nil {
 		t.Error(err)

@@ -10,8 +10,8 @@ import (
 	"quorumta/cluster"
 )
 
-// A node without members is a cluster of its own: what the tests of the rooms
-// above run on, so it must be ready at once.
+// A node without members is a standalone cluster. The tests of higher layers use it, so it must be ready at
+// once.
 func TestNodeOfItsOwn(t *testing.T) {
 	node, err := cluster.Open(cluster.Options{FS: vfs.NewMem(), Log: testLog(t, "n1"), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
@@ -27,20 +27,20 @@ func TestNodeOfItsOwn(t *testing.T) {
 	for ok := false; !ok; term, ok = node.Term(1) {
 		time.Sleep(time.Millisecond)
 		if time.Since(start) > 10*time.Second {
-			t.Fatal("no office within 10 s")
+			t.Fatal("the node did not become the leader within 10s")
 		}
 	}
 	t.Log("ready after", time.Since(start))
 	results, err := node.Propose(t.Context(), 1, term, []byte("a=1"))
 	if err != nil || len(results) != 1 || results[0] != 1 {
-		t.Fatalf("Propose: %v, %v", results, err)
+		t.Fatalf("Propose() = %v, %v, want [1], nil", results, err)
 	}
 	view, done, err := node.View(1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if v, ok := view.Get([]byte("key/a")); !ok || string(v) != "1" {
-		t.Errorf("key a is %q, %t", v, ok)
+		t.Errorf("Get(key/a) = %q, %t, want 1, true", v, ok)
 	}
 	done()
 	cancel()

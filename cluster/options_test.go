@@ -9,8 +9,7 @@ import (
 	"quorumta/cluster"
 )
 
-// A cluster is founded with as many replicas of a shard as its options say,
-// and every start goes on with those of the map.
+// A new cluster takes its replication factor from the options. Later starts use the one in the cluster map.
 func TestReplicasOfANewCluster(t *testing.T) {
 	replicas := 5
 	tune := func(_ string, o *cluster.Options) { o.Replication = replicas }
@@ -36,7 +35,7 @@ func TestOptionsThatMakeNoSense(t *testing.T) {
 		o := cluster.Options{Name: "n1", FS: vfs.NewMem()}
 		tune(&o)
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", want, err)
+			t.Errorf("Open() = %v, want an error containing %q", err, want)
 		}
 	}
 }

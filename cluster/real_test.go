@@ -20,7 +20,7 @@ import (
 	"quorumta/cluster"
 )
 
-// certificates are one CA's, for each of the names.
+// certificates returns a TLS configuration for each name, all issued by one CA.
 func certificates(t *testing.T, names []string) map[string]*tls.Config {
 	t.Helper()
 	must := func(err error) {
@@ -59,11 +59,11 @@ func certificates(t *testing.T, names []string) map[string]*tls.Config {
 	return configs
 }
 
-// real runs nodes on loopback, with TLS, on this machine's disk.
+// startRealNodes runs nodes on loopback and this machine's disk.
 func real(t testing.TB, tlsOf map[string]*tls.Config, names []string) map[string]*cluster.Node {
 	t.Helper()
 	members, incarnations := map[string]string{}, map[string]string{}
-	var reserved []net.Listener // together: a port that is free again may be drawn again
+	var reserved []net.Listener // hold all ports at once, so that none is assigned twice
 	for _, name := range names {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -105,7 +105,7 @@ func real(t testing.TB, tlsOf map[string]*tls.Config, names []string) map[string
 	return nodes
 }
 
-// lead waits for who leads the shard and returns it with its term.
+// awaitLeader waits for the shard's active leader, and returns it with its term.
 func lead(t testing.TB, nodes map[string]*cluster.Node, shard cluster.ShardID) (*cluster.Node, uint64) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
@@ -119,7 +119,7 @@ func lead(t testing.TB, nodes map[string]*cluster.Node, shard cluster.ShardID) (
 	return nil, 0
 }
 
-// The same over TCP and TLS, with real time and a real disk.
+// Replication and RPCs work over TCP and TLS, in real time and on a real disk.
 func TestRealNetwork(t *testing.T) {
 	names := []string{"n1", "n2", "n3"}
 	nodes := real(t, certificates(t, names), names)
@@ -128,11 +128,11 @@ func TestRealNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := nodes["n1"].Call(t.Context(), "n3", "echo", []byte("x")); err != nil || !bytes.Equal(got, []byte("n1:x")) {
-		t.Errorf("call: %q, %v", got, err)
+		t.Errorf("Call(echo) = %q, %v, want n1:x", got, err)
 	}
 	digests, err := nodes["n2"].Digest(t.Context(), true)
 	if err != nil || digests[0].Differs() || len(digests[0].Replicas) != 3 {
-		t.Errorf("digest: %+v, %v", digests, err)
+		t.Errorf("Digest() = %+v, %v, want three equal replicas", digests, err)
 	}
 }
 

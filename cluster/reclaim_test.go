@@ -91,7 +91,7 @@ func TestSpaceComesBackWithADeadReplica(t *testing.T) {
 		w.equal(1, w.names...)
 		for _, name := range w.names {
 			if got, _ := w.get(name, 2, "waiting"); got != waiting {
-				w.t.Errorf("%s has %d of %d bytes", name, len(got), len(waiting))
+				w.t.Errorf("%s has %d bytes of the waiting value, want %d", name, len(got), len(waiting))
 			}
 		}
 	})
@@ -125,7 +125,7 @@ func TestAWitnessRetainsOnlyWhatIsMissing(t *testing.T) {
 		w.start(other)
 		w.leader(1)
 		if got, _ := w.get(other, 1, "acknowledged"); got != acknowledged {
-			w.t.Errorf("%s has %d of %d bytes", other, len(got), len(acknowledged))
+			w.t.Errorf("%s has %d bytes of the acknowledged value, want %d", other, len(got), len(acknowledged))
 		}
 		w.start(first)
 		w.awaitErased(marker, "n1", "n2", "w")
@@ -143,12 +143,12 @@ func TestARestingReplicaDropsDeliveredMail(t *testing.T) {
 		w.equal(1, w.names...)
 		full := w.names[slices.IndexFunc(w.names, func(name string) bool { return name != w.leader(1) })]
 		w.nodes[full].fs.usage.Store(&vfs.DiskUsage{AvailBytes: 6 << 20})
-		time.Sleep(2 * time.Second) // of virtual time: the others have heard of it
+		time.Sleep(2 * time.Second) // virtual time, until the others know
 		for i := range 10 {
 			w.put(1, fmt.Sprintf("mail%d=", i))
 		}
 		if mail, _ := w.get(full, 1, "mail9"); mail == "" {
-			w.t.Fatal("the replica does not rest")
+			w.t.Fatal("the replica on the full disk applied the deletion, want it to be paused")
 		}
 		w.within(time.Minute, full+" has dropped the mail", func() bool {
 			time.Sleep(time.Second)

@@ -13,7 +13,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-// A node that has died for good is removed, and another joins for it.
+// A permanently dead node is removed, and a new one joins in its place.
 func TestADeadNodeIsReplaced(t *testing.T) {
 	inWorld(t, 3, 0, func(w *world) {
 		w.put(1, "first=1")
@@ -35,8 +35,8 @@ func TestADeadNodeIsReplaced(t *testing.T) {
 	})
 }
 
-// A node that has lost its disk joins as new under its old name, and gets what
-// it lost by snapshot. What is left of its old incarnation is refused.
+// A node that has lost its disk rejoins under its old name and receives a snapshot. Its old incarnation is
+// rejected.
 func TestAWipedNodeRejoins(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.SnapshotBytes, o.TrailingBytes = 64<<10, 16<<10 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -61,7 +61,7 @@ func TestAWipedNodeRejoins(t *testing.T) {
 		folded := reg.applied
 		reg.mu.Unlock()
 		if folded >= 60 {
-			w.t.Errorf("n3 folded %d entries: no snapshot was sent", folded)
+			w.t.Errorf("n3 applied %d entries, want fewer than 60 because of a snapshot", folded)
 		}
 		w.equal(1, "n1", "n2", "n3")
 		w.stop("n3")
@@ -72,17 +72,17 @@ func TestAWipedNodeRejoins(t *testing.T) {
 		select {
 		case <-old.ended:
 		case <-time.After(time.Minute):
-			w.t.Fatal("the old incarnation goes on")
+			w.t.Fatal("the old incarnation is still running, want it to stop")
 		}
 		old.stop = nil
 		if !errors.Is(old.ending, cluster.ErrRemoved) || !strings.Contains(old.ending.Error(), "has replaced incarnation in3") {
-			w.t.Errorf("the old incarnation ended with: %v", old.ending)
+			w.t.Errorf("Run() of the old incarnation = %v, want ErrRemoved naming the replacement", old.ending)
 		}
-		w.start("n3") // and a second time, when it has kept the map
+		w.start("n3") // and again, now that it has stored the map
 		<-old.ended
 		old.stop = nil
 		if !errors.Is(old.ending, cluster.ErrRemoved) {
-			w.t.Errorf("started again it ended with: %v", old.ending)
+			w.t.Errorf("Run() after a restart = %v, want ErrRemoved", old.ending)
 		}
 		w.nodes["n3"] = now
 		w.start("n3")
@@ -91,19 +91,19 @@ func TestAWipedNodeRejoins(t *testing.T) {
 	})
 }
 
-// A name is not given away while a member of it is alive.
+// A name cannot be taken over while its member is alive.
 func TestALiveNameIsNotGivenAway(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		time.Sleep(3 * time.Second)
 		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "n2", Incarnation: "other", Address: "n2:7900", Level: newest})
 		if err == nil || !strings.Contains(err.Error(), "alive") {
-			w.t.Errorf("join as n2: %v", err)
+			w.t.Errorf("Join() as n2 = %v, want an error saying that n2 is alive", err)
 		}
 	})
 }
 
-// A token lets one node in, once, and before it expires.
+// A token admits one node, once, and only before it expires.
 func TestTokens(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		ctx := w.t.Context()
@@ -113,27 +113,27 @@ func TestTokens(t *testing.T) {
 			w.t.Fatal(err)
 		}
 		if err := w.node("n2").RedeemToken(ctx, []byte("0123456789abcdef"), x); !errors.Is(err, cluster.ErrToken) {
-			w.t.Errorf("a token that was never made: %v", err)
+			w.t.Errorf("RedeemToken(unknown) = %v, want ErrToken", err)
 		}
 		if err := w.node("n2").RedeemToken(ctx, secret, x); err != nil {
-			w.t.Errorf("redeem: %v", err)
+			w.t.Errorf("RedeemToken(valid) = %v, want nil", err)
 		}
 		x.Name, x.Address = "n5", "n5:7900"
 		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, cluster.ErrToken) {
-			w.t.Errorf("a token that was used: %v", err)
+			w.t.Errorf("RedeemToken(used) = %v, want ErrToken", err)
 		}
 		if secret, err = w.node("n3").NewToken(ctx, time.Minute); err != nil {
 			w.t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
 		if err := w.node("n3").RedeemToken(ctx, secret, x); !errors.Is(err, cluster.ErrToken) {
-			w.t.Errorf("a token that has expired: %v", err)
+			w.t.Errorf("RedeemToken(expired) = %v, want ErrToken", err)
 		}
 	})
 }
 
-// A shard that retires takes no new entries, and goes when it is empty; its
-// replicas are told and deleted. Its id is not used again.
+// A retiring shard accepts no new mail and is deleted when it is empty. Its machines are closed, and its ID is
+// not reused.
 func TestARetiredShardGoes(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.put(3, "a=1")
@@ -144,10 +144,10 @@ func TestARetiredShardGoes(t *testing.T) {
 		w.within(10*time.Second, "nobody takes mail for shard 3", func() bool {
 			return !slices.ContainsFunc(w.names, func(name string) bool { return w.node(name).Accepting(3) == nil })
 		})
-		w.put(3, "outcome=1") // what is in it is still dealt with
+		w.put(3, "outcome=1") // its queued mail is still processed
 		time.Sleep(30 * time.Second)
 		if !slices.Contains(w.node("n1").Shards(), 3) {
-			w.t.Fatal("shard 3 went with something in it")
+			w.t.Fatal("shard 3 was deleted before it was empty")
 		}
 		var regs []*register
 		for _, name := range w.names {
@@ -174,7 +174,7 @@ func TestARetiredShardGoes(t *testing.T) {
 		}
 		w.placed(3, 3)
 		if got := w.node("n1").Shards(); !slices.Equal(got, []cluster.ShardID{1, 2, 4}) {
-			w.t.Errorf("shards %v", got)
+			w.t.Errorf("Shards() = %v, want [1 2 4]", got)
 		}
 		w.put(4, "b=1")
 		for _, name := range w.names {
@@ -188,8 +188,8 @@ func TestARetiredShardGoes(t *testing.T) {
 	})
 }
 
-// Mail never waits for the control group: when that has lost its majority,
-// shards go on that have theirs, also through a restart (PROTOCOL 34).
+// Mail never waits for the control group. When that loses its quorum, shards that keep theirs continue, even
+// across a restart (PROTOCOL 34).
 func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 	inWorld(t, 1, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -207,7 +207,7 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 		for _, r := range w.node("n1").ControlStatus().Replicas {
 			inControl = append(inControl, r.Node)
 		}
-		// Three of the five go, such that some shard keeps its majority.
+		// Kill three of the five, chosen so that one shard keeps its quorum.
 		var alive cluster.ShardID
 		var dead []string
 		for _, s := range w.node("n1").Status() {
@@ -229,7 +229,7 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 		defer cancel()
 		survivor := w.running()[0]
 		if err := w.node(survivor).SetShards(ctx, 8); !errors.Is(err, cluster.ErrNotLeader) {
-			w.t.Errorf("the control group decides without a majority: %v", err)
+			w.t.Errorf("SetShards() without a quorum = %v, want ErrNotLeader", err)
 		}
 		for _, name := range w.running() {
 			w.kill(name)
@@ -240,14 +240,14 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 			w.start(name)
 		}
 		if err := w.node(survivor).SetShards(w.t.Context(), 6); err != nil {
-			w.t.Errorf("the control group does not decide again: %v", err)
+			w.t.Errorf("SetShards() with the quorum restored = %v, want nil", err)
 		}
 		w.equal(alive)
 	})
 }
 
-// A node that has no replica of a shard finds its leader all the same, and one
-// that joins survives a loss of power on its way.
+// A joining node survives repeated power losses, and finds the leaders even of shards that it does not
+// replicate.
 func TestAJoinerThatDiesOnItsWay(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		fill := strings.Repeat("x", 4<<10)
@@ -278,8 +278,8 @@ func TestAJoinerThatDiesOnItsWay(t *testing.T) {
 	})
 }
 
-// A directory that is empty, without the identity of a first start, is refused
-// with words that say what to do, and so is one whose identity is damaged.
+// An empty directory without first-start data is rejected with instructions, and so is another cluster's
+// directory.
 func TestPapersAreChecked(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
@@ -290,13 +290,13 @@ func TestPapersAreChecked(t *testing.T) {
 		o := w.options(m)
 		o.Incarnations, o.ClusterID = nil, ""
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "quorumta cluster join") {
-			w.t.Errorf("an empty directory: %v", err)
+			w.t.Errorf("Open() of an empty directory = %v, want advice to run cluster join", err)
 		}
 		m.fs = kept
 		o = w.options(m)
 		o.ClusterID = "another"
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "belongs to cluster c1") {
-			w.t.Errorf("another cluster's directory: %v", err)
+			w.t.Errorf("Open() of another cluster's directory = %v, want an error naming cluster c1", err)
 		}
 		w.start("n3")
 	})

@@ -8,8 +8,8 @@ import (
 	"quorumta/cluster"
 )
 
-// What was proposed before a shard was sealed may come in after its leader has
-// found it empty: the shard does not go before that is dealt with.
+// An entry proposed before the seal may be applied after the leader has found the shard empty. The shard must
+// not be deleted then.
 func TestAShardWaitsForWhatIsOnItsWay(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(2, "a=1")
@@ -29,7 +29,7 @@ func TestAShardWaitsForWhatIsOnItsWay(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		if shards := w.node("n1").Shards(); !slices.Contains(shards, 2) {
-			w.t.Error("shard 2 went while an entry was on its way into it")
+			w.t.Error("shard 2 was deleted while an entry was in flight")
 		}
 		close(hold)
 		<-proposed
@@ -39,13 +39,13 @@ func TestAShardWaitsForWhatIsOnItsWay(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.put(2, "outcome=1")
 		if err := w.node("n2").Accepting(2); err == nil {
-			w.t.Error("shard 2 retires and takes new mail")
+			w.t.Error("Accepting(2) = nil for a retiring shard, want an error")
 		}
 		for _, name := range w.names {
 			m := w.nodes[name]
 			m.mu.Lock()
 			if !slices.Contains(w.node(name).Shards(), cluster.ShardID(2)) {
-				w.t.Errorf("shard 2 is gone on %s", name)
+				w.t.Errorf("shard 2 is missing on %s, want it to remain", name)
 			}
 			m.mu.Unlock()
 		}

@@ -11,7 +11,7 @@ import (
 	"quorumta/cluster"
 )
 
-// Where a node acknowledges mail otherwise than the others, every node says who has what.
+// If one node's cluster.acknowledge differs, the metric shows each node's value.
 func TestSettingsThatDiffer(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	tune := func(name string, o *cluster.Options) {
@@ -31,11 +31,11 @@ func TestSettingsThatDiffer(t *testing.T) {
 				setting, _ := g.DataPoints[0].Attributes.Value(attribute.Key("setting"))
 				values, _ := g.DataPoints[0].Attributes.Value(attribute.Key("values"))
 				if len(g.DataPoints) != 1 || setting.AsString() != "cluster.acknowledge" || values.AsString() != "zones (n1, n2), majority (n3)" {
-					w.t.Errorf("the metric says %+v", g.DataPoints)
+					w.t.Errorf("data points = %+v, want one for cluster.acknowledge with each node's value", g.DataPoints)
 				}
 				return
 			}
 		}
-		w.t.Error("no metric says that settings differ")
+		w.t.Error("the metric quorumta_raft_settings_differ is missing")
 	})
 }

@@ -18,32 +18,31 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// newest is the newest level of the format.
+// newest is the newest format version.
 const newest = 7
 
-// world is a cluster in one bubble.
+// world is a simulated cluster in one synctest bubble.
 type world struct {
 	t      *testing.T
 	net    *sim.Network
 	names  []string
 	nodes  map[string]*machine
 	shards int
-	tune   func(name string, o *cluster.Options) // nil: as they are
+	tune   func(name string, o *cluster.Options) // may be nil
 	joined int
-	depart func(context.Context) error // of the node that is started next; nil: none
-	// dead are processes that were killed. They run on for a moment, and nobody hears them.
+	depart func(context.Context) error // the OnLeaving function for the next node to start, or nil
+	// dead holds the killed nodes. They keep running briefly, disconnected from the network.
 	dead sync.Map
 }
 
-// machine is one machine of the world: what survives its process, and that.
+// machine is one simulated machine: its disk and its current process.
 type machine struct {
 	name string
-	// incarnation is drawn anew for a node that joins; joins: its first start is
-	// not the cluster's.
+	// incarnation is new for each joining node. joins is set if the node is not an initial member.
 	incarnation string
 	joins       bool
 	witness     bool
-	bare        bool // it has used up what init prepared
+	bare        bool // it has consumed the first-start data from init
 	fs          *memDisk
 	node        *cluster.Node
 	regs        map[cluster.ShardID]*register
@@ -54,15 +53,14 @@ type machine struct {
 	ending      error // what Run returned
 }
 
-// inWorld runs f with a cluster of so many nodes and shards; at its end the
-// nodes that still run are stopped, and the bubble proves that nothing of
-// them is left.
+// inWorld runs f with a cluster of the given numbers of nodes and shards. It then stops the nodes, and
+// synctest checks that no goroutine remains.
 func inWorld(t *testing.T, nodes, shards int, f func(w *world)) {
 	t.Helper()
 	inTunedWorld(t, nodes, shards, nil, f)
 }
 
-// inTunedWorld is inWorld with other options.
+// inTunedWorld is like inWorld, but lets tune adjust each node's options.
 func inTunedWorld(t *testing.T, nodes, shards int, tune func(name string, o *cluster.Options), f func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -121,7 +119,7 @@ func (w *world) options(m *machine) cluster.Options {
 	return o
 }
 
-// start opens and runs the node; it must succeed.
+// start opens and runs the node, and fails the test on error.
 func (w *world) start(name string) {
 	w.t.Helper()
 	m := w.nodes[name]
@@ -145,7 +143,7 @@ func (w *world) start(name string) {
 	m.stop = cancel
 	go func() {
 		defer close(m.ended)
-		// A node that is killed before it listens fails to.
+		// A node that is killed before it listens returns ENETDOWN.
 		err := node.Run(ctx)
 		m.mu.Lock()
 		m.ending = err
@@ -159,7 +157,7 @@ func (w *world) start(name string) {
 	}()
 }
 
-// stop ends the node in good order.
+// stop shuts the node down cleanly.
 func (w *world) stop(name string) {
 	if m := w.nodes[name]; m.stop != nil {
 		m.stop()
@@ -168,12 +166,10 @@ func (w *world) stop(name string) {
 	}
 }
 
-// kill ends the node as kill -9 and a power loss would: its connections are
-// reset, its disk keeps what was synced.
+// kill simulates a power loss: the node's connections are reset, and its disk keeps only synced data.
 func (w *world) kill(name string) { w.die(name)() }
 
-// die is kill without waiting for the end of what is dead already: nobody
-// hears it any more, and its disk is another's. The function it returns does.
+// die is like kill, but does not wait for the disconnected process to exit. The returned function does.
 func (w *world) die(name string) (bury func()) {
 	m := w.nodes[name]
 	w.dead.Store(m.node, true)
@@ -188,16 +184,15 @@ func (w *world) die(name string) (bury func()) {
 	}
 }
 
-// node is the node of that name.
+// node returns the named node.
 func (w *world) node(name string) *cluster.Node { return w.nodes[name].node }
 
-// running are the names of the nodes that run.
+// running returns the names of the running nodes.
 func (w *world) running() []string {
 	return slices.DeleteFunc(slices.Clone(w.names), func(n string) bool { return w.nodes[n].stop == nil })
 }
 
-// leader waits for a node that holds the office of the shard and is not one of
-// the excepted.
+// leader waits for an active leader of the shard that is not listed in except, and returns its name.
 func (w *world) leader(shard cluster.ShardID, except ...string) string {
 	w.t.Helper()
 	var found string
@@ -213,7 +208,7 @@ func (w *world) leader(shard cluster.ShardID, except ...string) string {
 	return found
 }
 
-// within waits until the condition holds.
+// within waits until the condition is true, and fails the test after d.
 func (w *world) within(d time.Duration, what string, condition func() bool) {
 	w.t.Helper()
 	for end := time.Now().Add(d); ; {
@@ -221,7 +216,7 @@ func (w *world) within(d time.Duration, what string, condition func() bool) {
 			return
 		}
 		if time.Now().After(end) {
-			w.t.Fatalf("after %s still not: %s\n%s", d, what, w.describe())
+			w.t.Fatalf("timed out after %s waiting until: %s\n%s", d, what, w.describe())
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -235,8 +230,7 @@ func (w *world) describe() string {
 	return text
 }
 
-// put proposes on whoever leads until it succeeds, as a queue would with an
-// entry that may be repeated.
+// put proposes an entry until some node acknowledges it. The entry may be applied more than once.
 func (w *world) put(shard cluster.ShardID, entry string) {
 	w.t.Helper()
 	w.within(30*time.Second, "put "+entry, func() bool {
@@ -249,7 +243,7 @@ func (w *world) put(shard cluster.ShardID, entry string) {
 	})
 }
 
-// try proposes once on the node.
+// try proposes an entry once on the node.
 func (w *world) try(name string, shard cluster.ShardID, entry string) error {
 	return tryOn(w.node(name), shard, entry)
 }
@@ -280,8 +274,8 @@ func (w *world) get(name string, shard cluster.ShardID, key string) (string, boo
 	return string(v), ok
 }
 
-// equal waits until the replicas on these nodes can be compared, and finds all
-// that can be equal.
+// equal waits until the replicas on the given nodes can be compared, and fails the test if any replicas
+// differ.
 func (w *world) equal(shard cluster.ShardID, on ...string) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -301,7 +295,7 @@ func (w *world) equal(shard cluster.ShardID, on ...string) {
 	})
 }
 
-// testLog logs to the test, where it is wanted.
+// testLog returns a logger that writes to the test log in verbose mode.
 func testLog(t testing.TB, name string) *slog.Logger {
 	if !testing.Verbose() {
 		return slog.New(slog.DiscardHandler)

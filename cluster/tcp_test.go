@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Both ends of a connection between nodes use CUBIC, where it may be chosen, whatever
-// the system's default is.
+// Both ends of a connection between nodes use CUBIC if it is allowed, whatever the system's default is.
 func TestNodesUseCUBIC(t *testing.T) {
 	l, err := tcp{}.Listen("127.0.0.1:0")
 	if err != nil {
@@ -45,13 +44,12 @@ func TestNodesUseCUBIC(t *testing.T) {
 			t.Skipf("CUBIC may not be chosen here: %v", refused)
 		}
 		if has = strings.TrimRight(has, "\x00"); has != "cubic" {
-			t.Errorf("%s uses %s", c.LocalAddr(), has)
+			t.Errorf("congestion control of %s = %s, want cubic", c.LocalAddr(), has)
 		}
 	}
 }
 
-// A connection goes on with BBR where it has to send again all the time, however much its
-// lines carry, and not for a burst that was too much, nor within a room.
+// A connection counts as lossy if it retransmits constantly, but not after a few losses or on a local network.
 func TestLossyLines(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -66,7 +64,7 @@ func TestLossyLines(t *testing.T) {
 	} {
 		i := &unix.TCPInfo{Data_segs_out: c.sent, Total_retrans: c.again, Min_rtt: uint32(c.way.Microseconds())}
 		if got := isLossy(i); got != c.lossy {
-			t.Errorf("%s: %v", c.name, got)
+			t.Errorf("%s: isLossy() = %v, want %v", c.name, got, c.lossy)
 		}
 	}
 }

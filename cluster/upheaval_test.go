@@ -12,9 +12,8 @@ import (
 	"quorumta/cluster/control"
 )
 
-// Members join, leave, lose power and lose their disks by a schedule that a
-// seed repeats, under load. Nothing acknowledged is lost, no two nodes hold one
-// office, and in the end every shard is where it should be.
+// Under load, a seeded schedule makes members join, leave, lose power and lose their disks. No acknowledged
+// entry is lost, no shard has two active leaders, and placement converges.
 func TestUpheaval(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -48,7 +47,7 @@ func (u *upheaval) run() {
 	}
 }
 
-// settle waits until the map is as it should be, all running.
+// settle waits until every shard has its full set of running voters.
 func (u *upheaval) settle() {
 	want := min(3, (len(u.names)+1)/2*2-1)
 	u.placed(len(u.names), want)
@@ -57,17 +56,17 @@ func (u *upheaval) settle() {
 func (u *upheaval) step() {
 	a, b := u.names[u.rand.IntN(len(u.names))], u.names[u.rand.IntN(len(u.names))]
 	switch u.rand.IntN(8) {
-	case 0, 1: // a node more
+	case 0, 1: // add a node
 		if len(u.names) < 6 {
 			u.t.Log("join")
 			u.join(fmt.Sprintf("m%d", u.rand.IntN(1000)))
 		}
-	case 2: // one less
+	case 2: // remove a node
 		if len(u.names) > 3 {
 			u.t.Log("remove ", a)
 			u.remove(a, false)
 		}
-	case 3: // a disk is lost, where every shard has three replicas
+	case 3: // wipe a disk, once every shard has three replicas
 		if len(u.names) >= 3 {
 			u.settle()
 			u.t.Log("wipe ", a)
@@ -76,13 +75,13 @@ func (u *upheaval) step() {
 			time.Sleep(3 * time.Second)
 			u.join(a)
 		}
-	case 4: // power is lost in one
+	case 4: // one node loses power
 		u.t.Log("kill ", a)
 		u.kill(a)
 		u.tr.look()
 		time.Sleep(time.Duration(u.rand.IntN(6000)) * time.Millisecond)
 		u.start(a)
-	case 5: // power is lost everywhere
+	case 5: // all nodes lose power
 		u.t.Log("kill all")
 		for _, name := range u.names {
 			u.kill(name)
@@ -95,7 +94,7 @@ func (u *upheaval) step() {
 		u.net.Cut(a, b)
 		time.Sleep(time.Duration(u.rand.IntN(4000)) * time.Millisecond)
 		u.net.Heal()
-	case 7: // the number of shards goes up and down
+	case 7: // change the number of shards and back
 		u.t.Log("shards")
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
@@ -107,7 +106,7 @@ func (u *upheaval) step() {
 	u.one()
 }
 
-// one looks that no two nodes hold an office, and that the map is sound.
+// checkSingleLeaders fails the test if a shard has two active leaders.
 func (u *upheaval) one() {
 	holders := map[control.ShardID][]string{}
 	for _, name := range u.running() {
@@ -119,7 +118,7 @@ func (u *upheaval) one() {
 	}
 	for shard, names := range holders {
 		if len(names) > 1 {
-			u.t.Errorf("shard %d: %v hold the office at once", shard, slices.Sorted(slices.Values(names)))
+			u.t.Errorf("shard %d has the active leaders %v, want at most one", shard, slices.Sorted(slices.Values(names)))
 		}
 	}
 }

@@ -16,9 +16,8 @@ import (
 	"quorumta/cluster/store"
 )
 
-// An entry whose fold panics stops its shard on one node after the other, until
-// too few are left to elect a leader, and nothing else; the cluster decides to
-// skip it, and the shard goes on (PROTOCOL 22).
+// A panicking entry stops its shard on one node after another until no quorum remains, but affects no other
+// shard. After it is skipped, the shard continues (PROTOCOL 22).
 func TestAPoisonousEntryIsSkipped(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(1, "a=1")
@@ -30,17 +29,17 @@ func TestAPoisonousEntryIsSkipped(t *testing.T) {
 		w.put(2, "b=1")
 		index := w.node(leader).Status()[0].Applied + 1
 		if !strings.Contains(w.stopped(leader), "panicked") {
-			w.t.Errorf("it stopped with: %s", w.stopped(leader))
+			w.t.Errorf("Stopped = %s, want it to mention the panic", w.stopped(leader))
 		}
-		time.Sleep(time.Second) // that all have heard of it
+		time.Sleep(time.Second) // until all nodes have the report
 		if err := w.node("n2").Skip(w.t.Context(), 1, index-1, false); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("%s at entry %d", leader, index)) {
-			w.t.Errorf("skip another entry: %v", err)
+			w.t.Errorf("Skip() of another entry = %v, want an error naming the entry at which the leader stopped", err)
 		}
 		if err := w.node("n2").Skip(w.t.Context(), 1, index, false); err != nil {
 			w.t.Fatal(err)
 		}
 		w.put(1, "c=1")
-		w.kill("n3") // it must skip the entry again, for it has lost its state
+		w.kill("n3") // it loses its state, and must skip the entry again
 		w.start("n3")
 		w.put(1, "d=1")
 		w.within(20*time.Second, "n3 has it", func() bool { _, ok := w.get("n3", 1, "d"); return ok })
@@ -48,8 +47,7 @@ func TestAPoisonousEntryIsSkipped(t *testing.T) {
 	})
 }
 
-// An upgrade is finished only as far as all members know, and no older program
-// comes in afterwards.
+// The format version is raised only to what all members support, and an older binary cannot start afterward.
 func TestFinishingAnUpgrade(t *testing.T) {
 	level := map[string]int{"n1": 1, "n2": 1, "n3": 1}
 	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
@@ -75,15 +73,15 @@ func TestFinishingAnUpgrade(t *testing.T) {
 		w.stop("n3")
 		level["n3"] = 1
 		if _, err := cluster.Open(w.options(w.nodes["n3"])); err == nil || !strings.Contains(err.Error(), "upgrade quorumta on this node") {
-			w.t.Errorf("an old program: %v", err)
+			w.t.Errorf("Open() with an older binary = %v, want advice to upgrade", err)
 		}
 		level["n3"] = 2
 		w.start("n3")
 	})
 }
 
-// A new cluster writes what all its founders know, and its nodes what every
-// program knows until all have said.
+// A new cluster uses the newest format version that all initial members support, and version 0 until all have
+// reported theirs.
 func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
 	level := map[string]int{"n1": 3, "n2": 2, "n3": 3}
 	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
@@ -92,7 +90,7 @@ func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
 		w.put(1, "a=1")
 		time.Sleep(10 * time.Second)
 		if got := w.node("n1").Map().Level; got != 0 {
-			w.t.Errorf("before n2 has said what it knows the level is %d", got)
+			w.t.Errorf("Level before n2 has reported = %d, want 0", got)
 		}
 		w.start("n2")
 		w.within(20*time.Second, "the level is 2", func() bool { return w.node("n3").Map().Level == 2 && w.node("n2").Map().Level == 2 })
@@ -100,8 +98,8 @@ func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
 	})
 }
 
-// All nodes have got new addresses while they were down; each knows them from
-// its configuration alone, and the map learns them.
+// All nodes get new addresses while they are down. They find each other through their configuration, and
+// update the cluster map.
 func TestAllNodesMove(t *testing.T) {
 	moved := false
 	tune := func(name string, o *cluster.Options) {
@@ -134,7 +132,7 @@ func TestAllNodesMove(t *testing.T) {
 	})
 }
 
-// A cluster from before there was a map draws its first one from what it has.
+// A cluster created before cluster maps existed derives its first one from its replicas.
 func TestAClusterWithoutAMapGetsOne(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(2, "a=1")
@@ -153,7 +151,7 @@ func TestAClusterWithoutAMapGetsOne(t *testing.T) {
 	})
 }
 
-// age makes the node's data that of an older version, with so many shards.
+// downgradeData converts the node's data to the format without a cluster map, with the given number of shards.
 func (w *world) age(name string, shards int) {
 	w.t.Helper()
 	m := w.nodes[name]
@@ -181,8 +179,7 @@ func (w *world) age(name string, shards int) {
 	m.bare = true
 }
 
-// A replica that was found damaged is refused alone, and made anew from the
-// others while the node's other shards go on.
+// A damaged replica is rebuilt from the others, while the node's other shards continue.
 func TestADamagedReplicaIsMadeAnew(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		for i := range 20 {
@@ -204,7 +201,7 @@ func TestADamagedReplicaIsMadeAnew(t *testing.T) {
 		}
 		w.start("n2")
 		if s := w.stopped("n2"); !strings.Contains(s, "000007.sst") {
-			w.t.Errorf("shard 1 says on n2: %q", s)
+			w.t.Errorf("Stopped of shard 1 on n2 = %q, want it to name the damaged file", s)
 		}
 		w.put(2, "b=1")
 		w.within(time.Minute, "n2 has shard 1 again", func() bool {
@@ -217,8 +214,7 @@ func TestADamagedReplicaIsMadeAnew(t *testing.T) {
 	})
 }
 
-// A replica that has lost what it had says so, does not vote, and is made anew
-// from the others by itself.
+// A replica that has lost its data reports that, does not vote, and is rebuilt automatically.
 func TestALostReplicaIsMadeAnew(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		for i := range 20 {

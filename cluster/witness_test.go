@@ -12,7 +12,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-// withWitness runs f with two nodes that have mail, and a witness.
+// withWitness runs f with two full nodes and a witness.
 func withWitness(t *testing.T, tune func(name string, o *cluster.Options), f func(w *world)) {
 	t.Helper()
 	inTunedWorld(t, 2, 0, tune, func(w *world) {
@@ -24,15 +24,14 @@ func withWitness(t *testing.T, tune func(name string, o *cluster.Options), f fun
 	})
 }
 
-// Two nodes and a witness bear the death of either node, and nothing that was acknowledged is
-// lost (PROTOCOL 48).
+// Two nodes and a witness survive the loss of any one, without losing acknowledged entries (PROTOCOL 48).
 func TestTwoNodesAndAWitness(t *testing.T) {
 	withWitness(t, nil, func(w *world) {
 		if len(w.nodes["w"].regs) > 0 {
-			w.t.Error("the witness folds")
+			w.t.Error("the witness has state machines, want none")
 		}
 		if _, _, err := w.node("w").View(1); !errors.Is(err, cluster.ErrNoSuchShard) {
-			w.t.Errorf("the witness shows a state: %v", err)
+			w.t.Errorf("View(1) on the witness = %v, want ErrNoSuchShard", err)
 		}
 		time.Sleep(5 * time.Second)
 		tr := w.traffic()
@@ -53,8 +52,8 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 	})
 }
 
-// A witness cuts its log at a bound. What it has no more it cannot give: then the mail waits
-// for the node that has it, and nobody takes the witness's empty state for a queue.
+// A witness's log is limited. If it has discarded entries that a replica lacks, the shard waits for the node
+// that has them, and never adopts the witness's empty state.
 func TestAWitnessDoesNotGiveWhatItHasNot(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.SnapshotBytes, o.TrailingBytes = 64<<10, 128<<10 }
 	withWitness(t, tune, func(w *world) {
@@ -70,13 +69,13 @@ func TestAWitnessDoesNotGiveWhatItHasNot(t *testing.T) {
 			return slices.ContainsFunc(w.node(first).Nodes(), func(x cluster.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.Lacking, other) })
 		}
 		if !lacking() {
-			w.t.Errorf("nobody is told that %s lacks what the witness has no more: %+v", other, w.node(first).Nodes())
+			w.t.Errorf("the witness does not list %s as lacking entries: Nodes() = %+v", other, w.node(first).Nodes())
 		}
 		w.kill(first)
 		w.start(other)
 		time.Sleep(time.Minute)
 		if _, ok := w.node(other).Term(1); ok {
-			w.t.Fatalf("%s leads without what was acknowledged", other)
+			w.t.Fatalf("%s became the leader although it lacks acknowledged entries", other)
 		}
 		w.start(first)
 		w.put(1, "after=1")
@@ -90,14 +89,14 @@ func TestAWitnessDoesNotGiveWhatItHasNot(t *testing.T) {
 	})
 }
 
-// A witness is replaced by another one, goes when a third node comes that has mail, and its
-// data are no mail node's.
+// A witness can be replaced, gives up its replicas when a third full node joins, and cannot turn into a full
+// node.
 func TestAWitnessIsReplaced(t *testing.T) {
 	withWitness(t, nil, func(w *world) {
 		tr := w.traffic()
 		w.joinAs("v", true)
 		time.Sleep(10 * time.Second)
-		w.placed(2, 3) // never two in a shard
+		w.placed(2, 3) // a shard never has two witnesses
 		w.remove("w", false)
 		w.placed(2, 3)
 		w.join("n3")
@@ -113,7 +112,7 @@ func TestAWitnessIsReplaced(t *testing.T) {
 		o := w.options(w.nodes["v"])
 		o.Witness = false
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "belongs to a witness") {
-			w.t.Errorf("its data are opened as a mail node's: %v", err)
+			w.t.Errorf("Open() of a witness's directory as a full node = %v, want an error", err)
 		}
 		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "x", Address: "x:1", Level: newest, Witness: true})
 		if err != nil {
@@ -121,7 +120,7 @@ func TestAWitnessIsReplaced(t *testing.T) {
 		}
 		err = w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "y", Address: "x:1", Level: newest})
 		if err == nil || !strings.Contains(err.Error(), "is a witness") {
-			w.t.Errorf("a witness comes back as a mail node: %v", err)
+			w.t.Errorf("Join() of a witness as a full node = %v, want an error", err)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// inZones is inWorld with a node in each of the zones.
+// inZones is like inWorld, with one node per element of zones.
 func inZones(t *testing.T, zones []string, shards int, f func(w *world)) {
 	t.Helper()
 	inTunedWorld(t, len(zones), shards, func(name string, o *cluster.Options) {
@@ -21,7 +21,7 @@ func inZones(t *testing.T, zones []string, shards int, f func(w *world)) {
 	}, f)
 }
 
-// noise is a value that no packing makes shorter.
+// noise returns a random string of the given size.
 func noise(size int) string {
 	var b strings.Builder
 	for b.Len() < size {
@@ -30,13 +30,13 @@ func noise(size int) string {
 	return b.String()
 }
 
-// With two replicas in each of two zones and one in a third, an entry goes once to each other
-// zone; and every replica has it, also when the one that others get it from has died.
+// With two replicas in each of two zones and one in a third, an entry is sent to each other zone only once.
+// Every replica receives it even if its zone's carrier dies.
 func TestEntriesGoToEachZoneOnce(t *testing.T) {
 	zones := []string{"a", "a", "b", "b", "c"}
 	inZones(t, zones, 1, func(w *world) {
 		var mu sync.Mutex
-		sent := map[string]int{} // from zone to zone
+		sent := map[string]int{} // bytes by source and destination zone
 		for i, name := range w.names {
 			w.net.Delay(name, func(s sim.Sent) time.Duration {
 				from := zones[s.From[1]-'1']
@@ -50,7 +50,7 @@ func TestEntriesGoToEachZoneOnce(t *testing.T) {
 			})
 		}
 		w.put(1, "first=1")
-		time.Sleep(20 * time.Second) // leads rest, and all know how far they are from each other
+		time.Sleep(20 * time.Second) // until leadership is stable and latencies are measured
 		const size, count = 50_000, 20
 		leader := w.leader(1)
 		here := zones[leader[1]-'1']
@@ -62,14 +62,14 @@ func TestEntriesGoToEachZoneOnce(t *testing.T) {
 			began := time.Now()
 			w.put(1, fmt.Sprintf("k%d=%s", i, value))
 			if took := time.Since(began); took > 35*time.Millisecond {
-				t.Errorf("an entry takes %v over a round trip of 20 ms", took)
+				t.Errorf("a commit took %v over a round trip of 20ms, want at most 35ms", took)
 			}
 		}
 		time.Sleep(time.Second)
 		mu.Lock()
 		for way, n := range sent {
 			if share := float64(n) / size / count; strings.HasPrefix(way, here) && share > 0.9 || !strings.HasPrefix(way, here) && share > 0.1 {
-				t.Errorf("%s to %s: %.2f bytes for each of an entry", way[:1], way[1:], share)
+				t.Errorf("zone %s sent zone %s %.2f bytes per entry byte, want at most 0.9 from the leader's zone and 0.1 otherwise", way[:1], way[1:], share)
 			}
 		}
 		mu.Unlock()

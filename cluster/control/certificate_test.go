@@ -9,7 +9,8 @@ import (
 	"quorumta/cluster/control"
 )
 
-// fold applies what was decided, which must fit.
+// applyDecision applies a decision's events, passing the change and the map through their encodings. It fails
+// the test on any error.
 func fold(t *testing.T, m control.Map, events []control.Event, err error) control.Map {
 	t.Helper()
 	if err != nil {
@@ -25,7 +26,7 @@ func fold(t *testing.T, m control.Map, events []control.Event, err error) contro
 	}
 	next, err := m.Apply(m.Version+1, decoded)
 	if err != nil {
-		t.Fatalf("%s: %v", change, err)
+		t.Fatalf("Apply(%s) = %v, want nil", change, err)
 	}
 	if next, err = control.DecodeMap(next.Encode()); err != nil {
 		t.Fatal(err)
@@ -33,7 +34,7 @@ func fold(t *testing.T, m control.Map, events []control.Event, err error) contro
 	return next
 }
 
-// three is a cluster of three members whose programs know the level.
+// threeMemberMap returns a cluster of three members that support the given format version.
 func three(t *testing.T, level int) control.Map {
 	t.Helper()
 	var members []control.Member
@@ -46,8 +47,7 @@ func three(t *testing.T, level int) control.Map {
 
 func nobody(string) bool { return false }
 
-// A name that was freed and taken again is not opened by its first owner's certificate,
-// whichever program signed that.
+// After a name is reused, its previous owner's certificate is rejected, whichever version issued it.
 func TestCertificateOfAnEarlierMember(t *testing.T) {
 	for what, old := range map[string]control.Certificate{
 		"naming its incarnation":  {Name: "n3", Incarnation: "i-n3", Issued: 100},
@@ -57,45 +57,44 @@ func TestCertificateOfAnEarlierMember(t *testing.T) {
 	} {
 		m := three(t, 7)
 		if !old.Person && old.Incarnation != "i-n33" && !m.Admits(old) {
-			t.Errorf("%s: a member is not admitted", what)
+			t.Errorf("%s: Admits() = false for a member, want true", what)
 		}
 		m = fold(t, m, []control.Event{{Kind: control.Left, Name: "n3"}}, nil)
 		if m.Admits(old) {
-			t.Errorf("%s: who was removed is admitted", what)
+			t.Errorf("%s: Admits() = true after removal, want false", what)
 		}
 		events, err := m.Join(control.Member{Name: "n3", Incarnation: "new", Address: "n9:1", Level: 7, Certified: "new", Issued: 500}, nobody)
 		m = fold(t, m, events, err)
 		if m.Admits(old) {
-			t.Errorf("%s: admitted again when the name was taken", what)
+			t.Errorf("%s: Admits() = true after the name was reused, want false", what)
 		}
 		for _, good := range []control.Certificate{{Name: "n3", Incarnation: "new", Issued: 500}, {Name: "n3", Issued: 600}} {
 			if !m.Admits(good) {
-				t.Errorf("%+v of the new member is not admitted", good)
+				t.Errorf("Admits(%+v) = false for the new member, want true", good)
 			}
 		}
 	}
 }
 
-// A member of a cluster that was upgraded goes on with the certificate that it has, and
-// from then on an older one of the name does not count.
+// After an upgrade, a member keeps using its certificate, and older certificates for its name are rejected.
 func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	m := three(t, 6)
 	own := control.Member{Name: "n3", Incarnation: "i-n3", Address: "n3:1", Level: 7, Issued: 300}
 	events, err := m.Announce(own)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") {
-		t.Fatalf("older programs are told what they do not know: %s, %v", text, err)
+		t.Fatalf("Announce() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
 	m = fold(t, m, events, err)
 	events, err = m.Join(control.Member{Name: "n4", Incarnation: "i-n4", Address: "n4:1", Level: 7, Certified: "i-n4", Issued: 400}, nobody)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") || strings.Contains(string(text), "certified") {
-		t.Fatalf("older programs are told what they do not know: %s, %v", text, err)
+		t.Fatalf("Join() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
 	if m.Says(own) {
-		t.Error("the member tells again and again what cannot be recorded yet")
+		t.Error("Says() = true for details that the format version cannot record, want false")
 	}
 	m = fold(t, m, []control.Event{{Kind: control.Upgraded, Count: 7}}, nil)
 	if !m.Says(own) || !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
-		t.Error("the certificate does not count until it is recorded")
+		t.Error("after the upgrade, want Says() and Admits() to be true until the certificate is recorded")
 	}
 	events, err = m.Announce(own)
 	m = fold(t, m, events, err)
@@ -104,24 +103,24 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 		{Name: "n3", Incarnation: "i-n3"}: true, {Name: "n3", Incarnation: "other", Issued: 900}: false,
 	} {
 		if m.Admits(c) != want {
-			t.Errorf("%+v: admitted is %v", c, !want)
+			t.Errorf("Admits(%+v) = %v, want %v", c, !want, want)
 		}
 	}
-	// Wiped, it comes back by what it has; that ends when it runs with a new one.
+	// After a wipe it rejoins with its old certificate, which is valid until it announces a new one.
 	back := control.Member{Name: "n3", Incarnation: "second", Address: "n3:1", Level: 7, Issued: 300}
 	events, err = m.Join(back, nobody)
 	m = fold(t, m, events, err)
 	if !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
-		t.Error("the certificate that was shown does not count")
+		t.Error("Admits() = false for the certificate used to rejoin, want true")
 	}
 	back.Certified, back.Issued = "second", 800
 	if !m.Says(back) {
-		t.Error("the new certificate is not told")
+		t.Error("Says() = false for a renewed certificate, want true")
 	}
 	events, err = m.Announce(back)
 	m = fold(t, m, events, err)
 	if m.Admits(control.Certificate{Name: "n3", Issued: 300}) || !m.Admits(control.Certificate{Name: "n3", Incarnation: "second", Issued: 800}) || m.Says(back) {
-		t.Error("the certificate of the lost life still counts, or the new one does not")
+		t.Error("after the renewal, want only the new certificate admitted and nothing left to announce")
 	}
 }
 
@@ -136,48 +135,48 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	role := func(c control.Certificate, hash string) control.Role { return m.RoleOf(c, []byte(hash), now) }
 	first, anna := control.Certificate{Name: "admin", Issued: 5_000}, control.Certificate{Name: "anna", Person: true}
 	if role(first, "x") != control.Administer || role(control.Certificate{Name: "n1"}, "x") != control.Administer {
-		t.Error("the first administrator, or a member, has lost rights")
+		t.Error("RoleOf() is not admin for the first administrator or for a member")
 	}
 	if role(anna, "a") != "" || role(control.Certificate{Name: "mx.example"}, "x") != "" {
-		t.Error("a right that nobody gave")
+		t.Error("RoleOf() returned a role that was never granted")
 	}
 	give("anna", control.Operate, "a", false)
 	give("anna", control.Look, "t", true)
 	if role(anna, "a") != control.Operate || role(anna, "t") != "" || m.RoleByHash([]byte("t"), true, now).Role != control.Look {
-		t.Error("the roles are not as they were given")
+		t.Error("RoleOf() or RoleByHash() does not match the granted roles")
 	}
 	if late := time.Unix(20_000, 0); m.RoleOf(anna, []byte("a"), late) != "" || m.RoleByHash([]byte("t"), true, late).Role != "" {
-		t.Error("a right does not expire")
+		t.Error("RoleOf() or RoleByHash() returned a role after its expiry")
 	}
 	for _, bad := range []control.Access{
 		{Name: "n1", Role: control.Look, Hash: []byte("1"), Expires: 20_000}, {Name: "bob", Role: "root", Hash: []byte("1"), Expires: 20_000},
 		{Name: "bob", Role: control.Look, Expires: 20_000}, {Name: "bob", Role: control.Look, Hash: []byte("1"), Expires: 10_000},
 	} {
 		if events, err := m.Grant(bad, now); err == nil {
-			t.Errorf("%+v is given: %v", bad, events)
+			t.Errorf("Grant(%+v) = %v, want an error", bad, events)
 		}
 	}
 	events, err := m.Revoke("Anna", "boss", now)
 	m = fold(t, m, events, err)
 	if role(anna, "a") != "" || m.RoleByHash([]byte("t"), true, now).Role != "" {
-		t.Error("a right stays that was taken away")
+		t.Error("RoleOf() or RoleByHash() returned a role after Revoke()")
 	}
 	events, err = m.Revoke("admin", "boss", now)
 	m = fold(t, m, events, err)
 	if role(first, "x") != "" || role(control.Certificate{Name: "admin", Issued: 10_001}, "x") != control.Administer {
-		t.Error("the first administrator's certificate is not told from a later one")
+		t.Error("after Revoke(admin), want the old certificate rejected and a later one accepted")
 	}
 	if _, err := m.Revoke("anna", "boss", now); err == nil {
-		t.Error("who has no rights loses them")
+		t.Error("Revoke() of a name without access succeeded, want an error")
 	}
 	for _, pair := range [][2]control.Role{{control.Look, control.Operate}, {control.Operate, control.Administer}, {"", control.Look}, {"x", control.Look}} {
 		if pair[0].Includes(pair[1]) || !pair[1].Includes(pair[1]) {
-			t.Errorf("%q includes %q", pair[0], pair[1])
+			t.Errorf("Includes() is wrong for %q and %q: want only the second to include the second", pair[0], pair[1])
 		}
 	}
 }
 
-// A survivor that becomes a cluster of its own lets nobody in who had lost the right.
+// A cluster recovered from one survivor still rejects revoked certificates.
 func TestRightsOutliveTheMajority(t *testing.T) {
 	now := time.Unix(10_000, 0)
 	before := three(t, 7)
@@ -190,30 +189,30 @@ func TestRightsOutliveTheMajority(t *testing.T) {
 	first := control.Found([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", Level: 7}}, 3, 1).Inherit(before)
 	m := fold(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 	if m.RoleOf(control.Certificate{Name: "admin", Issued: 5_000}, nil, now) != "" || len(m.Authorities) != 1 {
-		t.Error("who was revoked has rights again")
+		t.Error("Inherit() lost the revocation or the trusted CAs")
 	}
 	if !m.Admits(control.Certificate{Name: "n1", Incarnation: "i-n1", Issued: 300}) || m.Admits(control.Certificate{Name: "n1", Issued: 200}) {
-		t.Error("the survivor's own certificate does not count, or an earlier one does")
+		t.Error("after Inherit(), want the survivor's certificate admitted and an earlier one rejected")
 	}
 }
 
-// Two exchanges of the CA at once do not take each other's away.
+// Concurrent CA rotations cannot overwrite each other.
 func TestAuthoritiesAreExchangedOneAfterTheOther(t *testing.T) {
 	m := three(t, 7)
 	a, b, c := []byte("a"), []byte("b"), []byte("c")
 	events, err := m.Trust(nil, [][]byte{a, b})
 	m = fold(t, m, events, err)
 	if _, err := m.Trust(nil, [][]byte{a, c}); err == nil {
-		t.Error("a second exchange goes on from what is over")
+		t.Error("Trust() with outdated CAs succeeded, want an error")
 	}
 	if again, err := m.Trust(nil, [][]byte{a, b}); err != nil || len(again) > 0 {
-		t.Errorf("repeated: %v, %v", again, err)
+		t.Errorf("repeated Trust() = %v, %v, want no events", again, err)
 	}
 	events, err = m.Trust([][]byte{a, b}, [][]byte{b})
 	if m = fold(t, m, events, err); len(m.Authorities) != 1 || string(m.Authorities[0]) != "b" {
-		t.Errorf("%q", m.Authorities)
+		t.Errorf("Authorities = %q, want [b]", m.Authorities)
 	}
 	if _, err := three(t, 6).Trust(nil, [][]byte{a}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
-		t.Errorf("before the upgrade is finished: %v", err)
+		t.Errorf("Trust() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 }

@@ -13,7 +13,7 @@ func member(name, incarnation string, level int) control.Member {
 	return control.Member{Name: name, Incarnation: incarnation, Address: name + ":1", Level: level}
 }
 
-// founded is a map of three members that can be changed.
+// founded returns a bootstrapped map of three members.
 func founded(t *testing.T) control.Map {
 	t.Helper()
 	first := control.Found([]control.Member{member("n1", "a", 2), member("n2", "b", 2), member("n3", "c", 1)}, 3, 0)
@@ -47,7 +47,7 @@ func TestWhoMayJoinAndLeave(t *testing.T) {
 	taken := member("n4", "d", 2)
 	taken.Address = "n1:1"
 	for _, c := range []struct {
-		name, says string // "" for a success
+		name, says string // says is part of the expected error, or "" for success
 		err        error
 	}{
 		{"a new one", "", join(m, member("n4", "d", 2), dead(""))},
@@ -66,7 +66,7 @@ func TestWhoMayJoinAndLeave(t *testing.T) {
 		{"again", "", remove(gone, "n3", false, dead(""))},
 	} {
 		if (c.err == nil) != (c.says == "") || (c.err != nil && !strings.Contains(c.err.Error(), c.says)) {
-			t.Errorf("%s: %v", c.name, c.err)
+			t.Errorf("%s: got error %v, want one containing %q (none if empty)", c.name, c.err, c.says)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestTheLastMemberStays(t *testing.T) {
 	first := control.Found([]control.Member{member("n1", "a", 1)}, 0, 0)
 	m := change(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}})
 	if _, err := m.Remove("n1", true, func(string) bool { return true }); err == nil {
-		t.Error("the last member leaves")
+		t.Error("Remove() of the last member succeeded, want an error")
 	}
 }
 
@@ -93,11 +93,11 @@ func TestTokensAreUsedOnce(t *testing.T) {
 		at     time.Time
 	}{{"other", now}, {"secret", now.Add(time.Hour)}} {
 		if _, err := m.Redeem([]byte(c.secret), c.at, member("n4", "d", 2), alive); !errors.Is(err, control.ErrToken) {
-			t.Errorf("%s at %v: %v", c.secret, c.at, err)
+			t.Errorf("Redeem(%s) at %v = %v, want ErrToken", c.secret, c.at, err)
 		}
 	}
 	if _, err := m.Redeem([]byte("secret"), now, member("n2", "x", 2), alive); err == nil || errors.Is(err, control.ErrToken) {
-		t.Errorf("a name that is alive: %v", err)
+		t.Errorf("Redeem() for a live name = %v, want an error other than ErrToken", err)
 	}
 	used, err := m.Redeem([]byte("secret"), now, member("n4", "d", 2), alive)
 	if err != nil {
@@ -105,17 +105,17 @@ func TestTokensAreUsedOnce(t *testing.T) {
 	}
 	m = change(t, m, used)
 	if _, err := m.Redeem([]byte("secret"), now, member("n5", "e", 2), alive); !errors.Is(err, control.ErrToken) {
-		t.Errorf("again: %v", err)
+		t.Errorf("second Redeem() = %v, want ErrToken", err)
 	}
 	if _, ok := m.Member("n4"); !ok || len(m.Tokens) != 0 {
-		t.Errorf("%+v", m)
+		t.Errorf("map after Redeem() = %+v, want member n4 and no tokens", m)
 	}
 }
 
 func TestAnUpgradeGoesAsFarAsAllAre(t *testing.T) {
 	m := founded(t)
 	if events, _ := m.Upgrade(); m.Level != 1 || len(events) != 0 {
-		t.Errorf("with n3 at level 1: level %d, %+v", m.Level, events)
+		t.Errorf("with n3 at version 1: Level = %d and Upgrade() = %+v, want 1 and no events", m.Level, events)
 	}
 	x := member("n3", "c", 2)
 	events, err := m.Announce(x)
@@ -124,22 +124,21 @@ func TestAnUpgradeGoesAsFarAsAllAre(t *testing.T) {
 	}
 	m = change(t, m, events)
 	if events, _ = m.Upgrade(); len(events) != 1 || events[0].Count != 2 {
-		t.Errorf("with all at level 2: %+v", events)
+		t.Errorf("Upgrade() with all at version 2 = %+v, want one event for version 2", events)
 	}
 	x.Incarnation = "other"
 	if _, err := m.Announce(x); err == nil {
-		t.Error("a stranger announces itself")
+		t.Error("Announce() of another incarnation succeeded, want an error")
 	}
 }
 
-// An entry that can be folded is mail: it is skipped only where a replica has
-// stopped at it, or by force.
+// Skipping a valid entry loses mail, so it requires force or a replica that has stopped at the entry.
 func TestASkipNeedsEvidence(t *testing.T) {
 	m := founded(t)
 	for _, c := range []struct {
 		stopped map[string]uint64
 		force   bool
-		refusal string // "": it is decided
+		refusal string // "" if the skip is accepted
 	}{
 		{nil, false, "no reachable replica of shard 1 has stopped"},
 		{map[string]uint64{"n3": 8, "n2": 9}, false, "has stopped at entry 7 (stopped: n2 at entry 9, n3 at entry 8)"},
@@ -148,26 +147,26 @@ func TestASkipNeedsEvidence(t *testing.T) {
 	} {
 		events, err := m.Skip(1, 7, c.force, c.stopped)
 		if c.refusal == "" && (err != nil || len(events) != 1) {
-			t.Errorf("%+v: %+v, %v", c, events, err)
+			t.Errorf("case %+v: Skip() = %+v, %v, want one event", c, events, err)
 		}
 		if c.refusal != "" && (err == nil || !strings.Contains(err.Error(), c.refusal)) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("case %+v: Skip() error = %v, want the refusal", c, err)
 		}
 	}
 	if _, err := m.Skip(0, 7, true, nil); err == nil {
-		t.Error("an entry of the control group is skipped")
+		t.Error("Skip() in the control group succeeded, want an error")
 	}
 }
 
-// What a newer program wrote must stop an older one, not be half understood.
+// A change written by a newer version must stop an older one instead of being partly applied.
 func TestUnknownChangesAreNotFolded(t *testing.T) {
 	m := founded(t)
 	if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{{Kind: "renamed"}}}); !errors.Is(err, control.ErrUnknown) {
-		t.Errorf("an unknown kind: %v", err)
+		t.Errorf("Apply() of an unknown kind = %v, want ErrUnknown", err)
 	}
 	for _, entry := range []string{`{"base":1,"events":[{"kind":"left","name":"n1","why":"x"}]}`, "", "\x00", "[]"} {
 		if _, err := control.DecodeChange([]byte(entry)); !errors.Is(err, control.ErrUnknown) {
-			t.Errorf("%q: %v", entry, err)
+			t.Errorf("DecodeChange(%q) = %v, want ErrUnknown", entry, err)
 		}
 	}
 	for _, e := range []control.Event{
@@ -176,7 +175,7 @@ func TestUnknownChangesAreNotFolded(t *testing.T) {
 		{Kind: control.Closed, Shard: 0}, {Kind: control.TokenGone, Token: &control.Token{}}, {Kind: control.Joined}, {Kind: control.Founded},
 	} {
 		if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{e}}); err == nil {
-			t.Errorf("%+v is folded", e)
+			t.Errorf("Apply(%+v) succeeded, want an error", e)
 		}
 	}
 }

@@ -13,20 +13,20 @@ import (
 	"quorumta/cluster/reconcile"
 )
 
-// history plays a cluster by chance: nodes join, leave, die, come back with and
-// without their data; leaders move configurations as the map says.
+// history simulates a cluster randomly. Nodes join, leave, die and return with or without their data, and
+// leaders reconcile their configurations with the map.
 type history struct {
 	t       *testing.T
 	rand    *rand.Rand
 	m       control.Map
 	index   uint64
-	process map[string]string // incarnation of the process that runs; "" while it is down
-	last    map[string]string // of the process that ran last
+	process map[string]string // the running incarnation; "" while the node is down
+	last    map[string]string // the incarnation that ran last
 	config  map[control.ShardID][]reconcile.Server
-	full    map[control.ShardID]bool // holds mail
-	// ended is the seal since which nothing is on its way into a shard.
+	full    map[control.ShardID]bool // the shard holds mail
+	// ended is the seal since which no proposal to the shard has been in flight.
 	ended   map[control.ShardID]uint64
-	used    map[control.ShardID]bool // ids ever given
+	used    map[control.ShardID]bool // every shard ID ever assigned
 	drawn   int
 	resting bool
 }
@@ -77,7 +77,7 @@ func (h *history) live(id string) bool {
 	return h.process[control.NameOf(id)] != "" && id == control.NameOf(id)+"/"+h.process[control.NameOf(id)]
 }
 
-// happen does one thing to the cluster.
+// happen causes one random event.
 func (h *history) happen() {
 	name := fmt.Sprintf("n%d", 1+h.rand.IntN(7))
 	switch h.rand.IntN(14) {
@@ -92,7 +92,7 @@ func (h *history) happen() {
 		if events, err := h.m.Remove(name, h.rand.IntN(2) == 0, h.alive); err == nil {
 			h.apply(events)
 		}
-	case 3, 4: // it dies, where a majority of each group stays
+	case 3, 4: // a node dies, unless that would cost a group its quorum
 		was := h.process[name]
 		h.process[name] = ""
 		for id := range h.config {
@@ -118,7 +118,7 @@ func (h *history) happen() {
 	}
 }
 
-// quorate reports whether a majority of the group's voters lives.
+// quorate reports whether a majority of the group's voters are alive.
 func (h *history) quorate(id control.ShardID) bool {
 	live := 0
 	v := voters(h.config[id])
@@ -156,20 +156,20 @@ func (h *history) facts() control.Facts {
 	return f
 }
 
-// allSealed: every replica, also one to come, has said that it is sealed. The dead say nothing.
+// allSealed reports whether every current and planned replica is alive and can confirm the seal.
 func (h *history) allSealed(s control.Shard, servers []reconcile.Server) bool {
 	return !slices.ContainsFunc(s.Replicas, func(id string) bool { return !h.live(id) }) &&
 		!slices.ContainsFunc(servers, func(x reconcile.Server) bool { return !h.live(x.ID) })
 }
 
-// decide has the control leader decide, and what it decided folded.
+// decide applies the events that control.Next returns.
 func (h *history) decide() {
 	if len(h.m.Members) > 0 {
 		h.apply(control.Next(h.m, h.facts()))
 	}
 }
 
-// apply folds events through the encoding, and finds the map sound.
+// apply applies events through their encoding, and checks the map's invariants.
 func (h *history) apply(events []control.Event) {
 	h.t.Helper()
 	if len(events) == 0 {
@@ -185,12 +185,12 @@ func (h *history) apply(events []control.Event) {
 		h.t.Fatal(err)
 	}
 	if _, err := h.m.Apply(h.index, control.Change{Base: h.m.Version + 1, Events: events}); !errors.Is(err, control.ErrStale) {
-		h.t.Fatalf("decided on another map, and folded: %v", err)
+		h.t.Fatalf("Apply() with the wrong base = %v, want ErrStale", err)
 	}
 	before := h.m
 	after, err := before.Apply(h.index, change)
 	if err != nil {
-		h.t.Fatalf("%s: %v", entry, err)
+		h.t.Fatalf("Apply(%s) = %v, want nil", entry, err)
 	}
 	again, err := control.DecodeMap(after.Encode())
 	if err != nil || string(again.Encode()) != string(after.Encode()) {
@@ -213,7 +213,7 @@ func (h *history) apply(events []control.Event) {
 func (h *history) check(before control.Map, s control.Shard) {
 	if _, had := before.Shard(s.ID); !had {
 		if h.used[s.ID] {
-			h.t.Fatalf("the id %d was used again", s.ID)
+			h.t.Fatalf("shard ID %d was reused", s.ID)
 		}
 		h.used[s.ID] = true
 		for _, id := range s.Founders {
@@ -224,14 +224,14 @@ func (h *history) check(before control.Map, s control.Shard) {
 	now := voters(h.config[s.ID])
 	if gained, lost := minus(s.Replicas, now), minus(now, s.Replicas); len(gained) > 1 || len(lost) > 1 {
 		old, _ := before.Shard(s.ID)
-		h.t.Fatalf("shard %d: from the voters %v to %v at once; the map had %v", s.ID, now, s.Replicas, old.Replicas)
+		h.t.Fatalf("shard %d went from the voters %v to %v, want at most one added and one removed; the previous map had %v", s.ID, now, s.Replicas, old.Replicas)
 	}
 	if len(s.Replicas) == 0 {
 		h.t.Fatalf("shard %d has no replica", s.ID)
 	}
 }
 
-// reconcile has leaders change configurations.
+// reconcile lets most groups take one step toward the map.
 func (h *history) reconcile() {
 	for _, id := range slices.Sorted(maps.Keys(h.config)) {
 		s, _ := h.m.Shard(id)
@@ -239,7 +239,7 @@ func (h *history) reconcile() {
 		if !h.quorate(id) || len(v) == 0 || h.rand.IntN(4) == 0 {
 			continue
 		}
-		self := v[h.rand.IntN(len(v))] // the lead may be anywhere, and goes where it is sent
+		self := v[h.rand.IntN(len(v))] // any live voter may be the leader
 		step := reconcile.Next(h.config[id], s.Replicas, reconcile.Facts{
 			Self: self, Live: h.live, CaughtUp: func(id string) bool { return h.live(id) && h.rand.IntN(2) == 0 },
 			Lost: func(string) bool { return false },
@@ -251,7 +251,7 @@ func (h *history) reconcile() {
 	}
 }
 
-// after is the configuration after the step.
+// after returns the configuration after the step.
 func after(servers []reconcile.Server, step reconcile.Step) []reconcile.Server {
 	servers = slices.Clone(servers)
 	i := slices.IndexFunc(servers, func(s reconcile.Server) bool { return s.ID == step.ID })
@@ -266,7 +266,7 @@ func after(servers []reconcile.Server, step reconcile.Step) []reconcile.Server {
 	return servers
 }
 
-// rest lets everything come to its end, all alive, and looks at what has come.
+// rest starts all members, lets the cluster converge, and checks the final placement.
 func (h *history) rest() {
 	for _, x := range h.m.Members {
 		h.boot(x)
@@ -296,16 +296,16 @@ func (h *history) rest() {
 	load, leads := map[string]int{}, map[string]int{}
 	for _, s := range h.m.Shards {
 		if !slices.Equal(voters(h.config[s.ID]), s.Replicas) || len(h.config[s.ID]) != len(s.Replicas) {
-			h.t.Errorf("shard %d: the map says %v, and it has %+v", s.ID, s.Replicas, h.config[s.ID])
+			h.t.Errorf("shard %d: the map assigns %v, but the configuration is %+v", s.ID, s.Replicas, h.config[s.ID])
 		}
-		// With a witness that is needed two members are three.
+		// A needed witness adds one replica.
 		needed, witnesses := mail < len(h.m.Members) && mail >= 2 && mail%2 == 0 && mail < h.m.Replication, 0
 		wanted := min((h.m.Replication+1)/2*2-1, (mail+1)/2*2-1)
 		if needed {
 			wanted = mail + 1
 		}
 		if n := len(s.Replicas); (n != 2 || needed) && n != wanted {
-			h.t.Errorf("shard %d has %d replicas on %d members", s.ID, n, len(h.m.Members))
+			h.t.Errorf("shard %d has the wrong number of replicas, %d, for %d members", s.ID, n, len(h.m.Members))
 		}
 		for _, id := range s.Replicas {
 			if h.m.Witness(control.NameOf(id)) {
@@ -313,7 +313,7 @@ func (h *history) rest() {
 			}
 		}
 		if witnesses > 1 || needed != (witnesses == 1) {
-			h.t.Errorf("shard %d has %d witnesses on %d members that have mail: %v", s.ID, witnesses, mail, s.Replicas)
+			h.t.Errorf("shard %d has %d witnesses with %d full members (%v), want one only if it is needed", s.ID, witnesses, mail, s.Replicas)
 		}
 		for _, id := range s.Replicas {
 			load[control.NameOf(id)]++
@@ -327,11 +327,11 @@ func (h *history) rest() {
 			h.t.Errorf("%s has not left", x.Name)
 		}
 		if x.Witness && leads[x.Name] > 0 {
-			h.t.Errorf("the witness %s should lead", x.Name)
+			h.t.Errorf("Leads() prefers the witness %s", x.Name)
 		}
 	}
 	if len(h.m.Leads()) != len(h.m.Shards) {
-		h.t.Errorf("leads %v of %d shards", h.m.Leads(), len(h.m.Shards))
+		h.t.Errorf("Leads() = %v, want an entry for each of %d shards", h.m.Leads(), len(h.m.Shards))
 	}
 	for what, count := range map[string]map[string]int{"replicas": load, "leads": leads} {
 		most, least := 0, 1<<30

@@ -9,8 +9,8 @@ import (
 	"quorumta/cluster/control"
 )
 
-// The newest items of a name are kept, each says who made it, and nobody overrules one that he
-// has not seen.
+// The newest versions of an item are retained with their author, and a concurrent update cannot overwrite an
+// unseen one.
 func TestItems(t *testing.T) {
 	m, now := three(t, 7), time.Unix(10_000, 0)
 	keep := func(before uint64, text, by string) error {
@@ -25,25 +25,25 @@ func TestItems(t *testing.T) {
 	}
 	first := m.Newest("configuration")
 	if first.Number == 0 || first.By != "anna" || first.At != now.Unix() || m.Newest("other").Number != 0 {
-		t.Errorf("kept: %+v", first)
+		t.Errorf("Newest() = %+v, want a numbered item by anna with the current time", first)
 	}
 	if err := keep(0, "b", "bob"); !errors.Is(err, control.ErrOvertaken) {
-		t.Errorf("bob has not seen the first: %v", err)
+		t.Errorf("Keep() with an outdated predecessor = %v, want ErrOvertaken", err)
 	}
 	if err := errors.Join(keep(first.Number, "b", "bob"), keep(first.Number, "b", "bob")); err != nil || len(m.Items) != 2 {
-		t.Errorf("an answer got lost: %v, %+v", err, m.Items)
+		t.Errorf("repeated Keep() = %v with items %+v, want nil and two items", err, m.Items)
 	}
 	if err := keep(m.Newest("configuration").Number, "c", "anna"); err != nil || len(m.Items) != 2 || m.Items[0].By != "bob" {
-		t.Errorf("two are kept: %v, %+v", err, m.Items)
+		t.Errorf("third Keep() = %v with items %+v, want the newest two", err, m.Items)
 	}
 	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MostItem+1), "anna"); err == nil {
-		t.Error("what does not fit into an entry is kept")
+		t.Error("Keep() of oversized content succeeded, want an error")
 	}
 	if _, err := three(t, 6).Keep(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
-		t.Errorf("older members would stop at it: %v", err)
+		t.Errorf("Keep() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 	events, _ := m.Keep(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)
 	if told := (control.Change{Events: events}).Redacted(); strings.Contains(told, "c2VjcmV0") || !strings.Contains(told, `"kept"`) {
-		t.Errorf("the log has %s", told)
+		t.Errorf("Redacted() = %s, want the event without its content", told)
 	}
 }

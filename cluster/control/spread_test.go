@@ -9,7 +9,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-// settled is a cluster whose members all answer, and that has carried out every order.
+// settled returns the facts of a cluster whose members are all alive and match the map.
 func settled(m control.Map) control.Facts {
 	yes := func(string) bool { return true }
 	f := control.Facts{Alive: yes, Serves: yes, Groups: map[control.ShardID]control.Report{}}
@@ -19,7 +19,7 @@ func settled(m control.Map) control.Facts {
 	return f
 }
 
-// leastCrowded is how well that many of the members can be spread at all.
+// leastCrowded returns the lowest Crowded value of any n members.
 func leastCrowded(m control.Map, n int) int {
 	least := 1 << 30
 	for set := range 1 << len(m.Members) {
@@ -36,8 +36,8 @@ func leastCrowded(m control.Map, n int) int {
 	return least
 }
 
-// Whatever members a cluster has and wherever they are, and also where they say so only when
-// it runs: every group comes to be as spread as possible, by one replica at a time.
+// For any members and zones, even if the zones are announced later, every group reaches the best spread, one
+// replica at a time.
 func TestReplicasAreSpreadOverZones(t *testing.T) {
 	for seed := range uint64(200) {
 		draw := rand.New(rand.NewPCG(seed, 0))
@@ -63,13 +63,13 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 				break
 			}
 			if rounds > 200 {
-				t.Fatalf("seed %d: it does not come to rest: %+v", seed, events)
+				t.Fatalf("seed %d: placement does not converge; Next() = %+v", seed, events)
 			}
 			moves := 0
 			for _, e := range events {
 				if s, _ := m.Shard(e.Shard); e.Kind == control.Assigned {
 					if moves++; moves > 1 || staying(s.Replicas, e.Replicas) < len(s.Replicas)-1 {
-						t.Errorf("seed %d: %v become %v, the move %d at once", seed, s.Replicas, e.Replicas, moves)
+						t.Errorf("seed %d: %v became %v in move %d of one round, want one move of one replica", seed, s.Replicas, e.Replicas, moves)
 					}
 				}
 			}
@@ -77,7 +77,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 		}
 		for _, s := range m.Groups() {
 			if got, best := m.Crowded(s.Replicas), leastCrowded(m, len(s.Replicas)); got != best {
-				t.Errorf("seed %d: group %d is on %v, crowded %d and not %d: %+v", seed, s.ID, s.Replicas, got, best, m.Members)
+				t.Errorf("seed %d: group %d is on %v with Crowded() = %d, want %d; members: %+v", seed, s.ID, s.Replicas, got, best, m.Members)
 			}
 		}
 	}

@@ -8,14 +8,13 @@ import (
 	"quorumta/cluster/control"
 )
 
-// A witness is the last replica where the others cannot bear the loss of a member, or of a
-// zone, and nowhere else. Members are written as name/zone; a name that begins with w is a
-// witness's.
+// A witness gets a replica only if the shard could not otherwise survive the loss of a member or zone. Members
+// are written as name/zone, and v and w are witnesses.
 func TestWhereWitnessesAre(t *testing.T) {
 	for _, c := range []struct {
 		members     string
 		replication int
-		want        string // of a shard: how many in each zone
+		want        string // the zones of each shard's replicas, with w for a witness
 	}{
 		{"a b w", 3, "- - w"},
 		{"a b c w", 3, "- - -"},
@@ -55,12 +54,12 @@ func TestWhereWitnessesAre(t *testing.T) {
 				break
 			}
 			if rounds > 200 {
-				t.Fatalf("%s: it does not come to rest: %+v", c.members, events)
+				t.Fatalf("%s: placement does not converge; Next() = %+v", c.members, events)
 			}
 			m = fold(t, m, events, nil)
 		}
 		if len(m.Shards) != len(members) {
-			t.Errorf("%s: %d shards", c.members, len(m.Shards))
+			t.Errorf("%s: got %d shards, want one per full member", c.members, len(m.Shards))
 		}
 		for _, s := range m.Shards {
 			var places []string
@@ -77,10 +76,10 @@ func TestWhereWitnessesAre(t *testing.T) {
 			}
 			slices.Sort(places)
 			if got := strings.Join(places, " "); got != c.want {
-				t.Errorf("%s, %d replicas: shard %d is on %v", c.members, c.replication, s.ID, s.Replicas)
+				t.Errorf("%s, %d replicas: shard %d is on %v in the zones %q, want %q", c.members, c.replication, s.ID, s.Replicas, got, c.want)
 			}
 			if lead := m.Leads()[s.ID]; lead == "" || lead >= "v" {
-				t.Errorf("%s: shard %d is to be led by %q", c.members, s.ID, lead)
+				t.Errorf("%s: Leads()[%d] = %q, want a full member", c.members, s.ID, lead)
 			}
 		}
 	}

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// A limit of 1,000 an hour is passed by at most 2 % when three nodes share the load and one of
-// them dies half-way, whichever it is.
+// A limit of 1,000 per hour is exceeded by at most 2% when three nodes share the load and any one of them dies
+// halfway.
 func TestALimitHoldsWhenANodeDies(t *testing.T) {
 	for _, dies := range []string{"n1", "n2", "n3"} {
 		inTown(t, 3, func(t *testing.T, w *town) {
 			time.AfterFunc(1200*time.Millisecond, func() { w.kill(dies) })
 			taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000)
 			if taken < 950 || taken > 1020 {
-				t.Errorf("without %s: %d were taken", dies, taken)
+				t.Errorf("with %s killed, %d were accepted, want 950 to 1020", dies, taken)
 			}
 		})
 	}
 }
 
-// Nodes are restarted one after the other, as an upgrade does it, and nothing is forgotten.
+// No count is lost when the nodes restart one after another, as in an upgrade.
 func TestCountsSurviveARollingRestart(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		ctx := t.Context()
@@ -40,16 +40,16 @@ func TestCountsSurviveARollingRestart(t *testing.T) {
 		}
 		for i := range 300 {
 			if x, err := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 4, time.Hour, 10); err != nil || !x.Over || x.Used != 7 {
-				t.Fatalf("key %d: %+v, %v", i, x, err)
+				t.Fatalf("Add(key %d) = %+v, %v, want Over with Used 7", i, x, err)
 			}
 			if _, known, _ := w.node("n1").Seen(ctx, Key{"greylist", fmt.Sprint(i)}, time.Hour); !known {
-				t.Fatalf("%d is not known any more", i)
+				t.Fatalf("Seen(key %d) reports it as unknown, want known", i)
 			}
 		}
 	})
 }
 
-// What was counted on both sides of a gap adds up afterwards, once.
+// Counts from both sides of a partition add up afterward, without duplicates.
 func TestBothSidesOfAGapAddUp(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		ctx, k := t.Context(), Key{"accounts", "bob"}
@@ -64,31 +64,31 @@ func TestBothSidesOfAGapAddUp(t *testing.T) {
 		w.set(w.cut, "n1", true)
 		time.Sleep(time.Second)
 		if a, b := add("n1", 20), add("n2", 30); a.Used > 30 || b.Used != 40 {
-			t.Errorf("%+v and %+v", a, b)
+			t.Errorf("Add() during the partition = %+v on n1 and %+v on n2, want Used at most 30, and 40", a, b)
 		}
 		w.set(w.cut, "n1", false)
 		time.Sleep(3 * time.Second)
 		for _, name := range w.names {
 			if x := add(name, 0); x.Used != 60 {
-				t.Errorf("%s: %+v", name, x)
+				t.Errorf("%s: Add(0) after the partition = %+v, want Used 60", name, x)
 			}
 		}
 	})
 }
 
-// A home that does not answer costs one client its time-out, and the others nothing.
+// An unresponsive owner costs one timeout, and is then skipped.
 func TestASlowHomeIsPassedOver(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		w.set(w.slow, "n1", true)
 		began := time.Now()
 		taken := w.load(Key{"accounts", "bob"}, 30, 10, 10*time.Millisecond, time.Hour, 1000)
 		if took := time.Since(began); taken != 300 || took > 4*time.Second {
-			t.Errorf("%d taken, in %v", taken, took)
+			t.Errorf("%d were accepted in %v, want 300 within 4s", taken, took)
 		}
 	})
 }
 
-// While nodes with older programs are among them, the others count without these.
+// Members that run an older version are left out of counting.
 func TestMembersWithOlderPrograms(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		w.set(w.old, "n1", true)
@@ -98,46 +98,46 @@ func TestMembersWithOlderPrograms(t *testing.T) {
 		for i := range 50 {
 			for range 3 {
 				if x, err := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 1, time.Hour, 2); err != nil || x.Used > 2 {
-					t.Fatal(x, err)
+					t.Fatalf("Add() = %+v, %v, want Used at most 2", x, err)
 				}
 			}
 			if x, _ := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 0, time.Hour, 2); !x.Over || x.Used != 2 {
-				t.Fatalf("%+v", x)
+				t.Fatalf("Add(0) = %+v, want Over with Used 2", x)
 			}
 		}
 	})
 }
 
-// Clocks of nodes may differ by a minute.
+// Limits hold when clocks are off by a minute.
 func TestClocksDiffer(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		w.wind("n1", -time.Minute)
 		w.wind("n3", time.Minute)
 		time.AfterFunc(1200*time.Millisecond, func() { w.kill("n2") })
 		if taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000); taken < 950 || taken > 1020 {
-			t.Errorf("%d were taken", taken)
+			t.Errorf("%d were accepted, want 950 to 1020", taken)
 		}
 	})
 }
 
-// A limit with much room does not cost a call for each message.
+// A generous limit does not cost an RPC per message.
 func TestMuchRoomCostsFewCalls(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		before := w.called()
 		if taken := w.load(Key{"domains", "corp.example"}, 30, 1000, time.Millisecond, time.Hour, 1_000_000); taken != 30_000 {
-			t.Errorf("%d taken", taken)
+			t.Errorf("%d were accepted, want 30000", taken)
 		}
 		if calls := w.called() - before; calls > 300 {
-			t.Errorf("%d calls for 30,000 messages", calls)
+			t.Errorf("%d RPCs for 30,000 messages, want at most 300", calls)
 		}
 		time.Sleep(2 * time.Second)
 		if used, err := w.node("n2").Get(t.Context(), Key{"domains", "corp.example"}, time.Hour); used != 30_000 || err != nil {
-			t.Errorf("%d are known, %v", used, err)
+			t.Errorf("Get() = %d, %v, want 30000", used, err)
 		}
 	})
 }
 
-// Lists have the keys of all nodes, each once, and a reset reaches all.
+// List returns the keys of all nodes once each, and Reset reaches all nodes.
 func TestListAndReset(t *testing.T) {
 	inTown(t, 3, func(t *testing.T, w *town) {
 		ctx := t.Context()
@@ -148,7 +148,7 @@ func TestListAndReset(t *testing.T) {
 		}
 		list, err := w.node("n2").List(ctx, "accounts", "", 10)
 		if err != nil || len(list) != 10 || list[0].Name != "39" || list[0].Used != 40 || list[0].Most != 100 || list[0].Per != time.Hour {
-			t.Fatalf("%+v, %v", list, err)
+			t.Fatalf("List() = %+v, %v, want 10 items, starting with key 39 at 40 of 100 per hour", list, err)
 		}
 		if err := w.node("n3").Reset(ctx, list[0].Key); err != nil {
 			t.Fatal(err)
@@ -156,13 +156,13 @@ func TestListAndReset(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, name := range w.names {
 			if used, err := w.node(name).Get(ctx, list[0].Key, time.Hour); used != 0 || err != nil {
-				t.Errorf("%s: %d, %v", name, used, err)
+				t.Errorf("%s: Get() after Reset() = %d, %v, want 0", name, used, err)
 			}
 		}
 	})
 }
 
-// Keys without bound take no more memory than they may, and cannot have others forgotten.
+// A flood of keys in one set stays within the memory limit, and does not evict other sets.
 func TestManyKeysOfOneSetLeaveTheOthers(t *testing.T) {
 	c, err := New(Options{Memory: 8 << 20})
 	if err != nil {
@@ -184,7 +184,7 @@ func TestManyKeysOfOneSetLeaveTheOthers(t *testing.T) {
 		size += b.size
 	}
 	if size > 8<<20 {
-		t.Errorf("%d bytes", size)
+		t.Errorf("the records use %d bytes, want at most 8 MiB", size)
 	}
 	kept := 0
 	for i := range 1000 {
@@ -193,6 +193,6 @@ func TestManyKeysOfOneSetLeaveTheOthers(t *testing.T) {
 		}
 	}
 	if kept < 990 {
-		t.Errorf("%d of 1000 accounts are left", kept)
+		t.Errorf("%d of 1000 accounts are left, want at least 990", kept)
 	}
 }

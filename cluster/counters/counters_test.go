@@ -17,7 +17,7 @@ func alone(t *testing.T) *Counters {
 	return c
 }
 
-// A limit holds in every window of its length, and then there is room again.
+// A limit holds in every sliding window, and capacity returns afterward.
 func TestALimitHoldsInEveryWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := alone(t)
@@ -31,22 +31,22 @@ func TestALimitHoldsInEveryWindow(t *testing.T) {
 			if !x.Over {
 				taken = append(taken, time.Now())
 			} else if time.Until(x.Fits) > time.Hour+time.Minute || !x.Fits.After(time.Now()) {
-				t.Fatalf("fits in %v", time.Until(x.Fits))
+				t.Fatalf("Fits is %v from now, want within 61 minutes", time.Until(x.Fits))
 			}
 			time.Sleep(7 * time.Second)
 		}
 		if len(taken) < 700 {
-			t.Errorf("%d in nearly eight hours", len(taken))
+			t.Errorf("%d were accepted in nearly eight hours, want at least 700", len(taken))
 		}
 		for i := 100; i < len(taken); i++ {
 			if taken[i].Sub(taken[i-100]) < time.Hour {
-				t.Fatalf("the %dth came %v after the one a hundred before", i, taken[i].Sub(taken[i-100]))
+				t.Fatalf("message %d was accepted %v after the one 100 earlier, want at least 1h", i, taken[i].Sub(taken[i-100]))
 			}
 		}
 	})
 }
 
-// What was given back has room again, and what was reset is as if it had never been.
+// A refund frees capacity, and Reset clears the count.
 func TestGivenBackAndReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := alone(t), t.Context()
@@ -59,37 +59,37 @@ func TestGivenBackAndReset(t *testing.T) {
 			return x
 		}
 		if add(3).Over || !add(1).Over || add(-2).Used != 1 || add(2).Over || !add(0).Over {
-			t.Error("the limit is not 3")
+			t.Error("Add() with refunds does not enforce a limit of 3")
 		}
 		if x := add(4); !x.Over || !x.Fits.IsZero() {
-			t.Errorf("four never fit: %+v", x)
+			t.Errorf("Add(4) with a limit of 3 = %+v, want Over and a zero Fits", x)
 		}
 		if err := c.Reset(ctx, k); err != nil || add(3).Over {
-			t.Error("not reset")
+			t.Error("Reset() failed or did not clear the count")
 		}
 	})
 }
 
-// What was seen is known until its time is over.
+// A seen key is known until it expires.
 func TestSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := alone(t), t.Context()
 		k, began := Key{"greylist", "192.0.2.0/24 a@b c@d"}, time.Now()
 		if _, known, _ := c.Seen(ctx, k, time.Hour); known {
-			t.Error("known at once")
+			t.Error("first Seen() reports the key as known, want unknown")
 		}
 		time.Sleep(59 * time.Minute)
 		if first, known, _ := c.Seen(ctx, k, time.Hour); !known || !first.Equal(began) {
-			t.Errorf("first seen at %v, known: %v", first, known)
+			t.Errorf("second Seen() = %v, %v, want the time of the first call and true", first, known)
 		}
 		time.Sleep(61 * time.Minute)
 		if _, known, _ := c.Seen(ctx, k, time.Hour); known {
-			t.Error("not forgotten")
+			t.Error("Seen() after the expiry reports the key as known, want unknown")
 		}
 	})
 }
 
-// What is written is read again, once, and what is over by then is not.
+// Read restores what Write saved. It is idempotent and skips expired records.
 func TestKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := alone(t), t.Context()
@@ -112,11 +112,11 @@ func TestKept(t *testing.T) {
 		}
 		list, err := c.List(ctx, "", "", 10)
 		if err != nil || len(list) != 1 || list[0].Name != "1" || list[0].Used != 5 {
-			t.Errorf("%+v, %v", list, err)
+			t.Errorf("List() after Read() = %+v, %v, want only key 1 with Used 5", list, err)
 		}
 		for _, bad := range []string{"", "x", text[:len(text)/2]} {
 			if err := c.Read(strings.NewReader(bad)); err == nil {
-				t.Errorf("%q is read", bad)
+				t.Errorf("Read(%q) succeeded, want an error", bad)
 			}
 		}
 	})

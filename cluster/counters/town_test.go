@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// town is some nodes in virtual time, which die, come back and lose sight of each other.
+// testCluster simulates nodes in virtual time. They can die, restart and be partitioned.
 type town struct {
 	t       *testing.T
 	names   []string
@@ -22,15 +22,15 @@ type town struct {
 
 	mu    sync.Mutex
 	nodes map[string]*resident
-	cut   map[string]bool // reach nobody
-	slow  map[string]bool // answer too late
-	old   map[string]bool // do not know the calls
+	cut   map[string]bool // partitioned from all others
+	slow  map[string]bool // respond too late
+	old   map[string]bool // lack the RPC methods
 	off   map[string]time.Duration
 	calls int
 	runs  uint64
 }
 
-// resident is one run of a node.
+// testNode is one run of a node.
 type resident struct {
 	*Counters
 	boot uint64
@@ -82,7 +82,7 @@ func (w *town) start(name string) {
 	w.running.Go(func() { _ = c.Run(ctx) })
 }
 
-// kill ends a node without a last word.
+// kill stops a node without letting it report its local counts.
 func (w *town) kill(name string) {
 	w.mu.Lock()
 	r := w.nodes[name]
@@ -142,8 +142,8 @@ func (w *town) set(what map[string]bool, name string, yes bool) {
 	what[name] = yes
 }
 
-// load has clients submit at all nodes at once, each so many times with a pause between, and
-// returns how many were within the limit.
+// load makes concurrent clients on all nodes count with random pauses, and returns how many counts were within
+// the limit.
 func (w *town) load(k Key, clients, times int, pause time.Duration, per time.Duration, most int64) int {
 	var mu sync.Mutex
 	var sending sync.WaitGroup
@@ -169,7 +169,7 @@ func (w *town) load(k Key, clients, times int, pause time.Duration, per time.Dur
 	return taken
 }
 
-// wind has a node's clock be off.
+// skewClock offsets a node's clock.
 func (w *town) wind(name string, by time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

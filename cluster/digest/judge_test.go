@@ -15,7 +15,7 @@ import (
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		chains string // one letter a replica; '-' did not answer
+		chains string // one letter per replica; '-' means no response
 		wrong  []string
 		doubt  bool
 	}{
@@ -40,12 +40,12 @@ func TestJudge(t *testing.T) {
 		wrong, doubt := d.findDiverged()
 		slices.Sort(wrong)
 		if !slices.Equal(wrong, c.wrong) || doubt != c.doubt {
-			t.Errorf("%s: wrong %v, doubt %v", c.name, wrong, doubt)
+			t.Errorf("%s: findDiverged() = %v, %v, want %v, %v", c.name, wrong, doubt, c.wrong, c.doubt)
 		}
 	}
 }
 
-// fake is a node's replica, which has applied so many entries.
+// fake implements Replicas with a fixed applied index.
 type fake struct {
 	checkpoint func() []byte
 	at         func(ctx context.Context, checkpoint []byte) (Replica, error)
@@ -61,8 +61,7 @@ func (f fake) At(ctx context.Context, _ uint16, checkpoint []byte) (Replica, err
 func (f fake) Applied(uint16) uint64 { return f.applied }
 func (f fake) Stop(uint16, error)    {}
 
-// A replica that a snapshot has carried past the checkpoint never comes to it: it
-// says so, and another checkpoint is proposed.
+// A replica that a snapshot has carried past the checkpoint reports that, and another checkpoint is proposed.
 func TestAMarkThatWasPassedIsMadeAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proposed := 0
@@ -104,18 +103,18 @@ func TestAMarkThatWasPassedIsMadeAnew(t *testing.T) {
 		began := time.Now()
 		d, err := leader.Compare(t.Context(), Request{Shard: 1})
 		if err != nil || proposed != 2 || d.Differs() || d.Replicas[1].Error != "" || d.Replicas[1].Applied != 2 {
-			t.Errorf("after %d marks: %+v, %v", proposed, d, err)
+			t.Errorf("after %d checkpoints, Compare() = %+v, %v, want equal digests at the second", proposed, d, err)
 		}
 		if d.Replicas[2].Error == "" {
-			t.Error("a replica of an old incarnation was asked")
+			t.Error("the replica of a replaced incarnation has no error, want it to be skipped")
 		}
 		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("Compare() took %v, want at most 5s", took)
 		}
 	})
 }
 
-// One that cannot come to the checkpoint is not waited for without end.
+// The wait for a replica that never reaches the checkpoint times out.
 func TestAReplicaThatStandsStill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := New(Options{
@@ -129,7 +128,7 @@ func TestAReplicaThatStandsStill(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.At(t.Context(), CheckpointRequest{Shard: 1, Index: 4}); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
+			t.Errorf("At() = %v, want DeadlineExceeded", err)
 		}
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
-// A write that has waited for room, or while most disks hung, needs a moment to end when that is
-// over. The node's patience begins then.
+// A write that has waited for free space, or during a cluster-wide stall, needs a moment to complete
+// afterward. The stall limit counts only from then.
 func TestExcusedTimeDoesNotCount(t *testing.T) {
 	for leads, patience := range map[bool]time.Duration{true: leaderStallLimit, false: followerStallLimit} {
 		synctest.Test(t, func(t *testing.T) {
@@ -32,10 +32,10 @@ func TestExcusedTimeDoesNotCount(t *testing.T) {
 			}
 			go w.Run(t.Context())
 			if time.Sleep(time.Minute + patience - time.Second); failed.Load() {
-				t.Errorf("leads %t: it gives up before its patience is over", leads)
+				t.Errorf("leads=%t: Fail was called before the stall limit", leads)
 			}
 			if time.Sleep(2 * time.Second); !failed.Load() {
-				t.Errorf("leads %t: it does not give up", leads)
+				t.Errorf("leads=%t: Fail was not called after the stall limit", leads)
 			}
 		})
 	}

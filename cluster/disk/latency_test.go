@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// fill notes so many syncs that only they count.
+// fill replaces all samples with the given latency.
 func (p *syncLatency) fill(took time.Duration) {
 	for range windowSize {
 		p.record(took)
@@ -32,32 +32,32 @@ func TestSlower(t *testing.T) {
 		now := time.Now()
 		p.compare(now, c.others)
 		if slower, _ := p.compare(now.Add(slowerAfter-1), c.others); slower {
-			t.Errorf("%s: at once", c.name)
+			t.Errorf("%s: compare() reports slower before slowerAfter has passed", c.name)
 		}
 		if slower, changed := p.compare(now.Add(slowerAfter), c.others); slower != c.want || changed != c.want {
-			t.Errorf("%s: slower %t, changed %t", c.name, slower, changed)
+			t.Errorf("%s: compare() = %t, %t, want both %t", c.name, slower, changed, c.want)
 		}
 	}
 }
 
-// A few long syncs among many are no slow disk, and neither is a disk that hardly anything is known of.
+// Neither too few samples nor a few outliers make a disk count as slow.
 func TestSingleSyncsSayLittle(t *testing.T) {
 	var p syncLatency
 	for range minSamples - 1 {
 		p.record(time.Second)
 	}
 	if m := p.median(); m != 0 {
-		t.Errorf("%v after %d syncs", m, minSamples-1)
+		t.Errorf("median() = %v after %d syncs, want 0", m, minSamples-1)
 	}
 	for range windowSize - 10 {
 		p.record(time.Millisecond)
 	}
 	if m := p.median(); m != time.Millisecond {
-		t.Errorf("%v with few long ones", m)
+		t.Errorf("median() with a few outliers = %v, want 1ms", m)
 	}
 }
 
-// A disk counts as slower until it was much better for a minute.
+// A disk counts as slower until it has been much faster for a minute.
 func TestNoLongerSlower(t *testing.T) {
 	others := []time.Duration{time.Millisecond, time.Millisecond}
 	p := syncLatency{slower: true}
@@ -70,10 +70,10 @@ func TestNoLongerSlower(t *testing.T) {
 	}
 	for _, took := range []time.Duration{15 * time.Millisecond, time.Millisecond, 15 * time.Millisecond, time.Millisecond} {
 		if !look(took, recoveredAfter) {
-			t.Errorf("it is as good as the others after a sync of %v", took)
+			t.Errorf("compare() reports recovery at a latency of %v, want it to remain slower", took)
 		}
 	}
 	if look(time.Millisecond, recoveredAfter) {
-		t.Error("it stays slower")
+		t.Error("compare() still reports slower after a minute of fast syncs")
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// growing runs f with replicas of which the first founds have founded the
-// shard; the others run and wait to be added.
+// inGrowingGroup runs f with count replicas, of which the first found are initial members. The others run and
+// wait to be added.
 func growing(t *testing.T, count, found int, f func(t *testing.T, net *sim.Network, all []*bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -41,7 +41,7 @@ func growing(t *testing.T, count, found int, f func(t *testing.T, net *sim.Netwo
 	})
 }
 
-// reconfigured makes a change by whoever leads, until it is made.
+// reconfigure calls f on the current leader until the change succeeds.
 func reconfigured(t *testing.T, all []*bench, what string, f func(g *Group) error) {
 	t.Helper()
 	wait(t, what, func() bool {
@@ -53,7 +53,7 @@ func reconfigured(t *testing.T, all []*bench, what string, f func(g *Group) erro
 	})
 }
 
-// add makes a replica a voter, once it has what the leader has.
+// addVoter adds a replica, waits for it to catch up, and promotes it.
 func add(t *testing.T, all []*bench, b *bench) {
 	t.Helper()
 	ctx := context.Background()
@@ -66,7 +66,7 @@ func add(t *testing.T, all []*bench, b *bench) {
 	time.Sleep(time.Second)
 }
 
-// drop removes a replica, which hands the lead over first.
+// removeReplica removes a replica. If it is the leader, it first transfers leadership to heir.
 func drop(t *testing.T, all []*bench, b *bench, heir *bench) {
 	t.Helper()
 	ctx := context.Background()
@@ -78,9 +78,8 @@ func drop(t *testing.T, all []*bench, b *bench, heir *bench) {
 	})
 }
 
-// A shard grows from one voter to five and shrinks to two and one under load:
-// nothing that was acknowledged is lost, all end equal, and who was removed
-// disturbs nobody.
+// A shard grows from one voter to five and shrinks back to one under load. No acknowledged entry is lost, and
+// removed replicas cause no elections.
 func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	growing(t, 5, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		leader(t, all)
@@ -109,7 +108,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 		for _, b := range all[1:] {
 			add(t, all, b)
 		}
-		// The founder goes first, and others until the last is alone.
+		// Remove the initial member first, then the others until one is left.
 		for i, b := range all[:4] {
 			drop(t, all, b, all[i+1])
 		}
@@ -117,18 +116,18 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 		load.Wait()
 		last := all[4]
 		if s := last.g.Status(); !slices.Equal(s.Voters, []raft.ServerID{last.o.Self}) || len(s.Nonvoters) != 0 {
-			t.Errorf("voters %v, non-voters %v", s.Voters, s.Nonvoters)
+			t.Errorf("voters = %v, non-voters = %v, want only the last replica", s.Voters, s.Nonvoters)
 		}
 		term := last.g.Status().Term
-		time.Sleep(20 * time.Second) // those removed keep quiet
+		time.Sleep(20 * time.Second) // the removed replicas must not campaign
 		if s := last.g.Status(); s.Term != term || !s.Leads {
-			t.Errorf("term %d after %d: somebody disturbs", s.Term, term)
+			t.Errorf("term = %d, want %d with the same leader", s.Term, term)
 		}
 		for _, err := range bad {
-			t.Errorf("a proposal: %v", err)
+			t.Errorf("Propose() = %v, want nil, ErrNotLeader or ErrUnknownOutcome", err)
 		}
 		if len(acknowledged) < 100 {
-			t.Errorf("only %d entries were acknowledged", len(acknowledged))
+			t.Errorf("%d entries were acknowledged, want at least 100", len(acknowledged))
 		}
 		for key := range acknowledged {
 			if !last.has(key) {
@@ -138,38 +137,36 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	})
 }
 
-// A single voter leads at once, is a cluster of two a moment later, and its
-// lease needs the other from the moment on at which the other could matter.
+// A single voter leads at once. Once a second voter is added, the lease depends on it until it is removed.
 func TestLeaseFollowsTheConfiguration(t *testing.T) {
 	growing(t, 2, 1, func(t *testing.T, net *sim.Network, all []*bench) {
 		start := time.Now()
 		leader(t, all)
 		if took := time.Since(start); took > 500*time.Millisecond {
-			t.Errorf("a single voter needs %v to lead", took)
+			t.Errorf("a single voter took %v to lead, want at most 500ms", took)
 		}
 		add(t, all, all[1])
 		term := all[0].g.Status().Term
 		time.Sleep(10 * time.Second)
 		if now := all[0].g.Status(); now.Term != term || !now.Leads {
-			t.Errorf("the office was lost when a second voter came: term %d after %d", now.Term, term)
+			t.Errorf("term after adding a voter = %d, want %d with the same leader", now.Term, term)
 		}
 		net.Cut("n1", "n2")
 		time.Sleep(time.Second)
 		if _, ok := all[0].g.Term(); ok {
-			t.Error("the lease runs without the second voter")
+			t.Error("Term() is valid without the second voter, want an expired lease")
 		}
 		net.Heal()
 		drop(t, all, all[1], all[0])
 		net.Cut("n1", "n2")
 		time.Sleep(5 * time.Second)
 		if _, ok := all[0].g.Term(); !ok {
-			t.Error("the last voter needs who was removed")
+			t.Error("Term() is invalid without the removed voter, want a valid lease")
 		}
 	})
 }
 
-// A replica that does not hear of its removal does not disturb the others, not
-// even when it is reopened or has been dead meanwhile.
+// A replica that has not learned of its removal does not disrupt the others, even after it is reopened.
 func TestRemovedKeepsQuiet(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -185,7 +182,7 @@ func TestRemovedKeepsQuiet(t *testing.T) {
 			t.Fatal(err)
 		}
 		if servers, _, settled := first.g.Configuration(); len(servers) != 2 || !settled {
-			t.Errorf("configuration %v, settled %t", servers, settled)
+			t.Errorf("Configuration() = %v, settled %t, want two servers, settled", servers, settled)
 		}
 		term := first.g.Status().Term
 		time.Sleep(10 * time.Second)
@@ -194,18 +191,18 @@ func TestRemovedKeepsQuiet(t *testing.T) {
 		gone.g.Reopen("test")
 		time.Sleep(10 * time.Second)
 		if now := first.g.Status(); now.Term != term || !now.Leads {
-			t.Errorf("term %d after %d", now.Term, term)
+			t.Errorf("term = %d, want %d with the same leader", now.Term, term)
 		}
 		if gone.g.Leader() == gone.o.Self {
-			t.Error("who was removed leads")
+			t.Error("the removed replica considers itself the leader")
 		}
 		if s := gone.g.Standing(ctx, first.o.Self); s.Agrees {
-			t.Error("who was removed agrees that a leader is dead")
+			t.Error("Standing() of the removed replica agrees that the leader is dead")
 		}
 	})
 }
 
-// A dead replica that is removed is called no more.
+// A dead replica is no longer contacted after its removal.
 func TestRemovedIsLeftAlone(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -214,7 +211,7 @@ func TestRemovedIsLeftAlone(t *testing.T) {
 		first := leader(t, all)
 		gone := all[(slices.Index(all, first)+1)%3]
 		gone.end()
-		for i := range 5 { // appends to it fail, and are held
+		for i := range 5 { // appends to it fail and are delayed
 			wait(t, "put", func() bool { return first.put(fmt.Sprint(i)) == nil })
 			time.Sleep(time.Second)
 		}
@@ -242,13 +239,12 @@ func TestRemovedIsLeftAlone(t *testing.T) {
 		time.Sleep(time.Minute)
 		_ = l.Close()
 		if <-ended; calls != 0 {
-			t.Errorf("it is called %d times within a minute", calls)
+			t.Errorf("the removed replica was dialed %d times in a minute, want 0", calls)
 		}
 	})
 }
 
-// What makes no sense is refused, what is done already succeeds, and nobody
-// but the holder of the office changes anything.
+// Invalid changes are refused, repeated ones succeed, and only the active leader can make any.
 func TestChangesThatAreNone(t *testing.T) {
 	growing(t, 3, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
 		ctx := context.Background()
@@ -261,7 +257,7 @@ func TestChangesThatAreNone(t *testing.T) {
 			"a transfer to who is no": first.g.Transfer(ctx, "n3/i"),
 		} {
 			if !errors.Is(err, ErrRefused) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: got %v, want ErrRefused", what, err)
 			}
 		}
 		for what, err := range map[string]error{
@@ -270,16 +266,16 @@ func TestChangesThatAreNone(t *testing.T) {
 			"remove who is no part": first.g.RemoveServer(ctx, "n9/i"),
 		} {
 			if err != nil {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: got %v, want nil", what, err)
 			}
 		}
 		if now := first.g.Status().Last; now != base {
-			t.Errorf("%d entries were written for nothing", now-base)
+			t.Errorf("repeated changes wrote %d entries, want 0", now-base)
 		}
 		if err := second.g.AddNonvoter(ctx, "n3/i"); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("by a follower: %v", err)
+			t.Errorf("AddNonvoter() on a follower = %v, want ErrNotLeader", err)
 		}
-		// Two at once: one is made, the other is told to wait.
+		// Of two concurrent changes, one succeeds and the other may have to be retried.
 		var ended sync.WaitGroup
 		errs := make([]error, 2)
 		for i, id := range []raft.ServerID{"n3/i", "n4/i"} {
@@ -287,13 +283,12 @@ func TestChangesThatAreNone(t *testing.T) {
 		}
 		ended.Wait()
 		if made := slices.Index(errs, nil); made < 0 || !(errs[1-made] == nil || errors.Is(errs[1-made], ErrNotLeader)) {
-			t.Errorf("two at once: %v", errs)
+			t.Errorf("concurrent AddNonvoter() = %v, want one success, and nil or ErrNotLeader", errs)
 		}
 	})
 }
 
-// An empty replica starts only where it is to join, and its beginning is noted
-// before it stores anything.
+// An empty replica starts only while joining, and Joined is called before it stores anything.
 func TestJoiningBegins(t *testing.T) {
 	growing(t, 2, 1, func(t *testing.T, net *sim.Network, all []*bench) {
 		joiner := all[1]
@@ -313,7 +308,7 @@ func TestJoiningBegins(t *testing.T) {
 		joiner.o.Joined = func() error {
 			noted.Add(1)
 			if last, _ := joiner.o.Entries.Tail(); last != 0 {
-				t.Error("entries came first")
+				t.Error("entries were stored before Joined was called")
 			}
 			if fails.Load() {
 				return errors.New("no place to note it")
@@ -327,21 +322,21 @@ func TestJoiningBegins(t *testing.T) {
 		reconfigured(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 		time.Sleep(5 * time.Second)
 		if last, _ := joiner.o.Entries.Tail(); last != 0 || noted.Load() == 0 {
-			t.Errorf("the log ends at %d, noted %d times", last, noted.Load())
+			t.Errorf("the log ends at %d after %d failed calls of Joined, want an empty log and at least one call", last, noted.Load())
 		}
-		fails.Store(false) // it tries again by itself
+		fails.Store(false) // it retries by itself
 		noted.Store(0)
 		add(t, all, joiner)
-		joiner.g.Reopen("test") // it has something now
+		joiner.g.Reopen("test") // it is no longer empty
 		wait(t, "it follows", func() bool { return leader(t, all).put("x") == nil && joiner.has("x") })
 		if noted.Load() != 1 {
-			t.Errorf("noted %d times", noted.Load())
+			t.Errorf("Joined was called %d times, want 1", noted.Load())
 		}
 	})
 }
 
-// A replica that died while it received the state gets it at once when it comes
-// back after long, not when Raft's pause of up to ten seconds is over.
+// A replica that died during a snapshot transfer gets the snapshot as soon as it returns, without Raft's
+// backoff of up to ten seconds.
 func TestSnapshotForWhoComesBack(t *testing.T) {
 	for away := 60 * time.Second; away < 70*time.Second; away += 2 * time.Second {
 		growing(t, 2, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
@@ -384,7 +379,7 @@ func TestSnapshotForWhoComesBack(t *testing.T) {
 			joiner.run()
 			wait(t, "the joiner has the state", func() bool { return joiner.has("19") })
 			if took := time.Since(start); took > 1500*time.Millisecond {
-				t.Errorf("away for %v: the state came after %v", away, took)
+				t.Errorf("after being down for %v, the snapshot took %v, want at most 1.5s", away, took)
 			} else {
 				t.Logf("away for %v: the state came after %v", away, took)
 			}
@@ -392,8 +387,8 @@ func TestSnapshotForWhoComesBack(t *testing.T) {
 	}
 }
 
-// A voter that was away while another one was added votes for that one when the leader is lost:
-// together they are a majority, and the new one alone has all of the log (PROTOCOL 56).
+// A voter that was down while another was added votes for it after the leader is lost. Together they are a
+// majority, and only the new voter has the complete log (PROTOCOL 56).
 func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
 	for _, assigned := range []bool{true, false} {
 		t.Run(fmt.Sprint("assigned ", assigned), func(t *testing.T) {
@@ -402,7 +397,7 @@ func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
 				others := except(all[:3], first)
 				away, removed := others[0], others[1]
 				wait(t, "all have a log", func() bool { return away.g.Status().Last > 1 })
-				time.Sleep(time.Second) // or the append that waits in the cut connection may name the new voter
+				time.Sleep(time.Second) // otherwise the append stuck in the cut connection could add the new voter
 				away.unassigned.Store(!assigned)
 				for _, b := range except(all, away) {
 					net.Cut(away.name, b.name)
@@ -417,10 +412,10 @@ func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
 				net.Heal()
 				time.Sleep(30 * time.Second)
 				if _, leads := added.g.Term(); leads != assigned {
-					t.Fatalf("the new voter leads: %t", leads)
+					t.Fatalf("the new voter leads: got %t, want %t", leads, assigned)
 				}
 				if assigned && !away.has("last") {
-					t.Error("what was committed has not reached the voter that was away")
+					t.Error("the committed entry has not reached the voter that was down")
 				}
 			})
 		})

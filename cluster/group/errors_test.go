@@ -7,8 +7,8 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// overtaken has a follower get a snapshot in place of the entries that it lacks. before is
-// called when it is cut off.
+// forceSnapshotTransfer makes a follower miss entries that the leader then compacts. before is called while it
+// is partitioned.
 func overtaken(t *testing.T, net *sim.Network, all []*bench, before func(follower *bench)) (lead, follower *bench) {
 	t.Helper()
 	lead = leader(t, all)
@@ -29,7 +29,7 @@ func overtaken(t *testing.T, net *sim.Network, all []*bench, before func(followe
 	return lead, follower
 }
 
-// short has the replicas keep no log behind a snapshot.
+// runWithShortLogs starts the replicas with no log retained before a snapshot.
 func short(t *testing.T, all []*bench) {
 	t.Helper()
 	for _, b := range all {
@@ -42,9 +42,8 @@ func short(t *testing.T, all []*bench) {
 	}
 }
 
-// A follower takes a snapshot of its own, which waits for the disk, and gets a newer one from
-// the leader meanwhile. Raft takes the older one for the newest when it is done, and would
-// refuse whatever comes behind the other.
+// A follower receives a newer snapshot while its own is waiting for the disk. Raft then takes the older one
+// for the newest, and would reject the entries after the other.
 func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		var slow atomic.Bool
@@ -79,15 +78,15 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 	})
 }
 
-// A received snapshot that cannot be opened for a moment is restored when that is over. Raft
-// would go on without it, and be told that it has it.
+// A received snapshot that temporarily cannot be opened is restored later. Raft would otherwise continue
+// without it.
 func TestASnapshotThatCannotBeOpenedIsRestoredLater(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		short(t, all)
 		lead, follower := overtaken(t, net, all, func(follower *bench) { follower.disk.unread.Store(1) })
 		wait(t, "the follower has the leader's snapshot", func() bool { return follower.loaded(5) })
 		if follower.disk.unread.Load() >= 0 {
-			t.Error("the snapshot was opened at once")
+			t.Error("the injected open error was never triggered")
 		}
 		lead.load(6, 7)
 		wait(t, "the follower goes on", func() bool { return follower.loaded(6) })

@@ -13,14 +13,14 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// gang is peers that reach each other beside Raft.
+// testPeers implements Peers for replicas in one process.
 type gang struct {
 	all []*bench
 
 	mu      sync.Mutex // guards the rest
 	dead    raft.ServerID
-	closing int // probes that the dead one's port still takes
-	asked   int // times that somebody's standing was asked for
+	closing int // how many probes the dead replica's port still accepts
+	asked   int // calls of Standing
 	waits   []time.Duration
 }
 
@@ -51,7 +51,7 @@ func (g *gang) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead ra
 	return g.all[i].g.Standing(ctx, dead), nil
 }
 
-// kill ends a replica as kill -9 does: its port takes so many probes yet.
+// kill stops a replica like kill -9. Its port still accepts closing probes.
 func (g *gang) kill(net *sim.Network, b *bench, closing int) {
 	g.mu.Lock()
 	g.dead, g.closing = b.o.Self, closing
@@ -61,7 +61,7 @@ func (g *gang) kill(net *sim.Network, b *bench, closing int) {
 	b.stop = nil
 }
 
-// banded gives the replicas a gang.
+// withPeers runs f with three running replicas that share a testPeers.
 func banded(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang)) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		g := &gang{all: all}
@@ -77,8 +77,7 @@ func banded(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang)) {
 	})
 }
 
-// A killed leader is followed fast, though its port outlives its connections by
-// a moment (PROTOCOL 26).
+// Failover is fast even if the killed leader's port outlives its connections by a moment (PROTOCOL 26).
 func TestTakeoverWhilePortCloses(t *testing.T) {
 	for closing := range 5 {
 		banded(t, func(t *testing.T, net *sim.Network, g *gang) {
@@ -92,14 +91,14 @@ func TestTakeoverWhilePortCloses(t *testing.T) {
 			rest := slices.DeleteFunc(slices.Clone(g.all), func(b *bench) bool { return b == first })
 			leader(t, rest)
 			if took := time.Since(start); took > 1200*time.Millisecond {
-				t.Errorf("the port takes %d probes: %v", closing, took)
+				t.Errorf("with %d probes accepted, failover took %v, want at most 1.2s", closing, took)
 			}
 		})
 	}
 }
 
-// Who should win waits until the others have forgotten the leader, also when
-// they hear from it again meanwhile: they would refuse it their votes.
+// The replica that should win waits until the others' promises to the leader have expired, even if they were
+// renewed meanwhile. They would deny their votes.
 func TestTakeoverWaitsForTheOthers(t *testing.T) {
 	banded(t, func(t *testing.T, net *sim.Network, g *gang) {
 		first := leader(t, g.all)
@@ -110,7 +109,7 @@ func TestTakeoverWaitsForTheOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.failover.Store(&failover{leader: first.o.Self}) // not by itself
+		r.failover.Store(&failover{leader: first.o.Self}) // prevent an automatic failover
 		third := g.all[(i+2)%3]
 		third.stop()
 		third.stop = nil
@@ -119,13 +118,13 @@ func TestTakeoverWaitsForTheOthers(t *testing.T) {
 		g.waits = []time.Duration{0, more, more, 0}
 		start := time.Now()
 		if !r.runFailover(context.Background(), first.o.Self) {
-			t.Fatal("it does not take over")
+			t.Fatal("runFailover() = false, want true")
 		}
 		if took := time.Since(start); took < more+headStart {
-			t.Errorf("it campaigns after %v, and the other waits for %v", took, more)
+			t.Errorf("the campaign started after %v, before the other replica's wait of %v had ended", took, more)
 		}
 		if len(g.waits) != 0 {
-			t.Errorf("it did not ask again: %v", g.waits)
+			t.Errorf("unused responses = %v, want the other replica to be polled again", g.waits)
 		}
 	})
 }

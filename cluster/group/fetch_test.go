@@ -18,7 +18,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// load puts entries of 50 kB.
+// load proposes entries of 50 kB, numbered from from up to to.
 func (b *bench) load(from, to int) {
 	b.t.Helper()
 	for i := from; i < to; i++ {
@@ -32,9 +32,8 @@ func (b *bench) loaded(i int) bool {
 	return b.has(fmt.Sprintf("%04d", i) + strings.Repeat("x", 50_000))
 }
 
-// A large state is fetched before Raft installs it, whatever happens in
-// between: the line is cut, the follower dies, the leader goes on and cuts its
-// log (PROTOCOL 5).
+// A large snapshot is fetched before Raft installs it, even if the link is cut, the follower restarts, or the
+// leader compacts its log meanwhile (PROTOCOL 5).
 func TestLargeStateIsFetched(t *testing.T) {
 	for _, trouble := range []string{"none", "cut", "restart", "growth"} {
 		synctest.Test(t, func(t *testing.T) {
@@ -79,13 +78,13 @@ func TestLargeStateIsFetched(t *testing.T) {
 			wait(t, "the joiner has the state", func() bool { return joiner.loaded(0) && joiner.loaded(last) })
 			took := time.Since(start)
 			if t.Logf("%s: it came after %v", trouble, took); took > 10*time.Second {
-				t.Errorf("%s: it came after %v", trouble, took)
+				t.Errorf("%s: the snapshot took %v, want at most 10s", trouble, took)
 			}
 			if n := joiner.g.fetcher.Taken(); n != 1 {
-				t.Errorf("%s: %d snapshots were fetched and installed", trouble, n)
+				t.Errorf("%s: Taken() = %d, want 1", trouble, n)
 			}
 			if names, err := joiner.fs.List("d/snapshots/1"); err != nil || len(names) != 1 {
-				t.Errorf("%s: of what was restored %q is left, %v", trouble, names, err)
+				t.Errorf("%s: snapshot files after the restore = %q, %v, want one", trouble, names, err)
 			}
 			add(t, all, joiner)
 			wait(t, "the two go on", func() bool { return leader(t, all).put("after") == nil })
@@ -95,9 +94,8 @@ func TestLargeStateIsFetched(t *testing.T) {
 	}
 }
 
-// A snapshot may come late, when the replica has gone on: from a leader that
-// missed the answer, or from a goroutine of it that outlived the replica's
-// removal and return. Installed over what came after it would undo that.
+// A snapshot may arrive after the replica has moved on, from a leader that missed the response or from a stale
+// goroutine. Installing it would discard later entries.
 func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -140,27 +138,27 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 		}
 		last, _ := follower.o.Entries.Tail()
 		if resp, err := send(index, term); err != nil || !resp.Success {
-			t.Errorf("what it has up to there: %+v, %v", resp, err)
+			t.Errorf("InstallSnapshot() of entries in the log = %+v, %v, want success", resp, err)
 		}
 		r.snapshot()
-		if err := follower.o.Entries.DeleteRange(1, index); err != nil { // as its own snapshots do
+		if err := follower.o.Entries.DeleteRange(1, index); err != nil { // as its own compaction would
 			t.Fatal(err)
 		}
 		if resp, err := send(index, term); err != nil || !resp.Success || follower.machine.restored.Load() > 0 {
-			t.Errorf("a snapshot before its own is refused, or installed: %+v, %v", resp, err)
+			t.Errorf("InstallSnapshot() of an older snapshot = %+v, %v, want success without a restore", resp, err)
 		}
 		sink, err := r.agent.Store().Create(1, last, term, raft.Configuration{}, 1, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, err := sink.Write(stream.Bytes()); err == nil {
-			t.Error("a snapshot of what the log has is taken")
+			t.Error("Write() of an outdated snapshot succeeded, want an error")
 		}
 		if err := sink.Cancel(); err != nil {
 			t.Error(err)
 		}
 		if now, _ := follower.o.Entries.Tail(); now < last {
-			t.Errorf("the log ends at %d, and ended at %d", now, last)
+			t.Errorf("the log ends at %d, want at least %d", now, last)
 		}
 		if again, _ := follower.g.replica(); again != r {
 			t.Error("the replica was reopened")
@@ -172,8 +170,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A replica whose received snapshot cannot be restored stops as one that must be
-// made anew: the state that was to be replaced is gone.
+// If a received snapshot cannot be restored, the replica stops as damaged, because its old state is gone.
 func TestFailedRestoreIsDamage(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		u := b.o.State.Update()
@@ -190,17 +187,17 @@ func TestFailedRestoreIsDamage(t *testing.T) {
 		wait(t, "it runs", func() bool { _, err := b.g.replica(); return err == nil })
 		newer := bytes.Replace(whole.Bytes(), []byte("vvvv"), []byte("vvvw"), 1)
 		if err := b.g.fsm.Restore(io.NopCloser(bytes.NewReader(newer))); err == nil {
-			t.Fatal("a damaged stream is restored")
+			t.Fatal("Restore() of a corrupt stream succeeded, want an error")
 		}
 		if b.machine.restored.Load() == 0 {
-			t.Error("the machine was not told that its state has gone")
+			t.Error("the machine's Restored was not called")
 		}
 		wait(t, "it stops", func() bool { return errors.Is(b.g.Err(), store.ErrDamaged) })
 	})
 }
 
-// A leader that has missed answers sends entries again that the follower has cut from its log
-// meanwhile. If it refused them, the leader would go back to a snapshot that is of no use either.
+// A leader that has missed responses may resend entries that the follower has compacted. Rejecting them would
+// make the leader fall back to a useless snapshot.
 func TestEntriesThatWereCutAreTakenAsKnown(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -230,7 +227,7 @@ func TestEntriesThatWereCutAreTakenAsKnown(t *testing.T) {
 		for i := uint64(3); i <= last; i++ {
 			logs = append(logs, new(raft.Log))
 			if err := first.o.Entries.GetLog(i, logs[i-3]); err != nil || begin < 7 {
-				t.Fatalf("the follower's log begins at %d: %v", begin, err)
+				t.Fatalf("the follower's log starts at %d and GetLog() = %v, want at least 7 and nil", begin, err)
 			}
 		}
 		trans, to, term := first.g.mustReplica(t).trans, follower.o.Self, logs[0].Term
@@ -239,7 +236,7 @@ func TestEntriesThatWereCutAreTakenAsKnown(t *testing.T) {
 			var resp raft.AppendEntriesResponse
 			req := &raft.AppendEntriesRequest{RPCHeader: header, Term: term, PrevLogEntry: 3, PrevLogTerm: term, Entries: entries, LeaderCommitIndex: last}
 			if err := trans.AppendEntries(to, raft.ServerAddress(to), req, &resp); err != nil || !resp.Success {
-				t.Errorf("%d entries: %+v, %v", len(entries), resp, err)
+				t.Errorf("AppendEntries() of %d entries = %+v, %v, want success", len(entries), resp, err)
 			}
 		}
 		put("k")

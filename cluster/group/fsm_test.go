@@ -15,15 +15,15 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// The state and the running digest do not depend on how entries are batched and where
-// their data are kept, and what is replayed is folded once.
+// The state and the running digest do not depend on how entries are batched or where their data is stored.
+// Replayed entries are applied once.
 func TestFoldIsTheSameHoweverBatched(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
 		var logs []*raft.Log
 		for i := uint64(2); i < 40; i++ {
 			l := &raft.Log{Index: i, Term: 3, Type: raft.LogCommand, Data: []byte(fmt.Sprint("k", i))}
 			if i%5 == 0 {
-				l.Data = bytes.Repeat(l.Data, 10_000) // kept beside the log
+				l.Data = bytes.Repeat(l.Data, 10_000) // large enough to be stored outside the log
 			}
 			if i%7 == 0 {
 				l = &raft.Log{Index: i, Term: 3, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}
@@ -36,7 +36,7 @@ func TestFoldIsTheSameHoweverBatched(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, kept := all[0].o.Entries.RefOf(logs[3]); !kept {
-			t.Errorf("entry %d is not kept beside the log", logs[3].Index)
+			t.Errorf("entry %d is not stored outside the log", logs[3].Index)
 		}
 		one.ApplyBatch(logs)
 		for i, l := range logs {
@@ -53,12 +53,12 @@ func TestFoldIsTheSameHoweverBatched(t *testing.T) {
 			t.Error("the states differ")
 		}
 		if index, term := state.Applied(); index != 39 || term != 3 {
-			t.Errorf("applied is %d of term %d", index, term)
+			t.Errorf("Applied() = %d in term %d, want 39 in term 3", index, term)
 		}
 	})
 }
 
-// A long batch is not taken for an entry that is stuck.
+// A long batch is not mistaken for a stuck entry.
 func TestEachEntryHasItsOwnAge(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		var logs []*raft.Log
@@ -68,14 +68,13 @@ func TestEachEntryHasItsOwnAge(t *testing.T) {
 		go all[0].g.fsm.ApplyBatch(logs)
 		time.Sleep(7 * time.Second)
 		if age := all[0].g.fsm.Age(); age != time.Second {
-			t.Errorf("a second into the third entry the age is %v", age)
+			t.Errorf("Age() one second into the third entry = %v, want 1s", age)
 		}
 		time.Sleep(3 * time.Second)
 	})
 }
 
-// The running digest tells what was folded, in what order and with what
-// results (PROTOCOL 23).
+// The running digest depends on the entries, their order and their results (PROTOCOL 23).
 func TestRunningDigestTellsWhatWasFolded(t *testing.T) {
 	seen := map[[32]byte]string{}
 	for name, logs := range map[string][]raft.Log{
@@ -108,12 +107,12 @@ func TestRunningDigestTellsWhatWasFolded(t *testing.T) {
 	}
 }
 
-// refusing is a machine that refuses everything.
+// refusing is a machine that returns a different result and writes nothing.
 type refusing struct{ sum }
 
 func (*refusing) Apply(View, Batch, Entry) []Result { return []Result{9} }
 
-// A panic discards the batch that it is in, and nothing is applied afterwards.
+// A panic discards its whole batch, and nothing is applied afterward.
 func TestFoldPanicDiscardsItsBatch(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		f := all[0].g.fsm
@@ -123,23 +122,22 @@ func TestFoldPanicDiscardsItsBatch(t *testing.T) {
 		f.ApplyBatch([]*raft.Log{command(2, "a")})
 		for _, a := range f.ApplyBatch([]*raft.Log{command(3, "b"), command(4, "panic"), command(5, "c")}) {
 			if a != nil {
-				t.Errorf("answer %v", a)
+				t.Errorf("ApplyBatch() with a panic returned %v, want nil", a)
 			}
 		}
 		if a := f.Apply(command(6, "d")); a != nil {
-			t.Errorf("answer %v after the panic", a)
+			t.Errorf("Apply() after the panic = %v, want nil", a)
 		}
 		if index, _ := all[0].o.State.Applied(); index != 2 || !all[0].has("a") || all[0].has("b") {
-			t.Errorf("applied is %d", index)
+			t.Errorf("Applied() = %d, want 2 with only the first entry in the state", index)
 		}
 		if err := <-f.Broken(); !strings.Contains(err.Error(), "entry 4") {
-			t.Error(err)
+			t.Errorf("Broken() delivered %v, want an error naming entry 4", err)
 		}
 	})
 }
 
-// A checkpoint shows the state exactly where it stands, whatever comes after it in
-// the same batch.
+// A checkpoint's digest excludes later entries in the same batch.
 func TestMarksStandWhereTheyStand(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
 		entry := checkpoint.Entry([16]byte{1}, true)
@@ -157,12 +155,12 @@ func TestMarksStandWhereTheyStand(t *testing.T) {
 			t.Fatal(err)
 		}
 		if first != second || first.Applied != 3 || first.SHA256 == "" {
-			t.Errorf("%+v and %+v", first, second)
+			t.Errorf("DigestAt() = %+v and %+v, want equal deep digests at entry 3", first, second)
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if _, err := all[1].g.DigestAt(ctx, bytes.Repeat([]byte{7}, len(entry.Extensions))); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a checkpoint that never comes: %v", err)
+			t.Errorf("DigestAt() of an unknown checkpoint = %v, want DeadlineExceeded", err)
 		}
 		all[0].g.fsm.Digests.Clear()
 		all[1].g.fsm.Digests.Clear()

@@ -24,12 +24,12 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// sum is a machine that keeps every entry under its index.
+// testMachine stores each entry's data as a key. Some special entries make it panic or stall.
 type sum struct {
 	mu    sync.Mutex
-	terms []uint64 // of every Lead
+	terms []uint64 // the argument of every Lead call
 	leads bool
-	// restored counts Restored.
+	// restored counts the calls of Restored.
 	restored atomic.Int32
 }
 
@@ -68,7 +68,7 @@ func (s *sum) Unlead() {
 	s.leads = false
 }
 
-// nobody is peers that nobody asks.
+// noPeers implements Peers without reaching any peer.
 type nobody struct{}
 
 func (nobody) Refused(context.Context, raft.ServerID) bool { return false }
@@ -77,7 +77,7 @@ func (nobody) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (S
 	return Standing{}, errors.New("not asked")
 }
 
-// bench is one replica of shard 1 with everything below it.
+// testReplica is one replica of shard 1, with its store and port.
 type bench struct {
 	t       *testing.T
 	name    string
@@ -89,12 +89,12 @@ type bench struct {
 	g       *Group
 	machine *sum
 	passive bool
-	// unassigned says that its map gives the shard to nobody.
+	// unassigned makes Options.Assigned return false.
 	unassigned atomic.Bool
 	stop       func()
 }
 
-// inBubble runs f with the replicas of one shard, none of which runs yet.
+// inBubble runs f in virtual time with the replicas of one shard, none of which is running yet.
 func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, all []*bench)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,14 +114,14 @@ func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, al
 	})
 }
 
-// newBench is a founder's.
+// newInitialMember returns a replica of a shard whose initial members are names.
 func newBench(t *testing.T, net *sim.Network, name string, names []string, fs *vfs.MemFS) *bench {
 	t.Helper()
 	return newMember(t, net, name, names, names, fs)
 }
 
-// newMember is a replica of a shard that the founders have founded; names are
-// all nodes that there will be. One that is no founder is joining.
+// newMember returns a replica of a shard with the given initial members. names lists all nodes. A replica that
+// is not among founders is joining.
 func newMember(t *testing.T, net *sim.Network, name string, names, founders []string, fs *vfs.MemFS) *bench {
 	t.Helper()
 	b := &bench{t: t, name: name, fs: fs, machine: &sum{}}
@@ -173,7 +173,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	return b
 }
 
-// run runs the replica until end.
+// run starts the replica and its port. end stops them.
 func (b *bench) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -210,12 +210,12 @@ func wait(t *testing.T, what string, condition func() bool) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); !condition(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not within a minute: %s", what)
+			t.Fatalf("timed out after a minute waiting for: %s", what)
 		}
 	}
 }
 
-// leader waits for the replica that holds the office.
+// leader waits for an active leader and returns it.
 func leader(t *testing.T, all []*bench) *bench {
 	t.Helper()
 	var found *bench
@@ -249,9 +249,8 @@ func (b *bench) put(key string) error {
 	return err
 }
 
-// Closing and reopening must work at any time: under load, as a leader, as a
-// follower, with proposals in flight, and leave neither futures nor goroutines
-// (PROTOCOL 8). That nothing is left is what the end of the bubble proves.
+// A leader or follower can be reopened at any time, with proposals in flight, and leaks no futures or
+// goroutines (PROTOCOL 8). synctest detects any leak.
 func TestReopenUnderLoad(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -287,7 +286,7 @@ func TestReopenUnderLoad(t *testing.T) {
 		cancel()
 		load.Wait()
 		if len(acknowledged) < 100 {
-			t.Errorf("only %d entries were acknowledged", len(acknowledged))
+			t.Errorf("%d entries were acknowledged, want at least 100", len(acknowledged))
 		}
 		for _, b := range all {
 			wait(t, b.name+" has everything", func() bool {
@@ -302,8 +301,7 @@ func TestReopenUnderLoad(t *testing.T) {
 	})
 }
 
-// Raft says for ever that a transfer is under way (hashicorp/raft#696): the
-// replica is reopened.
+// The replica is reopened if Raft reports a transfer that never completes (hashicorp/raft#696).
 func TestStuckTransferReopens(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		b := all[0]
@@ -315,7 +313,7 @@ func TestStuckTransferReopens(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := r.classifyError(fmt.Errorf("apply: %w", raft.ErrLeadershipTransferInProgress)); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("%v", err)
+			t.Errorf("classifyError() = %v, want ErrNotLeader", err)
 		}
 		wait(t, "another replica", func() bool {
 			again, err := b.g.replica()
@@ -328,8 +326,7 @@ func TestStuckTransferReopens(t *testing.T) {
 	})
 }
 
-// A node that has to give the lead away tries that all the time, and notices all the same that a
-// transfer of before never ends.
+// Repeated transfer attempts do not hide an earlier transfer that never completes.
 func TestTransfersThatAreRefusedReopen(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		b := all[0]
@@ -350,7 +347,7 @@ func TestTransfersThatAreRefusedReopen(t *testing.T) {
 	})
 }
 
-// While a transfer of ours is under way the same error is nothing unusual.
+// During this node's own transfer, the same error is normal.
 func TestOwnTransferDoesNotReopen(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -376,7 +373,7 @@ func TestOwnTransferDoesNotReopen(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, ok := from.g.Term(); ok {
-			t.Error("the old leader acts on")
+			t.Error("Term() is still valid on the old leader")
 		}
 		wait(t, "the new leader", func() bool { _, ok := to.g.Term(); return ok })
 		if again, _ := from.g.replica(); again != r {
@@ -385,8 +382,8 @@ func TestOwnTransferDoesNotReopen(t *testing.T) {
 	})
 }
 
-// A transfer that is not taken costs the office: the lease of the term is
-// spent, and somebody leads in another.
+// A failed transfer still ends leadership, because the lease has been given up. A leader is then elected in a
+// new term.
 func TestFailedTransferEndsTheOffice(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -395,15 +392,15 @@ func TestFailedTransferEndsTheOffice(t *testing.T) {
 		from := leader(t, all)
 		to := all[(slices.Index(all, from)+1)%3]
 		term, _ := from.g.Term()
-		time.Sleep(time.Second) // the lead is offered to a follower that is known to have all
+		time.Sleep(time.Second) // until the follower is known to be up to date
 		net.CutOneWay(to.name, from.name)
 		if err := from.g.Transfer(context.Background(), to.o.Self); err == nil {
 			if _, ok := from.g.Term(); ok {
-				t.Fatal("a transfer succeeded, and the leader leads on")
+				t.Fatal("Transfer() succeeded, but Term() is still valid on the old leader")
 			}
 		}
 		if now, ok := from.g.Term(); ok && now == term {
-			t.Error("the lease goes on after the lead was offered")
+			t.Error("the lease is still valid after leadership was offered")
 		}
 		net.Heal()
 		wait(t, "a leader of another term", func() bool {
@@ -412,8 +409,8 @@ func TestFailedTransferEndsTheOffice(t *testing.T) {
 	})
 }
 
-// A snapshot that finds a log tail beyond its label: Raft goes on believing in
-// the tail, and would never take an append again (hashicorp/raft#697).
+// After a snapshot is installed over a longer log, Raft assumes that the deleted entries exist and would
+// reject every append (hashicorp/raft#697).
 func TestInstallOverLongerLog(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -423,7 +420,7 @@ func TestInstallOverLongerLog(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// The third has a long tail of a term that nobody else knows.
+		// The third replica has many entries that no other has.
 		odd := all[2]
 		var tail []*raft.Log
 		for i := uint64(2); i < 60; i++ {
@@ -450,7 +447,7 @@ func TestInstallOverLongerLog(t *testing.T) {
 			wait(t, "the pair is equal", func() bool { return b.has("k19") })
 			r.snapshot()
 			if begin, _ := b.o.Entries.FirstIndex(); begin < 10 {
-				t.Fatalf("the log was not cut: it begins at %d", begin)
+				t.Fatalf("the log starts at %d, want it compacted to at least 10", begin)
 			}
 		}
 		odd.run()
@@ -460,15 +457,15 @@ func TestInstallOverLongerLog(t *testing.T) {
 		}
 		wait(t, "the third follows", func() bool { return odd.has("m19") })
 		if odd.has("lost") {
-			t.Error("what was never committed is in the state")
+			t.Error("an uncommitted entry was applied")
 		}
 		if odd.machine.restored.Load() == 0 {
-			t.Error("the machine was not told that its state was replaced")
+			t.Error("the machine's Restored was not called")
 		}
 	})
 }
 
-// A log that silently lost its tail does not vote (PROTOCOL 7).
+// A replica whose log has silently lost its end does not vote (PROTOCOL 7).
 func TestLostTailDoesNotVote(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*bench) {
 		b := all[0]
@@ -479,24 +476,24 @@ func TestLostTailDoesNotVote(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(time.Second) // the mark follows within 100 ms
+		time.Sleep(time.Second) // the high-water mark follows within 100 ms
 		fs := b.fs.CrashClone(vfs.CrashCloneCfg{})
 		b.end()
 		lost := newBench(t, net, "n1", []string{"n1"}, fs)
 		last, _ := lost.o.Entries.Tail()
-		if err := lost.o.Entries.DeleteRange(last-2, last); err != nil { // past the journal, as damage would
+		if err := lost.o.Entries.DeleteRange(last-2, last); err != nil { // bypass the journal, as corruption would
 			t.Fatal(err)
 		}
 		lost.run()
 		wait(t, "it stops", func() bool { return errors.Is(lost.g.Err(), store.ErrDamaged) })
 		if _, err := lost.g.Propose(context.Background(), 1, []byte("a")); !errors.Is(err, ErrStopped) {
-			t.Errorf("a proposal: %v", err)
+			t.Errorf("Propose() = %v, want ErrStopped", err)
 		}
 		lost.end()
 	})
 }
 
-// A state that is behind its marker was lost, and cannot be rebuilt.
+// A state that is behind its snapshot has lost data, so the replica stops as damaged.
 func TestLostStateDoesNotStart(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*bench) {
 		b := all[0]
@@ -505,23 +502,23 @@ func TestLostStateDoesNotStart(t *testing.T) {
 		if err := b.put("a"); err != nil {
 			t.Fatal(err)
 		}
-		b.end() // leaves a marker
+		b.end() // takes a snapshot
 		empty := newBench(t, net, "n1", []string{"n1"}, vfs.NewCrashableMem())
 		empty.end()
 		if ok, err := vfs.Clone(b.fs, empty.fs, "d/snapshots", "d/snapshots"); !ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Clone() = %t, %v, want true, nil", ok, err)
 		}
 		lost := newBench(t, net, "n1", []string{"n1"}, empty.fs)
 		lost.run()
 		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().Stopped, "the state ends at") })
 		if err := lost.g.Err(); !errors.Is(err, store.ErrDamaged) {
-			t.Errorf("nobody makes it anew: %v", err)
+			t.Errorf("Err() = %v, want ErrDamaged", err)
 		}
 		lost.end()
 	})
 }
 
-// A bootstrap that was cut off is finished, and a finished one is left alone.
+// Bootstrap completes an interrupted attempt, and leaves a completed one unchanged.
 func TestBootstrapTwice(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
 		b := all[0]
@@ -538,7 +535,7 @@ func TestBootstrapTwice(t *testing.T) {
 		if err := b.o.Mark.Lower(0, 0); err != nil {
 			t.Fatal(err)
 		}
-		if err := b.o.Entries.Drop(); err != nil { // term written, entry not
+		if err := b.o.Entries.Drop(); err != nil { // the term is written, but the entry is not
 			t.Fatal(err)
 		}
 		if err := Bootstrap(b.o, []raft.Server{{ID: "n1/i", Address: "n1/i"}}); err != nil {

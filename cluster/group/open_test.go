@@ -30,10 +30,10 @@ func (b *bench) fill(term, last uint64) {
 	if err := b.journal().StoreLogs(logs); err != nil {
 		b.t.Fatal(err)
 	}
-	time.Sleep(200 * time.Millisecond) // until the mark is on disk
+	time.Sleep(200 * time.Millisecond) // until the high-water mark is on disk
 }
 
-// label makes a marker with that label.
+// label creates a metadata-only snapshot at index and term.
 func (b *bench) label(index, term uint64) {
 	b.t.Helper()
 	sink, err := b.o.Snapshots.Create(1, index, term, raft.Configuration{}, 1, nil)
@@ -50,49 +50,49 @@ func one(t *testing.T, f func(t *testing.T, b *bench)) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) { f(t, all[0]) })
 }
 
-// A follower keeps in memory what it has still to fold, and reads older entries from disk.
+// A follower caches the entries that it has not applied yet, and reads older ones from disk.
 func TestAFollowerUncachesWhatIsFolded(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		b.fill(1, 5)
-		cached := func(index uint64) bool { // then each read gives the same memory
+		cached := func(index uint64) bool { // reads of a cached entry share memory
 			var first, second raft.Log
 			if err := errors.Join(b.o.Entries.GetLog(index, &first), b.o.Entries.GetLog(index, &second)); err != nil || string(first.Data) != fmt.Sprint(index) {
-				t.Fatalf("entry %d: %q, %v", index, first.Data, err)
+				t.Fatalf("GetLog(%d) = %q, %v, want its index as data", index, first.Data, err)
 			}
 			return &first.Data[0] == &second.Data[0]
 		}
 		b.label(3, 1)
 		b.fill(1, 6)
 		if cached(3) || !cached(4) {
-			t.Errorf("the folded entry is in memory: %v, the next one: %v", cached(3), cached(4))
+			t.Errorf("cached: applied entry %v, next entry %v, want false and true", cached(3), cached(4))
 		}
 	})
 }
 
-// Every legal shortening lowers the mark first: a power loss between it and
-// the next append must not look like a lost tail (PROTOCOL 7).
+// Every legitimate truncation lowers the high-water mark first, so that a power loss before the next append
+// does not look like data loss (PROTOCOL 7).
 func TestShorteningLowersTheMark(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		b.fill(1, 59)
 		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 59}) {
-			t.Fatalf("the mark is at %v", at)
+			t.Fatalf("mark = %v, want entry 59", at)
 		}
 		if err := b.journal().DeleteRange(30, 59); err != nil {
 			t.Fatal(err)
 		}
 		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 29}) {
-			t.Errorf("after a conflict the mark is at %v", at)
+			t.Errorf("mark after a conflict = %v, want entry 29", at)
 		}
 		if _, err := b.g.prepare(); err != nil {
 			t.Error(err)
 		}
-		// An install removes everything; the label remains.
+		// Installing a snapshot deletes the whole log.
 		b.label(20, 1)
 		if err := b.journal().DeleteRange(1, 29); err != nil {
 			t.Fatal(err)
 		}
 		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 20}) {
-			t.Errorf("after an install the mark is at %v", at)
+			t.Errorf("mark after installing a snapshot = %v, want entry 20", at)
 		}
 		if _, err := b.g.prepare(); err != nil {
 			t.Error(err)
@@ -100,9 +100,8 @@ func TestShorteningLowersTheMark(t *testing.T) {
 	})
 }
 
-// An install over a log that goes beyond the label, or that has another entry there,
-// leaves Raft with what is gone: the replica is opened again. One that ends at the
-// label's own entry, or before, is not.
+// Installing a snapshot reopens the replica if the log extends beyond it or has a different entry there,
+// because Raft would rely on the deleted entries.
 func TestInstallsThatReopen(t *testing.T) {
 	for _, c := range []struct {
 		label, term uint64
@@ -117,14 +116,13 @@ func TestInstallsThatReopen(t *testing.T) {
 				t.Fatal(err)
 			}
 			if reopens != c.reopens {
-				t.Errorf("a snapshot at %d of term %d over a log to 59 of term 1 reopens: %t", c.label, c.term, reopens)
+				t.Errorf("snapshot at %d of term %d over a log to 59 of term 1: reopened = %t, want %t", c.label, c.term, reopens, c.reopens)
 			}
 		})
 	}
 }
 
-// The entry at the label stays when the log is cut: by it the log is known to
-// go on from the snapshot.
+// Compaction retains the entry at the snapshot's index, which shows that the log continues from the snapshot.
 func TestCuttingKeepsTheEntryAtTheLabel(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		b.fill(1, 59)
@@ -133,18 +131,18 @@ func TestCuttingKeepsTheEntryAtTheLabel(t *testing.T) {
 			t.Fatal(err)
 		}
 		if first, _ := b.o.Entries.FirstIndex(); first != 23 {
-			t.Errorf("the log begins at %d", first)
+			t.Errorf("FirstIndex() = %d, want 23", first)
 		}
 		if _, err := b.g.prepare(); err != nil {
 			t.Fatal(err)
 		}
 		if last, _ := b.o.Entries.Tail(); last != 59 {
-			t.Errorf("the log ends at %d", last)
+			t.Errorf("Tail() = %d, want 59", last)
 		}
 	})
 }
 
-// A log that disagrees with the snapshot is dropped whole (PROTOCOL 6).
+// A log that disagrees with the snapshot is deleted completely (PROTOCOL 6).
 func TestForeignLogIsDropped(t *testing.T) {
 	for _, c := range []struct {
 		label, term uint64
@@ -157,16 +155,16 @@ func TestForeignLogIsDropped(t *testing.T) {
 				t.Fatal(err)
 			}
 			if last, _ := b.o.Entries.Tail(); (last == 59) != c.kept {
-				t.Errorf("label %d of term %d: the log ends at %d", c.label, c.term, last)
+				t.Errorf("snapshot at %d of term %d: Tail() = %d, want the log kept = %t", c.label, c.term, last, c.kept)
 			}
 			if _, err := b.g.prepare(); err != nil {
-				t.Errorf("label %d of term %d: the next time: %v", c.label, c.term, err)
+				t.Errorf("snapshot at %d of term %d: second prepare() = %v, want nil", c.label, c.term, err)
 			}
 		})
 	}
 }
 
-// A slow disk silences a leader, unless most disks are slow.
+// A leader with a slow disk must step down, unless most disks are slow.
 func TestSilentWhileSlow(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		excused := false
@@ -176,14 +174,14 @@ func TestSilentWhileSlow(t *testing.T) {
 		go func() { written <- b.o.Entries.SetUint64([]byte("test"), 1) }()
 		time.Sleep(SlowDisk / 2)
 		if b.g.mustStepDown() {
-			t.Error("silent before a second has passed")
+			t.Error("mustStepDown() = true before SlowDisk has passed")
 		}
 		time.Sleep(SlowDisk)
 		if !b.g.mustStepDown() {
-			t.Error("not silent after a second")
+			t.Error("mustStepDown() = false after SlowDisk has passed")
 		}
 		if excused = true; b.g.mustStepDown() {
-			t.Error("silent with everybody else")
+			t.Error("mustStepDown() = true although most disks are slow")
 		}
 		b.disk.end()
 		if err := <-written; err != nil {
@@ -192,29 +190,29 @@ func TestSilentWhileSlow(t *testing.T) {
 	})
 }
 
-// What proposes to a group that does not run is told so.
+// A group that is not running returns ErrNotLeader.
 func TestClosedGroup(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		if _, err := b.g.Propose(context.Background(), 1, []byte("a")); !errors.Is(err, ErrNotLeader) {
-			t.Error(err)
+			t.Errorf("Propose() = %v, want ErrNotLeader", err)
 		}
 		if err := b.g.Barrier(context.Background()); !errors.Is(err, ErrNotLeader) {
-			t.Error(err)
+			t.Errorf("Barrier() = %v, want ErrNotLeader", err)
 		}
 		if err := b.g.Transfer(context.Background(), "n2/i"); !errors.Is(err, ErrNotLeader) {
-			t.Error(err)
+			t.Errorf("Transfer() = %v, want ErrNotLeader", err)
 		}
 		if _, ok := b.g.Term(); ok || b.g.Leader() != "" {
-			t.Error("a closed group leads")
+			t.Error("Term() or Leader() reports a leader in a closed group")
 		}
 		if s := b.g.Standing(context.Background(), "n1/i"); s.Agrees {
-			t.Error("a closed group agrees")
+			t.Error("Standing() agrees in a closed group")
 		}
 	})
 }
 
-// A lead may be lost while a replica closes, when nobody reads any more that it
-// is; Raft's main loop, which the last snapshot needs, must not wait for one.
+// Leadership may be lost while a replica closes. Raft's main loop, which the final snapshot needs, must not
+// block on that notification.
 func TestClosingReadsWhoLeads(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, net *sim.Network, all []*bench) {
 		all[1].passive = true
@@ -232,9 +230,9 @@ func TestClosingReadsWhoLeads(t *testing.T) {
 		if err := r.raft.Apply([]byte("1"), time.Second).Error(); err != nil {
 			t.Fatal(err)
 		}
-		r.notify <- true // there is no room for another word
+		r.notify <- true // fill the channel
 		net.Cut("n1", "n2")
-		time.Sleep(5 * time.Second) // of virtual time: the lead is lost
+		time.Sleep(5 * time.Second) // virtual time, until leadership is lost
 		closed := make(chan struct{})
 		go func() {
 			defer close(closed)
@@ -243,7 +241,7 @@ func TestClosingReadsWhoLeads(t *testing.T) {
 		select {
 		case <-closed:
 		case <-time.After(time.Minute):
-			t.Error("closing waits for somebody who reads who leads")
+			t.Error("close() is blocked on the leadership notification")
 			<-r.notify
 			<-closed
 		}
@@ -254,8 +252,8 @@ func TestClosingReadsWhoLeads(t *testing.T) {
 	})
 }
 
-// What is committed while the node's own store has failed is not acknowledged:
-// nobody knows what of it is applied here.
+// An entry committed after the node's store has failed is not acknowledged, because it may not have been
+// applied here.
 func TestNothingIsAcknowledgedOnAFailedStore(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		var failed atomic.Bool

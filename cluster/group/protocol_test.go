@@ -15,8 +15,8 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// A barrier, which the fold never sees, labels a snapshot beyond what is
-// applied: the applied index is raised to the label first (PROTOCOL 1).
+// After a barrier, which the FSM never sees, a snapshot's index exceeds the applied index, which is therefore
+// raised first (PROTOCOL 1).
 func TestSnapshotBehindABarrier(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		b.run()
@@ -35,24 +35,24 @@ func TestSnapshotBehindABarrier(t *testing.T) {
 		r.snapshot()
 		label, term := b.o.Snapshots.Label()
 		if label <= applied {
-			t.Fatalf("the label is %d, and %d was applied: no barrier in between", label, applied)
+			t.Fatalf("snapshot index = %d, want more than the applied index %d", label, applied)
 		}
 		if now, nowTerm := b.o.State.Applied(); now != label || nowTerm != term || b.o.State.Durable() < label {
-			t.Errorf("applied %d of term %d, durable %d: the label is %d of term %d", now, nowTerm, b.o.State.Durable(), label, term)
+			t.Errorf("Applied() = %d in term %d and Durable() = %d, want the snapshot's %d in term %d", now, nowTerm, b.o.State.Durable(), label, term)
 		}
 		b.g.Reopen("test")
 		wait(t, "it goes on", func() bool { return b.put("b") == nil })
 	})
 }
 
-// A state that is behind its marker is not sent to anybody (PROTOCOL 5).
+// A state that is behind its snapshot is never sent to another replica (PROTOCOL 5).
 func TestStreamBehindItsLabelIsRefused(t *testing.T) {
 	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
 		b, ahead := all[0], all[1]
 		b.label(20, 1)
 		labels, err := b.o.Snapshots.List()
 		if err != nil || len(labels) != 1 {
-			t.Fatal(labels, err)
+			t.Fatalf("List() = %v, %v, want one snapshot", labels, err)
 		}
 		_, r, err := b.o.Snapshots.Open(labels[0].ID)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestStreamBehindItsLabelIsRefused(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
-		// A restore that is cut off leaves less than the marker speaks of.
+		// An interrupted restore leaves less data than the snapshot claims.
 		u := ahead.o.State.Update()
 		u.Set([]byte("k"), bytes.Repeat([]byte("v"), 1000))
 		u.Commit(30, 1, [32]byte{})
@@ -72,30 +72,30 @@ func TestStreamBehindItsLabelIsRefused(t *testing.T) {
 		}
 		view.Close()
 		if err := b.o.State.Restore(io.LimitReader(&whole, int64(whole.Len()/2))); err == nil {
-			t.Fatal("half a stream is restored")
+			t.Fatal("Restore() of half a stream succeeded, want an error")
 		}
 		if _, r, err := b.o.Snapshots.Open(labels[0].ID); err == nil {
-			t.Error("a state behind its marker is streamed", r.Close())
+			t.Errorf("Open() of a state behind its snapshot succeeded, want an error (Close() = %v)", r.Close())
 		}
 	})
 }
 
-// What Raft is set to (PROTOCOL 26, 27, 29).
+// Raft's configuration has the values that the protocol relies on (PROTOCOL 26, 27, 29).
 func TestRaftSettings(t *testing.T) {
 	c := raftConfig(Options{Self: "n1/i", Heartbeat: time.Second, Log: slog.New(slog.DiscardHandler)})
 	if c.HeartbeatTimeout != time.Second || c.ElectionTimeout != time.Second || c.LeaderLeaseTimeout != 800*time.Millisecond {
-		t.Errorf("heartbeat %v, election %v, lease %v", c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout)
+		t.Errorf("heartbeat %v, election %v, lease %v, want 1s, 1s, 800ms", c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout)
 	}
 	if c.ShutdownOnRemove || c.PreVoteDisabled || !c.BatchApplyCh || c.MaxAppendEntries != 64 || !c.NoSnapshotRestoreOnStart {
-		t.Errorf("%+v", c)
+		t.Errorf("raftConfig() = %+v, want pre-votes, batching, 64 entries per append, and no shutdown on removal or restore on start", c)
 	}
 	if err := raft.ValidateConfig(c); err != nil {
 		t.Error(err)
 	}
 }
 
-// A leader that depends on a single follower bears its silence for longer than
-// the library's half a second (PROTOCOL 27).
+// A leader that depends on one follower tolerates its silence for longer than the library's default of 500 ms
+// (PROTOCOL 27).
 func TestLeaderBearsAShortSilence(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -115,7 +115,7 @@ func TestLeaderBearsAShortSilence(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		if now := first.g.Status(); now.Term != term || !now.Leads {
-			t.Errorf("term %d after %d, leads %t", now.Term, term, now.Leads)
+			t.Errorf("term = %d, want %d; Leads = %t, want true", now.Term, term, now.Leads)
 		}
 		if err := first.put("a"); err != nil && !errors.Is(err, ErrUnknownOutcome) {
 			t.Error(err)
@@ -123,7 +123,8 @@ func TestLeaderBearsAShortSilence(t *testing.T) {
 	})
 }
 
-// A leader that was stopped for nearly a second leads on: its followers still wait for it.
+// A leader that was paused for almost a second regains leadership, because its followers are still waiting for
+// it.
 func TestAPausedLeaderLeadsOn(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -138,12 +139,12 @@ func TestAPausedLeaderLeadsOn(t *testing.T) {
 			net.Resume(first.name)
 			time.Sleep(200 * time.Millisecond)
 			if err := first.put("a"); err != nil {
-				t.Errorf("it does not lead: %v", err)
+				t.Errorf("Propose() after the pause = %v, want nil", err)
 			}
 			time.Sleep(12 * time.Second)
 		}
 		if now := first.g.Status(); now.Term == term || !now.Leads {
-			t.Errorf("term %d after %d, leads %t", now.Term, term, now.Leads)
+			t.Errorf("term = %d, want more than %d; Leads = %t, want true", now.Term, term, now.Leads)
 		}
 	})
 }

@@ -12,8 +12,7 @@ import (
 	"testing"
 )
 
-// TestARestartIsNoWarning: what Raft says of a member that is away is for who looks
-// closely; other errors stay warnings.
+// Raft's errors about a restarting member are logged at debug level. Other errors remain warnings.
 func TestARestartIsNoWarning(t *testing.T) {
 	var out bytes.Buffer
 	log := newRaftLogger(slog.New(slog.NewTextHandler(&out, nil)))
@@ -25,11 +24,11 @@ func TestARestartIsNoWarning(t *testing.T) {
 	}
 	log.Error("peer has newer term, stopping replication", "peer", "n2")
 	if out.Len() > 0 {
-		t.Errorf("a restart writes %s", out.String())
+		t.Errorf("routine errors logged %s, want nothing", out.String())
 	}
 	log.Error("failed to decode incoming command", "error", errors.New("msgpack: bad byte"))
 	log.Error("failed to get log", "index", 7, "error", io.ErrUnexpectedEOF)
 	if strings.Count(out.String(), "level=WARN") != 2 {
-		t.Errorf("not both real errors are told: %q", out.String())
+		t.Errorf("log = %q, want two warnings", out.String())
 	}
 }

@@ -19,12 +19,12 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// hang keeps what is written to a disk waiting until it is closed.
+// stallInjector blocks disk writes between begin and end.
 type hang struct {
 	now atomic.Pointer[chan struct{}]
-	// unread is how often the data of a snapshot cannot be opened.
+	// unread is how many attempts to open a snapshot's data fail.
 	unread atomic.Int32
-	// reads has reads of tables wait instead.
+	// If reads is set, table reads block instead of writes.
 	reads atomic.Bool
 }
 
@@ -57,7 +57,7 @@ func (h *hang) end() {
 	}
 }
 
-// hung runs f with replicas whose leader has led for a while.
+// withStableLeader runs f with three replicas whose leader has been stable for a while.
 func hung(t *testing.T, f func(t *testing.T, all []*bench, first *bench)) {
 	t.Helper()
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
@@ -76,7 +76,7 @@ func hung(t *testing.T, f func(t *testing.T, all []*bench, first *bench)) {
 	})
 }
 
-// write begins a proposal that the disk will not take.
+// write starts a proposal in the background and ignores its result.
 func (b *bench) write(key string) {
 	term, _ := b.g.Term()
 	go func() {
@@ -90,8 +90,8 @@ func except(all []*bench, b *bench) []*bench {
 	return slices.DeleteFunc(slices.Clone(all), func(o *bench) bool { return o == b })
 }
 
-// A leader whose disk hangs lets go of its lease and has another elected at
-// once, instead of being missed (PROTOCOL 30).
+// A leader whose disk stalls gives up its lease and triggers an election, without waiting for a heartbeat
+// timeout (PROTOCOL 30).
 func TestHungDiskOffersTheOffice(t *testing.T) {
 	hung(t, func(t *testing.T, all []*bench, first *bench) {
 		first.disk.begin()
@@ -99,10 +99,10 @@ func TestHungDiskOffersTheOffice(t *testing.T) {
 		first.write("lost")
 		next := leader(t, except(all, first))
 		if took := time.Since(start); took > SlowDisk+200*time.Millisecond {
-			t.Errorf("it is followed after %v", took)
+			t.Errorf("failover took %v, want at most SlowDisk + 200ms", took)
 		}
 		if _, ok := first.g.Term(); ok {
-			t.Error("it acts on")
+			t.Error("Term() is still valid on the old leader")
 		}
 		if err := next.put("after"); err != nil {
 			t.Error(err)
@@ -112,8 +112,7 @@ func TestHungDiskOffersTheOffice(t *testing.T) {
 	})
 }
 
-// A fold that lacks processor time says nothing about the disk. One that waits for a read
-// does, and one that does not end is given up like a disk that hangs.
+// A slow apply does not count as a slow disk, unless it is waiting for a read or exceeds stuckApplyAge.
 func TestWhichFoldsAreTheDisksFault(t *testing.T) {
 	for _, c := range []struct {
 		entry string
@@ -136,15 +135,14 @@ func TestWhichFoldsAreTheDisksFault(t *testing.T) {
 				first.write(c.entry)
 				time.Sleep(c.after)
 				if age := first.g.DiskAge(); age > SlowDisk != c.slow || first.g.fsm.Age() == 0 {
-					t.Errorf("the disk's age is %v, that of the fold %v", age, first.g.fsm.Age())
+					t.Errorf("DiskAge() = %v and Age() = %v, want slow = %t and a nonzero Age", age, first.g.fsm.Age(), c.slow)
 				}
 			})
 		})
 	}
 }
 
-// Where the disks of others hang as well nobody could be elected: the leader
-// keeps its lease, and goes on when the storage is back.
+// If all disks stall, no other replica could be elected, so the leader keeps its lease.
 func TestHungDisksOfAllKeepTheOffice(t *testing.T) {
 	hung(t, func(t *testing.T, all []*bench, first *bench) {
 		term, _ := first.g.Term()
@@ -162,13 +160,12 @@ func TestHungDisksOfAllKeepTheOffice(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r.lease.Over(term) {
-			t.Error("it has let go of its lease")
+			t.Error("the leader gave up its lease, want it kept")
 		}
 	})
 }
 
-// A word of another term, from who does not lead or to who does not follow is
-// refused, and changes nothing.
+// An offer for another term, or from a node that is not the leader, is rejected and changes nothing.
 func TestFalseOfferIsRefused(t *testing.T) {
 	hung(t, func(t *testing.T, all []*bench, first *bench) {
 		term, _ := first.g.Term()
@@ -182,21 +179,20 @@ func TestFalseOfferIsRefused(t *testing.T) {
 			term uint64
 		}{{first.o.Self, term - 1}, {first.o.Self, term + 1}, {others[1].o.Self, term}} {
 			if h := r.asSuccessor(c.from, c.term); h.Able {
-				t.Errorf("it succeeds %s in term %d", c.from, c.term)
+				t.Errorf("asSuccessor(%s, %d) is Able, want not", c.from, c.term)
 			}
 		}
 		if err := r.trans.Campaign(context.Background(), term-1); err == nil {
-			t.Error("it stands for election after a term that is over")
+			t.Error("Campaign() for a past term succeeded, want an error")
 		}
 		time.Sleep(3 * time.Second)
 		if now, ok := first.g.Term(); !ok || now != term {
-			t.Errorf("the office of term %d is held: %t", now, ok)
+			t.Errorf("Term() = %d, %t, want the original term and true", now, ok)
 		}
 	})
 }
 
-// A leader that has resigned and whose office nobody took gives it up when its
-// disk is well again.
+// If a leader resigns and no replica takes over, a new election follows.
 func TestOfficeThatNobodyTookIsGivenUp(t *testing.T) {
 	hung(t, func(t *testing.T, all []*bench, first *bench) {
 		term, _ := first.g.Term()
@@ -206,7 +202,7 @@ func TestOfficeThatNobodyTookIsGivenUp(t *testing.T) {
 		}
 		r.trans.Resign(term)
 		if err := first.put("refused"); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("it takes mail: %v", err)
+			t.Errorf("Propose() after Resign() = %v, want ErrNotLeader", err)
 		}
 		wait(t, "somebody leads in another term", func() bool {
 			return slices.ContainsFunc(all, func(b *bench) bool { now, ok := b.g.Term(); return ok && now > term })
@@ -214,8 +210,7 @@ func TestOfficeThatNobodyTookIsGivenUp(t *testing.T) {
 	})
 }
 
-// The office goes to the longest log, and to one that drains only when nobody
-// else takes it.
+// Leadership goes to a draining replica only if no other can take it.
 func TestWhoSucceeds(t *testing.T) {
 	for _, draining := range []int{1, 2} {
 		hung(t, func(t *testing.T, all []*bench, first *bench) {
@@ -228,18 +223,17 @@ func TestWhoSucceeds(t *testing.T) {
 			start := time.Now()
 			next := leader(t, others)
 			if took := time.Since(start); took > SlowDisk+200*time.Millisecond {
-				t.Errorf("%d drain: it is followed after %v", draining, took)
+				t.Errorf("with %d draining, failover took %v, want at most SlowDisk + 200ms", draining, took)
 			}
 			if next.passive && draining == 1 {
-				t.Error("one that drains took the office from one that does not")
+				t.Error("the draining replica became the leader, want the other one")
 			}
 		})
 	}
 }
 
-// TestNothingIsCommittedBeforeItsLeadersSync: what a follower has on its disk, and
-// the leader has not, is neither acknowledged nor folded anywhere; when the leader
-// has it too, it is.
+// An entry that the followers have synced is neither acknowledged nor applied anywhere until the leader has
+// synced it too.
 func TestNothingIsCommittedBeforeItsLeadersSync(t *testing.T) {
 	hung(t, func(t *testing.T, all []*bench, first *bench) {
 		tail, _ := first.o.Entries.Tail()
@@ -250,17 +244,17 @@ func TestNothingIsCommittedBeforeItsLeadersSync(t *testing.T) {
 		first.disk.begin()
 		put := make(chan error, 1)
 		go func() { put <- first.put("slowly") }()
-		time.Sleep(500 * time.Millisecond) // a leader with a slow disk keeps silent from a second on
+		time.Sleep(500 * time.Millisecond) // a leader with a slow disk stops sending only after a second
 		for _, b := range all {
 			last, _ := b.o.Entries.Tail()
 			now, _ := b.o.State.Applied()
 			if last != tail+1 || now != applied[b] {
-				t.Errorf("%s has the log up to %d, and has folded %d; before: %d, %d", b.name, last, now, tail, applied[b])
+				t.Errorf("%s has the log up to %d and applied %d, want one entry after %d and applied %d", b.name, last, now, tail, applied[b])
 			}
 		}
 		select {
 		case err := <-put:
-			t.Fatalf("it is acknowledged: %v", err)
+			t.Fatalf("Propose() returned %v before the leader's sync", err)
 		default:
 		}
 		first.disk.end()
@@ -270,14 +264,13 @@ func TestNothingIsCommittedBeforeItsLeadersSync(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, b := range all {
 			if now, _ := b.o.State.Applied(); now != tail+1 {
-				t.Errorf("%s has folded %d of %d", b.name, now, tail+1)
+				t.Errorf("%s applied %d, want %d", b.name, now, tail+1)
 			}
 		}
 	})
 }
 
-// TestSyncedBeforeAcknowledged: should the power fail everywhere right after an
-// acknowledgement, a majority has what was acknowledged.
+// If all nodes lose power right after an acknowledgement, a majority still has the entry.
 func TestSyncedBeforeAcknowledged(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -307,7 +300,7 @@ func TestSyncedBeforeAcknowledged(t *testing.T) {
 				}
 			}
 			if synced < 2 {
-				t.Fatalf("entry %d is acknowledged, and %d disks have it", last, synced)
+				t.Fatalf("entry %d is acknowledged but synced on %d disks, want at least 2", last, synced)
 			}
 		}
 	})

@@ -11,14 +11,14 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// apart has all that the replicas send each other take so long.
+// setLatency delays all traffic between the replicas by oneWay.
 func apart(net *sim.Network, all []*bench, oneWay time.Duration) {
 	for _, b := range all {
 		net.Delay(b.name, func(sim.Sent) time.Duration { return oneWay })
 	}
 }
 
-// Between nodes that are far apart an entry waits for none that is on its way before it.
+// Between distant nodes, an entry does not wait for earlier entries in flight.
 func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		const oneWay = 40 * time.Millisecond
@@ -44,13 +44,13 @@ func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 		proposing.Wait()
 		slices.Sort(took)
 		if longest := took[len(took)-1]; longest > 2*oneWay+10*time.Millisecond {
-			t.Errorf("an entry takes up to %v over a round trip of %v", longest, 2*oneWay)
+			t.Errorf("the slowest commit took %v, want about one round trip of %v", longest, 2*oneWay)
 		}
 	})
 }
 
-// A follower that refuses an append which others are behind gets them all as soon as it
-// takes some again (hashicorp/raft#612).
+// A follower that rejects a pipelined append catches up as soon as it accepts entries again
+// (hashicorp/raft#612).
 func TestARefusedEntryHoldsUpNothing(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		var rests [3]atomic.Bool

@@ -15,8 +15,8 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// A replica whose disk is full keeps the entries that a new leader wants to replace. It
-// replaces them when there is room, and is a whole replica again.
+// A replica with a full disk keeps the entries that a new leader wants to replace, and replaces them when it
+// has space again.
 func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		full := map[*bench]*atomic.Bool{}
@@ -37,7 +37,7 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 		}
 		var alone sync.WaitGroup
 		for i := range 5 {
-			alone.Go(func() { _ = old.put(fmt.Sprint("alone ", i)) }) // fails: nobody else has it
+			alone.Go(func() { _ = old.put(fmt.Sprint("alone ", i)) }) // fails, because no other replica is reachable
 		}
 		alone.Wait()
 		next := leader(t, others)
@@ -48,27 +48,27 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 		}
 		full[old].Store(true)
 		net.Heal()
-		time.Sleep(10 * time.Second) // of virtual time, in which the leader tries
+		time.Sleep(10 * time.Second) // virtual time, in which the leader retries
 		if old.has("new 0") {
-			t.Error("the replica takes entries though its disk is full")
+			t.Error("the replica accepted entries although its disk is full")
 		}
 		full[old].Store(false)
 		wait(t, "the replica has what the others have", func() bool { return old.has("new 19") })
 	})
 }
 
-// Between the cut of old entries and the storing of new ones nothing keeps a replica from
-// going on: Raft would never get over that.
+// A full disk must not stop a replica between truncating entries and storing their replacements, because Raft
+// would never recover.
 func TestReplacingIsNotCutOff(t *testing.T) {
 	one(t, func(t *testing.T, b *bench) {
 		b.fill(1, 59)
 		j, full := b.journal(), true
 		j.Rests = func() bool { return full }
 		if err := j.DeleteRange(50, 59); !errors.Is(err, journal.ErrRests) {
-			t.Errorf("entries are cut though their heirs would not be taken: %v", err)
+			t.Errorf("DeleteRange() on a full disk = %v, want ErrRests", err)
 		}
 		if last, _ := j.LastIndex(); last != 59 {
-			t.Errorf("the log ends at %d", last)
+			t.Errorf("LastIndex() = %d, want 59", last)
 		}
 		full = false
 		if err := j.DeleteRange(50, 59); err != nil {
@@ -76,10 +76,10 @@ func TestReplacingIsNotCutOff(t *testing.T) {
 		}
 		full = true
 		if err := j.StoreLog(&raft.Log{Index: 50, Term: 2}); err != nil {
-			t.Errorf("the entry that replaces others is refused: %v", err)
+			t.Errorf("StoreLog() of a replacement = %v, want nil", err)
 		}
 		if err := j.StoreLog(&raft.Log{Index: 51, Term: 2}); !errors.Is(err, journal.ErrRests) {
-			t.Errorf("the next entry is taken though the disk is full: %v", err)
+			t.Errorf("StoreLog() of the next entry = %v, want ErrRests", err)
 		}
 	})
 }

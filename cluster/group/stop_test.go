@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// holding is a machine that keeps what it was told to skip.
+// skippingMachine stores the data of a skipped entry under the key "held".
 type holding struct{ sum }
 
 func (*holding) Skipped(view View, batch Batch, e Entry) []Result {
@@ -24,7 +24,7 @@ func (*holding) Skipped(view View, batch Batch, e Entry) []Result {
 	return []Result{77}
 }
 
-// poisonable makes every replica one that can skip.
+// runWithSkipper starts the replicas with machines that can skip the entry at the index in skip.
 func poisonable(t *testing.T, all []*bench, skip *atomic.Uint64) {
 	t.Helper()
 	for _, b := range all {
@@ -39,8 +39,8 @@ func poisonable(t *testing.T, all []*bench, skip *atomic.Uint64) {
 	}
 }
 
-// An entry whose fold panics stops the shard on every replica, is exported, and
-// is passed when the cluster skips it (PROTOCOL 22).
+// A panicking entry stops the shard on every replica and is saved to a file. The shard continues once it is
+// skipped (PROTOCOL 22).
 func TestPoisonIsSkipped(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		var skip atomic.Uint64
@@ -50,14 +50,14 @@ func TestPoisonIsSkipped(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := first.put("panic"); !errors.Is(err, ErrUnknownOutcome) {
-			t.Fatalf("the poison: %v", err)
+			t.Fatalf("Propose() of the poison entry = %v, want ErrUnknownOutcome", err)
 		}
 		wait(t, "the leader stops", func() bool { return first.g.Status().Poison != 0 })
 		index := first.g.Status().Poison
 		if why := first.g.Status().Stopped; !strings.Contains(why, "d/poison/1-") {
-			t.Errorf("it does not say where the entry is: %s", why)
+			t.Errorf("Stopped = %s, want it to name the saved entry", why)
 		}
-		for _, b := range all { // who has not heard that it is committed waits
+		for _, b := range all { // a replica that has not learned of the commit keeps running
 			if s := b.g.Status(); s.Poison != 0 && s.Poison != index {
 				t.Errorf("%s stops at entry %d, the leader at %d", b.name, s.Poison, index)
 			}
@@ -68,15 +68,15 @@ func TestPoisonIsSkipped(t *testing.T) {
 		}
 		data, err := io.ReadAll(f)
 		if err := errors.Join(err, f.Close()); err != nil || !bytes.Equal(data, []byte("panic")) {
-			t.Errorf("exported %q, %v", data, err)
+			t.Errorf("saved entry = %q, %v, want panic", data, err)
 		}
-		// Without a skip it does not get past it.
+		// Resuming without a skip stops at the entry again.
 		for _, b := range all {
 			_ = b.g.Resume()
 		}
 		time.Sleep(10 * time.Second)
 		if term, ok := first.g.Term(); ok {
-			t.Errorf("the shard is led in term %d, with the poison in it", term)
+			t.Errorf("the shard has a leader in term %d, want none before the skip", term)
 		}
 		skip.Store(index)
 		for _, b := range all {
@@ -88,14 +88,14 @@ func TestPoisonIsSkipped(t *testing.T) {
 		for _, b := range all {
 			wait(t, b.name+" has what came after", func() bool { return b.has("after") })
 			if !b.has("before") || !b.has("held") || b.has("panic") {
-				t.Errorf("%s: the entry was not skipped as told", b.name)
+				t.Errorf("%s: want the poison entry passed to Skipped and the earlier one applied", b.name)
 			}
 			wait(t, b.name+" has the same running digest", func() bool { return b.o.State.Chain() == all[0].o.State.Chain() })
 		}
 	})
 }
 
-// A group that is stopped for good says why, and does not resume.
+// After Stop, a group reports the reason and cannot be resumed.
 func TestStopForGood(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -103,7 +103,7 @@ func TestStopForGood(t *testing.T) {
 		}
 		first := leader(t, all)
 		if err := first.g.Resume(); err == nil {
-			t.Error("a running replica resumes")
+			t.Error("Resume() of a running replica succeeded, want an error")
 		}
 		if err := first.put("a"); err != nil {
 			t.Fatal(err)
@@ -112,13 +112,13 @@ func TestStopForGood(t *testing.T) {
 		first.g.Stop(errors.New("another reason"))
 		wait(t, "it stops", func() bool { return strings.Contains(first.g.Status().Stopped, "digest differs") })
 		if err := first.put("b"); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("a proposal: %v", err)
+			t.Errorf("Propose() = %v, want ErrNotLeader", err)
 		}
 		if err := first.g.Resume(); !errors.Is(err, ErrStopped) {
-			t.Errorf("it resumes: %v", err)
+			t.Errorf("Resume() = %v, want ErrStopped", err)
 		}
 		if !first.has("a") {
-			t.Error("its state cannot be viewed")
+			t.Error("the state cannot be read after Stop()")
 		}
 		wait(t, "another leader", func() bool { return leader(t, all) != first })
 		if err := leader(t, all).put("c"); err != nil {

@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// distant has everything take so long each way, and up to jitter more.
+// setLatencyWithJitter delays all traffic by way, plus a random amount up to jitter.
 func distant(net *sim.Network, all []*bench, way, jitter time.Duration) {
 	for _, b := range all {
 		random := rand.New(rand.NewPCG(1, uint64(way)))
@@ -18,7 +18,7 @@ func distant(net *sim.Network, all []*bench, way, jitter time.Duration) {
 	}
 }
 
-// offices is how often one of them has taken the office.
+// countLeaderships returns the total number of Lead calls on all replicas.
 func offices(all []*bench) (count int) {
 	for _, b := range all {
 		b.machine.mu.Lock()
@@ -28,7 +28,7 @@ func offices(all []*bench) (count int) {
 	return count
 }
 
-// agreed reports whether all keep the same patience.
+// allHaveTimeout reports whether every replica has the given heartbeat timeout.
 func agreed(all []*bench, want time.Duration) bool {
 	for _, b := range all {
 		if b.g.Status().Heartbeat != want {
@@ -38,8 +38,8 @@ func agreed(all []*bench, want time.Duration) bool {
 	return true
 }
 
-// Replicas that are 100 ms away from each other elect once and keep their leader, without
-// a key in any configuration. Their time-outs follow the round trip, there and back.
+// Replicas that are 100 ms apart elect one leader and keep it, without any configuration. Their timeouts grow
+// and shrink with the round-trip time.
 func TestFarReplicasKeepTheirLeader(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		distant(net, all, 100*time.Millisecond, 10*time.Millisecond)
@@ -56,21 +56,20 @@ func TestFarReplicasKeepTheirLeader(t *testing.T) {
 			}
 		}
 		if n := offices(all); n != 1 || lapsed > 0 {
-			t.Errorf("%d offices in five minutes, and the lease of %s was over at %d of 3000 looks", n, at.name, lapsed)
+			t.Errorf("%d leaderships in five minutes, and the lease of %s was invalid in %d of 3000 checks, want 1 and 0", n, at.name, lapsed)
 		}
 		net.Heal()
 		time.Sleep(2 * time.Minute)
 		if !agreed(all, time.Second) {
-			t.Error("the time-outs stay long where the others are near again")
+			t.Error("the heartbeat timeout did not return to 1s after the latency dropped")
 		}
 		if n := offices(all); n != 1 {
-			t.Errorf("%d offices", n)
+			t.Errorf("%d leaderships, want 1", n)
 		}
 	})
 }
 
-// However distances change, and whoever is cut off, dies or comes back meanwhile: no two
-// replicas ever have a lease that runs.
+// No two replicas ever have a valid lease at once, whatever the changes in latency, partitions and restarts.
 func TestNoTwoLeasesRun(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -88,7 +87,7 @@ func TestNoTwoLeasesRun(t *testing.T) {
 					}
 				}
 				if len(holds) > 1 {
-					t.Errorf("the leases of %v run at the same time", holds)
+					t.Errorf("the leases of %v are valid at the same time", holds)
 					return
 				}
 				time.Sleep(2 * time.Millisecond)
@@ -102,16 +101,16 @@ func TestNoTwoLeasesRun(t *testing.T) {
 			at := leader(t, all)
 			most = max(most, at.g.Status().Heartbeat)
 			if round%4 == 3 {
-				continue // it keeps its office
+				continue // no partition in this round
 			}
 			for _, b := range all {
 				if b != at && round%4 != 0 {
 					net.Cut(at.name, b.name)
-				} else if b != at { // what it says does not arrive, and the answers do
+				} else if b != at { // drop only the traffic from the leader
 					net.CutOneWay(at.name, b.name)
 				}
 			}
-			// The others are near each other, and would elect one of them at once.
+			// The others have low latency, and would elect a new leader at once.
 			for _, b := range all {
 				net.Delay(b.name, func(sim.Sent) time.Duration { return time.Millisecond })
 				if b != at && round%4 == 2 {
@@ -124,13 +123,12 @@ func TestNoTwoLeasesRun(t *testing.T) {
 		done.Store(true)
 		looking.Wait()
 		if most < 3*time.Second {
-			t.Errorf("the longest time-out was %s: the test has tried nothing", most)
+			t.Errorf("the longest timeout was %s, want at least 3s for a meaningful test", most)
 		}
 	})
 }
 
-// A leader bears a silence of four fifths of what was agreed, not only of the 1 s that
-// Raft began with (PROTOCOL 27).
+// A leader tolerates silence for 80% of the agreed timeout, not only of the initial 1 s (PROTOCOL 27).
 func TestALeaderBearsWhatWasAgreed(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
 		distant(net, all, 200*time.Millisecond, 0)
@@ -148,14 +146,14 @@ func TestALeaderBearsWhatWasAgreed(t *testing.T) {
 			}
 			time.Sleep(2500 * time.Millisecond)
 			if _, ok := at.g.Term(); !ok {
-				t.Error("the lease is over after 2.5 s")
+				t.Error("the lease expired within 2.5s, want it to last 4s")
 			}
 			net.Heal()
 			distant(net, all, 200*time.Millisecond, 0)
 			time.Sleep(10 * time.Second)
 		}
 		if n := offices(all); n != 1 {
-			t.Errorf("%d offices", n)
+			t.Errorf("%d leaderships, want 1", n)
 		}
 	})
 }

@@ -12,21 +12,21 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// TestWhoseAppendsAreTraced: only of entries whose proposer is traced, and still waits.
+// Appends get spans only for recent entries whose proposer is sampled.
 func TestWhoseAppendsAreTraced(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	g := &Group{o: Options{Tracer: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")}}
 	above := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
 	named := encodeSpan(trace.ContextWithSpanContext(t.Context(), above))
 	if encodeSpan(t.Context()) != nil || encodeSpan(trace.ContextWithSpanContext(t.Context(), above.WithTraceFlags(0))) != nil {
-		t.Error("an entry names a span that is not sampled")
+		t.Error("encodeSpan() of an unsampled span is not nil")
 	}
 	now := time.Now()
 	if g.startAppendSpans([]*raft.Log{
 		{AppendedAt: now}, {AppendedAt: now, Extensions: make([]byte, 8)}, {AppendedAt: now, Extensions: make([]byte, 17)},
 		{AppendedAt: now.Add(-time.Minute), Extensions: named},
 	}) != nil {
-		t.Error("what nobody waits for has a span")
+		t.Error("startAppendSpans() started spans for untraced or old entries")
 	}
 	for _, c := range []struct {
 		answer raft.RPCResponse
@@ -40,10 +40,10 @@ func TestWhoseAppendsAreTraced(t *testing.T) {
 		all := spans.Ended()
 		last := all[len(all)-1]
 		if last.Parent().SpanID() != above.SpanID() || last.Parent().TraceID() != above.TraceID() || last.Status().Code != c.want {
-			t.Errorf("%+v: below %v, status %v", c.answer, last.Parent(), last.Status())
+			t.Errorf("response %+v: span has parent %v and status %v, want the proposer's span and %v", c.answer, last.Parent(), last.Status(), c.want)
 		}
 	}
 	if n := len(spans.Ended()); n != 3 {
-		t.Errorf("%d spans", n)
+		t.Errorf("%d spans ended, want 3", n)
 	}
 }

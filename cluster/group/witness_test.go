@@ -13,7 +13,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// withWitness runs f with a shard of two replicas and a witness, the last one.
+// withWitness runs f with a shard of two full replicas and a witness.
 func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench)) {
 	t.Helper()
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
@@ -33,7 +33,7 @@ func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang, f
 	})
 }
 
-// applied is what the replicas have said.
+// applied implements Options.Applied by reading the other replica's state.
 func (g *gang) applied(id raft.ServerID) (uint64, bool) {
 	i := slices.IndexFunc(g.all, func(b *bench) bool { return b.o.Self == id })
 	if g.all[i].store == nil {
@@ -43,10 +43,10 @@ func (g *gang) applied(id raft.ServerID) (uint64, bool) {
 	return index, true
 }
 
-// A leader and the witness alone have an entry that was acknowledged, and the leader dies:
-// the witness wins, brings the other one up to date, and hands the lead over (PROTOCOL 48).
+// Only the leader and the witness have an acknowledged entry when the leader dies. The witness is elected,
+// brings the other replica up to date and transfers leadership (PROTOCOL 48).
 func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
-	for _, killed := range []bool{true, false} { // or cut off
+	for _, killed := range []bool{true, false} { // false means partitioned
 		withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
 			first := leader(t, full)
 			other := except(full, first)[0]
@@ -71,11 +71,11 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 			}
 			start := time.Now()
 			if now := leader(t, []*bench{other, w}); now != other {
-				t.Fatal("the witness has the office")
+				t.Fatal("the witness became the active leader")
 			}
 			took := time.Since(start)
 			if t.Logf("killed: %v: after %v", killed, took); took > 5*time.Second {
-				t.Errorf("the office is held again after %v", took)
+				t.Errorf("failover took %v, want at most 5s", took)
 			}
 			for i := range 20 {
 				if !other.has(fmt.Sprint("k", i)) {
@@ -86,14 +86,14 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 				t.Error(err)
 			}
 			if n := len(keys(w)); n > 0 {
-				t.Errorf("the witness has %d rows", n)
+				t.Errorf("the witness's state has %d keys, want 0", n)
 			}
 		})
 	}
 }
 
-// A transfer to a replica that has died does not end (hashicorp/raft#696), and is given up.
-// Raft keeps a goroutine of it for ever, so that no test can have one in virtual time.
+// A transfer to a dead replica never completes (hashicorp/raft#696). Raft then leaks a goroutine, which
+// synctest forbids, so only the watchdog is tested.
 func TestAHandoverThatIsStuckIsGivenUp(t *testing.T) {
 	synctest.Test(t, func(*testing.T) {
 		busy := fmt.Errorf("transfer: %w", raft.ErrLeadershipTransferInProgress)
@@ -104,7 +104,7 @@ func TestAHandoverThatIsStuckIsGivenUp(t *testing.T) {
 		}{{nil, false}, {busy, false}, {busy, false}, {errors.New("no"), false}, {busy, false}, {busy, false}, {busy, true}} {
 			time.Sleep(4 * time.Second)
 			if got := j.isStuck(step.err, 10*time.Second); got != step.stuck {
-				t.Errorf("step %d: stuck is %t", i, got)
+				t.Errorf("step %d: isStuck() = %t, want %t", i, got, step.stuck)
 			}
 		}
 	})
@@ -120,7 +120,7 @@ func keys(b *bench) (all []string) {
 	return all
 }
 
-// Where another replica has everything, it is that which follows a dead leader.
+// If a full replica is up to date, it replaces a dead leader, and the witness never leads.
 func TestAWitnessLeavesTheLeadToOthers(t *testing.T) {
 	withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
 		first := leader(t, full)
@@ -149,18 +149,17 @@ func TestAWitnessLeavesTheLeadToOthers(t *testing.T) {
 		start := time.Now()
 		leader(t, except(full, first))
 		if took := time.Since(start); took > 1200*time.Millisecond {
-			t.Errorf("the dead leader was followed after %v", took)
+			t.Errorf("failover took %v, want at most 1.2s", took)
 		}
 		close(done)
 		<-ended
 		if led {
-			t.Error("the witness has led")
+			t.Error("the witness was elected, want the full replica")
 		}
 	})
 }
 
-// A witness that is new, or far behind, installs a mark, and cuts its log as far as the
-// others have it.
+// A witness retains the entries that other replicas lack, up to its size limit, and compacts the rest.
 func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 	withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
 		first := leader(t, full)
@@ -178,21 +177,21 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 		first.load(0, 120) // 6 MB
 		begin := cut(w)
 		if begin < 10 {
-			t.Errorf("all have everything, and the witness keeps its log from entry %d on", begin)
+			t.Errorf("the witness's log starts at %d although all replicas are up to date, want at least 10", begin)
 		}
 		net.Cut(other.name, first.name)
 		net.Cut(other.name, w.name)
 		has, _ := other.o.State.Applied()
 		first.load(120, 160)
 		if begin := cut(w); begin > has {
-			t.Errorf("the witness keeps its log from entry %d on, and another replica ends at %d", begin, has)
+			t.Errorf("the witness's log starts at %d, after the lagging replica's applied index %d", begin, has)
 		}
 		if lacking := w.g.Status().Lacking; len(lacking) > 0 {
-			t.Errorf("%v lack something, says the witness, and it has all that they need", lacking)
+			t.Errorf("Lacking = %v, want none", lacking)
 		}
-		first.load(160, 360) // beyond its bound
+		first.load(160, 360) // exceed the witness's limit
 		if begin, lacking := cut(w), w.g.Status().Lacking; begin <= has || !slices.Equal(lacking, []raft.ServerID{other.o.Self}) {
-			t.Errorf("its log begins at %d, the other replica ends at %d, and it says that %v lack something", begin, has, lacking)
+			t.Errorf("the witness's log starts at %d, the other replica applied %d and Lacking = %v, want a gap that is reported", begin, has, lacking)
 		}
 	})
 }

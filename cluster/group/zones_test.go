@@ -10,8 +10,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// Who has proposed an entry may hear of it before Raft counts it as applied. The others have
-// everything only when they have that one.
+// A proposal may return before Raft counts it as applied. Afar must wait for that entry too.
 func TestOthersHaveWhatTheStateHas(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
 		for _, b := range all {
@@ -33,14 +32,14 @@ func TestOthersHaveWhatTheStateHas(t *testing.T) {
 			return is
 		}
 		if !have() {
-			t.Error("the others do not have what was committed")
+			t.Error("Afar() = false for committed entries, want true")
 		}
 		applied, term := l.o.State.Applied()
 		if err := l.o.State.RaiseApplied(max(applied, l.g.Status().Commit)+1, term); err != nil {
 			t.Fatal(err)
 		}
 		if have() {
-			t.Error("the others have an entry that only the leader's state has")
+			t.Error("Afar() = true for an entry that only the leader's state has, want false")
 		}
 	})
 }

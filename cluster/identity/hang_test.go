@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// hanging is a file system that makes no file until it is let.
+// blockingFS is a file system whose Create blocks until let is closed.
 type hanging struct {
 	vfs.FS
 	came, let chan struct{}
@@ -18,8 +18,7 @@ func (h hanging) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 	return h.FS.Create(name, c)
 }
 
-// Who asks what the node has does not wait for a disk that hangs, and is not
-// told what is not durable.
+// Readers neither wait for a stalled disk nor see changes that are not durable yet.
 func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	opened(t, owner(mem))
@@ -29,13 +28,13 @@ func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 	go func() { set <- p.Set(Held, 1) }()
 	<-disk.came
 	if s := p.Stage(1); s != None {
-		t.Errorf("%q before it is durable", s)
+		t.Errorf("Stage() before the write is durable = %q, want None", s)
 	}
 	close(disk.let)
 	if err := <-set; err != nil {
 		t.Fatal(err)
 	}
 	if s := p.Stage(1); s != Held {
-		t.Errorf("%q when it is durable", s)
+		t.Errorf("Stage() after Set() = %q, want Held", s)
 	}
 }

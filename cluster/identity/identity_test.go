@@ -57,7 +57,7 @@ func TestStagesSurviveALossOfPower(t *testing.T) {
 	files := vfs.NewCrashableMem()
 	p := opened(t, owner(files))
 	if !p.Fresh() || p.RaftID() != "n1/i1" {
-		t.Errorf("fresh %v, %s", p.Fresh(), p.RaftID())
+		t.Errorf("Fresh() = %v, RaftID() = %s, want true, n1/i1", p.Fresh(), p.RaftID())
 	}
 	for shard, stage := range map[uint16]Stage{0: Founding, 1: Held, 2: Blank, 3: Gone, 4: Wrong} {
 		if err := p.Set(stage, shard); err != nil {
@@ -68,16 +68,16 @@ func TestStagesSurviveALossOfPower(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := owner(files.CrashClone(vfs.CrashCloneCfg{}))
-	again.Cluster, again.Incarnation = "", "" // what init prepared is used up
+	again.Cluster, again.Incarnation = "", "" // the first-start data has been consumed
 	q := opened(t, again)
 	if q.Fresh() || q.Cluster() != "c1" || q.RaftID() != "n1/i1" || !maps.Equal(q.id.Replicas, p.id.Replicas) {
-		t.Errorf("after the crash: %+v", q.id)
+		t.Errorf("identity after the crash = %+v, want it unchanged", q.id)
 	}
 	if got := q.Replicas(); !slices.Equal(got, []uint16{0, 1, 2, 4}) {
-		t.Errorf("replicas %v", got)
+		t.Errorf("Replicas() = %v, want [0 1 2 4]", got)
 	}
 	if text, err := q.Map(); err != nil || string(text) != "{\"version\":7}\n" {
-		t.Errorf("map %q, %v", text, err)
+		t.Errorf("Map() = %q, %v, want the stored map", text, err)
 	}
 }
 
@@ -89,11 +89,11 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 	write(t, files, "data/id", []byte(`{"cluster":"c1","node":"n1","incarnation":"i1","shards":2,"founded":true}`))
 	p := opened(t, owner(files))
 	if !p.Old() || p.Stage(1) != Held || p.Stage(2) != Held || p.Stage(0) != None {
-		t.Errorf("%+v", p.id)
+		t.Errorf("identity = %+v, want an old one with shards 1 and 2 held", p.id)
 	}
 }
 
-// No byte of the identity can change unnoticed.
+// Every flipped byte and every truncation of the files is detected.
 func TestDamagedIdentitiesAreRefused(t *testing.T) {
 	files := vfs.NewMem()
 	p := opened(t, owner(files))
@@ -113,7 +113,7 @@ func TestDamagedIdentitiesAreRefused(t *testing.T) {
 					_, err = q.Map()
 				}
 				if err == nil {
-					t.Fatalf("%s, byte %d of %d: %q is taken", name, i, len(whole), damaged)
+					t.Fatalf("%s damaged at byte %d of %d: %q was accepted, want an error", name, i, len(whole), damaged)
 				}
 			}
 		}
@@ -142,7 +142,7 @@ func TestWhoseDirectory(t *testing.T) {
 		o := owner(files)
 		c.change(&o)
 		if _, err := Open(o); err == nil || !strings.Contains(err.Error(), c.says) {
-			t.Errorf("want %q: %v", c.says, err)
+			t.Errorf("Open() = %v, want an error containing %q", err, c.says)
 		}
 	}
 	bare := vfs.NewMem()
@@ -150,6 +150,6 @@ func TestWhoseDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(owner(bare)); err == nil || !strings.Contains(err.Error(), "no id file") {
-		t.Errorf("data without an identity: %v", err)
+		t.Errorf("Open() of data without an id file = %v, want an error that says so", err)
 	}
 }

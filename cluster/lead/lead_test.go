@@ -15,9 +15,9 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// scene is a mover on n1, and what the others say.
+// fixture is a Mover on n1, with fake groups and reports from the other nodes.
 type scene struct {
-	ctx     context.Context // ends with the scene
+	ctx     context.Context // canceled when the test function returns
 	reports map[string]*peers.Report
 	groups  map[uint16]*lead.Group
 	prefer  map[uint16]string
@@ -43,7 +43,7 @@ func (s *scene) Transfer(_ context.Context, shard uint16, id string) error {
 	return nil
 }
 
-// play has n2 and n3 answer for a while, and then runs f. n1 leads the shards.
+// withMover runs f after n2 and n3 have been responsive for a while. n1 leads the given shards.
 func play(t *testing.T, shards []uint16, f func(s *scene)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -82,8 +82,7 @@ func play(t *testing.T, shards []uint16, f func(s *scene)) {
 	})
 }
 
-// A node that drains spreads its leads, although the others cannot have said yet
-// what they were given, and one that is to leave the cluster gets none.
+// A draining node spreads its shards evenly before the others' reports catch up, and avoids a leaving member.
 func TestDrainSpreadsTheLeads(t *testing.T) {
 	play(t, []uint16{1, 2, 3, 4}, func(s *scene) {
 		if err := s.mover.Drain(s.ctx); err != nil {
@@ -93,7 +92,7 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 			t.Errorf("moved %v, want %v", s.moved, want)
 		}
 		if len(s.noticed) > 0 {
-			t.Errorf("leads were announced that may be placed at once: %v", s.noticed)
+			t.Errorf("Drain() sent the cooldown notices %v, want none", s.noticed)
 		}
 	})
 	play(t, []uint16{1, 2}, func(s *scene) {
@@ -111,7 +110,7 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 			t.Error(err)
 		}
 		if want := []string{"1 n3/i", "2 n3/i"}; !slices.Equal(s.moved, want) {
-			t.Errorf("where they belong: moved %v, want %v", s.moved, want)
+			t.Errorf("with preferred leaders moved %v, want %v", s.moved, want)
 		}
 	})
 	play(t, []uint16{1}, func(s *scene) {
@@ -119,28 +118,27 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 		s.reports["n3"] = nil
 		time.Sleep(3 * time.Second)
 		if err := s.mover.Drain(s.ctx); err != nil || !slices.Equal(s.moved, []string{"1 n2/i"}) {
-			t.Errorf("nobody else: moved %v, %v", s.moved, err)
+			t.Errorf("with only the leaving member left, moved %v with error %v, want shard 1 on n2", s.moved, err)
 		}
 	})
 }
 
-// TestNobodyElseToLead: a cluster of one node ends without a warning, and one whose others
-// are down does not.
+// Drain fails if the other voters are down, but succeeds for a single-voter group.
 func TestNobodyElseToLead(t *testing.T) {
 	play(t, []uint16{1}, func(s *scene) {
 		s.reports["n2"], s.reports["n3"] = nil, nil
 		time.Sleep(time.Minute)
 		if err := s.mover.Drain(s.ctx); err == nil {
-			t.Error("the others are down, and nothing is said")
+			t.Error("Drain() with all others down succeeded, want an error")
 		}
 		s.groups[1].Voters = []string{"n1/i"}
 		if err := s.mover.Drain(s.ctx); err != nil {
-			t.Errorf("alone: %v", err)
+			t.Errorf("Drain() as the only voter = %v, want nil", err)
 		}
 	})
 }
 
-// Who has no disk left gives its leads away and is given none.
+// A node that is low on disk space gives up leadership and receives none.
 func TestWhoHasNoDiskLeadsNothing(t *testing.T) {
 	play(t, []uint16{1, 2}, func(s *scene) {
 		s.reports["n2"].Low = true
@@ -149,7 +147,7 @@ func TestWhoHasNoDiskLeadsNothing(t *testing.T) {
 		go s.mover.Run(s.ctx)
 		time.Sleep(5 * time.Second)
 		if len(s.moved) > 0 {
-			t.Errorf("moved %v to one without room", s.moved)
+			t.Errorf("moved %v, want no transfer to a node that is low on space", s.moved)
 		}
 		s.full = true
 		time.Sleep(2 * time.Second)
@@ -159,8 +157,8 @@ func TestWhoHasNoDiskLeadsNothing(t *testing.T) {
 	})
 }
 
-// A lead that was put here stays for a minute; one that came by a takeover or a
-// drain, which announce nothing, goes where it belongs as soon as that is fit.
+// Leadership stays for a minute after an announced transfer. After a failover or drain, which are not
+// announced, it moves to the preferred node at once.
 func TestALeadStaysWhereItWasPut(t *testing.T) {
 	play(t, []uint16{1, 2}, func(s *scene) {
 		s.prefer[1], s.prefer[2] = "n2", "n3"
@@ -172,17 +170,17 @@ func TestALeadStaysWhereItWasPut(t *testing.T) {
 		if want := []string{"2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("at first moved %v, want %v", s.moved, want)
 		}
-		s.groups[2].Leads = true // it comes back by a takeover: it was put away lately
+		s.groups[2].Leads = true // a failover brings it back during its cooldown
 		time.Sleep(20 * time.Second)
 		if len(s.moved) > 1 {
-			t.Errorf("within a minute moved %v", s.moved)
+			t.Errorf("moved %v within the cooldown, want only the first transfer", s.moved)
 		}
 		time.Sleep(30 * time.Second)
 		if want := []string{"2 n3/i", "1 n2/i", "2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("after a minute moved %v, want %v", s.moved, want)
 		}
 		if !slices.Equal(s.noticed, []string{"2 n3", "1 n2", "2 n3"}) {
-			t.Errorf("announced %v", s.noticed)
+			t.Errorf("notices = %v, want one per transfer", s.noticed)
 		}
 	})
 }

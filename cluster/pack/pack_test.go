@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// samples are what mail consists of, 20 KB each.
+// samples returns typical kinds of mail content, at least 20 KB each.
 func samples() map[string][]byte {
 	noise := make([]byte, 57*350)
 	_, _ = rand.Read(noise)
@@ -31,11 +31,11 @@ func TestMailShrinks(t *testing.T) {
 		b := all[what]
 		packed, ok := p.Pack([]byte("before"), b)
 		if !ok || !bytes.HasPrefix(packed, []byte("before")) || float64(len(packed)) > most*float64(len(b)) {
-			t.Errorf("%s: %d bytes of %d, %v", what, len(packed), len(b), ok)
+			t.Errorf("%s: Pack() returned %d bytes for %d, ok %v, want a smaller result after the prefix", what, len(packed), len(b), ok)
 			continue
 		}
 		if back, err := p.Unpack(packed[len("before"):], len(b)); err != nil || !bytes.Equal(back, b) {
-			t.Errorf("%s comes back as %d bytes, %v", what, len(back), err)
+			t.Errorf("%s: Unpack() returned %d bytes, %v, want the original", what, len(back), err)
 		}
 	}
 }
@@ -44,25 +44,25 @@ func TestWhatDoesNotShrinkStaysAsItIs(t *testing.T) {
 	p := New()
 	for what, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
 		if packed, ok := p.Pack([]byte("before"), b); ok || string(packed) != "before" {
-			t.Errorf("%s is packed to %d bytes", what, len(packed))
+			t.Errorf("%s: Pack() returned %d bytes, want only the prefix and false", what, len(packed))
 		}
 	}
 }
 
-// Little that says it is much takes no more memory than was agreed.
+// A decompression bomb cannot expand beyond the given size.
 func TestNoMoreIsUnpackedThanWasSaid(t *testing.T) {
 	p := New()
 	bomb, ok := p.Pack(nil, make([]byte, 64<<20))
 	if !ok {
-		t.Fatal("64 MB of zeros do not shrink")
+		t.Fatal("Pack() of 64 MB of zeros returned false")
 	}
 	for _, size := range []int{0, 1000, 64<<20 - 1} {
 		if _, err := p.Unpack(bomb, size); !errors.Is(err, ErrMalformed) {
-			t.Errorf("%d bytes of 64 MB: %v", size, err)
+			t.Errorf("Unpack() of 64 MB with size %d = %v, want ErrMalformed", size, err)
 		}
 	}
 	if got := testing.AllocsPerRun(1, func() { _, _ = p.Unpack(bomb, 1000) }); got > 100 {
-		t.Errorf("%v allocations for what is refused", got)
+		t.Errorf("a rejected Unpack() made %v allocations, want at most 100", got)
 	}
 }
 
@@ -75,7 +75,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, size int) {
 		size &= 1<<20 - 1
 		if out, err := p.Unpack(b, size); err == nil && len(out) != size || err != nil && !errors.Is(err, ErrMalformed) {
-			t.Errorf("%d bytes of %d, %v", len(out), size, err)
+			t.Errorf("Unpack() returned %d bytes for size %d, %v, want that size or ErrMalformed", len(out), size, err)
 		}
 	})
 }

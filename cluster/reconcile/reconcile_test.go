@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Configurations are written as words: a voter, or (a non-voter).
+// A configuration is written as a list of names, with non-voters in parentheses.
 func TestNext(t *testing.T) {
 	for _, c := range []struct {
 		name            string
@@ -46,7 +46,7 @@ func TestNext(t *testing.T) {
 			return live(id) && !slices.Contains(strings.Fields(c.behind), id)
 		}, Lost: func(id string) bool { return id == "lost" }})
 		if got != c.want {
-			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+			t.Errorf("%s: Next() = %+v, want %+v", c.name, got, c.want)
 		}
 	}
 }

@@ -18,12 +18,12 @@ import (
 
 const self = "n1/i"
 
-// node is a node with its identity, a replica of shard 1, and what happened.
+// node is a fake Node with a replica of shard 1. It records the keeper's calls.
 type node struct {
 	t        *testing.T
 	identity *identity.Identity
 	open     map[uint16]*replica
-	answers  []bool // the leader's, in turn; then no
+	answers  []bool // the leader's responses in order; false afterward
 	done     []string
 	keeper   *replicas.Keeper
 }
@@ -92,14 +92,14 @@ func (n *node) Close(shard uint16) bool {
 func (n *node) Drop(shard uint16) error {
 	n.note("drop", shard)
 	if stage := n.identity.Stage(shard); stage != identity.Dropping {
-		n.t.Errorf("dropped while the identity says %q", stage)
+		n.t.Errorf("Drop() was called at stage %q, want Dropping", stage)
 	}
 	return nil
 }
 
 func (n *node) note(what string, shard uint16) { n.done = append(n.done, fmt.Sprint(what, " ", shard)) }
 
-// act acts on a map of shard 1 and returns what was done.
+// act runs the keeper on a map with only shard 1, and returns its calls.
 func (n *node) act(s control.Shard) []string {
 	s.ID, n.done = 1, nil
 	n.keeper.Act(n.t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{s}})
@@ -109,7 +109,7 @@ func (n *node) act(s control.Shard) []string {
 func (n *node) want(got []string, want ...string) {
 	n.t.Helper()
 	if !slices.Equal(got, want) {
-		n.t.Errorf("done: %v, want %v", got, want)
+		n.t.Errorf("calls = %v, want %v", got, want)
 	}
 }
 
@@ -118,25 +118,25 @@ var (
 	theirs = control.Shard{Replicas: []string{"n2/i"}}
 )
 
-// A replica is deleted only on an answer that was asked for after it was closed:
-// while it is open it may have got its vote back.
+// A replica is deleted only on a confirmation requested after it was closed, because an open replica may have
+// become a voter again.
 func TestAReplicaIsClosedBeforeItIsGivenUp(t *testing.T) {
 	n := newNode(t)
 	n.want(n.act(theirs), "ask 1")
 	n.answers = []bool{true, false}
 	n.want(n.act(theirs), "ask 1", "close 1", "ask 1", "open 1")
 	if stage := n.identity.Stage(1); stage != identity.Held {
-		t.Errorf("wanted again, the identity says %q", stage)
+		t.Errorf("stage after being needed again = %q, want Held", stage)
 	}
 	n.answers = []bool{true, true}
 	n.want(n.act(theirs), "ask 1", "close 1", "ask 1", "drop 1")
 	if stage := n.identity.Stage(1); stage != identity.Gone {
-		t.Errorf("at the end the identity says %q", stage)
+		t.Errorf("stage after deletion = %q, want Gone", stage)
 	}
 	n.want(n.act(ours), "open 1")
 }
 
-// A deletion that was decided is finished, whatever the map says by now.
+// An interrupted deletion is completed, even if the map has reassigned the shard.
 func TestADeletionIsFinished(t *testing.T) {
 	n := newNode(t)
 	delete(n.open, 1)
@@ -146,11 +146,11 @@ func TestADeletionIsFinished(t *testing.T) {
 	n.keeper.Act(t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}})
 	n.want(n.done, "drop 1")
 	if n.identity.Stage(1) != identity.Gone {
-		t.Errorf("the identity says %q", n.identity.Stage(1))
+		t.Errorf("stage = %q, want Gone", n.identity.Stage(1))
 	}
 }
 
-// Under each seal a replica is opened anew, once.
+// A replica is reopened once for each seal.
 func TestASealedShardIsOpenedAnew(t *testing.T) {
 	n := newNode(t)
 	s := ours
@@ -158,14 +158,13 @@ func TestASealedShardIsOpenedAnew(t *testing.T) {
 		n.want(n.act(s), "close 1", "open 1")
 		n.want(n.act(s))
 		if got := n.open[1].Sealed(); got != s.Sealed {
-			t.Errorf("sealed %d, want %d", got, s.Sealed)
+			t.Errorf("Sealed() = %d, want %d", got, s.Sealed)
 		}
 	}
 	n.want(n.act(ours))
 }
 
-// What has stopped because its data is lost or damaged begins anew, and nothing
-// else that has stopped does.
+// A replica is rebuilt if it stopped because of damage, but not for any other reason.
 func TestWhatIsDamagedIsMadeAnew(t *testing.T) {
 	n := newNode(t)
 	n.open[1].why = errors.New("the fold panicked")
@@ -173,7 +172,7 @@ func TestWhatIsDamagedIsMadeAnew(t *testing.T) {
 	n.open[1].why = fmt.Errorf("stopped: %w", fmt.Errorf("the log has lost its tail: %w", store.ErrDamaged))
 	n.want(n.act(ours), "close 1", "ask 1")
 	if stage := n.identity.Stage(1); stage != identity.Damaged {
-		t.Errorf("the identity says %q", stage)
+		t.Errorf("stage = %q, want Damaged", stage)
 	}
 	n.want(n.act(ours), "ask 1")
 	n.answers = []bool{true}
@@ -181,7 +180,7 @@ func TestWhatIsDamagedIsMadeAnew(t *testing.T) {
 	n.want(n.act(ours), "open 1")
 }
 
-// A stopped replica goes on when the entry that stopped it is skipped.
+// A stopped replica resumes when the entry that stopped it is skipped.
 func TestAReplicaResumes(t *testing.T) {
 	n := newNode(t)
 	r := n.open[1]
@@ -189,11 +188,11 @@ func TestAReplicaResumes(t *testing.T) {
 	m := control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}, Skips: []control.Skip{{Shard: 1, Index: 6}}}
 	n.keeper.Act(t.Context(), m)
 	if r.resumed {
-		t.Error("it goes on for another entry")
+		t.Error("the replica resumed although another entry was skipped")
 	}
 	m.Skips[0].Index = 7
 	n.keeper.Act(t.Context(), m)
 	if !r.resumed {
-		t.Error("it does not go on")
+		t.Error("the replica did not resume after its entry was skipped")
 	}
 }

@@ -29,10 +29,10 @@ func TestDifferences(t *testing.T) {
 			}(d))
 		}
 		if fmt.Sprint(plain) != c.want {
-			t.Errorf("%v, want %s", plain, c.want)
+			t.Errorf("Differences() = %v, want %s", plain, c.want)
 		}
 		if len(got) > 0 && got[0].String() != "zones (n2, n3), majority (n1)" {
-			t.Errorf("it reads %s", got[0])
+			t.Errorf("String() = %s, want zones (n2, n3), majority (n1)", got[0])
 		}
 	}
 }

@@ -8,15 +8,14 @@ import (
 	"quorumta/cluster/peers"
 )
 
-// TestDeadMembersLeadNothing: the last report of a member that has died names shards
-// that others lead.
+// A dead member's last report lists shards that other nodes lead by now.
 func TestDeadMembersLeadNothing(t *testing.T) {
 	last := peers.Report{Shards: map[uint16]peers.Replica{2: {Leads: true}, 3: {}}}
 	n2 := control.Member{Name: "n2"}
 	if leads := OfNode(n2, last, true).Leads; !slices.Equal(leads, []control.ShardID{2}) {
-		t.Errorf("alive it leads %v", leads)
+		t.Errorf("Leads of a live member = %v, want [2]", leads)
 	}
 	if leads := OfNode(n2, last, false).Leads; len(leads) > 0 {
-		t.Errorf("dead it leads %v", leads)
+		t.Errorf("Leads of a dead member = %v, want none", leads)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"quorumta/cluster/survey"
 )
 
-// Two data centres with two nodes each, and a fifth elsewhere.
+// The cluster has two data centers with two nodes each, a fifth node elsewhere, and one without a zone.
 func TestWhatTheLossOfAZoneCosts(t *testing.T) {
 	var members []control.Member
 	for i, zone := range []string{"a", "a", "b", "b", "w", ""} {
@@ -29,7 +29,7 @@ func TestWhatTheLossOfAZoneCosts(t *testing.T) {
 	} {
 		alive := func(name string) bool { return name != c.dead }
 		if got := fmt.Sprint(survey.Zones(members, alive, shards, c.across)); got != c.want {
-			t.Errorf("without %q: %s, want %s", c.dead, got, c.want)
+			t.Errorf("with %q down, Zones() = %s, want %s", c.dead, got, c.want)
 		}
 	}
 }

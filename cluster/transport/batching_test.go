@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// inZone says of every peer that it is in that zone.
+// inZone reports the same zone for every peer.
 type inZone struct {
 	Zones
 	name string
@@ -15,7 +15,7 @@ type inZone struct {
 
 func (z inZone) Zone(string) string { return z.name }
 
-// Only a follower that nobody waits for, and that is not behind, is left alone for a moment.
+// A follower gets a pause only if it is neither needed for the quorum nor behind.
 func TestASpareFollowerGetsEntriesTogether(t *testing.T) {
 	for name, x := range map[string]struct {
 		entries, bytes int
@@ -47,12 +47,12 @@ func TestASpareFollowerGetsEntriesTogether(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := time.Since(<-answered).Truncate(batchPause); got != x.want {
-				t.Errorf("%s: a pause of %v, not of %v", name, got, x.want)
+				t.Errorf("%s: paused for %v, want %v", name, got, x.want)
 			}
 			from.o.Zones = inZone{name: "far"}
 			began := time.Now()
 			if from.pauseIfNotNeeded("n2/i", args, x.bytes); time.Since(began) != 0 {
-				t.Errorf("%s: a pause for another zone", name)
+				t.Errorf("%s: paused for a follower in another zone, want no pause", name)
 			}
 			from.o.Zones = nil
 		})

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// An append that fails again is held until there is a reason to try it once
-// more, or none to wait for.
+// A repeated failure is delayed until a retry is worthwhile or no longer needed.
 func TestAppendsToASilentPeerAreHeld(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -26,7 +25,7 @@ func TestAppendsToASilentPeerAreHeld(t *testing.T) {
 				var removed atomic.Bool
 				member := func() bool { return !removed.Load() }
 				done, held := make(chan struct{}), make(chan struct{})
-				all.delayFailure("n2", 5, member, done) // the first returns at once
+				all.delayFailure("n2", 5, member, done) // the first failure returns at once
 				go func() {
 					defer close(held)
 					all.delayFailure("n2", 5, member, done)
@@ -36,14 +35,14 @@ func TestAppendsToASilentPeerAreHeld(t *testing.T) {
 				synctest.Wait()
 				select {
 				case <-held:
-					t.Fatal("not held")
+					t.Fatal("the second delayFailure() returned, want it to block")
 				default:
 				}
 				c.end(&all, &removed, done)
 				began := time.Now()
 				<-held
 				if took := time.Since(began); took > holdTick {
-					t.Errorf("held for another %v", took)
+					t.Errorf("delayFailure() blocked for another %v, want at most holdTick", took)
 				}
 			})
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// full is an append with everything that one can have.
+// sampleAppend returns an append that uses every field.
 func full() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1/i"), Addr: []byte("n1/i")},
@@ -23,7 +23,7 @@ func full() *raft.AppendEntriesRequest {
 	}
 }
 
-// frameOf is an append as it is sent.
+// frameOf returns an append's complete frame.
 func frameOf(r *raft.AppendEntriesRequest) []byte {
 	b := encodeRequest(nil, r)
 	for _, e := range r.Entries {
@@ -43,7 +43,7 @@ func readRequest(b []byte) (*raft.AppendEntriesRequest, error) {
 func TestAppendsArriveAsTheyWere(t *testing.T) {
 	for _, want := range []*raft.AppendEntriesRequest{full(), heartbeat(5), {}} {
 		if got, err := readRequest(frameOf(want)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%+v arrives as %+v, %v", want, got, err)
+			t.Errorf("the request %+v was decoded as %+v, %v", want, got, err)
 		}
 	}
 }
@@ -62,37 +62,37 @@ func TestAnswersArriveAsTheyWere(t *testing.T) {
 		got := raft.AppendEntriesResponse{Term: 99}
 		said, err := decodeResponse(frame, &got)
 		if r, ok := want.Response.(*raft.AppendEntriesResponse); err != nil || (ok && !reflect.DeepEqual(&got, r)) || (!ok && got.Term != 0) {
-			t.Errorf("%+v arrives as %+v, %v", want.Response, got, err)
+			t.Errorf("the response %+v was decoded as %+v, %v", want.Response, got, err)
 		}
 		if (said == nil) != (want.Error == nil) || (said != nil && said.Error() != want.Error.Error()) {
-			t.Errorf("the error %v arrives as %v", want.Error, said)
+			t.Errorf("the error %v was decoded as %v", want.Error, said)
 		}
 	}
 }
 
-// What is cut short, or longer than it says, is no append.
+// Truncated and overlong frames are rejected.
 func TestMalformedAppends(t *testing.T) {
 	whole := frameOf(full())
 	for n := range whole {
 		if _, err := readRequest(whole[:n]); err == nil {
-			t.Errorf("%d of %d bytes are an append", n, len(whole))
+			t.Errorf("decoding %d of %d bytes succeeded, want an error", n, len(whole))
 		}
-		if n >= 4 { // the length is right, and the fields are not
+		if n >= 4 { // the length is consistent, but fields are missing
 			if _, err := decodeRequest(whole[4:n]); !errors.Is(err, errMalformed) {
-				t.Errorf("a frame of %d bytes in place of %d: %v", n, len(whole), err)
+				t.Errorf("decodeRequest() of %d of %d bytes = %v, want errMalformed", n, len(whole), err)
 			}
 		}
 	}
 	if _, err := decodeRequest(append(whole[4:], 0)); !errors.Is(err, errMalformed) {
-		t.Errorf("a byte too many: %v", err)
+		t.Errorf("decodeRequest() with an extra byte = %v, want errMalformed", err)
 	}
-	// Nobody waits for more than there can be.
+	// An oversized length is rejected without waiting for the data.
 	if _, err := readFrame(bytes.NewReader([]byte{0xff, 0, 0, 0})); !errors.Is(err, errMalformed) {
-		t.Errorf("a frame of 4 GB: %v", err)
+		t.Errorf("readFrame() with a huge length = %v, want errMalformed", err)
 	}
 }
 
-// What is taken for an append would be sent as one.
+// Any frame that decodes survives a round trip.
 func FuzzRequest(f *testing.F) {
 	f.Add(frameOf(full())[4:])
 	f.Add(frameOf(heartbeat(5))[4:])
@@ -101,13 +101,13 @@ func FuzzRequest(f *testing.F) {
 		got, err := decodeRequest(frame)
 		if err != nil {
 			if !errors.Is(err, errMalformed) {
-				t.Error(err)
+				t.Errorf("decodeRequest() = %v, want nil or errMalformed", err)
 			}
 			return
 		}
 		again, err := readRequest(frameOf(got))
 		if err != nil || !reflect.DeepEqual(got, again) {
-			t.Errorf("%+v is sent as %+v, %v", got, again, err)
+			t.Errorf("the request %+v was decoded again as %+v, %v", got, again, err)
 		}
 	})
 }
@@ -117,7 +117,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		var r raft.AppendEntriesResponse
 		if _, err := decodeResponse(frame, &r); err != nil && !errors.Is(err, errMalformed) {
-			t.Error(err)
+			t.Errorf("decodeResponse() = %v, want nil or errMalformed", err)
 		}
 	})
 }

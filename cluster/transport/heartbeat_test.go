@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// follow has a follower answer each heartbeat after so long; 0: never.
+// respondAfter acknowledges each request after the delay that after returns; 0 means never.
 func follow(w *Transport, after func(beat int) time.Duration) {
 	for beat := 0; ; beat++ {
 		select {
@@ -23,8 +23,8 @@ func follow(w *Transport, after func(beat int) time.Duration) {
 	}
 }
 
-// A heartbeat whose answer is held up on its connection, as by a segment that is lost,
-// holds up no other: the next goes by another connection, and counts for the lease.
+// A heartbeat that is stuck on its connection, as after a lost segment, does not block the next, which uses
+// another connection and renews the lease.
 func TestAHeartbeatWaitsForNoOther(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go follow(to, func(beat int) time.Duration { return []time.Duration{0, time.Millisecond}[beat] })
@@ -33,16 +33,15 @@ func TestAHeartbeatWaitsForNoOther(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took != 201*time.Millisecond {
-			t.Errorf("an answer after %s", took)
+			t.Errorf("AppendEntries() returned after %s, want 201ms", took)
 		}
 		if !from.o.Lease.Runs(5, start.Add(999*time.Millisecond)) || from.o.Lease.Runs(5, start.Add(time.Second)) {
-			t.Error("the lease does not count from when the second was sent")
+			t.Error("the lease does not count from the second heartbeat's send time")
 		}
 	})
 }
 
-// A leader that falls silent, or has offered its office, repeats no heartbeat that has no
-// answer.
+// A leader that has resigned does not repeat an unacknowledged heartbeat.
 func TestAMuteLeaderRepeatsNoHeartbeat(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		var beats atomic.Int32
@@ -50,13 +49,13 @@ func TestAMuteLeaderRepeatsNoHeartbeat(t *testing.T) {
 		time.AfterFunc(300*time.Millisecond, func() { from.Resign(5) })
 		err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{})
 		if got := beats.Load(); !errors.Is(err, errResigned) || got != 2 {
-			t.Errorf("%d heartbeats, %v", got, err)
+			t.Errorf("sent %d heartbeats and returned %v, want 2 and errResigned", got, err)
 		}
 	})
 }
 
-// Where followers are more patient than Raft can be told, it is told of a contact for exactly
-// the difference.
+// If followers use a longer timeout than Raft's fixed lease, contact is reported to Raft for exactly the
+// difference.
 func TestRaftIsToldOfPatience(t *testing.T) {
 	for patience, want := range map[time.Duration]time.Duration{
 		time.Second:     0,
@@ -73,21 +72,21 @@ func TestRaftIsToldOfPatience(t *testing.T) {
 					break
 				}
 				if now := time.Since(start); now-last > 400*time.Millisecond {
-					t.Errorf("Raft hears nothing from %s to %s, and would step down", last, now)
+					t.Errorf("Raft had no contact from %s to %s, and would step down", last, now)
 				}
 				last = time.Since(start)
 			}
 			if last > want || last < want-200*time.Millisecond {
-				t.Errorf("patience of %s: Raft is told of a silent follower for %s, not %s", patience, last, want)
+				t.Errorf("timeout %s: contact was reported for %s, want %s", patience, last, want)
 			}
 			if from.o.Lease.Runs(5, time.Now()) {
-				t.Error("a lease runs without an answer")
+				t.Error("the lease is valid without any response")
 			}
 		})
 	}
 }
 
-// How far a peer is away is told by the quickest of the last answers, while it answers.
+// Distance is the minimum of the last latencies, as long as the peer responds.
 func TestDistance(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		took := []time.Duration{90, 40, 70, 60, 80, 65}
@@ -97,12 +96,12 @@ func TestDistance(t *testing.T) {
 				t.Fatal(err)
 			}
 			if d, ok := from.Distance("n2/i", time.Second); d != want*time.Millisecond || ok != (want != 0) {
-				t.Errorf("after answer %d: %s, %t", i, d, ok)
+				t.Errorf("Distance() after response %d = %s, %t, want %s", i, d, ok, want*time.Millisecond)
 			}
 		}
 		time.Sleep(time.Second)
 		if _, ok := from.Distance("n2/i", time.Second); ok {
-			t.Error("a silent peer has a distance")
+			t.Error("Distance() of an unresponsive peer returned ok, want false")
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// standIn is what stands for a large snapshot.
+// standIn is a Standing for a snapshot of the given size.
 type standIn struct {
 	*bytes.Reader
 	size int64
@@ -17,8 +17,7 @@ type standIn struct {
 
 func (s standIn) StandsFor() int64 { return s.size }
 
-// install sends a snapshot that ends at entry index of term 2, in place of which
-// goes a word that stands for a state of the size.
+// install sends a fake manifest for a snapshot of the given size that ends at index in term 2.
 func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotResponse, error) {
 	from.o.Send = func(_ raft.ServerID, args *raft.InstallSnapshotRequest, _ io.Reader) (io.Reader, error) {
 		args.Size = 5
@@ -29,8 +28,8 @@ func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotRe
 	return &resp, from.InstallSnapshot("n2/i", "n2/i", req, &resp, nil)
 }
 
-// Who sends a manifest waits for as long as it takes to restore what it stands
-// for, or all of it would be fetched once more.
+// The timeout for a manifest grows with the size of its snapshot. Otherwise the snapshot would be fetched
+// again.
 func TestPatienceGrowsWithTheState(t *testing.T) {
 	for _, c := range []struct {
 		size   int64
@@ -42,34 +41,33 @@ func TestPatienceGrowsWithTheState(t *testing.T) {
 				rpc := <-to.Consumer()
 				word, err := io.ReadAll(rpc.Reader)
 				if err != nil || string(word) != "QTSM!" {
-					t.Errorf("%q came, %v", word, err)
+					t.Errorf("received body = %q, %v, want QTSM!", word, err)
 				}
 				time.Sleep(c.takes)
 				rpc.Respond(&raft.InstallSnapshotResponse{Term: 5, Success: true}, nil)
 			}()
 			resp, err := install(from, 40, c.size)
 			if waited := err == nil && resp.Success; waited != c.waited {
-				t.Errorf("%d bytes that are restored in %v: %+v, %v", c.size, c.takes, resp, err)
+				t.Errorf("%d bytes restored in %v: InstallSnapshot() = %+v, %v, want success = %t", c.size, c.takes, resp, err, c.waited)
 			}
 			time.Sleep(c.takes)
 		})
 	}
 }
 
-// A snapshot that ends where the replica has an entry of the same term is
-// answered as installed, and Raft does not see it: it would forget what came
-// after.
+// A snapshot whose last entry the replica already has is acknowledged without reaching Raft, which would
+// discard later entries.
 func TestSnapshotThatIsHeldIsNotInstalled(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go func() {
 			select {
 			case <-to.Consumer():
-				t.Error("Raft is told to install it")
+				t.Error("the snapshot was passed to Raft")
 			case <-to.done:
 			}
 		}()
 		if resp, err := install(from, 30, 1<<20); err != nil || !resp.Success || resp.Term != 5 {
-			t.Errorf("%+v, %v", resp, err)
+			t.Errorf("InstallSnapshot() = %+v, %v, want success in term 5", resp, err)
 		}
 	})
 }

@@ -8,16 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// An answer counts for the patience that the follower had agreed to when the append was
-// sent, and for no more than the leader needs by now. Who gets its vote anew has agreed to
-// nothing.
+// A response counts for the timeout that was agreed when the append was sent, but no longer than the leader
+// now wants. A new voter has agreed to nothing.
 func TestLeaseCountsOnWhatIsAgreed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := leaseOf("a", "b", "c")
 		until := func(what string, sent time.Time, want time.Duration) {
 			t.Helper()
 			if !l.Runs(3, sent.Add(want-1)) || l.Runs(3, sent.Add(want)) {
-				t.Errorf("%s: the lease does not run for %s", what, want)
+				t.Errorf("%s: the lease does not last exactly %s", what, want)
 			}
 		}
 		before := time.Now()
@@ -39,12 +38,12 @@ func TestLeaseCountsOnWhatIsAgreed(t *testing.T) {
 		l.confirm(3, "b", time.Now())
 		until("who was made anew", time.Now(), 800*time.Millisecond)
 		if l.Agreed(3, "b") != 0 {
-			t.Error("who was made anew is not asked again")
+			t.Error("Agreed() is not 0 for a voter that was added again")
 		}
 		l.Lengthen(4, "b", 2*time.Second, 1)
 		l.confirm(4, "c", time.Now())
 		if l.Runs(3, time.Now()) || !l.Runs(4, time.Now()) || l.Runs(4, time.Now().Add(800*time.Millisecond)) {
-			t.Error("what was agreed in one term counts in another")
+			t.Error("an agreement with one follower or in one term counts for another")
 		}
 	})
 }

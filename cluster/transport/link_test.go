@@ -19,7 +19,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// accept answers the next append with yes, and gives what it was.
+// accept acknowledges the next append, and delivers it on the returned channel.
 func accept(to *Transport) <-chan *raft.AppendEntriesRequest {
 	got := make(chan *raft.AppendEntriesRequest, 1)
 	go func() {
@@ -30,8 +30,8 @@ func accept(to *Transport) <-chan *raft.AppendEntriesRequest {
 	return got
 }
 
-// Programs of before know Raft's own transport alone: they are understood, and
-// addressed so until the last of them is gone.
+// Older versions support only Raft's own transport. It is accepted at any time, and used until all members
+// support frames.
 func TestOldAndNewProgramsAppendToEachOther(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		for i, framed := range []bool{false, true, false} {
@@ -40,20 +40,19 @@ func TestOldAndNewProgramsAppendToEachOther(t *testing.T) {
 			got := accept(to)
 			var resp raft.AppendEntriesResponse
 			if err := from.AppendEntries("n2/i", "n2/i", full(), &resp); err != nil || !resp.Success {
-				t.Fatalf("framed is %t: %+v, %v", framed, resp, err)
+				t.Fatalf("framed=%t: AppendEntries() = %+v, %v, want success", framed, resp, err)
 			}
 			if r := <-got; len(r.Entries) != 3 || string(r.Entries[2].Data) != "third" || string(r.Addr) != "n1/i" {
-				t.Errorf("framed is %t: %+v has arrived", framed, r)
+				t.Errorf("framed=%t: received %+v, want the sample append", framed, r)
 			}
 			if n := len(from.links.idle["n2/i"]); n != min(i, 1) {
-				t.Errorf("framed is %t, and %d connections carry frames", framed, n)
+				t.Errorf("framed=%t: %d idle append connections, want %d", framed, n, min(i, 1))
 			}
 		}
 	})
 }
 
-// Data arrive whole whether they are sent from where they are or with the others, and
-// the connection serves again.
+// Entry data arrives intact, whether it is buffered or not, and the connection is reused.
 func TestLargeEntriesArriveWhole(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		random := rand.NewChaCha8([32]byte{})
@@ -70,17 +69,17 @@ func TestLargeEntriesArriveWhole(t *testing.T) {
 			}
 			for i, e := range (<-got).Entries {
 				if !bytes.Equal(e.Data, args.Entries[i].Data) {
-					t.Errorf("entry %d of %v arrives as another", i, sizes)
+					t.Errorf("entry %d of the sizes %v arrived with different data", i, sizes)
 				}
 			}
 			if n := len(from.links.idle["n2/i"]); n != 1 {
-				t.Errorf("%d connections are kept", n)
+				t.Errorf("%d idle connections, want 1", n)
 			}
 		}
 	})
 }
 
-// What Raft refuses is told as it said it, and the connection serves again.
+// An error from the peer's Raft is returned verbatim, and the connection is reused.
 func TestRefusalsAreTold(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go func() {
@@ -89,20 +88,19 @@ func TestRefusalsAreTold(t *testing.T) {
 		}()
 		err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{})
 		if err == nil || err.Error() != "not today" || len(from.links.idle["n2/i"]) != 1 {
-			t.Errorf("%v, and %d connections are kept", err, len(from.links.idle["n2/i"]))
+			t.Errorf("AppendEntries() = %v with %d idle connections, want the peer's error and 1", err, len(from.links.idle["n2/i"]))
 		}
 	})
 }
 
-// An append that does not arrive whole, or is none, is nothing to Raft, and ends the
-// connection.
+// A truncated or malformed append never reaches Raft, and closes the connection.
 func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		args := heartbeat(5)
 		args.Entries = []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}}
 		whole := frameOf(args)
 		wrong := bytes.Clone(whole)
-		wrong[4+1] = 0xff // the length of the id
+		wrong[4+1] = 0xff // the length of the ID
 		for what, sent := range map[string][]byte{
 			"cut in an entry": whole[:len(whole)/2],
 			"malformed":       wrong,
@@ -118,43 +116,42 @@ func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 			if what == "cut in an entry" {
 				_ = conn.Close()
 			} else if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-				t.Errorf("%s: the connection is not closed: %v", what, err)
+				t.Errorf("%s: Read() = %v, want EOF", what, err)
 			}
 			synctest.Wait()
 			select {
 			case rpc := <-to.Consumer():
-				t.Errorf("%s: Raft is given %+v", what, rpc.Command)
+				t.Errorf("%s: Raft received %+v, want nothing", what, rpc.Command)
 			default:
 			}
 		}
 	})
 }
 
-// A connection on which an exchange has failed is not used again: its answer may still
-// come.
+// A connection is not reused after a failed exchange, because the response may still arrive.
 func TestAFailedExchangeEndsTheConnection(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		late := make(chan raft.RPC, 1)
 		go func() { late <- <-to.Consumer() }()
 		if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err == nil {
-			t.Error("an append succeeds without an answer")
+			t.Error("AppendEntries() succeeded without a response")
 		}
 		rpc := <-late
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 99}, nil)
 		got := accept(to)
 		var resp raft.AppendEntriesResponse
 		if err := from.AppendEntries("n2/i", "n2/i", probe(5), &resp); err != nil || resp.Term != 5 {
-			t.Errorf("%+v, %v", resp, err)
+			t.Errorf("next AppendEntries() = %+v, %v, want its own response in term 5", resp, err)
 		}
 		<-got
 		from.CloseStreams()
 		if n := len(from.links.idle); n != 0 {
-			t.Errorf("%d peers have connections after all are closed", n)
+			t.Errorf("%d peers have idle connections after CloseStreams(), want 0", n)
 		}
 	})
 }
 
-// An append and its answer, in Raft's own framing and in ours, without TLS.
+// BenchmarkAppend measures an append and its response in Raft's framing and in ours, without TLS.
 func BenchmarkAppend(b *testing.B) {
 	net := sim.NewNetwork()
 	near, from := open(b, net, "n1")

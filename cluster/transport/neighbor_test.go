@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What is kept for neighbours is bounded where the log never has it: since it refuses it and
-// gets it again, since another leader's is in its place, or since it was cut.
+// The entry cache stays limited even if the log never stores its entries, because they are rejected, replaced
+// or compacted.
 func TestWhatIsKeptForNeighboursIsBounded(t *testing.T) {
 	never := func(uint64, uint64) bool { return false }
 	come := func(n *entryCache, first, term uint64) {
@@ -23,17 +23,17 @@ func TestWhatIsKeptForNeighboursIsBounded(t *testing.T) {
 	}
 	come(&n, 7, 2)
 	if _, old, _ := n.find(7, 1); old || len(n.entries) != 6 || n.bytes != 6<<20 {
-		t.Errorf("%d entries with %d bytes are kept of 6, the replaced one among them: %t", len(n.entries), n.bytes, old)
+		t.Errorf("cached %d entries with %d bytes, replaced entry found: %t; want 6 entries, 6 MiB and false", len(n.entries), n.bytes, old)
 	}
 	for _, index := range []uint64{5, 6, 7, 10} {
 		if _, ok, _ := n.find(index, 1+index/7); !ok {
-			t.Errorf("entry %d is not there", index)
+			t.Errorf("find(%d) failed, want the cached entry", index)
 		}
 	}
 	for i := range uint64(20) {
 		come(&n, 11+4*i, 2)
 	}
 	if n.bytes > maxCacheBytes+appendLimit || len(n.entries) != n.bytes>>20 {
-		t.Errorf("%d entries with %d bytes are kept", len(n.entries), n.bytes)
+		t.Errorf("cached %d entries with %d bytes, want at most maxCacheBytes plus one append", len(n.entries), n.bytes)
 	}
 }

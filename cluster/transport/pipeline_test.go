@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// away has a follower be so far away that appends follow each other.
+// openPipeline makes the follower appear distant, and opens a pipeline to it.
 func away(t *testing.T, from *Transport) raft.AppendPipeline {
 	t.Helper()
 	distant(from, 20*time.Millisecond)
@@ -21,7 +21,7 @@ func away(t *testing.T, from *Transport) raft.AppendPipeline {
 	return p
 }
 
-// distant has the follower have answered heartbeats after so long.
+// setLatency fakes heartbeat responses from the follower with latency d.
 func distant(from *Transport, d time.Duration) {
 	from.heartbeats.mu.Lock()
 	defer from.heartbeats.mu.Unlock()
@@ -29,7 +29,7 @@ func distant(from *Transport, d time.Duration) {
 	from.heartbeats.peers = map[raft.ServerID]*peerHeartbeats{"n2/i": {heard: time.Now(), took: [latencySamples]time.Duration{d, d, d}}}
 }
 
-// entries is an append of the entries behind prev, each with so many bytes.
+// entries returns an append of count entries after prev, each of the given size.
 func entries(prev uint64, count, size int) *raft.AppendEntriesRequest {
 	args := heartbeat(5)
 	args.PrevLogEntry, args.PrevLogTerm = prev, 5
@@ -39,13 +39,12 @@ func entries(prev uint64, count, size int) *raft.AppendEntriesRequest {
 	return args
 }
 
-// To a follower nearby single appends are faster, and members of before know Raft's own
-// transport alone.
+// No pipeline is used without a measured high latency, or while older versions may be members.
 func TestNearbyAppendsAreSingle(t *testing.T) {
 	join(t, func(from, _ *Transport) {
 		for _, framed := range []bool{true, false} {
 			if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
-				t.Error(err)
+				t.Errorf("AppendEntriesPipeline() = %v, want ErrPipelineReplicationNotSupported", err)
 			}
 			distant(from, time.Second)
 			from.o.Framed = func() bool { return !framed }
@@ -53,7 +52,7 @@ func TestNearbyAppendsAreSingle(t *testing.T) {
 	})
 }
 
-// A follower nearby whose disk is slow is not far away.
+// A nearby follower with a slow disk is not mistaken for a distant one.
 func TestASlowDiskIsNoDistance(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go follow(to, func(int) time.Duration { return 10 * time.Millisecond })
@@ -61,13 +60,13 @@ func TestASlowDiskIsNoDistance(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
-			t.Errorf("appends follow each other: %v", err)
+			t.Errorf("AppendEntriesPipeline() = %v, want ErrPipelineReplicationNotSupported", err)
 		}
 	})
 }
 
-// Appends go out while none is answered; those that have come meanwhile are one to Raft,
-// and each gets its answer.
+// Appends are sent without waiting for responses. The follower merges those that have queued up, and each gets
+// its own response.
 func TestAppendsFollowEachOther(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -81,23 +80,23 @@ func TestAppendsFollowEachOther(t *testing.T) {
 		for _, want := range []int{1, 9} {
 			rpc := <-to.Consumer()
 			if args := rpc.Command.(*raft.AppendEntriesRequest); len(args.Entries) != want {
-				t.Errorf("%d entries come together, want %d", len(args.Entries), want)
+				t.Errorf("Raft received %d entries together, want %d", len(args.Entries), want)
 			}
 			rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 		}
 		for i := range 10 {
 			f := <-p.Consumer()
 			if e := f.Request().Entries; !f.Response().Success || f.Error() != nil || len(e) != 1 || e[0].Index != uint64(i)+1 {
-				t.Errorf("answer %d: %+v, %v, %+v", i, f.Response(), f.Error(), f.Request())
+				t.Errorf("future %d has response %+v, error %v and request %+v, want success for its own entry", i, f.Response(), f.Error(), f.Request())
 			}
 		}
 		if !from.o.Lease.Runs(5, time.Now()) {
-			t.Error("the lease does not run")
+			t.Error("the lease is invalid after the responses")
 		}
 	})
 }
 
-// What is sent again does not go on where the append before it ends, and is none with it.
+// A resent append does not continue the previous one, and is not merged with it.
 func TestWhatIsSentAgainStandsAlone(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -108,11 +107,11 @@ func TestWhatIsSentAgainStandsAlone(t *testing.T) {
 			}
 			synctest.Wait()
 		}
-		for _, want := range [][2]uint64{{1, 3}, {4, 6}, {4, 6}, {2, 4}} { // the first had no company yet
+		for _, want := range [][2]uint64{{1, 3}, {4, 6}, {4, 6}, {2, 4}} { // the first was processed before the others arrived
 			rpc := <-to.Consumer()
 			e := rpc.Command.(*raft.AppendEntriesRequest).Entries
 			if got := [2]uint64{e[0].Index, e[len(e)-1].Index}; got != want || len(e) != 3 {
-				t.Errorf("entries %v come together, %d of them, want %v", got, len(e), want)
+				t.Errorf("Raft received the range %v with %d entries, want %v", got, len(e), want)
 			}
 			rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 			<-p.Consumer()
@@ -120,7 +119,7 @@ func TestWhatIsSentAgainStandsAlone(t *testing.T) {
 	})
 }
 
-// Nobody is told of an append that was not answered, whatever came before it.
+// An append is not reported to Raft before its own response has arrived.
 func TestAnAnswerCountsForOneAppend(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -138,15 +137,14 @@ func TestAnAnswerCountsForOneAppend(t *testing.T) {
 			synctest.Wait()
 			select {
 			case f := <-p.Consumer():
-				t.Errorf("it is told as %+v", f.Response())
+				t.Errorf("an unacknowledged append was reported as %+v", f.Response())
 			default:
 			}
 		}
 	})
 }
 
-// The first append that fails is told, and nobody waits for those behind it, or for room
-// that does not come any more.
+// The first failed append is reported, and unblocks the sender.
 func TestAFailedAppendEndsThePipeline(t *testing.T) {
 	for name, answer := range map[string]func(raft.RPC){
 		"refused":      func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil) },
@@ -170,26 +168,26 @@ func TestAFailedAppendEndsThePipeline(t *testing.T) {
 				synctest.Wait()
 				select {
 				case err := <-sent:
-					t.Fatalf("before any answer: %v", err)
-				default: // there is no room on the way
+					t.Fatalf("AppendEntries() = %v before any response, want it to block", err)
+				default: // the send window is full
 				}
 				answer(<-to.Consumer())
 				if f := <-p.Consumer(); f.Response().Success && f.Response().Term == 5 {
-					t.Errorf("it is told as %+v, %v", f.Response(), f.Error())
+					t.Errorf("future = %+v, %v, want a failure", f.Response(), f.Error())
 				}
 				if err := <-sent; err == nil {
-					t.Error("appends go on")
+					t.Error("AppendEntries() succeeded after the failure, want an error")
 				}
 				if from.o.Lease.Runs(5, time.Now()) {
-					t.Error("the lease runs")
+					t.Error("the lease is valid after a failed append")
 				}
 			})
 		})
 	}
 }
 
-// Raft sends nothing more before there is something new: a long append goes out whole, in
-// parts, and is told once.
+// A large append is sent completely, in parts, and is reported once. Raft would not send the rest until there
+// are new entries.
 func TestALongAppendGoesInParts(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -208,23 +206,23 @@ func TestALongAppendGoesInParts(t *testing.T) {
 		}()
 		args := entries(100, 9, 1<<20)
 		if _, err := p.AppendEntries(args, &raft.AppendEntriesResponse{}); err != nil || len(args.Entries) != 9 {
-			t.Fatal(err, len(args.Entries))
+			t.Fatalf("AppendEntries() = %v and left %d entries, want nil and 9", err, len(args.Entries))
 		}
 		f := <-p.Consumer()
 		if e := f.Request().Entries; e[len(e)-1].Index != 109 || f.Response().LastLog != 109 {
-			t.Errorf("%+v is told", f.Response())
+			t.Errorf("response = %+v, want that for entry 109", f.Response())
 		}
 		parts, all := 0, 0
 		for n := range got {
 			parts, all = parts+1, all+n
 		}
 		if parts < 2 || all != 9 {
-			t.Errorf("%d entries in %d parts", all, parts)
+			t.Errorf("received %d entries in %d parts, want 9 in several", all, parts)
 		}
 	})
 }
 
-// A node that stops leaves no pipeline behind, which is what the end of the bubble proves.
+// Closing the transport stops its pipelines. synctest detects any leak.
 func TestStopsWithAPipeline(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -234,16 +232,16 @@ func TestStopsWithAPipeline(t *testing.T) {
 		<-to.Consumer()
 		_ = from.Close()
 		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); err == nil {
-			t.Error("an append goes out after the end")
+			t.Error("AppendEntries() succeeded after Close(), want an error")
 		}
 		if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); err == nil {
-			t.Error("a pipeline begins after the end")
+			t.Error("AppendEntriesPipeline() succeeded after Close(), want an error")
 		}
 		_ = p.Close()
 	})
 }
 
-// The shortest round trips of late count: a slow disk is no distance.
+// The tracker reports the minimum recent round trip, which excludes disk latency.
 func TestTheShortestRoundTripCounts(t *testing.T) {
 	var d rttTracker
 	now := time.Now()
@@ -251,17 +249,17 @@ func TestTheShortestRoundTripCounts(t *testing.T) {
 		d.record("n2", time.Duration(10+i%7)*time.Millisecond, now.Add(time.Duration(i)*100*time.Millisecond))
 	}
 	if got := d.minRTT("n2"); got != 10*time.Millisecond {
-		t.Errorf("the distance is %v", got)
+		t.Errorf("minRTT() = %v, want 10ms", got)
 	}
 	for i := range 150 {
 		d.record("n2", time.Duration(50+i%7)*time.Millisecond, now.Add(10*time.Second+time.Duration(i)*100*time.Millisecond))
 	}
 	if got := d.minRTT("n2"); got != 50*time.Millisecond || d.minRTT("n3") != 0 {
-		t.Errorf("the distance is %v after it has grown", got)
+		t.Errorf("minRTT() after the latency has grown = %v, want 50ms, and 0 for an unknown peer", got)
 	}
 }
 
-// What waits for room is not sent any more once this node has resigned.
+// An append that is waiting for the send window is not sent after this node has resigned.
 func TestNothingFollowsAResignation(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		p := away(t, from)
@@ -285,12 +283,12 @@ func TestNothingFollowsAResignation(t *testing.T) {
 			rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 		}()
 		if <-p.Consumer(); <-sent != waits {
-			t.Error("appends go on after the node has resigned")
+			t.Error("an append was sent after Resign()")
 		}
 	})
 }
 
-// A follower that has come near gets single appends again, when it has answered all others.
+// When a follower's latency drops, the pipeline ends after all pending responses have arrived.
 func TestAPipelineEndsWhereItsFollowerIsNear(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go follow(to, func(int) time.Duration { return time.Second })
@@ -306,10 +304,10 @@ func TestAPipelineEndsWhereItsFollowerIsNear(t *testing.T) {
 		distant(from, minPipelineRTT/4)
 		start := time.Now()
 		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); !errors.Is(err, errNear) {
-			t.Errorf("the next append: %v", err)
+			t.Errorf("AppendEntries() = %v, want errNear", err)
 		}
 		if took := time.Since(start); took != time.Second {
-			t.Errorf("the answer before it came after %s", took)
+			t.Errorf("AppendEntries() returned after %s, want 1s for the pending response", took)
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// What followers have is known by their answers in the leader's own term.
+// Only responses in the leader's own term count as a follower's progress.
 func TestProgressOfFollowers(t *testing.T) {
 	const patience = time.Second
 	far, now := []raft.ServerID{"n3"}, time.Unix(1000, 0)
@@ -19,29 +19,29 @@ func TestProgressOfFollowers(t *testing.T) {
 	accept(&p, "n3", 2, 0, 0) // a heartbeat
 	accept(&p, "n2", 2, 100, 50)
 	if !p.Have(2, 100, far) || p.Have(2, 101, far) || p.Have(3, 1, far) || !p.Have(2, 150, []raft.ServerID{"n2", "n3"}) {
-		t.Errorf("%+v", p.peers)
+		t.Errorf("Have() does not match the acknowledged appends: %+v", p.peers)
 	}
 	changed := p.Changed()
 	accept(&p, "n3", 2, 100, 1)
 	select {
 	case <-changed:
 	default:
-		t.Error("nobody is told")
+		t.Error("Changed() was not closed when a follower advanced")
 	}
 	accept(&p, "n3", 1, 500, 1)
 	if p.Have(2, 102, far) {
-		t.Error("an answer of an older term counts")
+		t.Error("Have() counts a response from an older term")
 	}
 	now = now.Add(2 * patience)
 	accept(&p, "n2", 2, 151, 0)
 	if p.Keep(2, 151, far, now, patience) || !p.Keep(2, 151, []raft.ServerID{"n2"}, now, patience) {
-		t.Error("a silent follower keeps up, or one that answers does not")
+		t.Error("Keep() must be false for an unresponsive follower and true for a responsive one")
 	}
 	accept(&p, "n3", 2, 0, 0)
 	if !p.Keep(2, 151, far, now, patience) || p.Keep(2, 151+2*maxLag, far, now, patience) {
-		t.Error("who lacks few entries does not keep up, or who lacks many does")
+		t.Error("Keep() must be true for a small lag and false for a large one")
 	}
 	if !p.Keep(3, 151, far, now, patience) || p.Keep(3, 151, nil, now, patience) {
-		t.Error("a young term is not believed in, or one without followers is")
+		t.Error("Keep() in a new term must be true with followers and false without")
 	}
 }

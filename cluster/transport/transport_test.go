@@ -20,8 +20,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// join gives f the transports of two replicas without Raft: it sends from the
-// first to the second.
+// withPair runs f with two connected transports, without Raft.
 func join(t *testing.T, f func(from, to *Transport)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -45,7 +44,7 @@ func join(t *testing.T, f func(from, to *Transport)) {
 	})
 }
 
-// open opens one of the two transports, on a port that does not run yet.
+// open opens a transport on a port that is not running yet.
 func open(t testing.TB, net *sim.Network, name string) (*wire.Port, *Transport) {
 	t.Helper()
 	port, err := wire.New(wire.Options{
@@ -80,7 +79,7 @@ func open(t testing.TB, net *sim.Network, name string) (*wire.Port, *Transport) 
 	})
 }
 
-// leaseOf is the lease of the first of the voters.
+// leaseOf returns a lease for the first of the voters.
 func leaseOf(voters ...raft.ServerID) *Lease {
 	l := NewLease(800*time.Millisecond, voters[0])
 	l.SetVoters(voters)
@@ -91,15 +90,15 @@ func heartbeat(term uint64) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, Addr: []byte("n1/i")}, Term: term}
 }
 
-// probe is an append without entries that is no heartbeat: it is sent once.
+// probe returns an append that has no entries but is not a heartbeat, so it is sent only once.
 func probe(term uint64) *raft.AppendEntriesRequest {
 	args := heartbeat(term)
 	args.PrevLogEntry, args.PrevLogTerm = 1, 1
 	return args
 }
 
-// A heartbeat goes the way of every request, through the main loop, whatever
-// handler Raft installs for it (hashicorp/raft#695).
+// Heartbeats go through Raft's main loop like any request, even if Raft installs a handler for them
+// (hashicorp/raft#695).
 func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		to.SetHeartbeatHandler(func(rpc raft.RPC) {
@@ -109,15 +108,14 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 			from.o.Framed = func() bool { return framed }
 			got := accept(to)
 			if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
-				t.Fatalf("framed is %t: %v", framed, err)
+				t.Fatalf("framed=%t: AppendEntries() = %v, want nil", framed, err)
 			}
 			<-got
 		}
 	})
 }
 
-// Connections that are kept for later lead to a process that has gone when the peer was
-// started again: no handover, vote or append fails for that.
+// Idle connections are stale after the peer restarts. That must not fail a transfer or an append.
 func TestAPeerThatWasStartedAgainIsReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := sim.NewNetwork()
@@ -156,7 +154,7 @@ func TestAPeerThatWasStartedAgainIsReached(t *testing.T) {
 					rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 				}()
 				if err := call(); err != nil {
-					t.Fatalf("%s: %v", name, err)
+					t.Fatalf("%s after a restart of the peer = %v, want nil", name, err)
 				}
 				<-answered
 			}
@@ -167,9 +165,8 @@ func TestAPeerThatWasStartedAgainIsReached(t *testing.T) {
 	})
 }
 
-// A leader whose own log is not synced says of nothing beyond that it is committed,
-// and who has led answers an append only once its log is: the append may be of
-// entries that it has.
+// A leader reports no commit index beyond its synced log. A former leader acknowledges an append only after
+// syncing its log, which may already contain those entries.
 func TestNothingIsSaidOfWhatIsNotSynced(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		settled := make(chan struct{})
@@ -184,15 +181,15 @@ func TestNothingIsSaidOfWhatIsNotSynced(t *testing.T) {
 		synctest.Wait()
 		select {
 		case <-to.Consumer():
-			t.Fatal("an append is taken before the log is synced")
+			t.Fatal("an append reached Raft before the log was synced")
 		case err := <-answered:
-			t.Fatalf("an append is answered before the log is synced: %v", err)
+			t.Fatalf("AppendEntries() returned %v before the log was synced", err)
 		default:
 		}
 		close(settled)
 		rpc := <-to.Consumer()
 		if got := rpc.Command.(*raft.AppendEntriesRequest).LeaderCommitIndex; got != 7 {
-			t.Errorf("a leader with 7 entries synced says that %d are committed", got)
+			t.Errorf("LeaderCommitIndex = %d, want the synced index 7", got)
 		}
 		rpc.Respond(&raft.AppendEntriesResponse{Term: 5, Success: true}, nil)
 		if err := <-answered; err != nil {
@@ -200,12 +197,12 @@ func TestNothingIsSaidOfWhatIsNotSynced(t *testing.T) {
 		}
 		to.o.Settle = func(<-chan struct{}) error { return errors.New("the disk is gone") }
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), new(raft.AppendEntriesResponse)); err == nil {
-			t.Error("whose log is never synced says yes")
+			t.Error("AppendEntries() succeeded although the log cannot be synced")
 		}
 	})
 }
 
-// A replica stops although its log is not synced: its disk may hang.
+// A transport closes even while its log is unsynced, because the disk may have stalled.
 func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		to.o.Settle = func(stop <-chan struct{}) error { <-stop; return errors.New("stopped") }
@@ -216,13 +213,13 @@ func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 		synctest.Wait()
 		to.Close()
 		if err := <-answered; err == nil {
-			t.Error("an append is answered with yes, whose log is not synced")
+			t.Error("AppendEntries() succeeded although the log was not synced")
 		}
 	})
 }
 
-// The lease counts from when an append was sent, not from when its answer was
-// read; an answer of another term, or a refusal, renews nothing.
+// The lease counts from an append's send time, not from its response. A rejection or a response from another
+// term renews nothing.
 func TestLeaseCountsFromSending(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		answer := func(delay time.Duration, resp raft.AppendEntriesResponse) {
@@ -251,13 +248,13 @@ func TestLeaseCountsFromSending(t *testing.T) {
 			t.Error("the lease does not end 800 ms after sending")
 		}
 		if from.o.Lease.Runs(4, sent) || from.o.Lease.Runs(6, sent) {
-			t.Error("another term has the lease")
+			t.Error("the lease is valid for another term")
 		}
-		// Offering the lead to another ends it before the offer is sent.
+		// A transfer ends the lease before its request is sent.
 		go func() {
 			rpc := <-to.Consumer()
 			if from.o.Lease.Runs(5, sent) {
-				t.Error("the lease runs while the offer is under way")
+				t.Error("the lease is valid while TimeoutNow is in flight")
 			}
 			rpc.Respond(&raft.TimeoutNowResponse{}, nil)
 		}()
@@ -271,7 +268,7 @@ func TestLeaseNeedsAMajority(t *testing.T) {
 	start := time.Now()
 	for _, c := range []struct {
 		others   int
-		answered []time.Duration // when each answered, before start
+		answered []time.Duration // how long before start each was acknowledged
 		runs     bool
 	}{
 		{0, nil, true},
@@ -291,45 +288,45 @@ func TestLeaseNeedsAMajority(t *testing.T) {
 		l := leaseOf(append([]raft.ServerID{"self"}, ids...)...)
 		for i, ago := range c.answered {
 			l.confirm(3, ids[i], start.Add(-ago))
-			l.confirm(2, ids[i], start) // late, of a term gone by
+			l.confirm(2, ids[i], start) // a late response from an earlier term
 		}
 		if got := l.Runs(3, start); got != c.runs {
-			t.Errorf("%d others, answered before %v: runs is %t", c.others, c.answered, got)
+			t.Errorf("%d followers acknowledged %v ago: Runs() = %t, want %t", c.others, c.answered, got, c.runs)
 		}
 		if l.End(3); l.Runs(3, start) {
-			t.Errorf("%d others: a lease that was ended runs", c.others)
+			t.Errorf("%d followers: Runs() = true after End()", c.others)
 		}
 	}
 }
 
-// While a configuration is being changed, somebody could be elected under the
-// old one and under the new one: the lease needs a majority of both.
+// During a configuration change, a leader could be elected under either configuration, so the lease needs a
+// majority of both.
 func TestLeaseKnowsBothConfigurations(t *testing.T) {
 	now := time.Now()
 	l := NewLease(800*time.Millisecond, "a")
 	if l.Runs(3, now) {
-		t.Error("a lease runs before it is known who votes")
+		t.Error("Runs() = true before SetVoters()")
 	}
 	l.SetVoters([]raft.ServerID{"a"}, []raft.ServerID{"a", "b"})
 	if l.Runs(3, now) {
-		t.Error("the lease runs, and the one to be added was not heard of")
+		t.Error("Runs() = true without a response from the new voter")
 	}
 	l.confirm(3, "b", now)
 	if !l.Runs(3, now) {
-		t.Error("the lease does not run with everybody's answer")
+		t.Error("Runs() = false although all voters have responded")
 	}
 	l.SetVoters([]raft.ServerID{"a", "b", "c"}, []raft.ServerID{"a", "c"})
 	if l.Runs(3, now) {
-		t.Error("the lease runs by the voice of the one to be removed")
+		t.Error("Runs() = true with only the voter that is being removed")
 	}
 	l.SetVoters([]raft.ServerID{"b", "c"})
 	l.confirm(3, "c", now)
 	if !l.Runs(3, now) {
-		t.Error("a majority without this replica does not do")
+		t.Error("Runs() = false for a majority that excludes this replica")
 	}
 }
 
-// A replica that has nothing knows nobody it could vote for.
+// An empty replica has no configuration, and grants no vote.
 func TestBlankReplicaGivesNoVote(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		to.o.Blank = func() bool { return true }
@@ -337,7 +334,7 @@ func TestBlankReplicaGivesNoVote(t *testing.T) {
 		go func() {
 			select {
 			case <-to.Consumer():
-				t.Error("a request for a vote came through")
+				t.Error("a vote request reached Raft")
 			case <-to.done:
 			}
 		}()
@@ -345,17 +342,16 @@ func TestBlankReplicaGivesNoVote(t *testing.T) {
 		vote := &raft.RequestVoteRequest{Term: 5, LeadershipTransfer: true}
 		var voted raft.RequestVoteResponse
 		if err := from.RequestVote("n2/i", "n2/i", vote, &voted); err != nil || voted.Granted {
-			t.Errorf("a vote: %+v, %v", voted, err)
+			t.Errorf("RequestVote() = %+v, %v, want a denial", voted, err)
 		}
 		var would raft.RequestPreVoteResponse
 		if err := from.RequestPreVote("n2/i", "n2/i", &raft.RequestPreVoteRequest{Term: 5}, &would); err != nil || would.Granted {
-			t.Errorf("a pre-vote: %+v, %v", would, err)
+			t.Errorf("RequestPreVote() = %+v, %v, want a denial", would, err)
 		}
 	})
 }
 
-// An append is cut by bytes, at least one entry is left, and it never commits
-// more than it vouches for.
+// An append is limited in bytes, keeps at least one entry, and commits nothing beyond its last entry.
 func TestAppendsAreCut(t *testing.T) {
 	entry := func(i uint64, size int) *raft.Log { return &raft.Log{Index: i, Data: make([]byte, size)} }
 	args := &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 100}
@@ -364,21 +360,21 @@ func TestAppendsAreCut(t *testing.T) {
 	}
 	truncateAppend(args, appendLimit)
 	if n := len(args.Entries); n != 7 || args.LeaderCommitIndex != 16 {
-		t.Errorf("%d entries of half a MiB, commit %d", n, args.LeaderCommitIndex)
+		t.Errorf("kept %d entries of 512 KiB with commit index %d, want 7 and 16", n, args.LeaderCommitIndex)
 	}
 	args = &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 8, Entries: []*raft.Log{entry(10, 5<<20)}}
 	truncateAppend(args, appendLimit)
 	if len(args.Entries) != 1 || args.LeaderCommitIndex != 8 {
-		t.Errorf("one entry beyond the limit: %d, commit %d", len(args.Entries), args.LeaderCommitIndex)
+		t.Errorf("an oversized entry: kept %d with commit index %d, want 1 and 8", len(args.Entries), args.LeaderCommitIndex)
 	}
 	args = &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 12}
 	if truncateAppend(args, appendLimit); args.LeaderCommitIndex != 9 {
-		t.Errorf("an append without entries commits %d", args.LeaderCommitIndex)
+		t.Errorf("commit index without entries = %d, want 9", args.LeaderCommitIndex)
 	}
 }
 
-// Before this start the node may have promised a leader its patience: no vote
-// is given until that has run out, but to whom the leader itself named.
+// A node may have made a promise to a leader before it restarted. Until that expires, it votes only in a
+// leadership transfer.
 func TestVotesAreWithheldAfterARestart(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		from.campaigns.granted.Store(9)
@@ -406,52 +402,52 @@ func TestVotesAreWithheldAfterARestart(t *testing.T) {
 			return resp.Granted
 		}
 		if vote(false) || preVote() {
-			t.Error("a vote within the heartbeat time-out")
+			t.Error("a vote was granted during the grace period")
 		}
 		go grant()
 		if !vote(true) {
-			t.Error("no vote for whom the leader named")
+			t.Error("the vote for a leadership transfer was denied")
 		}
 		time.Sleep(time.Second)
 		go grant()
 		if !vote(false) {
-			t.Error("no vote after the time-out")
+			t.Error("the vote was denied after the grace period")
 		}
 		go grant()
 		if !preVote() {
-			t.Error("no pre-vote after the time-out")
+			t.Error("the pre-vote was denied after the grace period")
 		}
 	})
 }
 
-// A silent node sends no appends and does not campaign.
+// A node with a slow disk sends no appends and does not campaign.
 func TestSilence(t *testing.T) {
 	join(t, func(from, _ *Transport) {
 		from.o.Silent = func() bool { return true }
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSilent) {
-			t.Error(err)
+			t.Errorf("AppendEntries() = %v, want errSilent", err)
 		}
 		if err := from.RequestPreVote("n2/i", "n2/i", &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{}); !errors.Is(err, errPassive) {
-			t.Error(err)
+			t.Errorf("RequestPreVote() = %v, want errPassive", err)
 		}
 	})
 }
 
-// A draining node campaigns only when nobody else seems able to.
+// A passive node campaigns only after the others have had their turn.
 func TestModesty(t *testing.T) {
 	var m campaignDelay
 	now := time.Now()
 	for at, want := range []bool{true, true, true, false, false} {
 		if got := m.shouldDefer(now.Add(time.Duration(at)*time.Second), 3*time.Second); got != want {
-			t.Errorf("attempt after %d s: held is %t", at, got)
+			t.Errorf("shouldDefer() after %d s = %t, want %t", at, got, want)
 		}
 	}
 	if !m.shouldDefer(now.Add(time.Minute), 3*time.Second) {
-		t.Error("the next time begins without modesty")
+		t.Error("shouldDefer() = false at the start of a later election, want true")
 	}
 }
 
-// The cut reaches the wire, and what Raft sees of the request afterwards.
+// Truncation applies both to the bytes sent and to the request that Raft reads afterward.
 func TestLongAppendIsSentCut(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		args := heartbeat(5)
@@ -468,12 +464,12 @@ func TestLongAppendIsSentCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := <-got; n != 7 || len(args.Entries) != n {
-			t.Errorf("%d entries were sent, Raft believes in %d", n, len(args.Entries))
+			t.Errorf("sent %d entries and left %d in the request, want 7 for both", n, len(args.Entries))
 		}
 	})
 }
 
-// A passive node does campaign when it goes on without a leader.
+// A passive node does campaign if no leader is elected for a while.
 func TestPassiveNodeCampaignsLate(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		from.o.Passive = func() bool { return true }
@@ -486,7 +482,7 @@ func TestPassiveNodeCampaignsLate(t *testing.T) {
 			var resp raft.RequestPreVoteResponse
 			err := from.RequestPreVote("n2/i", "n2/i", &raft.RequestPreVoteRequest{Term: 9}, &resp)
 			if late := attempt >= 3; late != resp.Granted || errors.Is(err, errPassive) == late {
-				t.Errorf("attempt %d: granted %t, %v", attempt, resp.Granted, err)
+				t.Errorf("attempt %d: RequestPreVote() granted %t, %v, want errPassive before attempt 3 and a grant then", attempt, resp.Granted, err)
 			}
 			if resp.Granted {
 				return

@@ -9,19 +9,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// As many bytes wait for answers as a line carries in time; what is lost, or waits for a slow
-// disk once, does not keep it narrow.
+// The send window follows the link's bandwidth. Small slow appends and a follower that is down do not shrink
+// it.
 func TestRoomFollowsTheLine(t *testing.T) {
 	const way, most = 50 * time.Millisecond, 2 * appendLimit
 	var r sendWindows
-	// after is the room when an answer has come for so many bytes over a line of that rate.
+	// after returns the window after a full one has been acknowledged over a link with the given rate.
 	after := func(rate int) int {
 		all := r.size("a", most)
 		r.recordReply("a", all, way+time.Duration(all)*time.Second/time.Duration(rate), way+maxRemoteDelay)
 		return r.size("a", most)
 	}
 	if got := after(1 << 30); got != most {
-		t.Errorf("on a good line there is room for %d", got)
+		t.Errorf("window on a fast link = %d, want the maximum", got)
 	}
 	for _, rate := range []int{1 << 20, 300 << 10, 1 << 20} {
 		for range 50 {
@@ -29,38 +29,38 @@ func TestRoomFollowsTheLine(t *testing.T) {
 		}
 		got := r.size("a", most)
 		if in := time.Duration(got) * time.Second / time.Duration(rate); in < maxRemoteDelay/2 || in > maxRemoteDelay*3/2 {
-			t.Errorf("at %d bytes a second what may be sent takes %s", rate, in)
+			t.Errorf("at %d bytes/s the window takes %s to send, want about maxRemoteDelay", rate, in)
 		}
 	}
 	if got := r.size("b", most); got != most {
-		t.Errorf("another follower has room for %d", got)
+		t.Errorf("window of another follower = %d, want the maximum", got)
 	}
 	for range 100 {
 		after(1 << 30)
 	}
 	if got := r.size("a", most); got != most {
-		t.Errorf("the line is good again, and there is room for %d", got)
+		t.Errorf("window after the link has recovered = %d, want the maximum", got)
 	}
 
 	r.recordReply("a", 1000, 10*time.Second, way+maxRemoteDelay)
 	r.recordFailure("a", 1000, os.ErrDeadlineExceeded)
 	if got := r.size("a", most); got != most {
-		t.Errorf("the follower stood still over a small entry, and there is room for %d", got)
+		t.Errorf("window after a slow small append = %d, want the maximum", got)
 	}
 	r.recordFailure("a", most, errors.New("refused"))
 	if got := r.size("a", most); got != most {
-		t.Errorf("the follower was down, and there is room for %d", got)
+		t.Errorf("window after a refused connection = %d, want the maximum", got)
 	}
 	for range 5 {
 		r.recordFailure("a", r.size("a", most), os.ErrDeadlineExceeded)
 	}
 	if got := r.size("a", most); got != minWindow {
-		t.Errorf("nothing arrives in time, and %d bytes are sent again", got)
+		t.Errorf("window after repeated timeouts = %d, want minWindow", got)
 	}
 }
 
-// A follower whose disk takes most of a second for each sync gets as much with each append as ever,
-// unless a thin line to another zone may be what takes so long.
+// A follower whose syncs take almost a second keeps its full window, unless it is in another zone, where a
+// slow link may be the cause.
 func TestABusyDiskGetsLongAppends(t *testing.T) {
 	join(t, func(from, to *Transport) {
 		go follow(to, func(int) time.Duration { return 900 * time.Millisecond })
@@ -73,13 +73,13 @@ func TestABusyDiskGetsLongAppends(t *testing.T) {
 				}
 			}
 			if got := from.windows.size("n2/i", appendLimit); (got == appendLimit) != (zone == "") {
-				t.Errorf("in zone %q there is room for %d", zone, got)
+				t.Errorf("window in zone %q = %d, want appendLimit only in the local zone", zone, got)
 			}
 		}
 	})
 }
 
-// elsewhere has all others in one zone.
+// elsewhere reports the same zone for every peer.
 type elsewhere struct {
 	Zones
 	zone string

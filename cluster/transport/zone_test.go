@@ -28,8 +28,8 @@ import (
 
 var zones = map[string]string{"n1": "a", "n2": "b", "n3": "b"}
 
-// town has the transport of a leader, n1, in zone a, and of the followers n2 and n3 in b,
-// whose logs are in memory. The way between the zones takes 10 ms.
+// twoZones has the transports of the leader n1 in zone a and the followers n2 and n3 in zone b, with in-memory
+// logs. The one-way latency between the zones is 10 ms.
 type town struct {
 	t       *testing.T
 	net     *sim.Network
@@ -39,10 +39,10 @@ type town struct {
 
 	mu   sync.Mutex // guards the rest
 	logs map[string]map[uint64]*raft.Log
-	sent map[string]int // bytes from one node to another
+	sent map[string]int // bytes by sender and recipient
 }
 
-// delay makes the ways as long as they are, and counts what goes there.
+// delay sets the latencies and counts the traffic.
 func (w *town) delay() {
 	for name := range zones {
 		w.net.Delay(name, func(s sim.Sent) time.Duration {
@@ -57,7 +57,7 @@ func (w *town) delay() {
 	}
 }
 
-// inTown runs f in one, where zones are known to all unless old.
+// inTwoZones runs f with a twoZones. If old is set, the nodes do not know the zones.
 func inTown(t *testing.T, old bool, f func(*town)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &town{t: t, net: sim.NewNetwork(), logs: map[string]map[uint64]*raft.Log{}, sent: map[string]int{}}
@@ -80,7 +80,7 @@ func inTown(t *testing.T, old bool, f func(*town)) {
 	})
 }
 
-// open opens the transport of a node, and has a follower store what comes.
+// open opens a node's transport, and stores the entries that it receives.
 func (w *town) open(name string, zone func(string) string) *Transport {
 	port, err := wire.New(wire.Options{
 		Self: name + "/i", Cluster: "c", Listen: name + ":1", Zone: zone,
@@ -150,7 +150,7 @@ func (w *town) entry(name string, index uint64) *raft.Log {
 	return w.logs[name][index]
 }
 
-// beat has both followers answer some heartbeats.
+// beat sends enough heartbeats to measure both followers' latency.
 func (w *town) beat() {
 	for range latencySamples {
 		for _, to := range []string{"n2/i", "n3/i"} {
@@ -159,8 +159,8 @@ func (w *town) beat() {
 	}
 }
 
-// replicate has the leader append an entry and send it to both followers at once. It returns
-// how long each took to answer, and how many bytes went there.
+// replicate sends an entry to both followers concurrently. It returns how long each took to respond, and how
+// many bytes each was sent.
 func (w *town) replicate(index uint64, data []byte) (took [2]time.Duration, bytes [2]int) {
 	w.t.Helper()
 	e := &raft.Log{Index: index, Term: 5, Data: data}
@@ -173,7 +173,7 @@ func (w *town) replicate(index uint64, data []byte) (took [2]time.Duration, byte
 			args.PrevLogEntry, args.PrevLogTerm, args.Entries = index-1, 5, []*raft.Log{e}
 			began := time.Now()
 			if err := w.leader.AppendEntries(raft.ServerID(to), raft.ServerAddress(to), args, new(raft.AppendEntriesResponse)); err != nil {
-				w.t.Errorf("entry %d to %s: %v", index, to, err)
+				w.t.Errorf("AppendEntries() of entry %d to %s = %v, want nil", index, to, err)
 			}
 			took[i] = time.Since(began)
 		})
@@ -182,7 +182,7 @@ func (w *town) replicate(index uint64, data []byte) (took [2]time.Duration, byte
 	for i, name := range []string{"n2", "n3"} {
 		bytes[i] = w.count()["n1"+name] - before["n1"+name]
 		if got := w.entry(name, index); got == nil || !slices.Equal(got.Data, data) {
-			w.t.Errorf("%s has another entry %d", name, index)
+			w.t.Errorf("%s lacks entry %d or has different data", name, index)
 		}
 	}
 	return took, bytes
@@ -198,17 +198,17 @@ func (w *town) count() map[string]int {
 	return all
 }
 
-// noise is what no packing makes shorter.
+// noise returns incompressible data.
 func noise(size int) []byte {
 	b := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
 	return b
 }
 
-const tenth = 2 * time.Millisecond // of the round trip, 20 ms
+const tenth = 2 * time.Millisecond // of the 20 ms round trip
 
-// Where two followers are in another zone, content goes there once, and the way from one to
-// the other is all that the second waits for.
+// Entry data is sent once to a zone with two followers. The second follower waits only for the hop between
+// them.
 func TestContentGoesToAZoneOnce(t *testing.T) {
 	inTown(t, false, func(w *town) {
 		w.beat()
@@ -217,21 +217,21 @@ func TestContentGoesToAZoneOnce(t *testing.T) {
 		for i := range uint64(count) {
 			took, bytes := w.replicate(1+i, noise(size))
 			if i == 0 {
-				continue // nobody knows yet that there are two
+				continue // the leader does not know both followers yet
 			}
 			sum += bytes[0] + bytes[1]
 			if longest := max(took[0], took[1]); longest > 20*time.Millisecond+tenth {
-				t.Errorf("entry %d takes %v over a round trip of 20 ms", 1+i, took)
+				t.Errorf("entry %d took %v, want about one round trip of 20ms", 1+i, took)
 			}
 		}
 		if most := size * (count - 1) * 11 / 10; sum > most {
-			t.Errorf("%d bytes go to the zone, at most %d", sum, most)
+			t.Errorf("%d bytes were sent to the zone, want at most %d", sum, most)
 		}
 	})
 }
 
-// A neighbour that is cut off costs a moment once, whether it was asked before or not: the
-// leader then sends everything.
+// An unreachable neighbor delays only one entry, whether or not it was used before. The leader then sends all
+// data itself.
 func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
 	for _, before := range []uint64{0, 3} {
 		inTown(t, false, func(w *town) {
@@ -242,28 +242,28 @@ func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
 					w.net.Cut("n2", "n3")
 				}
 				took, _ := w.replicate(1+i, noise(50_000))
-				if longest := max(took[0], took[1]); i > 0 && longest > 20*time.Millisecond+tenth { // the first makes its connection
+				if longest := max(took[0], took[1]); i > 0 && longest > 20*time.Millisecond+tenth { // the first entry also opens the connection
 					late++
 					if longest > neighborTimeout+100*time.Millisecond {
-						t.Errorf("with the neighbour cut off, an entry takes %v", took)
+						t.Errorf("with the neighbor partitioned, an entry took %v, want at most neighborTimeout + 100ms", took)
 					}
 				}
 			}
 			if late != 1 {
-				t.Errorf("%d entries are late", late)
+				t.Errorf("%d entries were delayed, want 1", late)
 			}
 			w.net.Heal()
 			w.delay()
 			time.Sleep(fallbackPeriod)
 			w.beat()
 			if _, bytes := w.replicate(11, noise(50_000)); min(bytes[0], bytes[1]) > 1000 {
-				t.Errorf("when the neighbours reach each other again, %v bytes are sent", bytes)
+				t.Errorf("after the partition healed, the followers were sent %v bytes, want data for only one", bytes)
 			}
 		})
 	}
 }
 
-// Text goes packed to another zone, and as it is to members that may have an older program.
+// Text is compressed for another zone, unless older versions may be members.
 func TestTextGoesPackedToAnotherZone(t *testing.T) {
 	text := []byte(strings.Repeat("The message waits until morning. ", 1000))
 	for _, old := range []bool{false, true} {
@@ -271,13 +271,13 @@ func TestTextGoesPackedToAnotherZone(t *testing.T) {
 			w.beat()
 			_, bytes := w.replicate(1, text)
 			if packed := bytes[0] < len(text)/2; packed == old {
-				t.Errorf("older members are %t, and %d bytes of text take %d", old, len(text), bytes[0])
+				t.Errorf("old=%t: %d bytes of text were sent as %d, want compression only if old is false", old, len(text), bytes[0])
 			}
 		})
 	}
 }
 
-// formedFrame is an append in a form, as it is sent.
+// extendedFrame encodes an append as an extended frame.
 func formedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int, pack bool) []byte {
 	f := frameEncoder{t: tr}
 	f.encodeUncompressed(r, form, neighbour, absent)
@@ -287,7 +287,7 @@ func formedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbo
 	return f.buf
 }
 
-// What is not as it should be ends the connection, and nothing of it is believed.
+// Malformed extended frames are rejected.
 func TestMalformedForms(t *testing.T) {
 	inTown(t, false, func(w *town) {
 		r := full()
@@ -305,39 +305,39 @@ func TestMalformedForms(t *testing.T) {
 		}
 		whole := formedFrame(w.leader, r, formCarrier, "", 0, true)
 		if got, err := read(whole); err != nil || !reflect.DeepEqual(got, r) || len(whole) > 1000 {
-			t.Fatalf("%d bytes, %+v, %v", len(whole), got, err)
+			t.Fatalf("a frame of %d bytes was decoded as %+v, %v, want the original from at most 1000 bytes", len(whole), got, err)
 		}
 		for n := 5; n < len(whole); n++ {
 			cut := finishExtendedFrame(bytes.Clone(whole[:n]))
 			if _, err := read(cut); !errors.Is(err, errMalformed) {
-				t.Fatalf("%d of %d bytes: %v", n, len(whole), err)
+				t.Fatalf("decoding %d of %d bytes = %v, want errMalformed", n, len(whole), err)
 			}
 		}
 		bomb := bytes.Clone(whole)
 		copy(bomb[5:], []byte{0xff, 0xff, 0xff, 0xff})
 		if _, err := read(bomb); !errors.Is(err, errMalformed) {
-			t.Errorf("a frame that says it is 4 GB: %v", err)
+			t.Errorf("decoding a frame that claims 4 GB = %v, want errMalformed", err)
 		}
 		other := bytes.Clone(whole)
 		other[4] = knownForms
 		if _, err := read(other); !errors.Is(err, errMalformed) {
-			t.Errorf("a form that nobody knows: %v", err)
+			t.Errorf("decoding an unknown form = %v, want errMalformed", err)
 		}
 	})
 }
 
-// A neighbour whose entry is not the leader's is not believed.
+// Data from a neighbor is rejected if it does not match the leader's checksum.
 func TestADamagedNeighbourIsNotBelieved(t *testing.T) {
 	good := []byte("what the leader has")
 	answer := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
 	for data, ok := range map[string]bool{string(good): true, "what the leader had": false, "more": false} {
 		m := omittedEntry{sum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
 		if err := fillOmitted([]omittedEntry{m}, answer(data)); (err == nil) != ok {
-			t.Errorf("%q: %v", data, err)
+			t.Errorf("fillOmitted(%q) = %v, want success = %t", data, err, ok)
 		}
 	}
 	if err := fillOmitted([]omittedEntry{{entry: &raft.Log{}}}, nil); !errors.Is(err, errNotThere) {
-		t.Errorf("an empty answer: %v", err)
+		t.Errorf("fillOmitted() with an empty response = %v, want errNotThere", err)
 	}
 }
 

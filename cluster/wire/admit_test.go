@@ -17,7 +17,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// Who dials a member talks to nobody else, whatever hosts the other's certificate is for.
+// Dialing a member checks the certificate's common name, whatever hosts it also lists.
 func TestWhoDialsChecksWhomItReached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -25,16 +25,16 @@ func TestWhoDialsChecksWhomItReached(t *testing.T) {
 		open(t, n, "b", "c", ca.issue(pkix.Name{CommonName: "guest"}, "guest", "b"))
 		_, err := a.Call(t.Context(), "b", "echo", []byte("x"))
 		if !errors.Is(err, ErrUnreachable) || !strings.Contains(err.Error(), `certificate of "guest"`) {
-			t.Errorf("a call that reaches another node: %v", err)
+			t.Errorf("Call() that reaches another node = %v, want ErrUnreachable naming its certificate", err)
 		}
 		if _, err := a.Open(7, func(string) {}).Dial("b/i", time.Second); err == nil {
-			t.Error("Raft speaks to another node")
+			t.Error("Dial() that reaches another node succeeded, want an error")
 		}
 	})
 }
 
-// When a member's certificate does not count any more, what stands by it ends at once, it
-// gets in nowhere, and it is told how things are.
+// When a member's certificate is no longer accepted, its connections close at once, new ones are rejected, and
+// it receives the reason.
 func TestCertificateThatDoesNotCountAnyMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -63,32 +63,31 @@ func TestCertificateThatDoesNotCountAnyMore(t *testing.T) {
 		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
 		start := time.Now()
 		if _, err := conn.Read(make([]byte, 1)); err == nil || time.Since(start) > 0 {
-			t.Errorf("the open connection ended after %v: %v", time.Since(start), err)
+			t.Errorf("Read() returned after %v with %v, want an immediate error", time.Since(start), err)
 		}
-		for range 2 { // by the connection that has just ended, and by a new one
+		for range 2 { // over the connection that was just closed, and over a new one
 			if _, err := a.Call(t.Context(), "b", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
-				t.Errorf("a call is let in: %v", err)
+				t.Errorf("Call() = %v, want ErrUnreachable", err)
 			}
 		}
 		select {
 		case what := <-told:
 			if what != "a was replaced" {
-				t.Errorf("told: %q", what)
+				t.Errorf("Refused was called with %q, want: a was replaced", what)
 			}
 		case <-time.After(time.Minute):
-			t.Error("it is not told")
+			t.Error("Refused was not called")
 		}
 		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil {
-			t.Error("Raft is let in")
+			t.Error("Dial() succeeded, want an error")
 		}
 		if _, err := b.Call(t.Context(), "a", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("it is called: %v", err)
+			t.Errorf("Call() to the rejected member = %v, want ErrUnreachable", err)
 		}
 	})
 }
 
-// Connections that say nothing, or stop in the middle of TLS, keep no member out; they end
-// by themselves.
+// Connections that send nothing or stall during the TLS handshake do not block members, and time out.
 func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 	for _, from := range []string{"stranger", "a"} {
 		t.Run("from "+from, func(t *testing.T) {
@@ -103,7 +102,7 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 						t.Fatal(err)
 					}
 					if i%2 == 0 {
-						_, _ = conn.Write([]byte{22, 3, 1, 1}) // the beginning of a handshake
+						_, _ = conn.Write([]byte{22, 3, 1, 1}) // the start of a handshake
 					}
 					silent = append(silent, conn)
 				}
@@ -111,23 +110,23 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if _, err := a.Call(ctx, "b", "echo", []byte("x")); err != nil {
-					t.Errorf("a member is kept out: %v", err)
+					t.Errorf("Call() from a member = %v, want nil", err)
 				}
 				start := time.Now()
 				for _, conn := range silent {
 					if _, err := conn.Read(make([]byte, 1)); err == nil {
-						t.Fatal("somebody answers")
+						t.Fatal("Read() on an idle connection succeeded, want it closed")
 					}
 				}
 				if took := time.Since(start); took > admitTimeout {
-					t.Errorf("silent connections last %v", took)
+					t.Errorf("idle connections lasted %v, want at most admitTimeout", took)
 				}
 			})
 		})
 	}
 }
 
-// One address cannot take the places of the others.
+// One address cannot use up the handshake slots of others.
 func TestPlacesAtTheDoor(t *testing.T) {
 	var d handshakeLimiter
 	at := func(host string) net.Conn { return placed{host + ":1"} }
@@ -135,29 +134,29 @@ func TestPlacesAtTheDoor(t *testing.T) {
 	for i := range maxHandshakesPerHost + 10 {
 		_, out := d.add(at("10.0.0.9"))
 		if (out != nil) != (i >= maxHandshakesPerHost) || out != nil && out.from != "10.0.0.9" {
-			t.Fatalf("connection %d from one address sends away %+v", i, out)
+			t.Fatalf("connection %d from one address evicted %+v, want only its own evicted, and only beyond its limit", i, out)
 		}
 	}
 	for i := range maxHandshakes {
 		if _, out := d.add(at(fmt.Sprintf("10.1.%d.1", i))); out != nil && out.from == "10.0.0.1" {
-			break // the oldest of those that have one each
+			break // the oldest, once every address has one
 		} else if out != nil && out.from != "10.0.0.9" && len(d.fromUnknown) != maxHandshakes {
-			t.Fatalf("%+v is sent away though there is a place", out)
+			t.Fatalf("add() evicted %+v although a slot was free", out)
 		}
 	}
 	if d.remove(first); len(d.fromUnknown) > maxHandshakes {
-		t.Errorf("%d places are taken", len(d.fromUnknown))
+		t.Errorf("%d slots are in use, want at most maxHandshakes", len(d.fromUnknown))
 	}
 	d.addMembers(map[string]string{"n1": "10.0.0.9:7900"})
 	if v, out := d.add(at("10.0.0.9")); out != nil || v == nil {
-		t.Error("a member's address has no places of its own")
+		t.Error("add() evicted a connection for a member's address, want separate slots")
 	}
 	if a, b := sourceKey(raftAddr("[2001:db8::1]:5")), sourceKey(raftAddr("[2001:db8::2]:6")); a != b {
-		t.Errorf("%s and %s are of one network", a, b)
+		t.Errorf("sourceKey() = %s and %s for the same /64, want equal keys", a, b)
 	}
 }
 
-// placed is a connection from an address.
+// fakeConn is a connection with only a remote address.
 type placed struct{ from string }
 
 func (p placed) RemoteAddr() net.Addr           { return raftAddr(p.from) }

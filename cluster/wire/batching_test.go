@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// counted counts reads and writes.
+// countingConn counts reads and writes.
 type counted struct {
 	net.Conn
 	reads, writes *atomic.Int64
@@ -28,7 +28,7 @@ func (c counted) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// handshake makes both ends of a TLS connection as a port does.
+// handshake sets up both ends of a TLS connection as a port does.
 func handshake(t testing.TB, out, in net.Conn) (near batchingTLSConn, far *tls.Conn) {
 	ca := newAuthority(t)
 	client, server := ca.config("a"), ca.config("b")
@@ -47,7 +47,7 @@ func handshake(t testing.TB, out, in net.Conn) (near batchingTLSConn, far *tls.C
 	return near, far
 }
 
-// What is written at once goes out at once, up to a limit, and arrives as it was.
+// The records of one write are sent together, up to burstSize, and arrive intact.
 func TestRecordsOfAWriteGoOutTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
@@ -72,42 +72,42 @@ func TestRecordsOfAWriteGoOutTogether(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !bytes.Equal(got[:n], sent) {
-				t.Errorf("%d bytes arrive as others", n)
+				t.Errorf("a write of %d bytes arrived with different content", n)
 			}
 			return writes.Load() - before
 		}
-		send(1 << 20) // TLS begins with small records
+		send(1 << 20) // TLS starts with small records
 		for n, want := range map[int]int64{1: 1, recordSize: 1, recordSize + 1: 1, 50_000: 1, 1 << 20: 16} {
 			if got := send(n); got != want {
-				t.Errorf("%d bytes go out in %d writes, not %d", n, got, want)
+				t.Errorf("%d bytes were sent in %d writes, want %d", n, got, want)
 			}
 		}
 	})
 }
 
-// Who closes a connection does not wait for a write that is stuck in it.
+// Close does not wait for a stuck write.
 func TestClosingDoesNotWaitForABurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
 		near, _ := handshake(t, out, in)
 		done := make(chan error, 1)
 		go func() {
-			_, err := near.Write(make([]byte, 50_000)) // nobody reads
+			_, err := near.Write(make([]byte, 50_000)) // blocks, because the peer does not read
 			done <- err
 		}()
 		synctest.Wait()
 		start := time.Now()
 		_ = near.Close()
 		if err := <-done; err == nil {
-			t.Error("the write has ended well")
+			t.Error("Write() succeeded, want an error from Close()")
 		}
 		if took := time.Since(start); took > 0 {
-			t.Errorf("closing took %v", took)
+			t.Errorf("Close() took %v, want no delay", took)
 		}
 	})
 }
 
-// What comes after a burst that was not sent would not be understood.
+// After a batch has failed, later writes fail too, because the peer could not decrypt them.
 func TestNothingFollowsABurstThatFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
@@ -116,16 +116,16 @@ func TestNothingFollowsABurstThatFailed(t *testing.T) {
 		defer near.Close()
 		_ = near.SetWriteDeadline(time.Now().Add(time.Second))
 		if n, err := near.Write(make([]byte, 50_000)); err == nil || n != 0 {
-			t.Errorf("%d bytes are said to be written: %v", n, err)
+			t.Errorf("Write() = %d, %v, want 0 and an error", n, err)
 		}
 		_ = near.SetWriteDeadline(time.Time{})
 		if _, err := near.Write([]byte("x")); err == nil {
-			t.Error("a write went out afterwards")
+			t.Error("Write() after a failed batch succeeded, want an error")
 		}
 	})
 }
 
-// An entry to a follower and its answer, over a socket.
+// BenchmarkExchange measures sending an entry and its response over a socket.
 func BenchmarkExchange(b *testing.B) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// welcoming runs a port that lets nodes join by f.
+// runJoinPort runs a port that handles join requests with f.
 func welcoming(t *testing.T, n *sim.Network, ca *authority, f func(context.Context, []byte) ([]byte, error)) {
 	t.Helper()
 	p, err := New(Options{
@@ -43,8 +43,8 @@ func welcoming(t *testing.T, n *sim.Network, ca *authority, f func(context.Conte
 	synctest.Wait()
 }
 
-// Who has no certificate joins by the digest of the CA's alone, and a request
-// reaches nobody else.
+// A node without a certificate joins knowing only the CA's digest, and never sends its request to another
+// server.
 func TestJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -60,41 +60,40 @@ func TestJoin(t *testing.T) {
 		host := n.Host("new")
 		answer, err := Join(t.Context(), host, "a:1", pin, []byte("secret"))
 		if err != nil || string(answer) != "welcome" {
-			t.Fatalf("%q, %v", answer, err)
+			t.Fatalf("Join() = %q, %v, want welcome", answer, err)
 		}
 		var no *JoinError
 		start := time.Now()
 		if _, err := Join(t.Context(), host, "a:1", pin, []byte("guess")); !errors.As(err, &no) || no.Text != "the token is not known" {
-			t.Errorf("a wrong secret: %v", err)
+			t.Errorf("Join() with a wrong token = %v, want a JoinError", err)
 		}
 		if took := time.Since(start); took < joinDelay {
-			t.Errorf("a wrong secret is answered after %v", took)
+			t.Errorf("a wrong token was rejected after %v, want at least joinDelay", took)
 		}
 		asked.Store(0)
 		other := sha256.Sum256(newAuthority(t).cert.Raw)
 		if _, err := Join(t.Context(), host, "a:1", other, []byte("secret")); err == nil || !strings.Contains(err.Error(), "another cluster") {
-			t.Errorf("another CA: %v", err)
+			t.Errorf("Join() with another CA's digest = %v, want an error about another cluster", err)
 		}
 		if _, err := Join(t.Context(), host, "a:1", pin, make([]byte, maxJoinRequest+1)); err == nil {
-			t.Error("a request that is too long is sent")
+			t.Error("Join() with an oversized request succeeded, want an error")
 		}
 		if asked.Load() != 0 {
-			t.Error("a secret was sent to a port that did not show the CA")
+			t.Error("the server received a request that should not have been sent")
 		}
 		if _, err := Join(t.Context(), host, "b:1", pin, []byte("secret")); err == nil {
-			t.Error("joined where nobody listens")
+			t.Error("Join() without a listener succeeded, want an error")
 		}
 	})
 }
 
-// A port refuses whom it is not told to let join, and asks everybody else for
-// a certificate as before.
+// A port without Options.Join rejects join requests, and all other protocols require a certificate.
 func TestNobodyJoinsUnasked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		open(t, n, "b", "c", ca.config("b"))
 		if _, err := Join(t.Context(), n.Host("new"), "b:1", sha256.Sum256(ca.cert.Raw), []byte("secret")); err == nil {
-			t.Error("joined a port without Join")
+			t.Error("Join() at a port without Options.Join succeeded, want an error")
 		}
 		welcoming(t, n, ca, func(context.Context, []byte) ([]byte, error) { return nil, nil })
 		for _, protocols := range [][]string{{joinProtocol, callProtocol}, {callProtocol}, {raftProtocol}, nil} {
@@ -105,17 +104,17 @@ func TestNobodyJoinsUnasked(t *testing.T) {
 			secure := tls.Client(conn, &tls.Config{NextProtos: protocols, InsecureSkipVerify: true})
 			err = secure.HandshakeContext(t.Context())
 			if err == nil {
-				_, err = secure.Read(make([]byte, 1)) // TLS 1.3 tells the client here
+				_, err = secure.Read(make([]byte, 1)) // in TLS 1.3 the client sees the rejection here
 			}
 			if err == nil || errors.Is(err, io.EOF) {
-				t.Errorf("%q without a certificate: %v", protocols, err)
+				t.Errorf("protocols %q without a certificate: got %v, want a TLS error", protocols, err)
 			}
 			secure.Close()
 		}
 	})
 }
 
-// What a joiner can cost is bounded: time, bytes, and how many at once.
+// Join requests are limited in time, size and concurrency.
 func TestJoiningIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -137,10 +136,10 @@ func TestJoiningIsBounded(t *testing.T) {
 		}
 		long := dial()
 		defer long.Close()
-		// It may be refused by its length, before all of it is written.
+		// It may be rejected for its length before it has been written completely.
 		_, _ = long.Write(appendFrame(nil, make([]byte, maxJoinRequest+1)))
 		if _, err := long.Read(make([]byte, 1)); err == nil {
-			t.Error("a request of more than 16 KiB is taken")
+			t.Error("a request of more than 16 KiB got a response, want the connection closed")
 		}
 		start := time.Now()
 		ended := make(chan error, maxJoins)
@@ -152,15 +151,15 @@ func TestJoiningIsBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if _, err := Join(t.Context(), n.Host("new"), "a:1", pin, []byte("fifth")); err == nil || time.Since(start) > time.Second {
-			t.Errorf("the fifth at once waits %v: %v", time.Since(start), err)
+			t.Errorf("a join beyond the limit returned after %v with %v, want a prompt error", time.Since(start), err)
 		}
 		for range maxJoins {
 			if err := <-ended; err == nil {
-				t.Error("joined a port that did not answer")
+				t.Error("Join() succeeded although the handler timed out")
 			}
 		}
 		if took := time.Since(start); took > 2*joinTimeout {
-			t.Errorf("a slow port holds a joiner for %v", took)
+			t.Errorf("the slow joins took %v, want at most twice joinTimeout", took)
 		}
 	})
 }
@@ -168,10 +167,10 @@ func TestJoiningIsBounded(t *testing.T) {
 func TestFrames(t *testing.T) {
 	for _, text := range []string{"", "\x00\x00\x00", "\x00\x00\x00\x05abcd", "\xff\xff\xff\xff"} {
 		if got, err := readFrame(strings.NewReader(text), 16); err == nil {
-			t.Errorf("%q is taken for %q", text, got)
+			t.Errorf("readFrame(%q) = %q, want an error", text, got)
 		}
 	}
 	if got, err := readFrame(bytes.NewReader(appendFrame(nil, []byte("abc"))), 16); err != nil || string(got) != "abc" {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("readFrame() = %q, %v, want abc", got, err)
 	}
 }

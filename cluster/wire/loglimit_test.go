@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// Whoever knocks again and again fills no disk with lines of the log.
+// Repeated rejections cannot fill the disk with log lines.
 func TestRefusalsDoNotFillTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -30,13 +30,13 @@ func TestRefusalsDoNotFillTheLog(t *testing.T) {
 		}
 		knock(1000)
 		if got := strings.Count(log.String(), "reason=tls"); got == 0 || got > 20 {
-			t.Errorf("1000 refusals are %d lines", got)
+			t.Errorf("1000 rejections logged %d lines, want 1 to 20", got)
 		}
 		time.Sleep(2 * time.Minute)
 		log.Reset()
 		knock(1)
 		if !strings.Contains(log.String(), "not_logged=980") {
-			t.Errorf("the next line does not say how many were left out: %s", log.String())
+			t.Errorf("next log line = %s, want not_logged=980", log.String())
 		}
 	})
 }

@@ -16,11 +16,11 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// TestWhoIsCutOffIsNoStrangeNode: a member that restarts leaves connections behind that
-// end anywhere, and no alarm for strange nodes may follow from that.
+// A restarting member leaves connections that end at any point. They must not count as rejections, which
+// trigger an alert.
 func TestWhoIsCutOffIsNoStrangeNode(t *testing.T) {
-	// The client's first record has more than 200 bytes, and all it sends before the
-	// hello, which has at least 50, fewer than 4,000.
+	// The client's first record has more than 200 bytes. It sends fewer than 4,000 before the hello, which has
+	// at least 50.
 	for _, after := range []int{0, 1, 5, 100, 200, 600, 900} {
 		synctest.Test(t, func(t *testing.T) {
 			n, ca := sim.NewNetwork(), newAuthority(t)
@@ -33,20 +33,20 @@ func TestWhoIsCutOffIsNoStrangeNode(t *testing.T) {
 			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
 			conn := tls.Client(&cutOff{Conn: raw, left: after}, c)
 			if err := writeHello(conn, hello{Cluster: "c", From: "a/i", To: "b/i"}); after < 900 && err == nil {
-				t.Fatalf("cut off after %d bytes, it says hello", after)
+				t.Fatalf("writeHello() succeeded on a connection cut after %d bytes", after)
 			}
 			_ = raw.Close()
 			synctest.Wait()
 			for reason, count := range counted() {
 				if count > 0 {
-					t.Errorf("cut off after %d bytes: counted as %q", after, reason)
+					t.Errorf("a connection cut after %d bytes was counted as %q, want no rejection", after, reason)
 				}
 			}
 		})
 	}
 }
 
-// TestHelloCutOff: so it is where TLS has been agreed on.
+// The same applies to a connection that ends after the TLS handshake.
 func TestHelloCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -69,13 +69,12 @@ func TestHelloCutOff(t *testing.T) {
 			synctest.Wait()
 		}
 		if n := counted()["bad hello"]; n > 0 {
-			t.Errorf("%d were counted", n)
+			t.Errorf("%d connections were counted as bad hello, want 0", n)
 		}
 	})
 }
 
-// TestNodeThatStopsRefusesNobody: whom it was letting in when it was stopped is no
-// stranger either.
+// Handshakes that are pending when the port stops do not count as rejections either.
 func TestNodeThatStopsRefusesNobody(t *testing.T) {
 	var counted func() map[string]int64
 	synctest.Test(t, func(t *testing.T) {
@@ -94,23 +93,23 @@ func TestNodeThatStopsRefusesNobody(t *testing.T) {
 	})
 	for reason, count := range counted() {
 		if count > 0 {
-			t.Errorf("%d were counted as %q", count, reason)
+			t.Errorf("%d connections were counted as %q, want 0", count, reason)
 		}
 	}
 }
 
-// TestStrangeNodeIsCounted: the first one raises an alarm, for the counter is there before.
+// The counters start at zero, so that the first rejection triggers an alert.
 func TestStrangeNodeIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted := openCounted(t, n, ca.config("b"))
 		for _, reason := range []string{"tls", "no member"} {
 			if n, ok := counted()[reason]; n != 0 || !ok {
-				t.Errorf("%s: begins at %d, %v", reason, n, ok)
+				t.Errorf("%s: initial count = %d, exported %v, want 0 and true", reason, n, ok)
 			}
 		}
 		other, member := newAuthority(t).config("a"), ca.config("a")
-		other.RootCAs = member.RootCAs // it knows whom it reaches, and is of another CA
+		other.RootCAs = member.RootCAs // it trusts the server, but its own certificate is from another CA
 		for reason, c := range map[string]*tls.Config{"tls": other, "no member": ca.config("z")} {
 			raw, err := n.Host("a").Dial(t.Context(), "b:1")
 			if err != nil {
@@ -118,17 +117,16 @@ func TestStrangeNodeIsCounted(t *testing.T) {
 			}
 			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
 			conn := tls.Client(raw, c)
-			_, _ = conn.Read(make([]byte, 1)) // it is closed
+			_, _ = conn.Read(make([]byte, 1)) // wait until it is closed
 			synctest.Wait()                   // it may be counted a moment later
 			if n := counted()[reason]; n != 1 {
-				t.Errorf("%s: counted %d times", reason, n)
+				t.Errorf("%s: counted %d times, want 1", reason, n)
 			}
 		}
 	})
 }
 
-// TestSilentConnectionIsNoStrangeNode: who stops in the middle, as a machine without power
-// does, is counted by itself.
+// A connection that stalls, as from a machine that lost power, is counted as a timeout.
 func TestSilentConnectionIsNoStrangeNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -140,15 +138,15 @@ func TestSilentConnectionIsNoStrangeNode(t *testing.T) {
 		if _, err := conn.Write([]byte{22, 3, 1, 1}); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = conn.Read(make([]byte, 1)) // it is closed
+		_, _ = conn.Read(make([]byte, 1)) // wait until it is closed
 		synctest.Wait()                   // it may be counted a moment later
 		if got := counted(); got["timeout"] != 1 || got["tls"] != 0 {
-			t.Errorf("counted %v", got)
+			t.Errorf("rejections = %v, want one timeout and no tls", got)
 		}
 	})
 }
 
-// openCounted runs b and returns what it counts of whom it refuses, by reason.
+// openCounted runs the port b, and returns a function that reads its rejection counts by reason.
 func openCounted(t *testing.T, n *sim.Network, c *tls.Config) func() map[string]int64 {
 	t.Helper()
 	_, counted := openPortCounted(t, n, c)
@@ -181,12 +179,13 @@ func openPortCounted(t *testing.T, n *sim.Network, c *tls.Config) (*Port, func()
 	}
 }
 
-// A node that was removed calls until it hears of that. It is a stranger only later.
+// A removed node keeps connecting until it learns of its removal. It counts as a non-member only after
+// churnGrace.
 func TestWhoHasLeftIsNoStranger(t *testing.T) {
 	strangerOnlyLater(t, pkix.Name{CommonName: "a"}, hasLeft)
 }
 
-// So is one that has joined, of which this node has not heard yet.
+// The same applies to a new node that this one has not learned of yet.
 func TestWhoHasJoinedIsNoStranger(t *testing.T) {
 	strangerOnlyLater(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, isNew)
 }
@@ -203,17 +202,17 @@ func strangerOnlyLater(t *testing.T, subject pkix.Name, first string) {
 				t.Fatal(err)
 			}
 			c.ServerName, c.NextProtos = "b", []string{raftProtocol}
-			_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // it is closed
+			_, _ = tls.Client(raw, c).Read(make([]byte, 1)) // wait until it is closed
 			synctest.Wait()
 			if n := counted()[reason]; n != 1 {
-				t.Errorf("%s: counted %d times", reason, n)
+				t.Errorf("%s: counted %d times, want 1", reason, n)
 			}
-			time.Sleep(churnGrace + time.Second) // of virtual time
+			time.Sleep(churnGrace + time.Second) // virtual time
 		}
 	})
 }
 
-// cutOff is a connection that ends once so many bytes were sent.
+// cutOff is a connection that closes after sending a number of bytes.
 type cutOff struct {
 	net.Conn
 	left int

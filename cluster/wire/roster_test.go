@@ -11,8 +11,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// A member that is taken out of the list loses its connections, in both
-// directions, and is not let in again until it is back.
+// A removed member loses its connections in both directions, and is rejected until it is added again.
 func TestMembersComeAndGo(t *testing.T) {
 	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		all := map[string]string{"a": "a:1", "b": "b:1"}
@@ -38,59 +37,59 @@ func TestMembersComeAndGo(t *testing.T) {
 		}
 		b.SetMembers(map[string]string{"b": "b:1"})
 		if _, err := taken.Read(make([]byte, 1)); err == nil {
-			t.Error("the connection of a removed member stays")
+			t.Error("the removed member's connection is still open on this side")
 		}
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
-			t.Error("the removed member does not notice")
+			t.Error("the removed member's connection is still open on its side")
 		}
 		if err := call(); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("a call of a removed member: %v", err)
+			t.Errorf("Call() from a removed member = %v, want ErrUnreachable", err)
 		}
 		if _, err := near.Dial("b/i", time.Second); err == nil {
-			t.Error("Raft of a removed member is let in")
+			t.Error("Dial() from a removed member succeeded, want an error")
 		}
 		if _, err := b.Call(t.Context(), "a", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("a call to a removed member: %v", err)
+			t.Errorf("Call() to a removed member = %v, want ErrUnreachable", err)
 		}
 		if _, err := far.Dial("a/i", time.Second); err == nil {
-			t.Error("a removed member is dialed")
+			t.Error("Dial() to a removed member succeeded, want an error")
 		}
 		b.SetMembers(all)
 		if err := call(); err != nil {
-			t.Errorf("back again: %v", err)
+			t.Errorf("Call() after adding it again = %v, want nil", err)
 		}
 		if _, err := near.Dial("b/i", time.Second); err != nil {
-			t.Errorf("back again: %v", err)
+			t.Errorf("Dial() after adding it again = %v, want nil", err)
 		}
 	})
 }
 
-// A member that moves is dialed where it is now.
+// A member that has moved is dialed at its new address.
 func TestMembersMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
 		a, b := open(t, n, "a", "c", nil), open(t, n, "b", "c", nil)
 		if got, err := a.Call(t.Context(), "b", "echo", []byte("x")); err != nil || string(got) != "a:x" {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("Call() = %q, %v, want a:x", got, err)
 		}
 		moved := map[string]string{"a": "a:1", "b": "b2:1"}
 		a.SetMembers(moved)
 		if _, err := a.Call(t.Context(), "b", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("the old address is called: %v", err)
+			t.Errorf("Call() after the move = %v, want ErrUnreachable", err)
 		}
 		maps.Copy(moved, map[string]string{"b": "b:1"})
 		a.SetMembers(moved)
 		if _, err := a.Call(t.Context(), "b", "echo", []byte("x")); err != nil {
 			t.Error(err)
 		}
-		synctest.Wait() // until b has seen the old one end
+		synctest.Wait() // until b has seen the old connection close
 		if len(b.roster.open) != 1 {
-			t.Errorf("%d connections are kept of those that ended", len(b.roster.open))
+			t.Errorf("b tracks %d connections, want 1", len(b.roster.open))
 		}
 	})
 }
 
-// A handler learns which incarnation calls, and who is not a member is told so.
+// A handler receives the caller's incarnation, and non-members get an error.
 func TestCallersSayWhoTheyAre(t *testing.T) {
 	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		for _, p := range []*Port{a, b} {
@@ -100,17 +99,17 @@ func TestCallersSayWhoTheyAre(t *testing.T) {
 		}
 		for _, to := range []string{"a", "b"} {
 			if got, err := a.Call(t.Context(), to, "who", nil); err != nil || string(got) != "a/i" {
-				t.Errorf("%q, %v", got, err)
+				t.Errorf("CallerID() = %q, %v, want a/i", got, err)
 			}
 		}
 		b.SetMembers(map[string]string{"b": "b:1"})
 		if _, err := a.Call(t.Context(), "b", "who", nil); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("no member: %v", err)
+			t.Errorf("Call() from a non-member = %v, want ErrUnreachable", err)
 		}
 		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
 		a.o.Cluster = "other"
 		if _, err := a.Call(t.Context(), "b", "who", nil); !errors.Is(err, ErrForeign) {
-			t.Errorf("another cluster: %v", err)
+			t.Errorf("Call() from another cluster = %v, want ErrForeign", err)
 		}
 	})
 }

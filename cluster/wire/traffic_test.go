@@ -14,7 +14,7 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-// sentBytes is what a reader finds, by peer, zone and kind.
+// sentBytes returns the traffic metric by peer, zone and kind.
 func sentBytes(t *testing.T, r sdkmetric.Reader) map[[3]string]int64 {
 	t.Helper()
 	var all metricdata.ResourceMetrics
@@ -39,7 +39,7 @@ func sentBytes(t *testing.T, r sdkmetric.Reader) map[[3]string]int64 {
 	return found
 }
 
-// What goes to another member is counted once, by what it is for.
+// Bytes sent to a member are counted once, under the right kind.
 func TestTrafficIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -68,7 +68,7 @@ func TestTrafficIsCounted(t *testing.T) {
 			for key, now := range sentBytes(t, readers[node]) {
 				grown, wanted := now-before[key], key == [3]string{peer, "zone of " + peer, kind}
 				if wanted && (grown < size || grown > size+size/20) || !wanted && grown > size/20 {
-					t.Errorf("%s: %s has sent %d bytes more as %v", what, node, grown, key)
+					t.Errorf("%s: %s counted %d more bytes as %v, want the payload under that kind only", what, node, grown, key)
 				}
 			}
 		}

@@ -59,7 +59,7 @@ func (a *authority) config(name string) *tls.Config {
 	return a.issue(pkix.Name{CommonName: name}, name)
 }
 
-// issue is the configuration of who has a certificate of that subject for the hosts.
+// issue returns a TLS configuration with a certificate for the subject and hosts.
 func (a *authority) issue(subject pkix.Name, hosts ...string) *tls.Config {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -91,7 +91,7 @@ func open(t *testing.T, n *sim.Network, name, cluster string, config *tls.Config
 	return openWith(t, n, name, cluster, config, func(*Options) {})
 }
 
-// openWith is open with other options.
+// openWith is like open, but lets tune adjust the options.
 func openWith(t *testing.T, n *sim.Network, name, cluster string, config *tls.Config, tune func(*Options)) *Port {
 	t.Helper()
 	o := Options{
@@ -132,7 +132,7 @@ func openWith(t *testing.T, n *sim.Network, name, cluster string, config *tls.Co
 	return p
 }
 
-// pairs runs f with two ports, without TLS and with it.
+// withPortPair runs f with two ports, once without TLS and once with it.
 func pairs(t *testing.T, f func(t *testing.T, n *sim.Network, a, b *Port)) {
 	for _, kind := range []string{"plain", "tls"} {
 		t.Run(kind, func(t *testing.T) {
@@ -154,33 +154,33 @@ func TestCalls(t *testing.T) {
 		for _, to := range []string{"a", "b"} {
 			got, err := a.Call(t.Context(), to, "echo", []byte("x"))
 			if err != nil || string(got) != "a:x" {
-				t.Errorf("call to %s: %q, %v", to, got, err)
+				t.Errorf("Call() to %s = %q, %v, want a:x", to, got, err)
 			}
 			var said *CallError
 			if _, err := a.Call(t.Context(), to, "echo", nil); !errors.As(err, &said) || said.Text != "nothing to echo" {
-				t.Errorf("call to %s that fails: %v", to, err)
+				t.Errorf("failing Call() to %s = %v, want a CallError with the handler's text", to, err)
 			}
 			if _, err := a.Call(t.Context(), to, "echo", []byte("late")); !errors.As(err, &said) || !errors.Is(err, errLate) {
-				t.Errorf("call to %s that is late: %v", to, err)
+				t.Errorf("Call() to %s = %v, want a CallError that matches errLate", to, err)
 			}
 			if _, err := a.Call(t.Context(), to, "none", nil); !errors.Is(err, ErrUnreachable) || !errors.Is(err, ErrNoMethod) {
-				t.Errorf("call of no method on %s: %v", to, err)
+				t.Errorf("Call() of an unknown method on %s = %v, want ErrUnreachable and ErrNoMethod", to, err)
 			}
 		}
 		big := bytes.Repeat([]byte("x"), 1<<20)
 		if got, err := a.Call(t.Context(), "b", "echo", big); err != nil || len(got) != len(big)+2 {
-			t.Errorf("a call of a megabyte: %d bytes, %v", len(got), err)
+			t.Errorf("Call() with 1 MiB returned %d bytes, %v, want the echo", len(got), err)
 		}
 		n.Cut("a", "b")
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := a.Call(ctx, "b", "echo", []byte("x")); !errors.Is(err, ErrUnreachable) {
-			t.Errorf("call over a cut link: %v", err)
+			t.Errorf("Call() over a cut link = %v, want ErrUnreachable", err)
 		}
 		n.Heal()
-		time.Sleep(10 * time.Second) // until the pings have found out
+		time.Sleep(10 * time.Second) // until the HTTP/2 pings have timed out
 		if _, err := a.Call(t.Context(), "b", "echo", []byte("x")); err != nil {
-			t.Errorf("call over the healed link: %v", err)
+			t.Errorf("Call() over the healed link = %v, want nil", err)
 		}
 	})
 }
@@ -205,25 +205,25 @@ func TestLayersCarryRaft(t *testing.T) {
 		}
 		got := make([]byte, 2)
 		if _, err := io.ReadFull(taken, got); err != nil || string(got) != "hi" {
-			t.Fatalf("%q, %v", got, err)
+			t.Fatalf("read %q, %v, want hi", got, err)
 		}
 		for address, want := range map[raft.ServerAddress]verdict{"b/old": foreignNode} {
 			if _, err := near.Dial(address, time.Second); err == nil || !strings.Contains(err.Error(), want.String()) {
-				t.Errorf("dial %s: %v", address, err)
+				t.Errorf("Dial(%s) = %v, want an error containing %q", address, err, want)
 			}
 		}
 		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil || !strings.Contains(err.Error(), shardClosed.String()) {
-			t.Errorf("dial for a shard that is not open: %v", err)
+			t.Errorf("Dial() for a shard that is not open = %v, want shardClosed", err)
 		}
 		_ = near.Close()
 		if _, err := taken.Read(got); err == nil {
-			t.Error("the connection outlives the layer that dialed it")
+			t.Error("the connection is still open after its layer was closed")
 		}
 		if peer := <-lost; peer != "a/i" {
-			t.Errorf("lost %q", peer)
+			t.Errorf("lost was called with %q, want a/i", peer)
 		}
 		if _, err := near.Accept(); err == nil {
-			t.Error("a closed layer accepts")
+			t.Error("Accept() on a closed layer succeeded, want an error")
 		}
 		// The same shard can be opened again.
 		again := a.Open(7, func(string) {})
@@ -231,28 +231,28 @@ func TestLayersCarryRaft(t *testing.T) {
 		if _, err := again.Dial("b/i", time.Second); err != nil {
 			t.Error(err)
 		}
-		// The replicas reach each other beside Raft.
+		// Replicas can call each other outside Raft.
 		var said *CallError
 		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &said) {
-			t.Errorf("where nobody serves: %v", err)
+			t.Errorf("Call() without a handler = %v, want a CallError", err)
 		}
 		far.Serve(func(_ context.Context, from string, request []byte) ([]byte, error) {
 			return append([]byte(from+":"), request...), nil
 		})
 		if got, err := again.Call(t.Context(), "b/i", []byte("x")); err != nil || string(got) != "a/i:x" {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("Call() = %q, %v, want a/i:x", got, err)
 		}
 		if _, err := again.Call(t.Context(), "b/old", []byte("x")); !errors.As(err, &said) {
-			t.Errorf("another incarnation answers: %v", err)
+			t.Errorf("Call() to another incarnation = %v, want a CallError", err)
 		}
 		_ = far.Close()
 		if _, err := again.Call(t.Context(), "b/i", []byte("x")); !errors.As(err, &said) {
-			t.Errorf("a closed layer answers: %v", err)
+			t.Errorf("Call() to a closed layer = %v, want a CallError", err)
 		}
 	})
 }
 
-// A connection for appends goes to who takes those, and no other does.
+// Only append connections are returned by AcceptAppends.
 func TestAppendsHaveTheirConnections(t *testing.T) {
 	pairs(t, func(t *testing.T, _ *sim.Network, a, b *Port) {
 		near, far := a.Open(7, func(string) {}), b.Open(7, func(string) {})
@@ -277,12 +277,12 @@ func TestAppendsHaveTheirConnections(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, err := io.ReadFull(taken, got); err != nil || string(got) != what {
-				t.Errorf("%s: %q, %v", what, got, err)
+				t.Errorf("sent %s, but read %q, %v", what, got, err)
 			}
 		}
 		_ = far.Close()
 		if _, err := far.AcceptAppends(); err == nil {
-			t.Error("a closed layer accepts")
+			t.Error("AcceptAppends() on a closed layer succeeded, want an error")
 		}
 	})
 }
@@ -300,15 +300,15 @@ func TestForeignersAreRefused(t *testing.T) {
 			"another cluster's id": open(t, n, "z", "other", ours.config("a")),
 		} {
 			if p.o.Self == "y/i" {
-				p.o.Self = "a/i" // says a, and its certificate says b
+				p.o.Self = "a/i" // claims to be a, with a certificate for b
 			}
 			layer := p.Open(1, func(string) {})
 			if _, err := layer.Dial("b/i", time.Second); err == nil {
-				t.Errorf("%s: Raft is let in", why)
+				t.Errorf("%s: Dial() succeeded, want an error", why)
 			}
 			layer.Close()
 			if _, err := p.Call(t.Context(), "b", "echo", []byte("x")); err == nil && why != "another's name" {
-				t.Errorf("%s: a call is let in", why)
+				t.Errorf("%s: Call() succeeded, want an error", why)
 			}
 		}
 	})
@@ -340,14 +340,14 @@ func TestFramesAreBounded(t *testing.T) {
 				}
 			}()
 			if _, err = io.Copy(io.Discard, taken); !errors.Is(err, want) {
-				t.Errorf("a request of 20 MiB that begins with %d: %v", first, err)
+				t.Errorf("reading a 20 MiB request of type %d = %v, want %v", first, err, want)
 			}
 			taken.Close()
 		}
 	})
 }
 
-// Appends follow each other over a long way, and more than that may wait for an answer.
+// Pipelined appends may exceed frameLimit before any response.
 func TestAppendsNeedNoAnswerBetween(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
@@ -367,7 +367,7 @@ func TestAppendsNeedNoAnswerBetween(t *testing.T) {
 			_, _ = conn.Write(make([]byte, 2*frameLimit))
 		}()
 		if got, err := io.Copy(io.Discard, taken); err != nil || got != 2*frameLimit {
-			t.Errorf("%d bytes arrive, %v", got, err)
+			t.Errorf("read %d bytes, %v, want twice frameLimit", got, err)
 		}
 	})
 }
@@ -375,7 +375,7 @@ func TestAppendsNeedNoAnswerBetween(t *testing.T) {
 func TestBadHellos(t *testing.T) {
 	for _, text := range []string{"", "\x02\x00\x02{}", "\x01\xff\xff{}", "\x01\x00\x02{", "\x01\x00\x02}}"} {
 		if h, err := readHello(strings.NewReader(text)); err == nil {
-			t.Errorf("%q is taken for %+v", text, h)
+			t.Errorf("readHello(%q) = %+v, want an error", text, h)
 		}
 	}
 	var b bytes.Buffer
@@ -384,7 +384,7 @@ func TestBadHellos(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := readHello(&b); err != nil || got != want {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("readHello() = %+v, %v, want %+v", got, err, want)
 	}
 }
 
@@ -393,11 +393,11 @@ func TestProbe(t *testing.T) {
 		n := sim.NewNetwork()
 		a := open(t, n, "a", "c", nil)
 		if err := a.Probe(t.Context(), "b"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("where nobody listens: %v", err)
+			t.Errorf("Probe() without a listener = %v, want ECONNREFUSED", err)
 		}
 		open(t, n, "b", "c", nil)
 		if err := a.Probe(t.Context(), "b"); err != nil {
-			t.Errorf("where somebody does: %v", err)
+			t.Errorf("Probe() with a listener = %v, want nil", err)
 		}
 	})
 }

@@ -21,7 +21,7 @@ import (
 	"quorumta/cluster/store/transfer"
 )
 
-// sender has a state of some megabytes pinned, and answers for chunks.
+// sender serves the chunks of a pinned state of several megabytes.
 type sender struct {
 	pins     *transfer.Pins
 	manifest *transfer.Manifest
@@ -29,8 +29,8 @@ type sender struct {
 
 	mu     sync.Mutex // guards the rest
 	asked  int
-	fails  int // the chunk, counted from the first asked, at which it breaks; 0: none
-	damage int // likewise, that arrives damaged
+	fails  int // the number of the request that fails; 0 for none
+	damage int // the number of the request that returns a corrupt chunk
 }
 
 func newSender(t *testing.T) *sender {
@@ -70,7 +70,7 @@ func newSender(t *testing.T) *sender {
 	return s
 }
 
-// another has the same state under another manifest.
+// another returns a sender with the same state under a different manifest.
 func (s *sender) another(t *testing.T) *sender {
 	t.Helper()
 	m := *s.manifest
@@ -78,7 +78,7 @@ func (s *sender) another(t *testing.T) *sender {
 	return &sender{pins: s.pins, manifest: &m, stream: s.stream}
 }
 
-// real is the stock of a node: what it has pinned, and where it fetches to.
+// testChunks implements Chunks with package transfer.
 type real struct {
 	pins *transfer.Pins
 	fs   vfs.FS
@@ -109,7 +109,7 @@ func (d download) Add(chunk []byte) error {
 	return err
 }
 
-// call is what the receiver asks the sender by.
+// call serves the receiver's chunk requests, and injects the configured faults.
 func (s *sender) call(_ context.Context, request []byte) ([]byte, error) {
 	s.mu.Lock()
 	s.asked++
@@ -125,7 +125,7 @@ func (s *sender) call(_ context.Context, request []byte) ([]byte, error) {
 	return chunk, err
 }
 
-// encoded is the manifest.
+// encoded returns the encoded manifest.
 func (s *sender) encoded(t *testing.T) []byte {
 	t.Helper()
 	b, err := s.manifest.Encode()
@@ -135,7 +135,7 @@ func (s *sender) encoded(t *testing.T) []byte {
 	return b
 }
 
-// receive asks a fetcher until it has everything or fails.
+// receive polls a fetcher until its download completes or fails.
 func (s *sender) receive(t *testing.T, f *Fetcher) progress {
 	t.Helper()
 	encoded := s.encoded(t)
@@ -168,52 +168,52 @@ func (s *sender) arrived(t *testing.T, fs vfs.FS) {
 	}
 	got, err := io.ReadAll(file)
 	if err := errors.Join(err, file.Close()); err != nil || !bytes.Equal(got, s.stream) {
-		t.Errorf("%d bytes of %d, %v", len(got), len(s.stream), err)
+		t.Errorf("downloaded %d bytes, want the %d bytes of the stream; error: %v", len(got), len(s.stream), err)
 	}
 }
 
-// A transfer that is cut off goes on where it was, also after a restart of the
-// receiver; a damaged chunk is fetched again.
+// An interrupted download resumes where it stopped, even after a restart of the receiver. A corrupt chunk is
+// fetched again.
 func TestFetchingGoesOn(t *testing.T) {
 	s, fs := newSender(t), vfs.NewMem()
 	chunks := len(s.manifest.Chunks)
 	if chunks < 5 {
-		t.Fatalf("%d chunks test little", chunks)
+		t.Fatalf("the state has %d chunks, want at least 5", chunks)
 	}
 	s.fails, s.damage = 4, 2
 	f := New(real{fs: fs})
 	if at := s.receive(t, f); at.Done || at.Error == "" || at.Have != 2 {
-		t.Fatalf("cut off: %+v", at)
+		t.Fatalf("progress after the interruption = %+v, want an error after 2 chunks", at)
 	}
 	use := func() error { return nil }
 	if f.take(s.encoded(t), use) == nil {
-		t.Error("half a snapshot is taken")
+		t.Error("take() of a partial download succeeded, want an error")
 	}
 	f = New(real{fs: fs}) // the receiver has restarted
 	if at := s.receive(t, f); !at.Done || at.Have != chunks {
-		t.Fatalf("%+v", at)
+		t.Fatalf("progress after resuming = %+v, want all chunks", at)
 	}
 	s.arrived(t, fs)
 	if s.asked != chunks+2 {
-		t.Errorf("%d chunks were asked for, and there are %d", s.asked, chunks)
+		t.Errorf("%d chunks were requested, want %d plus 2 retries", s.asked, chunks)
 	}
 	if f.take([]byte("QTSM"), use) == nil || f.take(s.encoded(t), use) != nil || f.take(s.encoded(t), use) == nil {
-		t.Error("a snapshot is taken once, by its id")
+		t.Error("take() must succeed exactly once, and only for the right manifest")
 	}
 }
 
-// Bad requests are told so.
+// Malformed requests return errors.
 func TestBadRequests(t *testing.T) {
 	s := newSender(t)
 	for _, request := range [][]byte{nil, {'X'}, {kindFetch}, {kindFetch, 1, 2}, {kindChunk}, append([]byte{kindChunk}, make([]byte, 20)...)} {
 		if answer, err := New(real{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
-			t.Errorf("%q is answered: %q", request, answer)
+			t.Errorf("serve(%q) = %q, want an error", request, answer)
 		}
 	}
 }
 
-// One snapshot is fetched at a time: a second waits until nobody asks for the
-// first any more, and while the first is being made a snapshot.
+// A second download waits until the first is no longer polled, and no download starts while one is being
+// turned into a snapshot.
 func TestSecondTransferWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSender(t)
@@ -238,7 +238,7 @@ func TestSecondTransferWaits(t *testing.T) {
 			f.fetch(first, stuck, start)
 		}
 		if f.manifestHash != sha256.Sum256(first) || !f.running {
-			t.Error("the first was ended though it is asked for")
+			t.Error("the first download was canceled although it is still polled")
 		}
 		time.Sleep(pollExpiry)
 		f.fetch(second, s.call, start)
@@ -246,12 +246,12 @@ func TestSecondTransferWaits(t *testing.T) {
 		f.fetch(second, s.call, start)
 		running.Wait()
 		if at := f.fetch(second, s.call, start); !at.Done {
-			t.Fatalf("the second was not fetched when nobody asked for the first: %+v", at)
+			t.Fatalf("progress of the second download = %+v, want it done after the first was abandoned", at)
 		}
 		err := f.take(second, func() error {
 			time.Sleep(2 * pollExpiry)
 			if f.fetch(first, s.call, start); f.running {
-				t.Error("the first is fetched over the second, which is being taken")
+				t.Error("a download started during take()")
 			}
 			return nil
 		})

@@ -9,7 +9,7 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// way is the layer between two agents, which counts what is answered.
+// testLayer connects two agents, and records the size of the last response.
 type way struct {
 	zone     string
 	packer   *pack.Packer
@@ -26,7 +26,7 @@ func (w *way) Call(_ context.Context, _ string, request []byte) ([]byte, error) 
 	return answer, err
 }
 
-// same has one chunk.
+// singleChunk returns the same chunk for every request.
 type same struct {
 	real
 	chunk []byte
@@ -34,7 +34,7 @@ type same struct {
 
 func (s same) Chunk([16]byte, int) ([]byte, error) { return s.chunk, nil }
 
-// A chunk goes packed to another zone if that makes it shorter, and arrives as it was.
+// A chunk is compressed between zones if that makes it smaller, and arrives unchanged.
 func TestChunksArePackedBetweenZones(t *testing.T) {
 	text := bytes.Repeat([]byte("a state has much that repeats, "), 10_000)
 	for _, c := range []struct {
@@ -51,7 +51,7 @@ func TestChunksArePackedBetweenZones(t *testing.T) {
 		near := &Agent{layer: w}
 		got, err := near.callSource(t.Context(), "n1/i", append([]byte{kindChunk}, make([]byte, 20)...))
 		if err != nil || !bytes.Equal(got, c.chunk) || w.answered > c.most {
-			t.Errorf("to zone %q, %d bytes: %d arrive in %d, %v", c.zone, len(c.chunk), len(got), w.answered, err)
+			t.Errorf("zone %q: a chunk of %d bytes arrived as %d bytes in a response of %d, error %v; want it unchanged and within the size limit", c.zone, len(c.chunk), len(got), w.answered, err)
 		}
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Replicas of different builds compare their digests, so that what is summed
-// never changes.
+// Replicas of different versions compare their digests, so the hashed bytes must never change.
 func TestLinkSumsWhatItSays(t *testing.T) {
 	before := sha256.Sum256([]byte("before"))
 	summed := append(before[:],
@@ -21,7 +20,7 @@ func TestLinkSumsWhatItSays(t *testing.T) {
 	)
 	l := &raft.Log{Index: 2, Term: 3, Type: raft.LogCommand, Data: []byte("a")}
 	if got, want := extendDigest(before, l, xxhash.Sum64(l.Data), []Result{0, 4}), sha256.Sum256(summed); got != want {
-		t.Errorf("got %x, want %x", got, want)
+		t.Errorf("extendDigest() = %x, want %x", got, want)
 	}
 }
 

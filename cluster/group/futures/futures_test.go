@@ -6,36 +6,36 @@ import (
 	"time"
 )
 
-// A transfer begins when what was proposed has its answers, and nothing is proposed meanwhile.
+// A transfer waits for pending proposals, and no new proposal starts meanwhile.
 func TestProposalsAndTransfersAreApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all Transfers
 		if !all.Propose() {
-			t.Fatal("nothing may be proposed")
+			t.Fatal("Propose() = false without a transfer, want true")
 		}
 		go func() {
 			time.Sleep(20 * time.Millisecond)
 			if all.Propose() {
-				t.Error("proposed although a transfer waits")
+				t.Error("Propose() = true during a transfer, want false")
 			}
 			all.Proposed()
 		}()
 		began := time.Now()
 		all.Begin(time.Second)
 		if took := time.Since(began); took < 20*time.Millisecond || took > 25*time.Millisecond {
-			t.Errorf("the transfer begins after %v", took)
+			t.Errorf("Begin() returned after %v, want 20ms", took)
 		}
 		if all.None(0) {
-			t.Error("no transfer is known")
+			t.Error("None() = true during a transfer, want false")
 		}
 		all.End()
 		if !all.Propose() {
-			t.Error("nothing may be proposed after a transfer")
+			t.Error("Propose() = false after the transfer, want true")
 		}
 		began = time.Now()
-		all.Begin(time.Second) // that has no answer at all
+		all.Begin(time.Second) // the pending proposal never completes
 		if took := time.Since(began).Round(10 * time.Millisecond); took != time.Second {
-			t.Errorf("a transfer waits for %v", took)
+			t.Errorf("Begin() returned after %v, want 1s", took)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// shelf is a stable store.
+// memStore is an in-memory Store.
 type shelf map[string]uint64
 
 func (s shelf) SetUint64(key []byte, value uint64) error { s[string(key)] = value; return nil }
@@ -23,7 +23,7 @@ func (s shelf) GetUint64(key []byte) (uint64, error) {
 	return v, nil
 }
 
-// voter is in a term, and notes for how long it waits.
+// voter is a Voter that records the timeout applied to it.
 type voter struct {
 	term    uint64
 	promise *Promise
@@ -34,13 +34,12 @@ func (v *voter) Term() (uint64, error) { return v.term, nil }
 
 func (v *voter) Wait() { v.waits = v.promise.Kept() }
 
-// A follower agrees to what the leader of its term has asked last, and knows that after a
-// restart.
+// A follower accepts the latest request from the leader of its term, and remembers it after a restart.
 func TestPromise(t *testing.T) {
 	store := shelf{}
 	p, err := Open(store, time.Second)
 	if err != nil || p.Kept() != time.Second {
-		t.Fatal(p.Kept(), err)
+		t.Fatalf("Open() = %v with Kept() = %v, want nil and 1s", err, p.Kept())
 	}
 	v := &voter{term: 5, promise: p}
 	for _, c := range []struct {
@@ -51,27 +50,27 @@ func TestPromise(t *testing.T) {
 		{request{5, 1, 2 * time.Second}, false, 2 * time.Second},
 		{request{5, 1, 2 * time.Second}, false, 2 * time.Second},
 		{request{5, 3, 5 * time.Second}, false, 5 * time.Second},
-		{request{5, 2, time.Second}, true, 5 * time.Second}, // overtaken on its way
+		{request{5, 2, time.Second}, true, 5 * time.Second}, // delayed and superseded
 		{request{4, 9, time.Second}, true, 5 * time.Second},
-		{request{6, 1, time.Second}, true, 5 * time.Second}, // it has not heard of the term
+		{request{6, 1, time.Second}, true, 5 * time.Second}, // a term that the follower has not seen
 		{request{5, 4, time.Millisecond}, false, time.Second},
 		{request{5, 5, 3 * time.Second}, false, 3 * time.Second},
 	} {
 		b := c.encode()
 		if !Concerns(b) {
-			t.Fatalf("%+v is not known as one", c.request)
+			t.Fatalf("Concerns(%+v) = false, want true", c.request)
 		}
 		if err := p.Handle(t.Context(), v, b); errors.Is(err, ErrLate) != c.late || p.Kept() != c.kept || v.waits != c.kept {
-			t.Errorf("%+v: %v, keeps %s, waits %s", c.request, err, p.Kept(), v.waits)
+			t.Errorf("Handle(%+v) = %v with Kept() = %s and timeout %s, want late = %t and %s", c.request, err, p.Kept(), v.waits, c.late, c.kept)
 		}
 	}
 	again, err := Open(store, time.Second)
 	if err != nil || again.Kept() != 3*time.Second {
-		t.Errorf("after a restart it keeps %s, %v", again.Kept(), err)
+		t.Errorf("Kept() after a restart = %s, %v, want 3s", again.Kept(), err)
 	}
 }
 
-// closing is a voter that is closed while its promise is noted.
+// closingVoter is closed while its promise is being stored.
 type closing struct {
 	voter
 	shelf
@@ -90,8 +89,8 @@ func (c *closing) Term() (uint64, error) {
 	return c.voter.Term()
 }
 
-// A replica that is closed while it notes a promise does not say that it keeps it: the next
-// opening may have begun with the patience of before.
+// A replica that is closed while storing a promise does not confirm it, because it may have been reopened with
+// the old timeout.
 func TestAClosedReplicaPromisesNothing(t *testing.T) {
 	c := &closing{voter: voter{term: 5}, shelf: shelf{}}
 	p, err := Open(c, time.Second)
@@ -100,11 +99,11 @@ func TestAClosedReplicaPromisesNothing(t *testing.T) {
 	}
 	c.promise = p
 	if p.Handle(t.Context(), c, request{5, 1, 5 * time.Second}.encode()) == nil {
-		t.Error("it promises")
+		t.Error("Handle() on a closed replica succeeded, want an error")
 	}
 }
 
-// hung is a store that writes nothing until it is closed.
+// stalledStore blocks writes until well is closed.
 type hung struct {
 	shelf
 	well chan struct{}
@@ -115,7 +114,7 @@ func (h hung) SetUint64(key []byte, value uint64) error {
 	return h.shelf.SetUint64(key, value)
 }
 
-// Requests do not pile up behind a disk that hangs.
+// Requests do not pile up behind a stalled disk.
 func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := hung{shelf{}, make(chan struct{})}
@@ -130,7 +129,7 @@ func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := p.Handle(ctx, v, request{5, 2, 5 * time.Second}.encode()); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
+			t.Errorf("Handle() = %v, want DeadlineExceeded", err)
 		}
 		close(h.well)
 		if err := <-first; err != nil {
@@ -139,7 +138,7 @@ func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
 	})
 }
 
-// ledger is a lease that notes what it is told.
+// fakeLease records the timeout and request that it is given.
 type ledger struct {
 	agreed  time.Duration
 	request uint64
@@ -153,9 +152,8 @@ func (l *ledger) Shorten(d time.Duration) { l.agreed = min(l.agreed, d) }
 
 func (l *ledger) Agreed(uint64, raft.ServerID) uint64 { return l.request }
 
-// At no moment does a leader count on more than the follower keeps: it has let go before
-// the follower hears of less, and counts on more only once that has agreed. An answer that
-// comes after less is wanted counts for nothing.
+// A leader never relies on a longer timeout than its follower uses. It shortens its lease before requesting
+// less, and lengthens it only after the follower has agreed. A superseded response is ignored.
 func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	store := shelf{}
 	p, _ := Open(store, time.Second)
@@ -166,7 +164,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		if lease.agreed > v.waits {
-			t.Errorf("%s: the lease counts on %s, and the follower waits for %s", when, lease.agreed, v.waits)
+			t.Errorf("%s: the lease relies on %s, but the follower waits only %s", when, lease.agreed, v.waits)
 		}
 	}
 	l := NewLeader(lease, func(_ context.Context, _ string, b []byte) ([]byte, error) {
@@ -187,31 +185,30 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 	}
 	ask(2 * time.Second)
 	if lease.agreed != 2*time.Second {
-		t.Errorf("the lease counts on %s", lease.agreed)
+		t.Errorf("the lease relies on %s, want 2s", lease.agreed)
 	}
 	if ask(time.Second); v.waits != time.Second {
-		t.Errorf("the follower still waits for %s", v.waits)
+		t.Errorf("the follower waits %s, want 1s", v.waits)
 	}
 	fails = true
 	ask(5 * time.Second)
 	if lease.agreed != time.Second {
-		t.Errorf("without an answer the lease counts on %s", lease.agreed)
+		t.Errorf("without a response the lease relies on %s, want 1s", lease.agreed)
 	}
 	fails = false
 	between = func() { l.Want(5, 1500*time.Millisecond) }
 	ask(3 * time.Second)
 	if lease.agreed != time.Second {
-		t.Errorf("an answer that is overtaken has the lease count on %s", lease.agreed)
+		t.Errorf("after a superseded response the lease relies on %s, want 1s", lease.agreed)
 	}
 	between = func() {}
 	l.Request(t.Context(), "n2/i")
 	if lease.agreed != 1500*time.Millisecond || v.waits != lease.agreed {
-		t.Errorf("the lease counts on %s, and the follower waits for %s", lease.agreed, v.waits)
+		t.Errorf("the lease relies on %s and the follower waits %s, want 1.5s for both", lease.agreed, v.waits)
 	}
 }
 
-// Patience grows at once, shrinks after a minute in which less was enough, and stays within
-// its bounds.
+// The timeout grows at once, shrinks after a minute in which less was enough, and stays within its limits.
 func TestPace(t *testing.T) {
 	start := time.Now()
 	p := Pace{Least: time.Second, Most: Most}
@@ -232,14 +229,14 @@ func TestPace(t *testing.T) {
 		{123, 10 * time.Second, 5 * time.Second},
 	} {
 		if got := p.Next(start.Add(c.at*time.Second), c.distance); got != c.want {
-			t.Errorf("after %d s, %s away: %s, not %s", c.at, c.distance, got, c.want)
+			t.Errorf("at %d s, Next(%s) = %s, want %s", c.at, c.distance, got, c.want)
 		}
 	}
 	fixed := Pace{Least: 3 * time.Second, Most: 3 * time.Second}
 	fixed.Begin(start, 5*time.Second)
 	for _, d := range []time.Duration{0, time.Second} {
 		if got := fixed.Next(start, d); got != 3*time.Second {
-			t.Errorf("what an operator has set becomes %s", got)
+			t.Errorf("Next() with a fixed timeout = %s, want 3s", got)
 		}
 	}
 }
