@@ -15,7 +15,7 @@ import (
 
 // Under load, a seeded schedule cuts links, pauses and kills nodes, and transfers leadership. No shard ever
 // has two active leaders, no acknowledged entry is lost, and all replicas end up equal.
-func TestChaos(t *testing.T) {
+func TestRandomFaultsLoseNoEntries(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			inWorld(t, 3, 2, func(w *world) { (&chaos{world: w, rand: rand.New(rand.NewPCG(seed, 7)), value: "1"}).run() })
@@ -24,7 +24,7 @@ func TestChaos(t *testing.T) {
 }
 
 // The same schedule runs with two nodes in another zone, which fetch large entries from each other.
-func TestChaosInZones(t *testing.T) {
+func TestRandomFaultsAcrossZonesLoseNoEntries(t *testing.T) {
 	for seed := range uint64(1) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			inZones(t, []string{"a", "b", "b"}, 2, func(w *world) {
@@ -54,7 +54,7 @@ func (c *chaos) run() {
 	for worker := range 6 {
 		running.Go(func() { c.load(ctx, worker) })
 	}
-	running.Go(func() { c.watchOffices(ctx) })
+	running.Go(func() { c.watchActiveLeaders(ctx) })
 	for range 25 {
 		c.step()
 		time.Sleep(time.Duration(c.rand.IntN(4000)) * time.Millisecond)
@@ -134,7 +134,7 @@ func (c *chaos) load(ctx context.Context, worker int) {
 }
 
 // watchActiveLeaders fails the test if a shard ever has two active leaders.
-func (c *chaos) watchOffices(ctx context.Context) {
+func (c *chaos) watchActiveLeaders(ctx context.Context) {
 	for ctx.Err() == nil {
 		for shard := range uint16(2) {
 			var holders []string

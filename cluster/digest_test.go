@@ -15,7 +15,7 @@ import (
 func (w *world) stopped(name string) string { return w.node(name).Status()[0].Stopped }
 
 // diverge changes how the node's replica of shard 1 applies later entries.
-func (w *world) spoil(name string, f func(r *register)) {
+func (w *world) diverge(name string, f func(r *register)) {
 	m := w.nodes[name]
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -24,13 +24,13 @@ func (w *world) spoil(name string, f func(r *register)) {
 
 // A replica that differs from the majority stops with instructions and stays stopped. The others continue
 // (PROTOCOL 23).
-func TestAReplicaThatDiffersStops(t *testing.T) {
+func TestDivergedReplicaStops(t *testing.T) {
 	for _, wrong := range []string{"n1", "n3"} { // the leader and a follower
 		t.Run(wrong, func(t *testing.T) {
 			inWorld(t, 3, 1, func(w *world) {
 				w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 				w.put(1, "a=1")
-				w.spoil(wrong, func(r *register) { r.result = 100 })
+				w.diverge(wrong, func(r *register) { r.result = 100 })
 				w.put(1, "b=1")
 				w.within(3*time.Minute, wrong+" stops", func() bool { return strings.Contains(w.stopped(wrong), "quorumta cluster join") })
 				w.put(1, "c=1")
@@ -48,13 +48,13 @@ func TestAReplicaThatDiffersStops(t *testing.T) {
 }
 
 // While no majority of the replicas agrees, proposals are accepted but no node may deliver (PROTOCOL 23).
-func TestWithoutAMajorityOfEqualReplicasDeliveryHolds(t *testing.T) {
+func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 		w.put(1, "a=1")
 		term, _ := w.node("n1").Term(1)
-		w.spoil("n2", func(r *register) { r.result = 100 })
-		w.spoil("n3", func(r *register) { r.result = 50 })
+		w.diverge("n2", func(r *register) { r.result = 100 })
+		w.diverge("n3", func(r *register) { r.result = 50 })
 		w.put(1, "b=1")
 		holds := func() bool {
 			return !slices.ContainsFunc(w.names, func(name string) bool { _, ok := w.node(name).Term(1); return ok })
@@ -78,11 +78,11 @@ func TestWithoutAMajorityOfEqualReplicasDeliveryHolds(t *testing.T) {
 
 // The running digest misses a replica that returns the same results but writes different data. Comparing
 // complete states finds it.
-func TestTheScrubberComparesStates(t *testing.T) {
+func TestScrubFindsDivergedState(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.Scrub = 10 * time.Minute }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		w.put(1, "a=1")
-		w.spoil("n2", func(r *register) { r.value = 'x' })
+		w.diverge("n2", func(r *register) { r.value = 'x' })
 		w.put(1, "b=1")
 		time.Sleep(5 * time.Minute)
 		if s := w.stopped("n2"); s != "" {
@@ -93,7 +93,7 @@ func TestTheScrubberComparesStates(t *testing.T) {
 }
 
 // Digest promptly reports which replica is unreachable.
-func TestADigestWithoutOneReplica(t *testing.T) {
+func TestDigestReportsUnreachableReplica(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		w.leader(1)
@@ -121,7 +121,7 @@ func TestADigestWithoutOneReplica(t *testing.T) {
 }
 
 // A leadership transfer does not fail a comparison, which waits for the next leader.
-func TestADigestWhileTheLeadMoves(t *testing.T) {
+func TestDigestSucceedsDuringLeadershipTransfer(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		old := w.leader(1)

@@ -60,7 +60,7 @@ func (w *world) fatal(name string) error {
 
 // A leader whose disk stalls steps down so that the others elect a new one, and exits if the stall lasts
 // (PROTOCOL 30, hashicorp/raft#503).
-func TestLeaderWithHungDisk(t *testing.T) {
+func TestLeaderWithHungDiskStepsDownAndFails(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
 		start := time.Now()
@@ -87,7 +87,7 @@ func TestLeaderWithHungDisk(t *testing.T) {
 }
 
 // A node that is stopping would wait forever for its stalled disk, so it must still fail.
-func TestStopWithHungDisk(t *testing.T) {
+func TestStoppingNodeWithHungDiskFails(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
 		go func() { _ = w.try("n1", 1, "lost=1") }()
@@ -101,7 +101,7 @@ func TestStopWithHungDisk(t *testing.T) {
 }
 
 // A temporary stall costs the node its leadership, but it keeps running.
-func TestDiskRecovers(t *testing.T) {
+func TestNodeSurvivesTemporaryDiskStall(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
 		go func() { _ = w.try("n1", 1, "unknown=1") }()
@@ -120,7 +120,7 @@ func TestDiskRecovers(t *testing.T) {
 }
 
 // A follower's stalled disk does not affect the shard, and the follower fails only after 30 seconds.
-func TestFollowerWithHungDisk(t *testing.T) {
+func TestFollowerWithHungDiskDoesNotBlockCommits(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		name := "n3"
 		if w.node("n1").ControlStatus().Leader == name {
@@ -142,7 +142,7 @@ func TestFollowerWithHungDisk(t *testing.T) {
 }
 
 // A storage failover that stalls a majority of the disks must not fail those nodes.
-func TestMajorityOfHungDisks(t *testing.T) {
+func TestNodesSurviveStallOfMostDisks(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		disks["n1"].Hang()
 		disks["n2"].Hang()
@@ -163,7 +163,7 @@ func TestMajorityOfHungDisks(t *testing.T) {
 
 // Leadership moves away from a node whose disk is much slower than the others, and returns when it has
 // recovered.
-func TestLeadsLeaveASlowerDisk(t *testing.T) {
+func TestLeadershipMovesAwayFromSlowDisk(t *testing.T) {
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		for _, d := range disks {
 			d.Slow(2 * time.Millisecond)

@@ -16,7 +16,7 @@ import (
 
 // A dead leader is replaced within about a second, without waiting for Raft's timeout of one to two seconds
 // (PROTOCOL 26).
-func TestDeadLeaderIsFollowedFast(t *testing.T) {
+func TestDeadLeaderIsReplacedQuickly(t *testing.T) {
 	var gaps []time.Duration
 	for range 10 {
 		inWorld(t, 3, 1, func(w *world) {
@@ -48,7 +48,7 @@ func TestDeadLeaderIsFollowedFast(t *testing.T) {
 
 // A follower that was down for long receives entries as soon as it returns, without a ten-second backoff,
 // because the quorum may depend on it.
-func TestAFollowerThatComesBackIsReplicatedTo(t *testing.T) {
+func TestReturningFollowerIsReplicatedWithoutBackoff(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 		time.Sleep(3 * time.Second)
@@ -69,7 +69,7 @@ func TestAFollowerThatComesBackIsReplicatedTo(t *testing.T) {
 
 // A partitioned leader's lease ends before another can be elected. It then rejects proposals, and those in
 // flight have an unknown outcome.
-func TestPartitionedLeader(t *testing.T) {
+func TestPartitionedLeaderLosesLeaseBeforeFailover(t *testing.T) {
 	// A split vote needs a second election. That is rare, and hardly ever happens twice.
 	if took := partitionLeader(t); took > 4*time.Second {
 		if took = partitionLeader(t); took > 4*time.Second {
@@ -200,7 +200,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 }
 
 // All data survives a clean restart of every node.
-func TestRestartInGoodOrder(t *testing.T) {
+func TestCleanRestartKeepsData(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.put(2, "a=1")
 		for _, name := range w.names {
@@ -221,7 +221,7 @@ func TestRestartInGoodOrder(t *testing.T) {
 	})
 }
 
-func TestDrainHandsLeadsAway(t *testing.T) {
+func TestDrainTransfersAllLeadership(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.within(30*time.Second, "leads are even", func() bool {
 			return w.leader(1) == "n1" && w.leader(2) == "n2" && w.leader(3) == "n3"
@@ -253,7 +253,7 @@ func TestDrainHandsLeadsAway(t *testing.T) {
 }
 
 // When all nodes drain at once, none waits for the others.
-func TestDrainOfAll(t *testing.T) {
+func TestDrainingAllNodesDoesNotBlock(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.within(30*time.Second, "leads are even", func() bool {
 			return w.leader(1) == "n1" && w.leader(2) == "n2" && w.leader(3) == "n3"
@@ -291,7 +291,7 @@ func TestTransferOnRequest(t *testing.T) {
 
 // After a requested transfer, the new leader does not immediately return leadership to the preferred node
 // (PROTOCOL 29).
-func TestALeadStaysWhereItWasPut(t *testing.T) {
+func TestLeadershipStaysAfterRequestedTransfer(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.within(30*time.Second, "n1 leads", func() bool { return w.leader(1) == "n1" })
 		time.Sleep(3 * time.Second)
@@ -352,7 +352,7 @@ func TestForeignDirectoryIsRefused(t *testing.T) {
 }
 
 // A panic in Apply stops the shard, not the node (PROTOCOL 22).
-func TestFoldPanicStopsTheShard(t *testing.T) {
+func TestPanicInApplyStopsOnlyTheShard(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(1, "a=1")
 		w.put(2, "a=1")
@@ -383,7 +383,7 @@ func TestFoldPanicStopsTheShard(t *testing.T) {
 }
 
 // inLowSpaceWorld runs f with three nodes whose disks have 4 MiB more than the minimum free space.
-func inShallowWorld(t *testing.T, f func(w *world, free func(name string, bytes uint64))) {
+func inLowSpaceWorld(t *testing.T, f func(w *world, free func(name string, bytes uint64))) {
 	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 1 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		free := func(name string, bytes uint64) {
@@ -393,14 +393,14 @@ func inShallowWorld(t *testing.T, f func(w *world, free func(name string, bytes 
 			free(name, 5<<20)
 		}
 		w.put(1, "a=1")
-		w.within(10*time.Second, "all accept", func() bool { return w.accepted(nil) })
+		w.within(10*time.Second, "all accept", func() bool { return w.allAccepting(nil) })
 		time.Sleep(3 * time.Second) // virtual time, until all have exchanged reports
 		f(w, free)
 	})
 }
 
 // allAccepting reports whether Accepting(1) matches want on every node.
-func (w *world) accepted(want error) bool {
+func (w *world) allAccepting(want error) bool {
 	for _, name := range w.names {
 		if m := w.nodes[name]; m != nil && m.node != nil && !errors.Is(m.node.Accepting(1), want) {
 			return false
@@ -410,8 +410,8 @@ func (w *world) accepted(want error) bool {
 }
 
 // One full disk out of three only moves leadership away. Two stop new mail.
-func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
-	inShallowWorld(t, func(w *world, free func(string, uint64)) {
+func TestShardAcceptsMailWhileMajorityHasSpace(t *testing.T) {
+	inLowSpaceWorld(t, func(w *world, free func(string, uint64)) {
 		first := w.leader(1)
 		free(first, 700<<10)
 		w.within(5*time.Second, "the lead goes where there is room", func() bool {
@@ -419,7 +419,7 @@ func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
 			return now != "" && now != first
 		})
 		for range 50 {
-			if !w.accepted(nil) {
+			if !w.allAccepting(nil) {
 				w.t.Fatal("Accepting(1) failed with one full disk, want nil")
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -436,17 +436,17 @@ func TestAShardTakesMailWhileMostOfItsReplicasHaveRoom(t *testing.T) {
 		})
 		second := w.leader(1)
 		free(second, 700<<10)
-		w.within(2*time.Second, "two full disks stop it", func() bool { return w.accepted(cluster.ErrDiskFull) })
+		w.within(2*time.Second, "two full disks stop it", func() bool { return w.allAccepting(cluster.ErrDiskFull) })
 		w.put(1, "outcome=1") // other proposals still succeed, so queued mail can complete
 		free(first, 5<<20)
-		w.within(5*time.Second, "there is room again", func() bool { return w.accepted(nil) })
+		w.within(5*time.Second, "there is room again", func() bool { return w.allAccepting(nil) })
 	})
 }
 
 // A replica on a nearly full disk accepts no entries while the others have a quorum, and catches up when it
 // has space again.
-func TestAReplicaWithoutDiskRests(t *testing.T) {
-	inShallowWorld(t, func(w *world, free func(string, uint64)) {
+func TestReplicaOnFullDiskPausesAndCatchesUp(t *testing.T) {
+	inLowSpaceWorld(t, func(w *world, free func(string, uint64)) {
 		full := w.names[slices.IndexFunc(w.names, func(n string) bool { return n != w.leader(1) })]
 		free(full, 100<<10)
 		time.Sleep(2 * time.Second) // virtual time, until the others know
@@ -464,7 +464,7 @@ func TestAReplicaWithoutDiskRests(t *testing.T) {
 	})
 }
 
-func TestEntryTooLarge(t *testing.T) {
+func TestOversizedEntryIsRejected(t *testing.T) {
 	inWorld(t, 1, 1, func(w *world) {
 		w.put(1, "a="+strings.Repeat("x", cluster.MaxEntry-2))
 		if err := w.try("n1", 1, strings.Repeat("x", cluster.MaxEntry+1)); !errors.Is(err, cluster.ErrTooLarge) {
@@ -477,7 +477,7 @@ func TestEntryTooLarge(t *testing.T) {
 }
 
 // Large entries in flight are limited. A proposal that times out while waiting has proposed nothing.
-func TestLargeEntriesArePaced(t *testing.T) {
+func TestLargeEntriesAreThrottled(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		leader := w.leader(1)

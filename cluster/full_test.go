@@ -10,9 +10,11 @@ import (
 )
 
 // A partitioned node whose disk is completely full, including its reserve, waits for space and then rejoins.
-func TestANodeWithoutAnyRoomWaits(t *testing.T) { sim.Apart(t, func() { withoutAnyRoom(t) }) }
+func TestNodeWithCompletelyFullDiskWaitsForSpace(t *testing.T) {
+	sim.Apart(t, func() { testCompletelyFullDisk(t) })
+}
 
-func withoutAnyRoom(t *testing.T) {
+func testCompletelyFullDisk(t *testing.T) {
 	disks := map[string]*sim.Disk{}
 	tune := func(name string, o *cluster.Options) {
 		disks[name] = sim.NewDisk()

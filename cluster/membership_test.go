@@ -81,7 +81,7 @@ func (w *world) remove(name string, force bool) {
 
 // awaitPlacement waits until there are the given number of shards, each with a leader and exactly that many
 // running voters.
-func (w *world) placed(shards, voters int) {
+func (w *world) awaitPlacement(shards, voters int) {
 	w.t.Helper()
 	w.within(5*time.Minute, fmt.Sprintf("%d shards have %d voters each", shards, voters), func() bool {
 		for _, name := range w.running() {
@@ -122,11 +122,11 @@ type traffic struct {
 func (w *world) traffic() *traffic {
 	ctx, stop := context.WithCancel(context.Background())
 	tr := &traffic{world: w, stop: stop, acked: map[string]cluster.ShardID{}, newest: time.Now()}
-	tr.look()
+	tr.refreshNodes()
 	for worker := range 4 {
 		tr.workers.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				tr.one(worker, i)
+				tr.proposeKey(worker, i)
 				time.Sleep(50 * time.Millisecond)
 			}
 		})
@@ -135,7 +135,7 @@ func (w *world) traffic() *traffic {
 }
 
 // refreshNodes records which nodes are running.
-func (tr *traffic) look() {
+func (tr *traffic) refreshNodes() {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	tr.live = map[string]*cluster.Node{}
@@ -144,7 +144,7 @@ func (tr *traffic) look() {
 	}
 }
 
-func (tr *traffic) one(worker, i int) {
+func (tr *traffic) proposeKey(worker, i int) {
 	key := fmt.Sprintf("%d-%d", worker, i)
 	tr.mu.Lock()
 	live := maps.Clone(tr.live)
@@ -216,14 +216,14 @@ func TestGrowAndShrink(t *testing.T) {
 		tr := w.traffic()
 		for _, name := range []string{"n2", "n3"} {
 			w.join(name)
-			tr.look()
+			tr.refreshNodes()
 		}
-		w.placed(3, 3)
+		w.awaitPlacement(3, 3)
 		for _, name := range []string{"n4", "n5"} {
 			w.join(name)
-			tr.look()
+			tr.refreshNodes()
 		}
-		w.placed(5, 3)
+		w.awaitPlacement(5, 3)
 		w.within(2*time.Minute, "replicas and leads are even", func() bool {
 			replicas, leads := map[string]int{}, map[string]int{}
 			for _, s := range w.node("n1").Status() {
@@ -241,9 +241,9 @@ func TestGrowAndShrink(t *testing.T) {
 		})
 		for _, name := range []string{"n1", "n4"} {
 			w.remove(name, false)
-			tr.look()
+			tr.refreshNodes()
 		}
-		w.placed(3, 3)
+		w.awaitPlacement(3, 3)
 		tr.end(2*time.Second, false)
 		w.within(10*time.Second, "the first entry is there", func() bool {
 			_, ok := w.get("n2", 1, "first")
@@ -254,7 +254,7 @@ func TestGrowAndShrink(t *testing.T) {
 
 // A leaving member closes its sessions first, whichever node received the command, and stays on the map until
 // then.
-func TestAMemberEndsItsSessionsBeforeItLeaves(t *testing.T) {
+func TestLeavingMemberClosesSessionsFirst(t *testing.T) {
 	inWorld(t, 4, 1, func(w *world) {
 		begun, sessions := make(chan struct{}), make(chan struct{})
 		w.stop("n4")

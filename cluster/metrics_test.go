@@ -13,7 +13,7 @@ import (
 )
 
 // The storage gauges exist while a node runs, and not afterward.
-func TestNodeTellsOfItsDisk(t *testing.T) {
+func TestStorageMetricsExistWhileNodeRuns(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	node, err := cluster.Open(cluster.Options{
 		Name: "n1", Shards: 1, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler),

@@ -12,7 +12,7 @@ import (
 
 // A node without members is a standalone cluster. The tests of higher layers use it, so it must be ready at
 // once.
-func TestNodeOfItsOwn(t *testing.T) {
+func TestStandaloneNodeLeadsAndCommits(t *testing.T) {
 	node, err := cluster.Open(cluster.Options{FS: vfs.NewMem(), Log: testLog(t, "n1"), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)

@@ -10,21 +10,21 @@ import (
 )
 
 // A new cluster takes its replication factor from the options. Later starts use the one in the cluster map.
-func TestReplicasOfANewCluster(t *testing.T) {
+func TestReplicationFactorIsFixedAtBootstrap(t *testing.T) {
 	replicas := 5
 	tune := func(_ string, o *cluster.Options) { o.Replication = replicas }
 	inTunedWorld(t, 5, 1, tune, func(w *world) {
 		w.put(1, "a=1")
-		w.placed(1, 5)
+		w.awaitPlacement(1, 5)
 		w.stop("n2")
 		replicas = 3
 		w.start("n2")
 		w.put(1, "b=1")
-		w.placed(1, 5)
+		w.awaitPlacement(1, 5)
 	})
 }
 
-func TestOptionsThatMakeNoSense(t *testing.T) {
+func TestInvalidOptionsAreRejected(t *testing.T) {
 	for want, tune := range map[string]func(*cluster.Options){
 		"replicas 4":   func(o *cluster.Options) { o.Replication = 4 },
 		"-1 bytes":     func(o *cluster.Options) { o.TrailingBytes = -1 },

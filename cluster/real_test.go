@@ -60,7 +60,7 @@ func certificates(t *testing.T, names []string) map[string]*tls.Config {
 }
 
 // startRealNodes runs nodes on loopback and this machine's disk.
-func real(t testing.TB, tlsOf map[string]*tls.Config, names []string) map[string]*cluster.Node {
+func startRealNodes(t testing.TB, tlsOf map[string]*tls.Config, names []string) map[string]*cluster.Node {
 	t.Helper()
 	members, incarnations := map[string]string{}, map[string]string{}
 	var reserved []net.Listener // hold all ports at once, so that none is assigned twice
@@ -106,7 +106,7 @@ func real(t testing.TB, tlsOf map[string]*tls.Config, names []string) map[string
 }
 
 // awaitLeader waits for the shard's active leader, and returns it with its term.
-func lead(t testing.TB, nodes map[string]*cluster.Node, shard cluster.ShardID) (*cluster.Node, uint64) {
+func awaitLeader(t testing.TB, nodes map[string]*cluster.Node, shard cluster.ShardID) (*cluster.Node, uint64) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		for _, node := range nodes {
@@ -120,10 +120,10 @@ func lead(t testing.TB, nodes map[string]*cluster.Node, shard cluster.ShardID) (
 }
 
 // Replication and RPCs work over TCP and TLS, in real time and on a real disk.
-func TestRealNetwork(t *testing.T) {
+func TestClusterWorksOverTCPAndTLS(t *testing.T) {
 	names := []string{"n1", "n2", "n3"}
-	nodes := real(t, certificates(t, names), names)
-	node, term := lead(t, nodes, 1)
+	nodes := startRealNodes(t, certificates(t, names), names)
+	node, term := awaitLeader(t, nodes, 1)
 	if _, err := node.Propose(t.Context(), 1, term, []byte("a=1")); err != nil {
 		t.Fatal(err)
 	}
@@ -140,8 +140,8 @@ func TestRealNetwork(t *testing.T) {
 // many sessions at once.
 func BenchmarkPropose(b *testing.B) {
 	names := []string{"n1", "n2", "n3"}
-	nodes := real(b, nil, names)
-	node, term := lead(b, nodes, 1)
+	nodes := startRealNodes(b, nil, names)
+	node, term := awaitLeader(b, nodes, 1)
 	entry := append([]byte("a="), bytes.Repeat([]byte("x"), 10<<10)...)
 	b.SetBytes(int64(len(entry)))
 	for b.Loop() {

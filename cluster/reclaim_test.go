@@ -134,7 +134,7 @@ func TestAWitnessRetainsOnlyWhatIsMissing(t *testing.T) {
 
 // A replica whose disk is too full for new entries still gets rid of mail that the others
 // have delivered, and then catches up (PROTOCOL 31).
-func TestARestingReplicaDropsDeliveredMail(t *testing.T) {
+func TestPausedReplicaDropsDeliveredMail(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 16 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		for i := range 10 {

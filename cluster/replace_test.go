@@ -17,16 +17,16 @@ import (
 func TestADeadNodeIsReplaced(t *testing.T) {
 	inWorld(t, 3, 0, func(w *world) {
 		w.put(1, "first=1")
-		w.placed(3, 3)
+		w.awaitPlacement(3, 3)
 		time.Sleep(5 * time.Second)
 		tr := w.traffic()
 		w.kill("n3")
-		tr.look()
+		tr.refreshNodes()
 		w.remove("n3", false)
-		w.placed(2, 2)
+		w.awaitPlacement(2, 2)
 		w.join("n4")
-		tr.look()
-		w.placed(3, 3)
+		tr.refreshNodes()
+		w.awaitPlacement(3, 3)
 		tr.end(3*time.Second, true)
 		w.within(10*time.Second, "n4 has the first entry", func() bool {
 			_, ok := w.get("n4", 1, "first")
@@ -50,7 +50,7 @@ func TestAWipedNodeRejoins(t *testing.T) {
 		w.kill("n3")
 		time.Sleep(3 * time.Second)
 		w.join("n3")
-		w.placed(1, 3)
+		w.awaitPlacement(1, 3)
 		w.within(30*time.Second, "n3 has everything", func() bool {
 			_, first := w.get("n3", 1, "first")
 			_, last := w.get("n3", 1, "k59")
@@ -92,7 +92,7 @@ func TestAWipedNodeRejoins(t *testing.T) {
 }
 
 // A name cannot be taken over while its member is alive.
-func TestALiveNameIsNotGivenAway(t *testing.T) {
+func TestJoinRejectsNameOfLiveMember(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		time.Sleep(3 * time.Second)
@@ -104,7 +104,7 @@ func TestALiveNameIsNotGivenAway(t *testing.T) {
 }
 
 // A token admits one node, once, and only before it expires.
-func TestTokens(t *testing.T) {
+func TestJoinTokenIsSingleUseAndExpires(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		ctx := w.t.Context()
 		x := control.Member{Name: "n4", Incarnation: "x", Address: "n4:7900", Level: newest}
@@ -134,10 +134,10 @@ func TestTokens(t *testing.T) {
 
 // A retiring shard accepts no new mail and is deleted when it is empty. Its machines are closed, and its ID is
 // not reused.
-func TestARetiredShardGoes(t *testing.T) {
+func TestRetiredShardIsDeletedWhenEmpty(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		w.put(3, "a=1")
-		w.placed(3, 3)
+		w.awaitPlacement(3, 3)
 		if err := w.node("n1").SetShards(w.t.Context(), 2); err != nil {
 			w.t.Fatal(err)
 		}
@@ -172,7 +172,7 @@ func TestARetiredShardGoes(t *testing.T) {
 		if err := w.node("n2").SetShards(w.t.Context(), 3); err != nil {
 			w.t.Fatal(err)
 		}
-		w.placed(3, 3)
+		w.awaitPlacement(3, 3)
 		if got := w.node("n1").Shards(); !slices.Equal(got, []cluster.ShardID{1, 2, 4}) {
 			w.t.Errorf("Shards() = %v, want [1 2 4]", got)
 		}
@@ -199,7 +199,7 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 		if err := w.node("n1").SetShards(w.t.Context(), 7); err != nil {
 			w.t.Fatal(err)
 		}
-		w.placed(7, 3)
+		w.awaitPlacement(7, 3)
 		w.within(time.Minute, "the control group has five replicas", func() bool {
 			return len(w.node("n1").ControlStatus().Replicas) == 5
 		})
@@ -248,7 +248,7 @@ func TestMailFlowsWithoutTheControlGroup(t *testing.T) {
 
 // A joining node survives repeated power losses, and finds the leaders even of shards that it does not
 // replicate.
-func TestAJoinerThatDiesOnItsWay(t *testing.T) {
+func TestJoiningNodeSurvivesPowerLoss(t *testing.T) {
 	inWorld(t, 3, 3, func(w *world) {
 		fill := strings.Repeat("x", 4<<10)
 		for i := range 60 {
@@ -268,7 +268,7 @@ func TestAJoinerThatDiesOnItsWay(t *testing.T) {
 			}
 			return len(w.node("n4").Shards()) == 4 || len(w.node("n4").Shards()) == 3
 		})
-		w.placed(len(w.node("n4").Shards()), 3)
+		w.awaitPlacement(len(w.node("n4").Shards()), 3)
 		for _, s := range w.node("n4").Status() {
 			if s.Stopped != "" {
 				w.t.Errorf("shard %d has stopped on n4: %s", s.ID, s.Stopped)
@@ -280,7 +280,7 @@ func TestAJoinerThatDiesOnItsWay(t *testing.T) {
 
 // An empty directory without first-start data is rejected with instructions, and so is another cluster's
 // directory.
-func TestPapersAreChecked(t *testing.T) {
+func TestOpenRejectsEmptyOrForeignDirectory(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		w.stop("n3")

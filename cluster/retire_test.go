@@ -10,10 +10,10 @@ import (
 
 // An entry proposed before the seal may be applied after the leader has found the shard empty. The shard must
 // not be deleted then.
-func TestAShardWaitsForWhatIsOnItsWay(t *testing.T) {
+func TestRetiringShardWaitsForInFlightEntries(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(2, "a=1")
-		w.placed(2, 3)
+		w.awaitPlacement(2, 3)
 		leader := w.leader(2)
 		hold := make(chan struct{})
 		for _, name := range w.names {

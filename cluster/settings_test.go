@@ -12,7 +12,7 @@ import (
 )
 
 // If one node's cluster.acknowledge differs, the metric shows each node's value.
-func TestSettingsThatDiffer(t *testing.T) {
+func TestDifferingSettingsAreReported(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	tune := func(name string, o *cluster.Options) {
 		o.AcrossZones, o.Zone = name != "n3", name

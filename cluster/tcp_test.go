@@ -50,7 +50,7 @@ func TestNodesUseCUBIC(t *testing.T) {
 }
 
 // A connection counts as lossy if it retransmits constantly, but not after a few losses or on a local network.
-func TestLossyLines(t *testing.T) {
+func TestOnlyConstantLossCountsAsLossy(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		sent, again uint32

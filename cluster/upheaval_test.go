@@ -14,7 +14,7 @@ import (
 
 // Under load, a seeded schedule makes members join, leave, lose power and lose their disks. No acknowledged
 // entry is lost, no shard has two active leaders, and placement converges.
-func TestUpheaval(t *testing.T) {
+func TestRandomMembershipChangesLoseNoEntries(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			tune := func(_ string, o *cluster.Options) { o.SnapshotBytes, o.TrailingBytes = 16<<10, 4<<10 }
@@ -34,7 +34,7 @@ func (u *upheaval) run() {
 	u.tr = u.traffic()
 	for range 15 {
 		u.step()
-		u.tr.look()
+		u.tr.refreshNodes()
 		time.Sleep(time.Duration(u.rand.IntN(8000)) * time.Millisecond)
 	}
 	u.net.Heal()
@@ -50,7 +50,7 @@ func (u *upheaval) run() {
 // settle waits until every shard has its full set of running voters.
 func (u *upheaval) settle() {
 	want := min(3, (len(u.names)+1)/2*2-1)
-	u.placed(len(u.names), want)
+	u.awaitPlacement(len(u.names), want)
 }
 
 func (u *upheaval) step() {
@@ -71,14 +71,14 @@ func (u *upheaval) step() {
 			u.settle()
 			u.t.Log("wipe ", a)
 			u.kill(a)
-			u.tr.look()
+			u.tr.refreshNodes()
 			time.Sleep(3 * time.Second)
 			u.join(a)
 		}
 	case 4: // one node loses power
 		u.t.Log("kill ", a)
 		u.kill(a)
-		u.tr.look()
+		u.tr.refreshNodes()
 		time.Sleep(time.Duration(u.rand.IntN(6000)) * time.Millisecond)
 		u.start(a)
 	case 5: // all nodes lose power
@@ -103,11 +103,11 @@ func (u *upheaval) step() {
 		}
 		_ = u.node(b).SetShards(ctx, 0)
 	}
-	u.one()
+	u.checkSingleLeaders()
 }
 
 // checkSingleLeaders fails the test if a shard has two active leaders.
-func (u *upheaval) one() {
+func (u *upheaval) checkSingleLeaders() {
 	holders := map[control.ShardID][]string{}
 	for _, name := range u.running() {
 		for _, shard := range u.node(name).Shards() {

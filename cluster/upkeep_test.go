@@ -18,7 +18,7 @@ import (
 
 // A panicking entry stops its shard on one node after another until no quorum remains, but affects no other
 // shard. After it is skipped, the shard continues (PROTOCOL 22).
-func TestAPoisonousEntryIsSkipped(t *testing.T) {
+func TestPoisonEntryCanBeSkipped(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		w.put(1, "a=1")
 		leader := w.leader(1)
@@ -48,7 +48,7 @@ func TestAPoisonousEntryIsSkipped(t *testing.T) {
 }
 
 // The format version is raised only to what all members support, and an older binary cannot start afterward.
-func TestFinishingAnUpgrade(t *testing.T) {
+func TestUpgradeNeedsAllMembers(t *testing.T) {
 	level := map[string]int{"n1": 1, "n2": 1, "n3": 1}
 	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -82,7 +82,7 @@ func TestFinishingAnUpgrade(t *testing.T) {
 
 // A new cluster uses the newest format version that all initial members support, and version 0 until all have
 // reported theirs.
-func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
+func TestInitialFormatVersionIsLowestOfMembers(t *testing.T) {
 	level := map[string]int{"n1": 3, "n2": 2, "n3": 3}
 	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -100,7 +100,7 @@ func TestTheFirstLevelIsTheFoundersLeast(t *testing.T) {
 
 // All nodes get new addresses while they are down. They find each other through their configuration, and
 // update the cluster map.
-func TestAllNodesMove(t *testing.T) {
+func TestClusterRecoversWhenAllAddressesChange(t *testing.T) {
 	moved := false
 	tune := func(name string, o *cluster.Options) {
 		if moved {
@@ -138,7 +138,7 @@ func TestAClusterWithoutAMapGetsOne(t *testing.T) {
 		w.put(2, "a=1")
 		for _, name := range w.names {
 			w.stop(name)
-			w.age(name, 2)
+			w.downgradeData(name, 2)
 		}
 		for _, name := range w.names {
 			w.start(name)
@@ -152,7 +152,7 @@ func TestAClusterWithoutAMapGetsOne(t *testing.T) {
 }
 
 // downgradeData converts the node's data to the format without a cluster map, with the given number of shards.
-func (w *world) age(name string, shards int) {
+func (w *world) downgradeData(name string, shards int) {
 	w.t.Helper()
 	m := w.nodes[name]
 	must := func(err error) {
@@ -180,7 +180,7 @@ func (w *world) age(name string, shards int) {
 }
 
 // A damaged replica is rebuilt from the others, while the node's other shards continue.
-func TestADamagedReplicaIsMadeAnew(t *testing.T) {
+func TestDamagedReplicaIsRebuilt(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		for i := range 20 {
 			w.put(1, fmt.Sprintf("k%d=1", i))
@@ -208,14 +208,14 @@ func TestADamagedReplicaIsMadeAnew(t *testing.T) {
 			_, ok := w.get("n2", 1, "k19")
 			return ok && w.stopped("n2") == ""
 		})
-		w.placed(2, 3)
+		w.awaitPlacement(2, 3)
 		w.equal(1, w.names...)
 		w.equal(2, w.names...)
 	})
 }
 
 // A replica that has lost its data reports that, does not vote, and is rebuilt automatically.
-func TestALostReplicaIsMadeAnew(t *testing.T) {
+func TestLostReplicaIsRebuilt(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
 		for i := range 20 {
 			w.put(1, fmt.Sprintf("k%d=1", i))
@@ -237,7 +237,7 @@ func TestALostReplicaIsMadeAnew(t *testing.T) {
 			_, ok := w.get("n2", 1, "k19")
 			return ok && w.stopped("n2") == ""
 		})
-		w.placed(2, 3)
+		w.awaitPlacement(2, 3)
 		w.equal(1, w.names...)
 	})
 }

@@ -19,13 +19,13 @@ func withWitness(t *testing.T, tune func(name string, o *cluster.Options), f fun
 		w.put(1, "first=1")
 		w.within(time.Minute, "the founders have said what they know", func() bool { return w.node("n1").Map().Level == newest })
 		w.joinAs("w", true)
-		w.placed(2, 3)
+		w.awaitPlacement(2, 3)
 		f(w)
 	})
 }
 
 // Two nodes and a witness survive the loss of any one, without losing acknowledged entries (PROTOCOL 48).
-func TestTwoNodesAndAWitness(t *testing.T) {
+func TestTwoNodesAndWitnessSurviveAnyOneFailure(t *testing.T) {
 	withWitness(t, nil, func(w *world) {
 		if len(w.nodes["w"].regs) > 0 {
 			w.t.Error("the witness has state machines, want none")
@@ -37,10 +37,10 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 		tr := w.traffic()
 		for _, name := range []string{"n1", "w", "n2"} {
 			w.kill(name)
-			tr.look()
+			tr.refreshNodes()
 			time.Sleep(20 * time.Second)
 			w.start(name)
-			tr.look()
+			tr.refreshNodes()
 			time.Sleep(10 * time.Second)
 		}
 		for _, s := range w.node("w").Status() {
@@ -54,7 +54,7 @@ func TestTwoNodesAndAWitness(t *testing.T) {
 
 // A witness's log is limited. If it has discarded entries that a replica lacks, the shard waits for the node
 // that has them, and never adopts the witness's empty state.
-func TestAWitnessDoesNotGiveWhatItHasNot(t *testing.T) {
+func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 	tune := func(_ string, o *cluster.Options) { o.SnapshotBytes, o.TrailingBytes = 64<<10, 128<<10 }
 	withWitness(t, tune, func(w *world) {
 		first := w.leader(1)
@@ -96,12 +96,12 @@ func TestAWitnessIsReplaced(t *testing.T) {
 		tr := w.traffic()
 		w.joinAs("v", true)
 		time.Sleep(10 * time.Second)
-		w.placed(2, 3) // a shard never has two witnesses
+		w.awaitPlacement(2, 3) // a shard never has two witnesses
 		w.remove("w", false)
-		w.placed(2, 3)
+		w.awaitPlacement(2, 3)
 		w.join("n3")
-		tr.look()
-		w.placed(3, 3)
+		tr.refreshNodes()
+		w.awaitPlacement(3, 3)
 		w.within(time.Minute, "the witness has nothing any more", func() bool {
 			return !slices.ContainsFunc(w.node("n1").Map().Shards, func(s control.Shard) bool {
 				return slices.ContainsFunc(s.Replicas, func(id string) bool { return control.NameOf(id) == "v" })

@@ -11,7 +11,7 @@ import (
 
 // applyDecision applies a decision's events, passing the change and the map through their encodings. It fails
 // the test on any error.
-func fold(t *testing.T, m control.Map, events []control.Event, err error) control.Map {
+func applyDecision(t *testing.T, m control.Map, events []control.Event, err error) control.Map {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -35,36 +35,36 @@ func fold(t *testing.T, m control.Map, events []control.Event, err error) contro
 }
 
 // threeMemberMap returns a cluster of three members that support the given format version.
-func three(t *testing.T, level int) control.Map {
+func threeMemberMap(t *testing.T, level int) control.Map {
 	t.Helper()
 	var members []control.Member
 	for _, name := range []string{"n1", "n2", "n3"} {
 		members = append(members, control.Member{Name: name, Incarnation: "i-" + name, Address: name + ":1", Level: level})
 	}
 	first := control.Found(members, 3, 3)
-	return fold(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+	return applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 }
 
 func nobody(string) bool { return false }
 
 // After a name is reused, its previous owner's certificate is rejected, whichever version issued it.
-func TestCertificateOfAnEarlierMember(t *testing.T) {
+func TestCertificateOfFormerMemberIsRejected(t *testing.T) {
 	for what, old := range map[string]control.Certificate{
 		"naming its incarnation":  {Name: "n3", Incarnation: "i-n3", Issued: 100},
 		"of an older program":     {Name: "n3", Issued: 100},
 		"an administrator's":      {Name: "n3", Issued: 1000, Person: true},
 		"of an incarnation to be": {Name: "n3", Incarnation: "i-n33", Issued: 1000},
 	} {
-		m := three(t, 7)
+		m := threeMemberMap(t, 7)
 		if !old.Person && old.Incarnation != "i-n33" && !m.Admits(old) {
 			t.Errorf("%s: Admits() = false for a member, want true", what)
 		}
-		m = fold(t, m, []control.Event{{Kind: control.Left, Name: "n3"}}, nil)
+		m = applyDecision(t, m, []control.Event{{Kind: control.Left, Name: "n3"}}, nil)
 		if m.Admits(old) {
 			t.Errorf("%s: Admits() = true after removal, want false", what)
 		}
 		events, err := m.Join(control.Member{Name: "n3", Incarnation: "new", Address: "n9:1", Level: 7, Certified: "new", Issued: 500}, nobody)
-		m = fold(t, m, events, err)
+		m = applyDecision(t, m, events, err)
 		if m.Admits(old) {
 			t.Errorf("%s: Admits() = true after the name was reused, want false", what)
 		}
@@ -78,13 +78,13 @@ func TestCertificateOfAnEarlierMember(t *testing.T) {
 
 // After an upgrade, a member keeps using its certificate, and older certificates for its name are rejected.
 func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
-	m := three(t, 6)
+	m := threeMemberMap(t, 6)
 	own := control.Member{Name: "n3", Incarnation: "i-n3", Address: "n3:1", Level: 7, Issued: 300}
 	events, err := m.Announce(own)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") {
 		t.Fatalf("Announce() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	events, err = m.Join(control.Member{Name: "n4", Incarnation: "i-n4", Address: "n4:1", Level: 7, Certified: "i-n4", Issued: 400}, nobody)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") || strings.Contains(string(text), "certified") {
 		t.Fatalf("Join() at format version 6 = %s, %v, want no certificate fields", text, err)
@@ -92,12 +92,12 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	if m.Says(own) {
 		t.Error("Says() = true for details that the format version cannot record, want false")
 	}
-	m = fold(t, m, []control.Event{{Kind: control.Upgraded, Count: 7}}, nil)
+	m = applyDecision(t, m, []control.Event{{Kind: control.Upgraded, Count: 7}}, nil)
 	if !m.Says(own) || !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
 		t.Error("after the upgrade, want Says() and Admits() to be true until the certificate is recorded")
 	}
 	events, err = m.Announce(own)
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	for c, want := range map[control.Certificate]bool{
 		{Name: "n3", Issued: 300}: true, {Name: "n3", Issued: 301}: true, {Name: "n3", Issued: 299}: false,
 		{Name: "n3", Incarnation: "i-n3"}: true, {Name: "n3", Incarnation: "other", Issued: 900}: false,
@@ -109,7 +109,7 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	// After a wipe it rejoins with its old certificate, which is valid until it announces a new one.
 	back := control.Member{Name: "n3", Incarnation: "second", Address: "n3:1", Level: 7, Issued: 300}
 	events, err = m.Join(back, nobody)
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	if !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
 		t.Error("Admits() = false for the certificate used to rejoin, want true")
 	}
@@ -118,7 +118,7 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 		t.Error("Says() = false for a renewed certificate, want true")
 	}
 	events, err = m.Announce(back)
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	if m.Admits(control.Certificate{Name: "n3", Issued: 300}) || !m.Admits(control.Certificate{Name: "n3", Incarnation: "second", Issued: 800}) || m.Says(back) {
 		t.Error("after the renewal, want only the new certificate admitted and nothing left to announce")
 	}
@@ -126,11 +126,11 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 
 func TestAdministratorsHaveRoles(t *testing.T) {
 	now := time.Unix(10_000, 0)
-	m := three(t, 7)
+	m := threeMemberMap(t, 7)
 	give := func(name string, role control.Role, hash string, token bool) {
 		t.Helper()
 		events, err := m.Grant(control.Access{Name: name, Role: role, Hash: []byte(hash), Token: token, Expires: 20_000}, now)
-		m = fold(t, m, events, err)
+		m = applyDecision(t, m, events, err)
 	}
 	role := func(c control.Certificate, hash string) control.Role { return m.RoleOf(c, []byte(hash), now) }
 	first, anna := control.Certificate{Name: "admin", Issued: 5_000}, control.Certificate{Name: "anna", Person: true}
@@ -157,12 +157,12 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 		}
 	}
 	events, err := m.Revoke("Anna", "boss", now)
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	if role(anna, "a") != "" || m.RoleByHash([]byte("t"), true, now).Role != "" {
 		t.Error("RoleOf() or RoleByHash() returned a role after Revoke()")
 	}
 	events, err = m.Revoke("admin", "boss", now)
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	if role(first, "x") != "" || role(control.Certificate{Name: "admin", Issued: 10_001}, "x") != control.Administer {
 		t.Error("after Revoke(admin), want the old certificate rejected and a later one accepted")
 	}
@@ -177,17 +177,17 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 }
 
 // A cluster recovered from one survivor still rejects revoked certificates.
-func TestRightsOutliveTheMajority(t *testing.T) {
+func TestRevocationsSurviveDisasterRecovery(t *testing.T) {
 	now := time.Unix(10_000, 0)
-	before := three(t, 7)
+	before := threeMemberMap(t, 7)
 	events, err := before.Announce(control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Certified: "i-n1", Issued: 300})
-	before = fold(t, before, events, err)
+	before = applyDecision(t, before, events, err)
 	events, err = before.Revoke("admin", "boss", now)
-	before = fold(t, before, events, err)
+	before = applyDecision(t, before, events, err)
 	events, err = before.Trust(nil, [][]byte{[]byte("a")})
-	before = fold(t, before, events, err)
+	before = applyDecision(t, before, events, err)
 	first := control.Found([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", Level: 7}}, 3, 1).Inherit(before)
-	m := fold(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+	m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 	if m.RoleOf(control.Certificate{Name: "admin", Issued: 5_000}, nil, now) != "" || len(m.Authorities) != 1 {
 		t.Error("Inherit() lost the revocation or the trusted CAs")
 	}
@@ -197,11 +197,11 @@ func TestRightsOutliveTheMajority(t *testing.T) {
 }
 
 // Concurrent CA rotations cannot overwrite each other.
-func TestAuthoritiesAreExchangedOneAfterTheOther(t *testing.T) {
-	m := three(t, 7)
+func TestConcurrentCARotationIsRejected(t *testing.T) {
+	m := threeMemberMap(t, 7)
 	a, b, c := []byte("a"), []byte("b"), []byte("c")
 	events, err := m.Trust(nil, [][]byte{a, b})
-	m = fold(t, m, events, err)
+	m = applyDecision(t, m, events, err)
 	if _, err := m.Trust(nil, [][]byte{a, c}); err == nil {
 		t.Error("Trust() with outdated CAs succeeded, want an error")
 	}
@@ -209,10 +209,10 @@ func TestAuthoritiesAreExchangedOneAfterTheOther(t *testing.T) {
 		t.Errorf("repeated Trust() = %v, %v, want no events", again, err)
 	}
 	events, err = m.Trust([][]byte{a, b}, [][]byte{b})
-	if m = fold(t, m, events, err); len(m.Authorities) != 1 || string(m.Authorities[0]) != "b" {
+	if m = applyDecision(t, m, events, err); len(m.Authorities) != 1 || string(m.Authorities[0]) != "b" {
 		t.Errorf("Authorities = %q, want [b]", m.Authorities)
 	}
-	if _, err := three(t, 6).Trust(nil, [][]byte{a}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
+	if _, err := threeMemberMap(t, 6).Trust(nil, [][]byte{a}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 		t.Errorf("Trust() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 }

@@ -29,7 +29,7 @@ func change(t *testing.T, m control.Map, events []control.Event) control.Map {
 	return next
 }
 
-func TestWhoMayJoinAndLeave(t *testing.T) {
+func TestJoinAndRemoveAreValidated(t *testing.T) {
 	m := founded(t)
 	dead := func(names string) func(string) bool {
 		return func(name string) bool { return !strings.Contains(names, name) }
@@ -112,7 +112,7 @@ func TestTokensAreUsedOnce(t *testing.T) {
 	}
 }
 
-func TestAnUpgradeGoesAsFarAsAllAre(t *testing.T) {
+func TestUpgradeStopsAtLowestMemberVersion(t *testing.T) {
 	m := founded(t)
 	if events, _ := m.Upgrade(); m.Level != 1 || len(events) != 0 {
 		t.Errorf("with n3 at version 1: Level = %d and Upgrade() = %+v, want 1 and no events", m.Level, events)
@@ -133,7 +133,7 @@ func TestAnUpgradeGoesAsFarAsAllAre(t *testing.T) {
 }
 
 // Skipping a valid entry loses mail, so it requires force or a replica that has stopped at the entry.
-func TestASkipNeedsEvidence(t *testing.T) {
+func TestSkipRequiresStoppedReplicaOrForce(t *testing.T) {
 	m := founded(t)
 	for _, c := range []struct {
 		stopped map[string]uint64
@@ -159,7 +159,7 @@ func TestASkipNeedsEvidence(t *testing.T) {
 }
 
 // A change written by a newer version must stop an older one instead of being partly applied.
-func TestUnknownChangesAreNotFolded(t *testing.T) {
+func TestUnknownChangesAreNotApplied(t *testing.T) {
 	m := founded(t)
 	if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{{Kind: "renamed"}}}); !errors.Is(err, control.ErrUnknown) {
 		t.Errorf("Apply() of an unknown kind = %v, want ErrUnknown", err)

@@ -31,7 +31,7 @@ type history struct {
 	resting bool
 }
 
-func TestHistories(t *testing.T) {
+func TestRandomHistoriesKeepInvariantsAndConverge(t *testing.T) {
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			h := &history{

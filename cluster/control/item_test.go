@@ -11,12 +11,12 @@ import (
 
 // The newest versions of an item are retained with their author, and a concurrent update cannot overwrite an
 // unseen one.
-func TestItems(t *testing.T) {
-	m, now := three(t, 7), time.Unix(10_000, 0)
+func TestItemsAreVersionedAndRetained(t *testing.T) {
+	m, now := threeMemberMap(t, 7), time.Unix(10_000, 0)
 	keep := func(before uint64, text, by string) error {
 		events, err := m.Keep(control.Item{Name: "configuration", By: by}, []byte(text), before, 2, now)
 		if err == nil {
-			m = fold(t, m, events, nil)
+			m = applyDecision(t, m, events, nil)
 		}
 		return err
 	}
@@ -39,7 +39,7 @@ func TestItems(t *testing.T) {
 	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MostItem+1), "anna"); err == nil {
 		t.Error("Keep() of oversized content succeeded, want an error")
 	}
-	if _, err := three(t, 6).Keep(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
+	if _, err := threeMemberMap(t, 6).Keep(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 		t.Errorf("Keep() at format version 6 = %v, want advice to finish the upgrade", err)
 	}
 	events, _ := m.Keep(control.Item{Name: "x"}, []byte("secret"), 0, 1, now)

@@ -47,15 +47,15 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 			members = append(members, control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: 7})
 		}
 		first := control.Found(members, []int{1, 3, 5}[draw.IntN(3)], 0)
-		m := fold(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 		for _, x := range members {
 			x.Zone = []string{"", "a", "a", "b", "b", "c"}[draw.IntN(6)]
 			events, err := m.Announce(x)
-			m = fold(t, m, events, err)
+			m = applyDecision(t, m, events, err)
 		}
 		if draw.IntN(2) == 0 {
 			events, err := m.Count(1 + draw.IntN(12))
-			m = fold(t, m, events, err)
+			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {
 			events := control.Next(m, settled(m))
@@ -73,7 +73,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 					}
 				}
 			}
-			m = fold(t, m, events, nil)
+			m = applyDecision(t, m, events, nil)
 		}
 		for _, s := range m.Groups() {
 			if got, best := m.Crowded(s.Replicas), leastCrowded(m, len(s.Replicas)); got != best {

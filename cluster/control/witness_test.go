@@ -10,7 +10,7 @@ import (
 
 // A witness gets a replica only if the shard could not otherwise survive the loss of a member or zone. Members
 // are written as name/zone, and v and w are witnesses.
-func TestWhereWitnessesAre(t *testing.T) {
+func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 	for _, c := range []struct {
 		members     string
 		replication int
@@ -39,14 +39,14 @@ func TestWhereWitnessesAre(t *testing.T) {
 			}
 		}
 		first := control.Found(members, c.replication, 0)
-		m := fold(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
+		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Founded, Map: &first}}, nil)
 		for _, x := range members {
 			events, err := m.Announce(x)
-			m = fold(t, m, events, err)
+			m = applyDecision(t, m, events, err)
 		}
 		for _, x := range witnesses {
 			events, err := m.Join(x, func(string) bool { return false })
-			m = fold(t, m, events, err)
+			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {
 			events := control.Next(m, settled(m))
@@ -56,7 +56,7 @@ func TestWhereWitnessesAre(t *testing.T) {
 			if rounds > 200 {
 				t.Fatalf("%s: placement does not converge; Next() = %+v", c.members, events)
 			}
-			m = fold(t, m, events, nil)
+			m = applyDecision(t, m, events, nil)
 		}
 		if len(m.Shards) != len(members) {
 			t.Errorf("%s: got %d shards, want one per full member", c.members, len(m.Shards))

@@ -8,21 +8,21 @@ import (
 )
 
 // The map tracks each member's zone, but omits it in format versions that older binaries must read.
-func TestTheMapKnowsZones(t *testing.T) {
+func TestMapTracksMemberZones(t *testing.T) {
 	here := control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Zone: "fra"}
-	m := three(t, 7)
+	m := threeMemberMap(t, 7)
 	for _, zone := range []string{"fra", "ber", ""} {
 		if here.Zone = zone; !m.Says(here) {
 			t.Fatalf("Says() = false for the new zone %q, want true", zone)
 		}
 		events, err := m.Announce(here)
-		m = fold(t, m, events, err)
+		m = applyDecision(t, m, events, err)
 		if x, _ := m.Member("n1"); x.Zone != zone || m.Says(here) {
 			t.Errorf("member after Announce() = %+v, want zone %q", x, zone)
 		}
 	}
 	here.Zone, here.Level = "fra", 6
-	old := three(t, 6)
+	old := threeMemberMap(t, 6)
 	if old.Says(here) {
 		t.Error("Says() = true for a zone at format version 6, want false")
 	}

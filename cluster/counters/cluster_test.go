@@ -10,7 +10,7 @@ import (
 // halfway.
 func TestALimitHoldsWhenANodeDies(t *testing.T) {
 	for _, dies := range []string{"n1", "n2", "n3"} {
-		inTown(t, 3, func(t *testing.T, w *town) {
+		inCluster(t, 3, func(t *testing.T, w *testCluster) {
 			time.AfterFunc(1200*time.Millisecond, func() { w.kill(dies) })
 			taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000)
 			if taken < 950 || taken > 1020 {
@@ -22,7 +22,7 @@ func TestALimitHoldsWhenANodeDies(t *testing.T) {
 
 // No count is lost when the nodes restart one after another, as in an upgrade.
 func TestCountsSurviveARollingRestart(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		ctx := t.Context()
 		for i := range 300 {
 			if _, err := w.node("n1").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 7, time.Hour, 10); err != nil {
@@ -50,8 +50,8 @@ func TestCountsSurviveARollingRestart(t *testing.T) {
 }
 
 // Counts from both sides of a partition add up afterward, without duplicates.
-func TestBothSidesOfAGapAddUp(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
+func TestCountsMergeAfterPartition(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		ctx, k := t.Context(), Key{"accounts", "bob"}
 		add := func(name string, n int64) Count {
 			x, err := w.node(name).Add(ctx, k, n, time.Hour, 100)
@@ -77,8 +77,8 @@ func TestBothSidesOfAGapAddUp(t *testing.T) {
 }
 
 // An unresponsive owner costs one timeout, and is then skipped.
-func TestASlowHomeIsPassedOver(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
+func TestUnresponsiveOwnerIsSkipped(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		w.set(w.slow, "n1", true)
 		began := time.Now()
 		taken := w.load(Key{"accounts", "bob"}, 30, 10, 10*time.Millisecond, time.Hour, 1000)
@@ -89,8 +89,8 @@ func TestASlowHomeIsPassedOver(t *testing.T) {
 }
 
 // Members that run an older version are left out of counting.
-func TestMembersWithOlderPrograms(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
+func TestMembersWithOlderVersionsAreSkipped(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		w.set(w.old, "n1", true)
 		w.set(w.old, "n2", true)
 		w.node("n3").refreshView()
@@ -109,10 +109,10 @@ func TestMembersWithOlderPrograms(t *testing.T) {
 }
 
 // Limits hold when clocks are off by a minute.
-func TestClocksDiffer(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
-		w.wind("n1", -time.Minute)
-		w.wind("n3", time.Minute)
+func TestLimitHoldsWithClockSkew(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
+		w.skewClock("n1", -time.Minute)
+		w.skewClock("n3", time.Minute)
 		time.AfterFunc(1200*time.Millisecond, func() { w.kill("n2") })
 		if taken := w.load(Key{"accounts", "bob"}, 12, 200, 30*time.Millisecond, time.Hour, 1000); taken < 950 || taken > 1020 {
 			t.Errorf("%d were accepted, want 950 to 1020", taken)
@@ -121,13 +121,13 @@ func TestClocksDiffer(t *testing.T) {
 }
 
 // A generous limit does not cost an RPC per message.
-func TestMuchRoomCostsFewCalls(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
-		before := w.called()
+func TestGenerousLimitNeedsFewRPCs(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
+		before := w.callCount()
 		if taken := w.load(Key{"domains", "corp.example"}, 30, 1000, time.Millisecond, time.Hour, 1_000_000); taken != 30_000 {
 			t.Errorf("%d were accepted, want 30000", taken)
 		}
-		if calls := w.called() - before; calls > 300 {
+		if calls := w.callCount() - before; calls > 300 {
 			t.Errorf("%d RPCs for 30,000 messages, want at most 300", calls)
 		}
 		time.Sleep(2 * time.Second)
@@ -139,7 +139,7 @@ func TestMuchRoomCostsFewCalls(t *testing.T) {
 
 // List returns the keys of all nodes once each, and Reset reaches all nodes.
 func TestListAndReset(t *testing.T) {
-	inTown(t, 3, func(t *testing.T, w *town) {
+	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		ctx := t.Context()
 		for i := range 40 {
 			if _, err := w.node("n1").Add(ctx, Key{"accounts", fmt.Sprint(i)}, int64(i+1), time.Hour, 100); err != nil {
@@ -163,7 +163,7 @@ func TestListAndReset(t *testing.T) {
 }
 
 // A flood of keys in one set stays within the memory limit, and does not evict other sets.
-func TestManyKeysOfOneSetLeaveTheOthers(t *testing.T) {
+func TestLargeSetDoesNotEvictOthers(t *testing.T) {
 	c, err := New(Options{Memory: 8 << 20})
 	if err != nil {
 		t.Fatal(err)

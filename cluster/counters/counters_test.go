@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func alone(t *testing.T) *Counters {
+func newStandalone(t *testing.T) *Counters {
 	c, err := New(Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func alone(t *testing.T) *Counters {
 // A limit holds in every sliding window, and capacity returns afterward.
 func TestALimitHoldsInEveryWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := alone(t)
+		c := newStandalone(t)
 		k := Key{"accounts", "bob"}
 		var taken []time.Time
 		for range 4000 {
@@ -47,9 +47,9 @@ func TestALimitHoldsInEveryWindow(t *testing.T) {
 }
 
 // A refund frees capacity, and Reset clears the count.
-func TestGivenBackAndReset(t *testing.T) {
+func TestRefundAndResetFreeCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := alone(t), t.Context()
+		c, ctx := newStandalone(t), t.Context()
 		k := Key{"accounts", "bob"}
 		add := func(n int64) Count {
 			x, err := c.Add(ctx, k, n, time.Minute, 3)
@@ -71,9 +71,9 @@ func TestGivenBackAndReset(t *testing.T) {
 }
 
 // A seen key is known until it expires.
-func TestSeen(t *testing.T) {
+func TestSeenKeyIsKnownUntilExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := alone(t), t.Context()
+		c, ctx := newStandalone(t), t.Context()
 		k, began := Key{"greylist", "192.0.2.0/24 a@b c@d"}, time.Now()
 		if _, known, _ := c.Seen(ctx, k, time.Hour); known {
 			t.Error("first Seen() reports the key as known, want unknown")
@@ -90,9 +90,9 @@ func TestSeen(t *testing.T) {
 }
 
 // Read restores what Write saved. It is idempotent and skips expired records.
-func TestKept(t *testing.T) {
+func TestWriteAndReadRestoreUnexpiredCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, ctx := alone(t), t.Context()
+		c, ctx := newStandalone(t), t.Context()
 		for i, per := range []time.Duration{time.Minute, time.Hour} {
 			if _, err := c.Add(ctx, Key{"accounts", fmt.Sprint(i)}, 5, per, 10); err != nil {
 				t.Fatal(err)
@@ -104,7 +104,7 @@ func TestKept(t *testing.T) {
 		}
 		text := b.String()
 		time.Sleep(2 * time.Minute)
-		c = alone(t)
+		c = newStandalone(t)
 		for range 2 {
 			if err := c.Read(strings.NewReader(text)); err != nil {
 				t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 )
 
-func TestJudge(t *testing.T) {
+func TestFindDivergedRequiresMajority(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		chains string // one letter per replica; '-' means no response
@@ -62,7 +62,7 @@ func (f fake) Applied(uint16) uint64 { return f.applied }
 func (f fake) Stop(uint16, error)    {}
 
 // A replica that a snapshot has carried past the checkpoint reports that, and another checkpoint is proposed.
-func TestAMarkThatWasPassedIsMadeAnew(t *testing.T) {
+func TestPassedCheckpointIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		proposed := 0
 		var behind *Comparer
@@ -115,7 +115,7 @@ func TestAMarkThatWasPassedIsMadeAnew(t *testing.T) {
 }
 
 // The wait for a replica that never reaches the checkpoint times out.
-func TestAReplicaThatStandsStill(t *testing.T) {
+func TestAtTimesOutForStalledReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := New(Options{
 			Replicas: fake{applied: 3, at: func(ctx context.Context, _ []byte) (Replica, error) {

@@ -12,7 +12,7 @@ func (p *syncLatency) fill(took time.Duration) {
 	}
 }
 
-func TestSlower(t *testing.T) {
+func TestMuchSlowerDiskIsDetected(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		name   string
@@ -41,7 +41,7 @@ func TestSlower(t *testing.T) {
 }
 
 // Neither too few samples nor a few outliers make a disk count as slow.
-func TestSingleSyncsSayLittle(t *testing.T) {
+func TestMedianIgnoresOutliersAndFewSamples(t *testing.T) {
 	var p syncLatency
 	for range minSamples - 1 {
 		p.record(time.Second)
@@ -58,7 +58,7 @@ func TestSingleSyncsSayLittle(t *testing.T) {
 }
 
 // A disk counts as slower until it has been much faster for a minute.
-func TestNoLongerSlower(t *testing.T) {
+func TestSlowerDiskRecoversAfterAMinute(t *testing.T) {
 	others := []time.Duration{time.Millisecond, time.Millisecond}
 	p := syncLatency{slower: true}
 	now := time.Now()

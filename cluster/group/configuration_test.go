@@ -20,7 +20,7 @@ import (
 
 // inGrowingGroup runs f with count replicas, of which the first found are initial members. The others run and
 // wait to be added.
-func growing(t *testing.T, count, found int, f func(t *testing.T, net *sim.Network, all []*bench)) {
+func inGrowingGroup(t *testing.T, count, found int, f func(t *testing.T, net *sim.Network, all []*testReplica)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := sim.NewNetwork()
@@ -28,7 +28,7 @@ func growing(t *testing.T, count, found int, f func(t *testing.T, net *sim.Netwo
 		for i := range count {
 			names = append(names, fmt.Sprintf("n%d", i+1))
 		}
-		var all []*bench
+		var all []*testReplica
 		for _, name := range names {
 			b := newMember(t, net, name, names, names[:found], vfs.NewCrashableMem())
 			b.run()
@@ -42,7 +42,7 @@ func growing(t *testing.T, count, found int, f func(t *testing.T, net *sim.Netwo
 }
 
 // reconfigure calls f on the current leader until the change succeeds.
-func reconfigured(t *testing.T, all []*bench, what string, f func(g *Group) error) {
+func reconfigure(t *testing.T, all []*testReplica, what string, f func(g *Group) error) {
 	t.Helper()
 	wait(t, what, func() bool {
 		err := f(leader(t, all).g)
@@ -54,23 +54,23 @@ func reconfigured(t *testing.T, all []*bench, what string, f func(g *Group) erro
 }
 
 // addVoter adds a replica, waits for it to catch up, and promotes it.
-func add(t *testing.T, all []*bench, b *bench) {
+func addVoter(t *testing.T, all []*testReplica, b *testReplica) {
 	t.Helper()
 	ctx := context.Background()
-	reconfigured(t, all, "add "+b.name, func(g *Group) error { return g.AddNonvoter(ctx, b.o.Self) })
+	reconfigure(t, all, "add "+b.name, func(g *Group) error { return g.AddNonvoter(ctx, b.o.Self) })
 	wait(t, b.name+" catches up", func() bool {
 		s := b.g.Status()
 		return s.Last > 0 && s.Applied+10 > leader(t, all).g.Status().Commit
 	})
-	reconfigured(t, all, b.name+" votes", func(g *Group) error { return g.AddVoter(ctx, b.o.Self) })
+	reconfigure(t, all, b.name+" votes", func(g *Group) error { return g.AddVoter(ctx, b.o.Self) })
 	time.Sleep(time.Second)
 }
 
 // removeReplica removes a replica. If it is the leader, it first transfers leadership to heir.
-func drop(t *testing.T, all []*bench, b *bench, heir *bench) {
+func removeReplica(t *testing.T, all []*testReplica, b *testReplica, heir *testReplica) {
 	t.Helper()
 	ctx := context.Background()
-	reconfigured(t, all, "remove "+b.name, func(g *Group) error {
+	reconfigure(t, all, "remove "+b.name, func(g *Group) error {
 		if g == b.g {
 			return fmt.Errorf("%w: handing over: %w", ErrNotLeader, g.Transfer(ctx, heir.o.Self))
 		}
@@ -81,7 +81,7 @@ func drop(t *testing.T, all []*bench, b *bench, heir *bench) {
 // A shard grows from one voter to five and shrinks back to one under load. No acknowledged entry is lost, and
 // removed replicas cause no elections.
 func TestGrowAndShrinkUnderLoad(t *testing.T) {
-	growing(t, 5, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inGrowingGroup(t, 5, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		leader(t, all)
 		ctx, cancel := context.WithCancel(context.Background())
 		var load sync.WaitGroup
@@ -106,11 +106,11 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 			})
 		}
 		for _, b := range all[1:] {
-			add(t, all, b)
+			addVoter(t, all, b)
 		}
 		// Remove the initial member first, then the others until one is left.
 		for i, b := range all[:4] {
-			drop(t, all, b, all[i+1])
+			removeReplica(t, all, b, all[i+1])
 		}
 		cancel()
 		load.Wait()
@@ -139,13 +139,13 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 
 // A single voter leads at once. Once a second voter is added, the lease depends on it until it is removed.
 func TestLeaseFollowsTheConfiguration(t *testing.T) {
-	growing(t, 2, 1, func(t *testing.T, net *sim.Network, all []*bench) {
+	inGrowingGroup(t, 2, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		start := time.Now()
 		leader(t, all)
 		if took := time.Since(start); took > 500*time.Millisecond {
 			t.Errorf("a single voter took %v to lead, want at most 500ms", took)
 		}
-		add(t, all, all[1])
+		addVoter(t, all, all[1])
 		term := all[0].g.Status().Term
 		time.Sleep(10 * time.Second)
 		if now := all[0].g.Status(); now.Term != term || !now.Leads {
@@ -157,7 +157,7 @@ func TestLeaseFollowsTheConfiguration(t *testing.T) {
 			t.Error("Term() is valid without the second voter, want an expired lease")
 		}
 		net.Heal()
-		drop(t, all, all[1], all[0])
+		removeReplica(t, all, all[1], all[0])
 		net.Cut("n1", "n2")
 		time.Sleep(5 * time.Second)
 		if _, ok := all[0].g.Term(); !ok {
@@ -167,8 +167,8 @@ func TestLeaseFollowsTheConfiguration(t *testing.T) {
 }
 
 // A replica that has not learned of its removal does not disrupt the others, even after it is reopened.
-func TestRemovedKeepsQuiet(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestRemovedReplicaCausesNoElection(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -203,8 +203,8 @@ func TestRemovedKeepsQuiet(t *testing.T) {
 }
 
 // A dead replica is no longer contacted after its removal.
-func TestRemovedIsLeftAlone(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestRemovedReplicaIsNotContacted(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -245,8 +245,8 @@ func TestRemovedIsLeftAlone(t *testing.T) {
 }
 
 // Invalid changes are refused, repeated ones succeed, and only the active leader can make any.
-func TestChangesThatAreNone(t *testing.T) {
-	growing(t, 3, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
+	inGrowingGroup(t, 3, 2, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		ctx := context.Background()
 		first := leader(t, all)
 		second := all[1-slices.Index(all, first)]
@@ -289,8 +289,8 @@ func TestChangesThatAreNone(t *testing.T) {
 }
 
 // An empty replica starts only while joining, and Joined is called before it stores anything.
-func TestJoiningBegins(t *testing.T) {
-	growing(t, 2, 1, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
+	inGrowingGroup(t, 2, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		joiner := all[1]
 		joiner.stop()
 		joiner.o.Joining = func() bool { return false }
@@ -319,14 +319,14 @@ func TestJoiningBegins(t *testing.T) {
 			t.Fatal(err)
 		}
 		joiner.run()
-		reconfigured(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
+		reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 		time.Sleep(5 * time.Second)
 		if last, _ := joiner.o.Entries.Tail(); last != 0 || noted.Load() == 0 {
 			t.Errorf("the log ends at %d after %d failed calls of Joined, want an empty log and at least one call", last, noted.Load())
 		}
 		fails.Store(false) // it retries by itself
 		noted.Store(0)
-		add(t, all, joiner)
+		addVoter(t, all, joiner)
 		joiner.g.Reopen("test") // it is no longer empty
 		wait(t, "it follows", func() bool { return leader(t, all).put("x") == nil && joiner.has("x") })
 		if noted.Load() != 1 {
@@ -337,9 +337,9 @@ func TestJoiningBegins(t *testing.T) {
 
 // A replica that died during a snapshot transfer gets the snapshot as soon as it returns, without Raft's
 // backoff of up to ten seconds.
-func TestSnapshotForWhoComesBack(t *testing.T) {
+func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 	for away := 60 * time.Second; away < 70*time.Second; away += 2 * time.Second {
-		growing(t, 2, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+		inGrowingGroup(t, 2, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 			founder, joiner := all[0], all[1]
 			joiner.stop()
 			var fails atomic.Bool
@@ -370,7 +370,7 @@ func TestSnapshotForWhoComesBack(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.snapshot()
-			reconfigured(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
+			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(100 * time.Millisecond)
 			joiner.stop()
 			time.Sleep(away)
@@ -389,10 +389,10 @@ func TestSnapshotForWhoComesBack(t *testing.T) {
 
 // A voter that was down while another was added votes for it after the leader is lost. Together they are a
 // majority, and only the new voter has the complete log (PROTOCOL 56).
-func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
+func TestStaleVoterElectsNewlyAddedVoter(t *testing.T) {
 	for _, assigned := range []bool{true, false} {
 		t.Run(fmt.Sprint("assigned ", assigned), func(t *testing.T) {
-			growing(t, 4, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+			inGrowingGroup(t, 4, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 				first, added := leader(t, all), all[3]
 				others := except(all[:3], first)
 				away, removed := others[0], others[1]
@@ -402,8 +402,8 @@ func TestAVoterThatWasAwayElectsOneThatIsNewToIt(t *testing.T) {
 				for _, b := range except(all, away) {
 					net.Cut(away.name, b.name)
 				}
-				add(t, all, added)
-				drop(t, all, removed, first)
+				addVoter(t, all, added)
+				removeReplica(t, all, removed, first)
 				if err := first.put("last"); err != nil {
 					t.Fatal(err)
 				}

@@ -9,7 +9,7 @@ import (
 
 // forceSnapshotTransfer makes a follower miss entries that the leader then compacts. before is called while it
 // is partitioned.
-func overtaken(t *testing.T, net *sim.Network, all []*bench, before func(follower *bench)) (lead, follower *bench) {
+func forceSnapshotTransfer(t *testing.T, net *sim.Network, all []*testReplica, before func(follower *testReplica)) (lead, follower *testReplica) {
 	t.Helper()
 	lead = leader(t, all)
 	lead.load(0, 3)
@@ -30,7 +30,7 @@ func overtaken(t *testing.T, net *sim.Network, all []*bench, before func(followe
 }
 
 // runWithShortLogs starts the replicas with no log retained before a snapshot.
-func short(t *testing.T, all []*bench) {
+func runWithShortLogs(t *testing.T, all []*testReplica) {
 	t.Helper()
 	for _, b := range all {
 		b.o.TrailingBytes = 1
@@ -45,7 +45,7 @@ func short(t *testing.T, all []*bench) {
 // A follower receives a newer snapshot while its own is waiting for the disk. Raft then takes the older one
 // for the newest, and would reject the entries after the other.
 func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		var slow atomic.Bool
 		synced, done := make(chan struct{}), make(chan struct{})
 		for _, b := range all {
@@ -57,8 +57,8 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 				return flush()
 			}
 		}
-		short(t, all)
-		lead, follower := overtaken(t, net, all, func(follower *bench) {
+		runWithShortLogs(t, all)
+		lead, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) {
 			r, err := follower.g.replica()
 			if err != nil {
 				t.Fatal(err)
@@ -81,9 +81,9 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 // A received snapshot that temporarily cannot be opened is restored later. Raft would otherwise continue
 // without it.
 func TestASnapshotThatCannotBeOpenedIsRestoredLater(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		short(t, all)
-		lead, follower := overtaken(t, net, all, func(follower *bench) { follower.disk.unread.Store(1) })
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		runWithShortLogs(t, all)
+		lead, follower := forceSnapshotTransfer(t, net, all, func(follower *testReplica) { follower.disk.unread.Store(1) })
 		wait(t, "the follower has the leader's snapshot", func() bool { return follower.loaded(5) })
 		if follower.disk.unread.Load() >= 0 {
 			t.Error("the injected open error was never triggered")

@@ -14,8 +14,8 @@ import (
 )
 
 // testPeers implements Peers for replicas in one process.
-type gang struct {
-	all []*bench
+type testPeers struct {
+	all []*testReplica
 
 	mu      sync.Mutex // guards the rest
 	dead    raft.ServerID
@@ -24,7 +24,7 @@ type gang struct {
 	waits   []time.Duration
 }
 
-func (g *gang) Refused(_ context.Context, id raft.ServerID) bool {
+func (g *testPeers) Refused(_ context.Context, id raft.ServerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if id != g.dead {
@@ -34,7 +34,7 @@ func (g *gang) Refused(_ context.Context, id raft.ServerID) bool {
 	return g.closing < 0
 }
 
-func (g *gang) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (Standing, error) {
+func (g *testPeers) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (Standing, error) {
 	g.mu.Lock()
 	g.asked++
 	if len(g.waits) > 0 {
@@ -44,7 +44,7 @@ func (g *gang) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead ra
 		return Standing{Agrees: true, Wait: wait}, nil
 	}
 	g.mu.Unlock()
-	i := slices.IndexFunc(g.all, func(b *bench) bool { return b.o.Self == id })
+	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
 	if i < 0 {
 		return Standing{}, errors.New("no such peer")
 	}
@@ -52,7 +52,7 @@ func (g *gang) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead ra
 }
 
 // kill stops a replica like kill -9. Its port still accepts closing probes.
-func (g *gang) kill(net *sim.Network, b *bench, closing int) {
+func (g *testPeers) kill(net *sim.Network, b *testReplica, closing int) {
 	g.mu.Lock()
 	g.dead, g.closing = b.o.Self, closing
 	g.mu.Unlock()
@@ -62,9 +62,9 @@ func (g *gang) kill(net *sim.Network, b *bench, closing int) {
 }
 
 // withPeers runs f with three running replicas that share a testPeers.
-func banded(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang)) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		g := &gang{all: all}
+func withPeers(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPeers)) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		g := &testPeers{all: all}
 		for _, b := range all {
 			b.o.Peers = g
 			var err error
@@ -78,9 +78,9 @@ func banded(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang)) {
 }
 
 // Failover is fast even if the killed leader's port outlives its connections by a moment (PROTOCOL 26).
-func TestTakeoverWhilePortCloses(t *testing.T) {
+func TestFailoverIsFastWhilePortCloses(t *testing.T) {
 	for closing := range 5 {
-		banded(t, func(t *testing.T, net *sim.Network, g *gang) {
+		withPeers(t, func(t *testing.T, net *sim.Network, g *testPeers) {
 			first := leader(t, g.all)
 			if err := first.put("a"); err != nil {
 				t.Fatal(err)
@@ -88,7 +88,7 @@ func TestTakeoverWhilePortCloses(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			g.kill(net, first, closing)
 			start := time.Now()
-			rest := slices.DeleteFunc(slices.Clone(g.all), func(b *bench) bool { return b == first })
+			rest := slices.DeleteFunc(slices.Clone(g.all), func(b *testReplica) bool { return b == first })
 			leader(t, rest)
 			if took := time.Since(start); took > 1200*time.Millisecond {
 				t.Errorf("with %d probes accepted, failover took %v, want at most 1.2s", closing, took)
@@ -99,8 +99,8 @@ func TestTakeoverWhilePortCloses(t *testing.T) {
 
 // The replica that should win waits until the others' promises to the leader have expired, even if they were
 // renewed meanwhile. They would deny their votes.
-func TestTakeoverWaitsForTheOthers(t *testing.T) {
-	banded(t, func(t *testing.T, net *sim.Network, g *gang) {
+func TestFailoverWaitsForOtherPromises(t *testing.T) {
+	withPeers(t, func(t *testing.T, net *sim.Network, g *testPeers) {
 		first := leader(t, g.all)
 		time.Sleep(3 * time.Second)
 		i := slices.Index(g.all, first)

@@ -19,7 +19,7 @@ import (
 )
 
 // load proposes entries of 50 kB, numbered from from up to to.
-func (b *bench) load(from, to int) {
+func (b *testReplica) load(from, to int) {
 	b.t.Helper()
 	for i := from; i < to; i++ {
 		if err := b.put(fmt.Sprintf("%04d", i) + strings.Repeat("x", 50_000)); err != nil {
@@ -28,7 +28,7 @@ func (b *bench) load(from, to int) {
 	}
 }
 
-func (b *bench) loaded(i int) bool {
+func (b *testReplica) loaded(i int) bool {
 	return b.has(fmt.Sprintf("%04d", i) + strings.Repeat("x", 50_000))
 }
 
@@ -47,7 +47,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 			}
 			founder.run()
 			joiner.run()
-			all := []*bench{founder, joiner}
+			all := []*testReplica{founder, joiner}
 			leader(t, all)
 			founder.load(0, 100)
 			r, err := founder.g.replica()
@@ -55,7 +55,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.snapshot()
-			reconfigured(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
+			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(40 * time.Millisecond)
 			last := 99
 			switch trouble {
@@ -86,7 +86,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 			if names, err := joiner.fs.List("d/snapshots/1"); err != nil || len(names) != 1 {
 				t.Errorf("%s: snapshot files after the restore = %q, %v, want one", trouble, names, err)
 			}
-			add(t, all, joiner)
+			addVoter(t, all, joiner)
 			wait(t, "the two go on", func() bool { return leader(t, all).put("after") == nil })
 			founder.end()
 			joiner.end()
@@ -97,7 +97,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 // A snapshot may arrive after the replica has moved on, from a leader that missed the response or from a stale
 // goroutine. Installing it would discard later entries.
 func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -172,7 +172,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 
 // If a received snapshot cannot be restored, the replica stops as damaged, because its old state is gone.
 func TestFailedRestoreIsDamage(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		u := b.o.State.Update()
 		u.Set([]byte("k"), bytes.Repeat([]byte("v"), 1000))
 		u.Commit(30, 1, [32]byte{})
@@ -198,8 +198,8 @@ func TestFailedRestoreIsDamage(t *testing.T) {
 
 // A leader that has missed responses may resend entries that the follower has compacted. Rejecting them would
 // make the leader fall back to a useless snapshot.
-func TestEntriesThatWereCutAreTakenAsKnown(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestResentCompactedEntriesAreAccepted(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.o.TrailingBytes = 1
 			var err error

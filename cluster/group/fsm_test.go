@@ -17,8 +17,8 @@ import (
 
 // The state and the running digest do not depend on how entries are batched or where their data is stored.
 // Replayed entries are applied once.
-func TestFoldIsTheSameHoweverBatched(t *testing.T) {
-	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestApplyIsIndependentOfBatching(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		var logs []*raft.Log
 		for i := uint64(2); i < 40; i++ {
 			l := &raft.Log{Index: i, Term: 3, Type: raft.LogCommand, Data: []byte(fmt.Sprint("k", i))}
@@ -60,7 +60,7 @@ func TestFoldIsTheSameHoweverBatched(t *testing.T) {
 
 // A long batch is not mistaken for a stuck entry.
 func TestEachEntryHasItsOwnAge(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		var logs []*raft.Log
 		for i := uint64(2); i < 5; i++ {
 			logs = append(logs, &raft.Log{Index: i, Term: 3, Type: raft.LogCommand, Data: []byte("slow")})
@@ -75,7 +75,7 @@ func TestEachEntryHasItsOwnAge(t *testing.T) {
 }
 
 // The running digest depends on the entries, their order and their results (PROTOCOL 23).
-func TestRunningDigestTellsWhatWasFolded(t *testing.T) {
+func TestRunningDigestCoversEntriesOrderAndResults(t *testing.T) {
 	seen := map[[32]byte]string{}
 	for name, logs := range map[string][]raft.Log{
 		"nothing":       {},
@@ -87,7 +87,7 @@ func TestRunningDigestTellsWhatWasFolded(t *testing.T) {
 		"two":           {{Index: 2, Term: 3, Data: []byte("a")}, {Index: 3, Term: 3, Data: []byte("b")}},
 		"other order":   {{Index: 2, Term: 3, Data: []byte("b")}, {Index: 3, Term: 3, Data: []byte("a")}},
 	} {
-		one(t, func(t *testing.T, b *bench) {
+		withSingleReplica(t, func(t *testing.T, b *testReplica) {
 			if name == "other results" {
 				b.o.Machine = &refusing{}
 				var err error
@@ -108,13 +108,13 @@ func TestRunningDigestTellsWhatWasFolded(t *testing.T) {
 }
 
 // refusing is a machine that returns a different result and writes nothing.
-type refusing struct{ sum }
+type refusing struct{ testMachine }
 
 func (*refusing) Apply(View, Batch, Entry) []Result { return []Result{9} }
 
 // A panic discards its whole batch, and nothing is applied afterward.
-func TestFoldPanicDiscardsItsBatch(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestPanicInApplyDiscardsItsBatch(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		f := all[0].g.fsm
 		command := func(i uint64, data string) *raft.Log {
 			return &raft.Log{Index: i, Term: 1, Type: raft.LogCommand, Data: []byte(data)}
@@ -138,8 +138,8 @@ func TestFoldPanicDiscardsItsBatch(t *testing.T) {
 }
 
 // A checkpoint's digest excludes later entries in the same batch.
-func TestMarksStandWhereTheyStand(t *testing.T) {
-	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestCheckpointExcludesLaterEntriesInBatch(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		entry := checkpoint.Entry([16]byte{1}, true)
 		entry.Index, entry.Term, entry.Type = 3, 1, raft.LogCommand
 		before := &raft.Log{Index: 2, Term: 1, Type: raft.LogCommand, Data: []byte("a")}

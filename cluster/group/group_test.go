@@ -25,7 +25,7 @@ import (
 )
 
 // testMachine stores each entry's data as a key. Some special entries make it panic or stall.
-type sum struct {
+type testMachine struct {
 	mu    sync.Mutex
 	terms []uint64 // the argument of every Lead call
 	leads bool
@@ -33,9 +33,9 @@ type sum struct {
 	restored atomic.Int32
 }
 
-func (s *sum) Restored() { s.restored.Add(1) }
+func (s *testMachine) Restored() { s.restored.Add(1) }
 
-func (s *sum) Apply(view View, batch Batch, e Entry) []Result {
+func (s *testMachine) Apply(view View, batch Batch, e Entry) []Result {
 	switch string(e.Data) {
 	case "panic":
 		panic("as told")
@@ -50,7 +50,7 @@ func (s *sum) Apply(view View, batch Batch, e Entry) []Result {
 	return []Result{Result(len(e.Data))}
 }
 
-func (s *sum) Lead(term uint64) {
+func (s *testMachine) Lead(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leads {
@@ -59,7 +59,7 @@ func (s *sum) Lead(term uint64) {
 	s.leads, s.terms = true, append(s.terms, term)
 }
 
-func (s *sum) Unlead() {
+func (s *testMachine) Unlead() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.leads {
@@ -69,25 +69,25 @@ func (s *sum) Unlead() {
 }
 
 // noPeers implements Peers without reaching any peer.
-type nobody struct{}
+type noPeers struct{}
 
-func (nobody) Refused(context.Context, raft.ServerID) bool { return false }
+func (noPeers) Refused(context.Context, raft.ServerID) bool { return false }
 
-func (nobody) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (Standing, error) {
+func (noPeers) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (Standing, error) {
 	return Standing{}, errors.New("not asked")
 }
 
 // testReplica is one replica of shard 1, with its store and port.
-type bench struct {
+type testReplica struct {
 	t       *testing.T
 	name    string
 	fs      *vfs.MemFS
-	disk    hang
+	disk    stallInjector
 	store   *store.Store
 	port    *wire.Port
 	o       Options
 	g       *Group
-	machine *sum
+	machine *testMachine
 	passive bool
 	// unassigned makes Options.Assigned return false.
 	unassigned atomic.Bool
@@ -95,7 +95,7 @@ type bench struct {
 }
 
 // inBubble runs f in virtual time with the replicas of one shard, none of which is running yet.
-func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, all []*bench)) {
+func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, all []*testReplica)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := sim.NewNetwork()
@@ -103,9 +103,9 @@ func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, al
 		for i := range count {
 			names = append(names, fmt.Sprintf("n%d", i+1))
 		}
-		var all []*bench
+		var all []*testReplica
 		for _, name := range names {
-			all = append(all, newBench(t, net, name, names, vfs.NewCrashableMem()))
+			all = append(all, newInitialMember(t, net, name, names, vfs.NewCrashableMem()))
 		}
 		f(t, net, all)
 		for _, b := range all {
@@ -115,16 +115,16 @@ func inBubble(t *testing.T, count int, f func(t *testing.T, net *sim.Network, al
 }
 
 // newInitialMember returns a replica of a shard whose initial members are names.
-func newBench(t *testing.T, net *sim.Network, name string, names []string, fs *vfs.MemFS) *bench {
+func newInitialMember(t *testing.T, net *sim.Network, name string, names []string, fs *vfs.MemFS) *testReplica {
 	t.Helper()
 	return newMember(t, net, name, names, names, fs)
 }
 
 // newMember returns a replica of a shard with the given initial members. names lists all nodes. A replica that
 // is not among founders is joining.
-func newMember(t *testing.T, net *sim.Network, name string, names, founders []string, fs *vfs.MemFS) *bench {
+func newMember(t *testing.T, net *sim.Network, name string, names, founders []string, fs *vfs.MemFS) *testReplica {
 	t.Helper()
-	b := &bench{t: t, name: name, fs: fs, machine: &sum{}}
+	b := &testReplica{t: t, name: name, fs: fs, machine: &testMachine{}}
 	log := slog.New(slog.DiscardHandler)
 	if testing.Verbose() {
 		log = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelInfo})).With("on", name)
@@ -151,7 +151,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	must(err)
 	b.o = Options{
 		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, Failed: func() error { return nil },
-		Machine: b.machine, Peers: nobody{}, Heartbeat: time.Second, MostHeartbeat: MostHeartbeat, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
+		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: MostHeartbeat, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
 		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
 		Excused: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}
@@ -174,7 +174,7 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 }
 
 // run starts the replica and its port. end stops them.
-func (b *bench) run() {
+func (b *testReplica) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { b.g.Run(ctx) })
@@ -193,7 +193,7 @@ func (b *bench) run() {
 	}
 }
 
-func (b *bench) end() {
+func (b *testReplica) end() {
 	if b.stop != nil {
 		b.stop()
 		b.stop = nil
@@ -216,9 +216,9 @@ func wait(t *testing.T, what string, condition func() bool) {
 }
 
 // leader waits for an active leader and returns it.
-func leader(t *testing.T, all []*bench) *bench {
+func leader(t *testing.T, all []*testReplica) *testReplica {
 	t.Helper()
-	var found *bench
+	var found *testReplica
 	wait(t, "a leader", func() bool {
 		for _, b := range all {
 			if _, ok := b.g.Term(); ok {
@@ -231,14 +231,14 @@ func leader(t *testing.T, all []*bench) *bench {
 	return found
 }
 
-func (b *bench) has(key string) bool {
+func (b *testReplica) has(key string) bool {
 	v := b.g.View()
 	defer v.Close()
 	_, ok := v.Get([]byte(key))
 	return ok
 }
 
-func (b *bench) put(key string) error {
+func (b *testReplica) put(key string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	term, ok := b.g.Term()
@@ -252,7 +252,7 @@ func (b *bench) put(key string) error {
 // A leader or follower can be reopened at any time, with proposals in flight, and leaks no futures or
 // goroutines (PROTOCOL 8). synctest detects any leak.
 func TestReopenUnderLoad(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -303,7 +303,7 @@ func TestReopenUnderLoad(t *testing.T) {
 
 // The replica is reopened if Raft reports a transfer that never completes (hashicorp/raft#696).
 func TestStuckTransferReopens(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		b := all[0]
 		b.run()
 		leader(t, all)
@@ -328,7 +328,7 @@ func TestStuckTransferReopens(t *testing.T) {
 
 // Repeated transfer attempts do not hide an earlier transfer that never completes.
 func TestTransfersThatAreRefusedReopen(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		b := all[0]
 		b.run()
 		leader(t, all)
@@ -349,7 +349,7 @@ func TestTransfersThatAreRefusedReopen(t *testing.T) {
 
 // During this node's own transfer, the same error is normal.
 func TestOwnTransferDoesNotReopen(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -384,8 +384,8 @@ func TestOwnTransferDoesNotReopen(t *testing.T) {
 
 // A failed transfer still ends leadership, because the lease has been given up. A leader is then elected in a
 // new term.
-func TestFailedTransferEndsTheOffice(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestFailedTransferEndsLeadership(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -404,15 +404,15 @@ func TestFailedTransferEndsTheOffice(t *testing.T) {
 		}
 		net.Heal()
 		wait(t, "a leader of another term", func() bool {
-			return slices.ContainsFunc(all, func(b *bench) bool { now, ok := b.g.Term(); return ok && now != term })
+			return slices.ContainsFunc(all, func(b *testReplica) bool { now, ok := b.g.Term(); return ok && now != term })
 		})
 	})
 }
 
 // After a snapshot is installed over a longer log, Raft assumes that the deleted entries exist and would
 // reject every append (hashicorp/raft#697).
-func TestInstallOverLongerLog(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestReplicaRecoversFromSnapshotOverLongerLog(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.o.TrailingBytes = 1
 			var err error
@@ -467,7 +467,7 @@ func TestInstallOverLongerLog(t *testing.T) {
 
 // A replica whose log has silently lost its end does not vote (PROTOCOL 7).
 func TestLostTailDoesNotVote(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*bench) {
+	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		b := all[0]
 		b.run()
 		leader(t, all)
@@ -479,7 +479,7 @@ func TestLostTailDoesNotVote(t *testing.T) {
 		time.Sleep(time.Second) // the high-water mark follows within 100 ms
 		fs := b.fs.CrashClone(vfs.CrashCloneCfg{})
 		b.end()
-		lost := newBench(t, net, "n1", []string{"n1"}, fs)
+		lost := newInitialMember(t, net, "n1", []string{"n1"}, fs)
 		last, _ := lost.o.Entries.Tail()
 		if err := lost.o.Entries.DeleteRange(last-2, last); err != nil { // bypass the journal, as corruption would
 			t.Fatal(err)
@@ -495,7 +495,7 @@ func TestLostTailDoesNotVote(t *testing.T) {
 
 // A state that is behind its snapshot has lost data, so the replica stops as damaged.
 func TestLostStateDoesNotStart(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*bench) {
+	inBubble(t, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		b := all[0]
 		b.run()
 		leader(t, all)
@@ -503,12 +503,12 @@ func TestLostStateDoesNotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.end() // takes a snapshot
-		empty := newBench(t, net, "n1", []string{"n1"}, vfs.NewCrashableMem())
+		empty := newInitialMember(t, net, "n1", []string{"n1"}, vfs.NewCrashableMem())
 		empty.end()
 		if ok, err := vfs.Clone(b.fs, empty.fs, "d/snapshots", "d/snapshots"); !ok || err != nil {
 			t.Fatalf("Clone() = %t, %v, want true, nil", ok, err)
 		}
-		lost := newBench(t, net, "n1", []string{"n1"}, empty.fs)
+		lost := newInitialMember(t, net, "n1", []string{"n1"}, empty.fs)
 		lost.run()
 		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().Stopped, "the state ends at") })
 		if err := lost.g.Err(); !errors.Is(err, store.ErrDamaged) {
@@ -519,8 +519,8 @@ func TestLostStateDoesNotStart(t *testing.T) {
 }
 
 // Bootstrap completes an interrupted attempt, and leaves a completed one unchanged.
-func TestBootstrapTwice(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestBootstrapIsIdempotentAndResumable(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		b := all[0]
 		if err := Bootstrap(b.o, []raft.Server{{ID: "other/i", Address: "other/i"}}); err != nil {
 			t.Fatal(err)

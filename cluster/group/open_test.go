@@ -14,13 +14,13 @@ import (
 	"quorumta/internal/test/sim"
 )
 
-func (b *bench) journal() *journal.Journal {
+func (b *testReplica) journal() *journal.Journal {
 	return &journal.Journal{Log: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
 		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
 }
 
 // fill appends entries of a term up to last.
-func (b *bench) fill(term, last uint64) {
+func (b *testReplica) fill(term, last uint64) {
 	b.t.Helper()
 	tail, _ := b.o.Entries.Tail()
 	var logs []*raft.Log
@@ -34,7 +34,7 @@ func (b *bench) fill(term, last uint64) {
 }
 
 // label creates a metadata-only snapshot at index and term.
-func (b *bench) label(index, term uint64) {
+func (b *testReplica) label(index, term uint64) {
 	b.t.Helper()
 	sink, err := b.o.Snapshots.Create(1, index, term, raft.Configuration{}, 1, nil)
 	if err == nil {
@@ -45,14 +45,14 @@ func (b *bench) label(index, term uint64) {
 	}
 }
 
-func one(t *testing.T, f func(t *testing.T, b *bench)) {
+func withSingleReplica(t *testing.T, f func(t *testing.T, b *testReplica)) {
 	t.Helper()
-	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*bench) { f(t, all[0]) })
+	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) { f(t, all[0]) })
 }
 
 // A follower caches the entries that it has not applied yet, and reads older ones from disk.
-func TestAFollowerUncachesWhatIsFolded(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestFollowerUncachesAppliedEntries(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 5)
 		cached := func(index uint64) bool { // reads of a cached entry share memory
 			var first, second raft.Log
@@ -71,8 +71,8 @@ func TestAFollowerUncachesWhatIsFolded(t *testing.T) {
 
 // Every legitimate truncation lowers the high-water mark first, so that a power loss before the next append
 // does not look like data loss (PROTOCOL 7).
-func TestShorteningLowersTheMark(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestTruncationLowersHighWaterMark(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
 		if at := journal.MarkOf(b.o.Mark); at != (journal.Position{Term: 1, Index: 59}) {
 			t.Fatalf("mark = %v, want entry 59", at)
@@ -102,12 +102,12 @@ func TestShorteningLowersTheMark(t *testing.T) {
 
 // Installing a snapshot reopens the replica if the log extends beyond it or has a different entry there,
 // because Raft would rely on the deleted entries.
-func TestInstallsThatReopen(t *testing.T) {
+func TestSnapshotOverConflictingLogReopens(t *testing.T) {
 	for _, c := range []struct {
 		label, term uint64
 		reopens     bool
 	}{{50, 1, true}, {58, 2, true}, {59, 2, true}, {59, 1, false}, {60, 1, false}, {60, 2, false}} {
-		one(t, func(t *testing.T, b *bench) {
+		withSingleReplica(t, func(t *testing.T, b *testReplica) {
 			b.fill(1, 59)
 			b.label(c.label, c.term)
 			j, reopens := b.journal(), false
@@ -123,8 +123,8 @@ func TestInstallsThatReopen(t *testing.T) {
 }
 
 // Compaction retains the entry at the snapshot's index, which shows that the log continues from the snapshot.
-func TestCuttingKeepsTheEntryAtTheLabel(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestCompactionKeepsEntryAtSnapshotIndex(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
 		b.label(23, 1)
 		if err := b.journal().DeleteRange(1, 23); err != nil {
@@ -143,12 +143,12 @@ func TestCuttingKeepsTheEntryAtTheLabel(t *testing.T) {
 }
 
 // A log that disagrees with the snapshot is deleted completely (PROTOCOL 6).
-func TestForeignLogIsDropped(t *testing.T) {
+func TestDivergedLogIsDropped(t *testing.T) {
 	for _, c := range []struct {
 		label, term uint64
 		kept        bool
 	}{{23, 1, true}, {23, 2, false}, {80, 2, false}} {
-		one(t, func(t *testing.T, b *bench) {
+		withSingleReplica(t, func(t *testing.T, b *testReplica) {
 			b.fill(1, 59)
 			b.label(c.label, c.term)
 			if _, err := b.g.prepare(); err != nil {
@@ -165,8 +165,8 @@ func TestForeignLogIsDropped(t *testing.T) {
 }
 
 // A leader with a slow disk must step down, unless most disks are slow.
-func TestSilentWhileSlow(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestSlowDiskForcesStepDownUnlessExcused(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		excused := false
 		b.g.o.Excused = func() bool { return excused }
 		b.disk.begin()
@@ -191,8 +191,8 @@ func TestSilentWhileSlow(t *testing.T) {
 }
 
 // A group that is not running returns ErrNotLeader.
-func TestClosedGroup(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestClosedGroupReturnsErrNotLeader(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		if _, err := b.g.Propose(context.Background(), 1, []byte("a")); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("Propose() = %v, want ErrNotLeader", err)
 		}
@@ -213,8 +213,8 @@ func TestClosedGroup(t *testing.T) {
 
 // Leadership may be lost while a replica closes. Raft's main loop, which the final snapshot needs, must not
 // block on that notification.
-func TestClosingReadsWhoLeads(t *testing.T) {
-	inBubble(t, 2, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestCloseDrainsLeadershipNotifications(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		all[1].passive = true
 		all[1].run()
 		ctx, closePort := context.WithCancel(t.Context())
@@ -255,7 +255,7 @@ func TestClosingReadsWhoLeads(t *testing.T) {
 // An entry committed after the node's store has failed is not acknowledged, because it may not have been
 // applied here.
 func TestNothingIsAcknowledgedOnAFailedStore(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		var failed atomic.Bool
 		b.o.Failed = func() error {
 			if failed.Load() {
@@ -268,7 +268,7 @@ func TestNothingIsAcknowledgedOnAFailedStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.run()
-		leader(t, []*bench{b})
+		leader(t, []*testReplica{b})
 		if err := b.put("1"); err != nil {
 			t.Fatal(err)
 		}

@@ -17,10 +17,10 @@ import (
 
 // After a barrier, which the FSM never sees, a snapshot's index exceeds the applied index, which is therefore
 // raised first (PROTOCOL 1).
-func TestSnapshotBehindABarrier(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestSnapshotAfterBarrierRaisesAppliedIndex(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.run()
-		leader(t, []*bench{b})
+		leader(t, []*testReplica{b})
 		if err := b.put("a"); err != nil {
 			t.Fatal(err)
 		}
@@ -46,8 +46,8 @@ func TestSnapshotBehindABarrier(t *testing.T) {
 }
 
 // A state that is behind its snapshot is never sent to another replica (PROTOCOL 5).
-func TestStreamBehindItsLabelIsRefused(t *testing.T) {
-	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestStateBehindItsSnapshotIsNotSent(t *testing.T) {
+	inBubble(t, 2, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		b, ahead := all[0], all[1]
 		b.label(20, 1)
 		labels, err := b.o.Snapshots.List()
@@ -96,8 +96,8 @@ func TestRaftSettings(t *testing.T) {
 
 // A leader that depends on one follower tolerates its silence for longer than the library's default of 500 ms
 // (PROTOCOL 27).
-func TestLeaderBearsAShortSilence(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestLeaderToleratesShortSilence(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -125,8 +125,8 @@ func TestLeaderBearsAShortSilence(t *testing.T) {
 
 // A leader that was paused for almost a second regains leadership, because its followers are still waiting for
 // it.
-func TestAPausedLeaderLeadsOn(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestPausedLeaderRegainsLeadership(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // Raft's errors about a restarting member are logged at debug level. Other errors remain warnings.
-func TestARestartIsNoWarning(t *testing.T) {
+func TestPeerRestartLogsNoWarning(t *testing.T) {
 	var out bytes.Buffer
 	log := newRaftLogger(slog.New(slog.NewTextHandler(&out, nil)))
 	for _, err := range []error{

@@ -20,7 +20,7 @@ import (
 )
 
 // stallInjector blocks disk writes between begin and end.
-type hang struct {
+type stallInjector struct {
 	now atomic.Pointer[chan struct{}]
 	// unread is how many attempts to open a snapshot's data fail.
 	unread atomic.Int32
@@ -28,9 +28,9 @@ type hang struct {
 	reads atomic.Bool
 }
 
-var _ errorfs.Injector = (*hang)(nil)
+var _ errorfs.Injector = (*stallInjector)(nil)
 
-func (h *hang) MaybeError(op errorfs.Op) error {
+func (h *stallInjector) MaybeError(op errorfs.Op) error {
 	hangs := op.Kind.ReadOrWrite() == errorfs.OpIsWrite
 	if h.reads.Load() {
 		hangs = op.Kind == errorfs.OpFileReadAt && strings.HasSuffix(op.Path, ".sst")
@@ -44,23 +44,23 @@ func (h *hang) MaybeError(op errorfs.Op) error {
 	return nil
 }
 
-func (h *hang) String() string { return "hang" }
+func (h *stallInjector) String() string { return "hang" }
 
-func (h *hang) begin() {
+func (h *stallInjector) begin() {
 	waits := make(chan struct{})
 	h.now.Store(&waits)
 }
 
-func (h *hang) end() {
+func (h *stallInjector) end() {
 	if waits := h.now.Swap(nil); waits != nil {
 		close(*waits)
 	}
 }
 
 // withStableLeader runs f with three replicas whose leader has been stable for a while.
-func hung(t *testing.T, f func(t *testing.T, all []*bench, first *bench)) {
+func withStableLeader(t *testing.T, f func(t *testing.T, all []*testReplica, first *testReplica)) {
 	t.Helper()
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -77,7 +77,7 @@ func hung(t *testing.T, f func(t *testing.T, all []*bench, first *bench)) {
 }
 
 // write starts a proposal in the background and ignores its result.
-func (b *bench) write(key string) {
+func (b *testReplica) write(key string) {
 	term, _ := b.g.Term()
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -86,14 +86,14 @@ func (b *bench) write(key string) {
 	}()
 }
 
-func except(all []*bench, b *bench) []*bench {
-	return slices.DeleteFunc(slices.Clone(all), func(o *bench) bool { return o == b })
+func except(all []*testReplica, b *testReplica) []*testReplica {
+	return slices.DeleteFunc(slices.Clone(all), func(o *testReplica) bool { return o == b })
 }
 
 // A leader whose disk stalls gives up its lease and triggers an election, without waiting for a heartbeat
 // timeout (PROTOCOL 30).
-func TestHungDiskOffersTheOffice(t *testing.T) {
-	hung(t, func(t *testing.T, all []*bench, first *bench) {
+func TestLeaderWithHungDiskOffersLeadership(t *testing.T) {
+	withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 		first.disk.begin()
 		start := time.Now()
 		first.write("lost")
@@ -113,7 +113,7 @@ func TestHungDiskOffersTheOffice(t *testing.T) {
 }
 
 // A slow apply does not count as a slow disk, unless it is waiting for a read or exceeds stuckApplyAge.
-func TestWhichFoldsAreTheDisksFault(t *testing.T) {
+func TestSlowApplyCountsAsSlowDiskOnlyIfReadingOrStuck(t *testing.T) {
 	for _, c := range []struct {
 		entry string
 		after time.Duration
@@ -124,7 +124,7 @@ func TestWhichFoldsAreTheDisksFault(t *testing.T) {
 		{"stuck", stuckApplyAge + time.Second, true},
 	} {
 		t.Run(c.entry, func(t *testing.T) {
-			hung(t, func(t *testing.T, _ []*bench, first *bench) {
+			withStableLeader(t, func(t *testing.T, _ []*testReplica, first *testReplica) {
 				if err := first.store.FlushState(); err != nil {
 					t.Fatal(err)
 				}
@@ -143,8 +143,8 @@ func TestWhichFoldsAreTheDisksFault(t *testing.T) {
 }
 
 // If all disks stall, no other replica could be elected, so the leader keeps its lease.
-func TestHungDisksOfAllKeepTheOffice(t *testing.T) {
-	hung(t, func(t *testing.T, all []*bench, first *bench) {
+func TestLeaderKeepsLeaseWhenAllDisksHang(t *testing.T) {
+	withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 		term, _ := first.g.Term()
 		for _, b := range all {
 			b.disk.begin()
@@ -167,7 +167,7 @@ func TestHungDisksOfAllKeepTheOffice(t *testing.T) {
 
 // An offer for another term, or from a node that is not the leader, is rejected and changes nothing.
 func TestFalseOfferIsRefused(t *testing.T) {
-	hung(t, func(t *testing.T, all []*bench, first *bench) {
+	withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 		term, _ := first.g.Term()
 		others := except(all, first)
 		r, err := others[0].g.replica()
@@ -193,8 +193,8 @@ func TestFalseOfferIsRefused(t *testing.T) {
 }
 
 // If a leader resigns and no replica takes over, a new election follows.
-func TestOfficeThatNobodyTookIsGivenUp(t *testing.T) {
-	hung(t, func(t *testing.T, all []*bench, first *bench) {
+func TestResignationWithoutSuccessorCausesElection(t *testing.T) {
+	withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 		term, _ := first.g.Term()
 		r, err := first.g.replica()
 		if err != nil {
@@ -205,15 +205,15 @@ func TestOfficeThatNobodyTookIsGivenUp(t *testing.T) {
 			t.Errorf("Propose() after Resign() = %v, want ErrNotLeader", err)
 		}
 		wait(t, "somebody leads in another term", func() bool {
-			return slices.ContainsFunc(all, func(b *bench) bool { now, ok := b.g.Term(); return ok && now > term })
+			return slices.ContainsFunc(all, func(b *testReplica) bool { now, ok := b.g.Term(); return ok && now > term })
 		})
 	})
 }
 
 // Leadership goes to a draining replica only if no other can take it.
-func TestWhoSucceeds(t *testing.T) {
+func TestDrainingReplicaIsLastChoiceAsSuccessor(t *testing.T) {
 	for _, draining := range []int{1, 2} {
-		hung(t, func(t *testing.T, all []*bench, first *bench) {
+		withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 			others := except(all, first)
 			for _, b := range others[:draining] {
 				b.passive = true
@@ -235,9 +235,9 @@ func TestWhoSucceeds(t *testing.T) {
 // An entry that the followers have synced is neither acknowledged nor applied anywhere until the leader has
 // synced it too.
 func TestNothingIsCommittedBeforeItsLeadersSync(t *testing.T) {
-	hung(t, func(t *testing.T, all []*bench, first *bench) {
+	withStableLeader(t, func(t *testing.T, all []*testReplica, first *testReplica) {
 		tail, _ := first.o.Entries.Tail()
-		applied := map[*bench]uint64{}
+		applied := map[*testReplica]uint64{}
 		for _, b := range all {
 			applied[b], _ = b.o.State.Applied()
 		}
@@ -272,7 +272,7 @@ func TestNothingIsCommittedBeforeItsLeadersSync(t *testing.T) {
 
 // If all nodes lose power right after an acknowledgement, a majority still has the entry.
 func TestSyncedBeforeAcknowledged(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}

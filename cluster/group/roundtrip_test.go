@@ -12,20 +12,20 @@ import (
 )
 
 // setLatency delays all traffic between the replicas by oneWay.
-func apart(net *sim.Network, all []*bench, oneWay time.Duration) {
+func setLatency(net *sim.Network, all []*testReplica, oneWay time.Duration) {
 	for _, b := range all {
 		net.Delay(b.name, func(sim.Sent) time.Duration { return oneWay })
 	}
 }
 
 // Between distant nodes, an entry does not wait for earlier entries in flight.
-func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestEntriesArePipelinedOverSlowLinks(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		const oneWay = 40 * time.Millisecond
 		for _, b := range all {
 			b.run()
 		}
-		apart(net, all, oneWay)
+		setLatency(net, all, oneWay)
 		l := leader(t, all)
 		wait(t, "the way is known", func() bool { return l.g.RoundTrip() >= 2*oneWay && l.put("first") == nil })
 		time.Sleep(time.Second)
@@ -51,8 +51,8 @@ func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 
 // A follower that rejects a pipelined append catches up as soon as it accepts entries again
 // (hashicorp/raft#612).
-func TestARefusedEntryHoldsUpNothing(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+func TestRejectedAppendDoesNotStallPipeline(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		var rests [3]atomic.Bool
 		for i, b := range all {
 			b.o.Rests = rests[i].Load
@@ -63,7 +63,7 @@ func TestARefusedEntryHoldsUpNothing(t *testing.T) {
 			b.g = g
 			b.run()
 		}
-		apart(net, all, 10*time.Millisecond)
+		setLatency(net, all, 10*time.Millisecond)
 		l := leader(t, all)
 		i := (slices.Index(all, l) + 1) % 3
 		wait(t, "the way is known", func() bool { return l.g.RoundTrip() > 0 && l.put("first") == nil })

@@ -18,8 +18,8 @@ import (
 // A replica with a full disk keeps the entries that a new leader wants to replace, and replaces them when it
 // has space again.
 func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		full := map[*bench]*atomic.Bool{}
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		full := map[*testReplica]*atomic.Bool{}
 		for _, b := range all {
 			full[b] = new(atomic.Bool)
 			b.o.Rests = full[b].Load
@@ -31,7 +31,7 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 		}
 		old := leader(t, all)
 		wait(t, "the shard works", func() bool { return old.put("before") == nil })
-		others := slices.DeleteFunc(slices.Clone(all), func(b *bench) bool { return b == old })
+		others := slices.DeleteFunc(slices.Clone(all), func(b *testReplica) bool { return b == old })
 		for _, o := range others {
 			net.Cut(old.name, o.name)
 		}
@@ -59,8 +59,8 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 
 // A full disk must not stop a replica between truncating entries and storing their replacements, because Raft
 // would never recover.
-func TestReplacingIsNotCutOff(t *testing.T) {
-	one(t, func(t *testing.T, b *bench) {
+func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
+	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
 		j, full := b.journal(), true
 		j.Rests = func() bool { return full }

@@ -14,9 +14,9 @@ import (
 )
 
 // skippingMachine stores the data of a skipped entry under the key "held".
-type holding struct{ sum }
+type skippingMachine struct{ testMachine }
 
-func (*holding) Skipped(view View, batch Batch, e Entry) []Result {
+func (*skippingMachine) Skipped(view View, batch Batch, e Entry) []Result {
 	if string(e.Data) == "panic twice" {
 		panic("again")
 	}
@@ -25,10 +25,10 @@ func (*holding) Skipped(view View, batch Batch, e Entry) []Result {
 }
 
 // runWithSkipper starts the replicas with machines that can skip the entry at the index in skip.
-func poisonable(t *testing.T, all []*bench, skip *atomic.Uint64) {
+func runWithSkipper(t *testing.T, all []*testReplica, skip *atomic.Uint64) {
 	t.Helper()
 	for _, b := range all {
-		b.o.Machine = &holding{}
+		b.o.Machine = &skippingMachine{}
 		b.o.Skip = func(index uint64) bool { return index == skip.Load() }
 		b.o.Poison = KeepPoison(b.fs, "d/poison")
 		var err error
@@ -42,9 +42,9 @@ func poisonable(t *testing.T, all []*bench, skip *atomic.Uint64) {
 // A panicking entry stops the shard on every replica and is saved to a file. The shard continues once it is
 // skipped (PROTOCOL 22).
 func TestPoisonIsSkipped(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		var skip atomic.Uint64
-		poisonable(t, all, &skip)
+		runWithSkipper(t, all, &skip)
 		first := leader(t, all)
 		if err := first.put("before"); err != nil {
 			t.Fatal(err)
@@ -96,8 +96,8 @@ func TestPoisonIsSkipped(t *testing.T) {
 }
 
 // After Stop, a group reports the reason and cannot be resumed.
-func TestStopForGood(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestStopIsPermanent(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}

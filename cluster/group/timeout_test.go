@@ -11,7 +11,7 @@ import (
 )
 
 // setLatencyWithJitter delays all traffic by way, plus a random amount up to jitter.
-func distant(net *sim.Network, all []*bench, way, jitter time.Duration) {
+func setLatencyWithJitter(net *sim.Network, all []*testReplica, way, jitter time.Duration) {
 	for _, b := range all {
 		random := rand.New(rand.NewPCG(1, uint64(way)))
 		net.Delay(b.name, func(sim.Sent) time.Duration { return way + time.Duration(random.Int64N(int64(jitter)+1)) })
@@ -19,7 +19,7 @@ func distant(net *sim.Network, all []*bench, way, jitter time.Duration) {
 }
 
 // countLeaderships returns the total number of Lead calls on all replicas.
-func offices(all []*bench) (count int) {
+func countLeaderships(all []*testReplica) (count int) {
 	for _, b := range all {
 		b.machine.mu.Lock()
 		count += len(b.machine.terms)
@@ -29,7 +29,7 @@ func offices(all []*bench) (count int) {
 }
 
 // allHaveTimeout reports whether every replica has the given heartbeat timeout.
-func agreed(all []*bench, want time.Duration) bool {
+func allHaveTimeout(all []*testReplica, want time.Duration) bool {
 	for _, b := range all {
 		if b.g.Status().Heartbeat != want {
 			return false
@@ -41,13 +41,13 @@ func agreed(all []*bench, want time.Duration) bool {
 // Replicas that are 100 ms apart elect one leader and keep it, without any configuration. Their timeouts grow
 // and shrink with the round-trip time.
 func TestFarReplicasKeepTheirLeader(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		distant(net, all, 100*time.Millisecond, 10*time.Millisecond)
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		setLatencyWithJitter(net, all, 100*time.Millisecond, 10*time.Millisecond)
 		for _, b := range all {
 			b.run()
 		}
 		at := leader(t, all)
-		wait(t, "patience for 200 ms", func() bool { return agreed(all, 2*time.Second) })
+		wait(t, "patience for 200 ms", func() bool { return allHaveTimeout(all, 2*time.Second) })
 		lapsed := 0
 		for range 3000 {
 			time.Sleep(100 * time.Millisecond)
@@ -55,15 +55,15 @@ func TestFarReplicasKeepTheirLeader(t *testing.T) {
 				lapsed++
 			}
 		}
-		if n := offices(all); n != 1 || lapsed > 0 {
+		if n := countLeaderships(all); n != 1 || lapsed > 0 {
 			t.Errorf("%d leaderships in five minutes, and the lease of %s was invalid in %d of 3000 checks, want 1 and 0", n, at.name, lapsed)
 		}
 		net.Heal()
 		time.Sleep(2 * time.Minute)
-		if !agreed(all, time.Second) {
+		if !allHaveTimeout(all, time.Second) {
 			t.Error("the heartbeat timeout did not return to 1s after the latency dropped")
 		}
-		if n := offices(all); n != 1 {
+		if n := countLeaderships(all); n != 1 {
 			t.Errorf("%d leaderships, want 1", n)
 		}
 	})
@@ -71,7 +71,7 @@ func TestFarReplicasKeepTheirLeader(t *testing.T) {
 
 // No two replicas ever have a valid lease at once, whatever the changes in latency, partitions and restarts.
 func TestNoTwoLeasesRun(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}
@@ -96,7 +96,7 @@ func TestNoTwoLeasesRun(t *testing.T) {
 		random := rand.New(rand.NewPCG(7, 7))
 		most := time.Duration(0)
 		for round := range 60 {
-			distant(net, all, time.Duration(random.IntN(250))*time.Millisecond, 20*time.Millisecond)
+			setLatencyWithJitter(net, all, time.Duration(random.IntN(250))*time.Millisecond, 20*time.Millisecond)
 			time.Sleep(time.Duration(2000+random.IntN(6000)) * time.Millisecond)
 			at := leader(t, all)
 			most = max(most, at.g.Status().Heartbeat)
@@ -129,14 +129,14 @@ func TestNoTwoLeasesRun(t *testing.T) {
 }
 
 // A leader tolerates silence for 80% of the agreed timeout, not only of the initial 1 s (PROTOCOL 27).
-func TestALeaderBearsWhatWasAgreed(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		distant(net, all, 200*time.Millisecond, 0)
+func TestLeaderToleratesSilenceUpToAgreedTimeout(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		setLatencyWithJitter(net, all, 200*time.Millisecond, 0)
 		for _, b := range all {
 			b.run()
 		}
 		at := leader(t, all)
-		wait(t, "patience for 400 ms", func() bool { return agreed(all, 5*time.Second) })
+		wait(t, "patience for 400 ms", func() bool { return allHaveTimeout(all, 5*time.Second) })
 		time.Sleep(5 * time.Second)
 		for range 5 {
 			for _, b := range all {
@@ -149,10 +149,10 @@ func TestALeaderBearsWhatWasAgreed(t *testing.T) {
 				t.Error("the lease expired within 2.5s, want it to last 4s")
 			}
 			net.Heal()
-			distant(net, all, 200*time.Millisecond, 0)
+			setLatencyWithJitter(net, all, 200*time.Millisecond, 0)
 			time.Sleep(10 * time.Second)
 		}
-		if n := offices(all); n != 1 {
+		if n := countLeaderships(all); n != 1 {
 			t.Errorf("%d leaderships, want 1", n)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 )
 
 // Appends get spans only for recent entries whose proposer is sampled.
-func TestWhoseAppendsAreTraced(t *testing.T) {
+func TestOnlyRecentSampledAppendsAreTraced(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	g := &Group{o: Options{Tracer: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")}}
 	above := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})

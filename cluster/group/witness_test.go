@@ -14,10 +14,10 @@ import (
 )
 
 // withWitness runs f with a shard of two full replicas and a witness.
-func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench)) {
+func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica)) {
 	t.Helper()
-	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*bench) {
-		g := &gang{all: all}
+	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
+		g := &testPeers{all: all}
 		for i, b := range all {
 			b.o.Peers = g
 			if b.o.Applied = g.applied; i == 2 {
@@ -34,8 +34,8 @@ func withWitness(t *testing.T, f func(t *testing.T, net *sim.Network, g *gang, f
 }
 
 // applied implements Options.Applied by reading the other replica's state.
-func (g *gang) applied(id raft.ServerID) (uint64, bool) {
-	i := slices.IndexFunc(g.all, func(b *bench) bool { return b.o.Self == id })
+func (g *testPeers) applied(id raft.ServerID) (uint64, bool) {
+	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
 	if g.all[i].store == nil {
 		return 0, false
 	}
@@ -47,7 +47,7 @@ func (g *gang) applied(id raft.ServerID) (uint64, bool) {
 // brings the other replica up to date and transfers leadership (PROTOCOL 48).
 func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 	for _, killed := range []bool{true, false} { // false means partitioned
-		withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
+		withWitness(t, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
 			first := leader(t, full)
 			other := except(full, first)[0]
 			if err := first.put("a"); err != nil {
@@ -70,7 +70,7 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 				net.Cut(first.name, w.name)
 			}
 			start := time.Now()
-			if now := leader(t, []*bench{other, w}); now != other {
+			if now := leader(t, []*testReplica{other, w}); now != other {
 				t.Fatal("the witness became the active leader")
 			}
 			took := time.Since(start)
@@ -94,7 +94,7 @@ func TestAWitnessKeepsWhatTheDeadLeaderAcknowledged(t *testing.T) {
 
 // A transfer to a dead replica never completes (hashicorp/raft#696). Raft then leaks a goroutine, which
 // synctest forbids, so only the watchdog is tested.
-func TestAHandoverThatIsStuckIsGivenUp(t *testing.T) {
+func TestWatchdogDetectsStuckTransfer(t *testing.T) {
 	synctest.Test(t, func(*testing.T) {
 		busy := fmt.Errorf("transfer: %w", raft.ErrLeadershipTransferInProgress)
 		j := transferWatchdog{time.Now()}
@@ -110,7 +110,7 @@ func TestAHandoverThatIsStuckIsGivenUp(t *testing.T) {
 	})
 }
 
-func keys(b *bench) (all []string) {
+func keys(b *testReplica) (all []string) {
 	v := b.g.View()
 	defer v.Close()
 	v.Scan(nil, nil, func(key, _ []byte) bool {
@@ -121,8 +121,8 @@ func keys(b *bench) (all []string) {
 }
 
 // If a full replica is up to date, it replaces a dead leader, and the witness never leads.
-func TestAWitnessLeavesTheLeadToOthers(t *testing.T) {
-	withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
+func TestWitnessLetsUpToDateReplicaLead(t *testing.T) {
+	withWitness(t, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
 		first := leader(t, full)
 		if err := first.put("a"); err != nil {
 			t.Fatal(err)
@@ -161,10 +161,10 @@ func TestAWitnessLeavesTheLeadToOthers(t *testing.T) {
 
 // A witness retains the entries that other replicas lack, up to its size limit, and compacts the rest.
 func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
-	withWitness(t, func(t *testing.T, net *sim.Network, g *gang, full []*bench, w *bench) {
+	withWitness(t, func(t *testing.T, net *sim.Network, g *testPeers, full []*testReplica, w *testReplica) {
 		first := leader(t, full)
 		other := except(full, first)[0]
-		cut := func(b *bench) uint64 {
+		cut := func(b *testReplica) uint64 {
 			r, err := b.g.replica()
 			if err != nil {
 				t.Fatal(err)

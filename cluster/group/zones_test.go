@@ -11,8 +11,8 @@ import (
 )
 
 // A proposal may return before Raft counts it as applied. Afar must wait for that entry too.
-func TestOthersHaveWhatTheStateHas(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*bench) {
+func TestAfarWaitsForEverythingInTheState(t *testing.T) {
+	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		for _, b := range all {
 			b.run()
 		}

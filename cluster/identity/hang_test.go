@@ -7,12 +7,12 @@ import (
 )
 
 // blockingFS is a file system whose Create blocks until let is closed.
-type hanging struct {
+type blockingFS struct {
 	vfs.FS
 	came, let chan struct{}
 }
 
-func (h hanging) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (h blockingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	h.came <- struct{}{}
 	<-h.let
 	return h.FS.Create(name, c)
@@ -21,9 +21,9 @@ func (h hanging) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) 
 // Readers neither wait for a stalled disk nor see changes that are not durable yet.
 func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 	mem := vfs.NewMem()
-	opened(t, owner(mem))
-	disk := hanging{mem, make(chan struct{}), make(chan struct{})}
-	p := opened(t, owner(disk))
+	mustOpen(t, owner(mem))
+	disk := blockingFS{mem, make(chan struct{}), make(chan struct{})}
+	p := mustOpen(t, owner(disk))
 	set := make(chan error)
 	go func() { set <- p.Set(Held, 1) }()
 	<-disk.came

@@ -14,7 +14,7 @@ func owner(files vfs.FS) Owner {
 	return Owner{FS: files, Dir: "data", Name: "n1", Cluster: "c1", Incarnation: "i1"}
 }
 
-func opened(t *testing.T, o Owner) *Identity {
+func mustOpen(t *testing.T, o Owner) *Identity {
 	t.Helper()
 	p, err := Open(o)
 	if err != nil {
@@ -55,7 +55,7 @@ func read(t *testing.T, files vfs.FS, path string) []byte {
 
 func TestStagesSurviveALossOfPower(t *testing.T) {
 	files := vfs.NewCrashableMem()
-	p := opened(t, owner(files))
+	p := mustOpen(t, owner(files))
 	if !p.Fresh() || p.RaftID() != "n1/i1" {
 		t.Errorf("Fresh() = %v, RaftID() = %s, want true, n1/i1", p.Fresh(), p.RaftID())
 	}
@@ -69,7 +69,7 @@ func TestStagesSurviveALossOfPower(t *testing.T) {
 	}
 	again := owner(files.CrashClone(vfs.CrashCloneCfg{}))
 	again.Cluster, again.Incarnation = "", "" // the first-start data has been consumed
-	q := opened(t, again)
+	q := mustOpen(t, again)
 	if q.Fresh() || q.Cluster() != "c1" || q.RaftID() != "n1/i1" || !maps.Equal(q.id.Replicas, p.id.Replicas) {
 		t.Errorf("identity after the crash = %+v, want it unchanged", q.id)
 	}
@@ -87,7 +87,7 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, files, "data/id", []byte(`{"cluster":"c1","node":"n1","incarnation":"i1","shards":2,"founded":true}`))
-	p := opened(t, owner(files))
+	p := mustOpen(t, owner(files))
 	if !p.Old() || p.Stage(1) != Held || p.Stage(2) != Held || p.Stage(0) != None {
 		t.Errorf("identity = %+v, want an old one with shards 1 and 2 held", p.id)
 	}
@@ -96,7 +96,7 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 // Every flipped byte and every truncation of the files is detected.
 func TestDamagedIdentitiesAreRefused(t *testing.T) {
 	files := vfs.NewMem()
-	p := opened(t, owner(files))
+	p := mustOpen(t, owner(files))
 	if err := p.Set(Held, 1, 2); err != nil {
 		t.Fatal(err)
 	}
@@ -127,9 +127,9 @@ func flipped(text []byte, i int) []byte {
 	return text
 }
 
-func TestWhoseDirectory(t *testing.T) {
+func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	files := vfs.NewMem()
-	opened(t, owner(files))
+	mustOpen(t, owner(files))
 	for _, c := range []struct {
 		change func(*Owner)
 		says   string

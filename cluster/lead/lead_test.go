@@ -16,7 +16,7 @@ import (
 )
 
 // fixture is a Mover on n1, with fake groups and reports from the other nodes.
-type scene struct {
+type fixture struct {
 	ctx     context.Context // canceled when the test function returns
 	reports map[string]*peers.Report
 	groups  map[uint16]*lead.Group
@@ -28,26 +28,26 @@ type scene struct {
 	mover   *lead.Mover
 }
 
-func (s *scene) All() (all []lead.Group) {
+func (s *fixture) All() (all []lead.Group) {
 	for _, shard := range slices.Sorted(maps.Keys(s.groups)) {
 		all = append(all, *s.groups[shard])
 	}
 	return all
 }
 
-func (s *scene) Get(shard uint16) (lead.Group, error) { return *s.groups[shard], nil }
+func (s *fixture) Get(shard uint16) (lead.Group, error) { return *s.groups[shard], nil }
 
-func (s *scene) Transfer(_ context.Context, shard uint16, id string) error {
+func (s *fixture) Transfer(_ context.Context, shard uint16, id string) error {
 	s.groups[shard].Leads = false
 	s.moved = append(s.moved, fmt.Sprint(shard, " ", id))
 	return nil
 }
 
 // withMover runs f after n2 and n3 have been responsive for a while. n1 leads the given shards.
-func play(t *testing.T, shards []uint16, f func(s *scene)) {
+func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &scene{reports: map[string]*peers.Report{}, groups: map[uint16]*lead.Group{}, prefer: map[uint16]string{}}
+		s := &fixture{reports: map[string]*peers.Report{}, groups: map[uint16]*lead.Group{}, prefer: map[uint16]string{}}
 		for _, name := range []string{"n2", "n3"} {
 			s.reports[name] = &peers.Report{Boot: 1, Incarnation: "i", Shards: map[uint16]peers.Replica{}}
 		}
@@ -83,8 +83,8 @@ func play(t *testing.T, shards []uint16, f func(s *scene)) {
 }
 
 // A draining node spreads its shards evenly before the others' reports catch up, and avoids a leaving member.
-func TestDrainSpreadsTheLeads(t *testing.T) {
-	play(t, []uint16{1, 2, 3, 4}, func(s *scene) {
+func TestDrainSpreadsLeadershipEvenly(t *testing.T) {
+	withMover(t, []uint16{1, 2, 3, 4}, func(s *fixture) {
 		if err := s.mover.Drain(s.ctx); err != nil {
 			t.Error(err)
 		}
@@ -95,7 +95,7 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 			t.Errorf("Drain() sent the cooldown notices %v, want none", s.noticed)
 		}
 	})
-	play(t, []uint16{1, 2}, func(s *scene) {
+	withMover(t, []uint16{1, 2}, func(s *fixture) {
 		s.leaving = "n2"
 		if err := s.mover.Drain(s.ctx); err != nil {
 			t.Error(err)
@@ -104,7 +104,7 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 			t.Errorf("with n2 leaving moved %v, want %v", s.moved, want)
 		}
 	})
-	play(t, []uint16{1, 2}, func(s *scene) {
+	withMover(t, []uint16{1, 2}, func(s *fixture) {
 		s.prefer[1], s.prefer[2] = "n3", "n3"
 		if err := s.mover.Drain(s.ctx); err != nil {
 			t.Error(err)
@@ -113,7 +113,7 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 			t.Errorf("with preferred leaders moved %v, want %v", s.moved, want)
 		}
 	})
-	play(t, []uint16{1}, func(s *scene) {
+	withMover(t, []uint16{1}, func(s *fixture) {
 		s.leaving = "n2"
 		s.reports["n3"] = nil
 		time.Sleep(3 * time.Second)
@@ -124,8 +124,8 @@ func TestDrainSpreadsTheLeads(t *testing.T) {
 }
 
 // Drain fails if the other voters are down, but succeeds for a single-voter group.
-func TestNobodyElseToLead(t *testing.T) {
-	play(t, []uint16{1}, func(s *scene) {
+func TestDrainFailsOnlyIfOtherVotersAreDown(t *testing.T) {
+	withMover(t, []uint16{1}, func(s *fixture) {
 		s.reports["n2"], s.reports["n3"] = nil, nil
 		time.Sleep(time.Minute)
 		if err := s.mover.Drain(s.ctx); err == nil {
@@ -139,8 +139,8 @@ func TestNobodyElseToLead(t *testing.T) {
 }
 
 // A node that is low on disk space gives up leadership and receives none.
-func TestWhoHasNoDiskLeadsNothing(t *testing.T) {
-	play(t, []uint16{1, 2}, func(s *scene) {
+func TestNodeLowOnSpaceLeadsNothing(t *testing.T) {
+	withMover(t, []uint16{1, 2}, func(s *fixture) {
 		s.reports["n2"].Low = true
 		time.Sleep(time.Second)
 		s.prefer[1], s.prefer[2] = "n1", "n2"
@@ -159,8 +159,8 @@ func TestWhoHasNoDiskLeadsNothing(t *testing.T) {
 
 // Leadership stays for a minute after an announced transfer. After a failover or drain, which are not
 // announced, it moves to the preferred node at once.
-func TestALeadStaysWhereItWasPut(t *testing.T) {
-	play(t, []uint16{1, 2}, func(s *scene) {
+func TestPlannedTransferStartsCooldown(t *testing.T) {
+	withMover(t, []uint16{1, 2}, func(s *fixture) {
 		s.prefer[1], s.prefer[2] = "n2", "n3"
 		if _, err := s.mover.Notice(s.ctx, 1); err != nil {
 			t.Fatal(err)

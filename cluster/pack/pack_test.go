@@ -40,7 +40,7 @@ func TestMailShrinks(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotShrinkStaysAsItIs(t *testing.T) {
+func TestIncompressibleDataIsNotPacked(t *testing.T) {
 	p := New()
 	for what, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
 		if packed, ok := p.Pack([]byte("before"), b); ok || string(packed) != "before" {
@@ -50,7 +50,7 @@ func TestWhatDoesNotShrinkStaysAsItIs(t *testing.T) {
 }
 
 // A decompression bomb cannot expand beyond the given size.
-func TestNoMoreIsUnpackedThanWasSaid(t *testing.T) {
+func TestUnpackNeverExceedsGivenSize(t *testing.T) {
 	p := New()
 	bomb, ok := p.Pack(nil, make([]byte, 64<<20))
 	if !ok {

@@ -7,7 +7,7 @@ import (
 )
 
 // A configuration is written as a list of names, with non-voters in parentheses.
-func TestNext(t *testing.T) {
+func TestNextChoosesOneSafeStep(t *testing.T) {
 	for _, c := range []struct {
 		name            string
 		servers, wanted string

@@ -120,7 +120,7 @@ var (
 
 // A replica is deleted only on a confirmation requested after it was closed, because an open replica may have
 // become a voter again.
-func TestAReplicaIsClosedBeforeItIsGivenUp(t *testing.T) {
+func TestReplicaIsClosedBeforeReleaseIsConfirmed(t *testing.T) {
 	n := newNode(t)
 	n.want(n.act(theirs), "ask 1")
 	n.answers = []bool{true, false}
@@ -137,7 +137,7 @@ func TestAReplicaIsClosedBeforeItIsGivenUp(t *testing.T) {
 }
 
 // An interrupted deletion is completed, even if the map has reassigned the shard.
-func TestADeletionIsFinished(t *testing.T) {
+func TestInterruptedDeletionIsCompleted(t *testing.T) {
 	n := newNode(t)
 	delete(n.open, 1)
 	if err := n.identity.Set(identity.Dropping, 1); err != nil {
@@ -151,7 +151,7 @@ func TestADeletionIsFinished(t *testing.T) {
 }
 
 // A replica is reopened once for each seal.
-func TestASealedShardIsOpenedAnew(t *testing.T) {
+func TestSealedShardIsReopenedOnce(t *testing.T) {
 	n := newNode(t)
 	s := ours
 	for _, s.Sealed = range []uint64{5, 8} {
@@ -165,7 +165,7 @@ func TestASealedShardIsOpenedAnew(t *testing.T) {
 }
 
 // A replica is rebuilt if it stopped because of damage, but not for any other reason.
-func TestWhatIsDamagedIsMadeAnew(t *testing.T) {
+func TestOnlyDamagedReplicasAreRebuilt(t *testing.T) {
 	n := newNode(t)
 	n.open[1].why = errors.New("the fold panicked")
 	n.want(n.act(ours))
@@ -181,7 +181,7 @@ func TestWhatIsDamagedIsMadeAnew(t *testing.T) {
 }
 
 // A stopped replica resumes when the entry that stopped it is skipped.
-func TestAReplicaResumes(t *testing.T) {
+func TestReplicaResumesWhenItsEntryIsSkipped(t *testing.T) {
 	n := newNode(t)
 	r := n.open[1]
 	r.why, r.poison = errors.New("the fold panicked"), 7

@@ -7,7 +7,7 @@ import (
 	"quorumta/cluster/survey"
 )
 
-func TestDifferences(t *testing.T) {
+func TestDifferencesIgnoreDeadAndOlderMembers(t *testing.T) {
 	has := func(name, acknowledge string) survey.Node {
 		return survey.Node{Name: name, Alive: true, Alike: map[string]string{"cluster.acknowledge": acknowledge, "cluster.heartbeat": "2s"}}
 	}

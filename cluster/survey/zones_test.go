@@ -9,7 +9,7 @@ import (
 )
 
 // The cluster has two data centers with two nodes each, a fifth node elsewhere, and one without a zone.
-func TestWhatTheLossOfAZoneCosts(t *testing.T) {
+func TestZonesReportsEffectOfLosingEachZone(t *testing.T) {
 	var members []control.Member
 	for i, zone := range []string{"a", "a", "b", "b", "w", ""} {
 		members = append(members, control.Member{Name: fmt.Sprint("n", i+1), Zone: zone})

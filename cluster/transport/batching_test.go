@@ -16,7 +16,7 @@ type inZone struct {
 func (z inZone) Zone(string) string { return z.name }
 
 // A follower gets a pause only if it is neither needed for the quorum nor behind.
-func TestASpareFollowerGetsEntriesTogether(t *testing.T) {
+func TestUnneededFollowerGetsBatchedEntries(t *testing.T) {
 	for name, x := range map[string]struct {
 		entries, bytes int
 		committed      uint64
@@ -30,7 +30,7 @@ func TestASpareFollowerGetsEntriesTogether(t *testing.T) {
 		"large entries": {entries: 2, bytes: batchBytes / 2, committed: 100},
 		"refused":       {entries: 2, committed: 12, refused: true},
 	} {
-		join(t, func(from, to *Transport) {
+		withPair(t, func(from, to *Transport) {
 			from.o.Committed = func() uint64 { return x.committed }
 			args := probe(5)
 			args.PrevLogEntry = 10

@@ -13,7 +13,7 @@ import (
 // A leadership offer reaches Raft as a TimeoutNow, unless its term is over or a later leader has made contact,
 // whose lease relies on the voters.
 func TestCampaignIsForOneTerm(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		taken := make(chan raft.RPC, 1)
 		take := func() { rpc := <-to.Consumer(); rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil); taken <- rpc }
 		if err := to.Campaign(context.Background(), 4); !errors.Is(err, ErrLate) {
@@ -48,8 +48,8 @@ func TestCampaignIsForOneTerm(t *testing.T) {
 }
 
 // A TimeoutNow from the leader permits the transfer flag in the next term.
-func TestTransferHasThePrivilege(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestTimeoutNowGrantsTransferFlag(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		go func() { rpc := <-to.Consumer(); rpc.Respond(&raft.TimeoutNowResponse{}, nil) }()
 		header := raft.RPCHeader{ProtocolVersion: 3, Addr: []byte("n1/i")}
 		if err := from.TimeoutNow("n2/i", "n2/i", &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{}); err != nil {
@@ -63,8 +63,8 @@ func TestTransferHasThePrivilege(t *testing.T) {
 }
 
 // A leader that has resigned has no lease, and sends nothing more in its term.
-func TestResigning(t *testing.T) {
-	join(t, func(from, _ *Transport) {
+func TestResignEndsLeaseAndStopsSending(t *testing.T) {
+	withPair(t, func(from, _ *Transport) {
 		from.o.Lease.confirm(5, "n2/i", time.Now())
 		if !from.o.Lease.Runs(5, time.Now()) {
 			t.Fatal("the lease is invalid before Resign()")

@@ -8,7 +8,7 @@ import (
 )
 
 // A repeated failure is delayed until a retry is worthwhile or no longer needed.
-func TestAppendsToASilentPeerAreHeld(t *testing.T) {
+func TestRepeatedAppendFailureIsDelayed(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		end  func(c *contacts, removed *atomic.Bool, done chan struct{})

@@ -11,7 +11,7 @@ import (
 )
 
 // sampleAppend returns an append that uses every field.
-func full() *raft.AppendEntriesRequest {
+func sampleAppend() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1/i"), Addr: []byte("n1/i")},
 		Term:      5, PrevLogEntry: 9, PrevLogTerm: 4, LeaderCommitIndex: 8,
@@ -40,15 +40,15 @@ func readRequest(b []byte) (*raft.AppendEntriesRequest, error) {
 	return decodeRequest(frame)
 }
 
-func TestAppendsArriveAsTheyWere(t *testing.T) {
-	for _, want := range []*raft.AppendEntriesRequest{full(), heartbeat(5), {}} {
+func TestRequestEncodingRoundTrips(t *testing.T) {
+	for _, want := range []*raft.AppendEntriesRequest{sampleAppend(), heartbeat(5), {}} {
 		if got, err := readRequest(frameOf(want)); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("the request %+v was decoded as %+v, %v", want, got, err)
 		}
 	}
 }
 
-func TestAnswersArriveAsTheyWere(t *testing.T) {
+func TestResponseEncodingRoundTrips(t *testing.T) {
 	header := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2/i"), Addr: []byte("n2/i")}
 	for _, want := range []raft.RPCResponse{
 		{Response: &raft.AppendEntriesResponse{RPCHeader: header, Term: 5, LastLog: 12, Success: true}},
@@ -71,8 +71,8 @@ func TestAnswersArriveAsTheyWere(t *testing.T) {
 }
 
 // Truncated and overlong frames are rejected.
-func TestMalformedAppends(t *testing.T) {
-	whole := frameOf(full())
+func TestMalformedAppendsAreRejected(t *testing.T) {
+	whole := frameOf(sampleAppend())
 	for n := range whole {
 		if _, err := readRequest(whole[:n]); err == nil {
 			t.Errorf("decoding %d of %d bytes succeeded, want an error", n, len(whole))
@@ -94,7 +94,7 @@ func TestMalformedAppends(t *testing.T) {
 
 // Any frame that decodes survives a round trip.
 func FuzzRequest(f *testing.F) {
-	f.Add(frameOf(full())[4:])
+	f.Add(frameOf(sampleAppend())[4:])
 	f.Add(frameOf(heartbeat(5))[4:])
 	f.Add([]byte{3, 0, 0, 1, 1, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f})
 	f.Fuzz(func(t *testing.T, frame []byte) {

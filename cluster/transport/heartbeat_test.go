@@ -10,7 +10,7 @@ import (
 )
 
 // respondAfter acknowledges each request after the delay that after returns; 0 means never.
-func follow(w *Transport, after func(beat int) time.Duration) {
+func respondAfter(w *Transport, after func(beat int) time.Duration) {
 	for beat := 0; ; beat++ {
 		select {
 		case rpc := <-w.Consumer():
@@ -25,9 +25,9 @@ func follow(w *Transport, after func(beat int) time.Duration) {
 
 // A heartbeat that is stuck on its connection, as after a lost segment, does not block the next, which uses
 // another connection and renews the lease.
-func TestAHeartbeatWaitsForNoOther(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		go follow(to, func(beat int) time.Duration { return []time.Duration{0, time.Millisecond}[beat] })
+func TestStuckHeartbeatDoesNotBlockTheNext(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		go respondAfter(to, func(beat int) time.Duration { return []time.Duration{0, time.Millisecond}[beat] })
 		start := time.Now()
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
@@ -42,10 +42,10 @@ func TestAHeartbeatWaitsForNoOther(t *testing.T) {
 }
 
 // A leader that has resigned does not repeat an unacknowledged heartbeat.
-func TestAMuteLeaderRepeatsNoHeartbeat(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestResignedLeaderRepeatsNoHeartbeat(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		var beats atomic.Int32
-		go follow(to, func(int) time.Duration { beats.Add(1); return 0 })
+		go respondAfter(to, func(int) time.Duration { beats.Add(1); return 0 })
 		time.AfterFunc(300*time.Millisecond, func() { from.Resign(5) })
 		err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{})
 		if got := beats.Load(); !errors.Is(err, errResigned) || got != 2 {
@@ -56,15 +56,15 @@ func TestAMuteLeaderRepeatsNoHeartbeat(t *testing.T) {
 
 // If followers use a longer timeout than Raft's fixed lease, contact is reported to Raft for exactly the
 // difference.
-func TestRaftIsToldOfPatience(t *testing.T) {
+func TestContactIsReportedForExtendedTimeout(t *testing.T) {
 	for patience, want := range map[time.Duration]time.Duration{
 		time.Second:     0,
 		2 * time.Second: 800 * time.Millisecond,
 		5 * time.Second: 3200 * time.Millisecond,
 	} {
-		join(t, func(from, to *Transport) {
+		withPair(t, func(from, to *Transport) {
 			from.o.Patience = func() time.Duration { return patience }
-			go follow(to, func(beat int) time.Duration { return 0 })
+			go respondAfter(to, func(beat int) time.Duration { return 0 })
 			start, last := time.Now(), time.Duration(0)
 			for {
 				err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{})
@@ -87,10 +87,10 @@ func TestRaftIsToldOfPatience(t *testing.T) {
 }
 
 // Distance is the minimum of the last latencies, as long as the peer responds.
-func TestDistance(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestDistanceIsMinimumOfRecentLatencies(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		took := []time.Duration{90, 40, 70, 60, 80, 65}
-		go follow(to, func(beat int) time.Duration { return took[beat] * time.Millisecond })
+		go respondAfter(to, func(beat int) time.Duration { return took[beat] * time.Millisecond })
 		for i, want := range []time.Duration{0, 0, 40, 40, 60, 60} {
 			if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); err != nil {
 				t.Fatal(err)

@@ -30,13 +30,13 @@ func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotRe
 
 // The timeout for a manifest grows with the size of its snapshot. Otherwise the snapshot would be fetched
 // again.
-func TestPatienceGrowsWithTheState(t *testing.T) {
+func TestInstallTimeoutGrowsWithSnapshotSize(t *testing.T) {
 	for _, c := range []struct {
 		size   int64
 		takes  time.Duration
 		waited bool
 	}{{1 << 30, 2 * time.Minute, true}, {1 << 20, 2 * Timeout, false}} {
-		join(t, func(from, to *Transport) {
+		withPair(t, func(from, to *Transport) {
 			go func() {
 				rpc := <-to.Consumer()
 				word, err := io.ReadAll(rpc.Reader)
@@ -57,8 +57,8 @@ func TestPatienceGrowsWithTheState(t *testing.T) {
 
 // A snapshot whose last entry the replica already has is acknowledged without reaching Raft, which would
 // discard later entries.
-func TestSnapshotThatIsHeldIsNotInstalled(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestRedundantSnapshotIsNotInstalled(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		go func() {
 			select {
 			case <-to.Consumer():

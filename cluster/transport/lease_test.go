@@ -10,7 +10,7 @@ import (
 
 // A response counts for the timeout that was agreed when the append was sent, but no longer than the leader
 // now wants. A new voter has agreed to nothing.
-func TestLeaseCountsOnWhatIsAgreed(t *testing.T) {
+func TestLeaseUsesAgreedTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := leaseOf("a", "b", "c")
 		until := func(what string, sent time.Time, want time.Duration) {

@@ -32,14 +32,14 @@ func accept(to *Transport) <-chan *raft.AppendEntriesRequest {
 
 // Older versions support only Raft's own transport. It is accepted at any time, and used until all members
 // support frames.
-func TestOldAndNewProgramsAppendToEachOther(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestFramedAndUnframedAppendsInteroperate(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		for i, framed := range []bool{false, true, false} {
 			from.o.Framed = func() bool { return framed }
 			to.o.Framed = func() bool { return !framed }
 			got := accept(to)
 			var resp raft.AppendEntriesResponse
-			if err := from.AppendEntries("n2/i", "n2/i", full(), &resp); err != nil || !resp.Success {
+			if err := from.AppendEntries("n2/i", "n2/i", sampleAppend(), &resp); err != nil || !resp.Success {
 				t.Fatalf("framed=%t: AppendEntries() = %+v, %v, want success", framed, resp, err)
 			}
 			if r := <-got; len(r.Entries) != 3 || string(r.Entries[2].Data) != "third" || string(r.Addr) != "n1/i" {
@@ -54,7 +54,7 @@ func TestOldAndNewProgramsAppendToEachOther(t *testing.T) {
 
 // Entry data arrives intact, whether it is buffered or not, and the connection is reused.
 func TestLargeEntriesArriveWhole(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		random := rand.NewChaCha8([32]byte{})
 		for _, sizes := range [][]int{{5 << 20}, {10, 1 << 20, 0, sendBuffer, 1<<20 + 1, 7}, {1}} {
 			args := heartbeat(5)
@@ -80,8 +80,8 @@ func TestLargeEntriesArriveWhole(t *testing.T) {
 }
 
 // An error from the peer's Raft is returned verbatim, and the connection is reused.
-func TestRefusalsAreTold(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestPeerErrorIsReturnedAndConnectionReused(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		go func() {
 			rpc := <-to.Consumer()
 			rpc.Respond(nil, errors.New("not today"))
@@ -95,7 +95,7 @@ func TestRefusalsAreTold(t *testing.T) {
 
 // A truncated or malformed append never reaches Raft, and closes the connection.
 func TestBrokenAppendsAreNotDelivered(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		args := heartbeat(5)
 		args.Entries = []*raft.Log{{Index: 1, Data: make([]byte, 1<<20)}}
 		whole := frameOf(args)
@@ -130,7 +130,7 @@ func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 
 // A connection is not reused after a failed exchange, because the response may still arrive.
 func TestAFailedExchangeEndsTheConnection(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		late := make(chan raft.RPC, 1)
 		go func() { late <- <-to.Consumer() }()
 		if err := from.AppendEntries("n2/i", "n2/i", probe(5), &raft.AppendEntriesResponse{}); err == nil {

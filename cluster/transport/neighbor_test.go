@@ -8,7 +8,7 @@ import (
 
 // The entry cache stays limited even if the log never stores its entries, because they are rejected, replaced
 // or compacted.
-func TestWhatIsKeptForNeighboursIsBounded(t *testing.T) {
+func TestEntryCacheIsBounded(t *testing.T) {
 	never := func(uint64, uint64) bool { return false }
 	come := func(n *entryCache, first, term uint64) {
 		var all []*raft.Log

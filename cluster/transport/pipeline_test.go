@@ -11,9 +11,9 @@ import (
 )
 
 // openPipeline makes the follower appear distant, and opens a pipeline to it.
-func away(t *testing.T, from *Transport) raft.AppendPipeline {
+func openPipeline(t *testing.T, from *Transport) raft.AppendPipeline {
 	t.Helper()
-	distant(from, 20*time.Millisecond)
+	setLatency(from, 20*time.Millisecond)
 	p, err := from.AppendEntriesPipeline("n2/i", "n2/i")
 	if err != nil {
 		t.Fatal(err)
@@ -22,7 +22,7 @@ func away(t *testing.T, from *Transport) raft.AppendPipeline {
 }
 
 // setLatency fakes heartbeat responses from the follower with latency d.
-func distant(from *Transport, d time.Duration) {
+func setLatency(from *Transport, d time.Duration) {
 	from.heartbeats.mu.Lock()
 	defer from.heartbeats.mu.Unlock()
 	from.rtts.record("n2/i", d, time.Now())
@@ -40,22 +40,22 @@ func entries(prev uint64, count, size int) *raft.AppendEntriesRequest {
 }
 
 // No pipeline is used without a measured high latency, or while older versions may be members.
-func TestNearbyAppendsAreSingle(t *testing.T) {
-	join(t, func(from, _ *Transport) {
+func TestNoPipelineForNearbyOrOlderFollowers(t *testing.T) {
+	withPair(t, func(from, _ *Transport) {
 		for _, framed := range []bool{true, false} {
 			if _, err := from.AppendEntriesPipeline("n2/i", "n2/i"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 				t.Errorf("AppendEntriesPipeline() = %v, want ErrPipelineReplicationNotSupported", err)
 			}
-			distant(from, time.Second)
+			setLatency(from, time.Second)
 			from.o.Framed = func() bool { return !framed }
 		}
 	})
 }
 
 // A nearby follower with a slow disk is not mistaken for a distant one.
-func TestASlowDiskIsNoDistance(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		go follow(to, func(int) time.Duration { return 10 * time.Millisecond })
+func TestSlowDiskDoesNotEnablePipelining(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		go respondAfter(to, func(int) time.Duration { return 10 * time.Millisecond })
 		if err := from.AppendEntries("n2/i", "n2/i", entries(0, 1, 10), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
@@ -67,9 +67,9 @@ func TestASlowDiskIsNoDistance(t *testing.T) {
 
 // Appends are sent without waiting for responses. The follower merges those that have queued up, and each gets
 // its own response.
-func TestAppendsFollowEachOther(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+func TestPipelinedAppendsAreMerged(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		defer p.Close()
 		for i := range 10 {
 			if _, err := p.AppendEntries(entries(uint64(i), 1, 10), &raft.AppendEntriesResponse{}); err != nil {
@@ -98,8 +98,8 @@ func TestAppendsFollowEachOther(t *testing.T) {
 
 // A resent append does not continue the previous one, and is not merged with it.
 func TestWhatIsSentAgainStandsAlone(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		defer p.Close()
 		for _, prev := range []uint64{0, 3, 3, 1} {
 			if _, err := p.AppendEntries(entries(prev, 3, 10), &raft.AppendEntriesResponse{}); err != nil {
@@ -121,8 +121,8 @@ func TestWhatIsSentAgainStandsAlone(t *testing.T) {
 
 // An append is not reported to Raft before its own response has arrived.
 func TestAnAnswerCountsForOneAppend(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		defer p.Close()
 		for i, answered := range []bool{true, false} {
 			if _, err := p.AppendEntries(entries(uint64(i), 1, 10), &raft.AppendEntriesResponse{}); err != nil {
@@ -153,8 +153,8 @@ func TestAFailedAppendEndsThePipeline(t *testing.T) {
 		"no answer":    func(raft.RPC) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			join(t, func(from, to *Transport) {
-				p := away(t, from)
+			withPair(t, func(from, to *Transport) {
+				p := openPipeline(t, from)
 				defer p.Close()
 				sent := make(chan error, 1)
 				go func() {
@@ -188,9 +188,9 @@ func TestAFailedAppendEndsThePipeline(t *testing.T) {
 
 // A large append is sent completely, in parts, and is reported once. Raft would not send the rest until there
 // are new entries.
-func TestALongAppendGoesInParts(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+func TestLargePipelinedAppendIsSplit(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		defer p.Close()
 		got := make(chan int, 20)
 		go func() {
@@ -223,9 +223,9 @@ func TestALongAppendGoesInParts(t *testing.T) {
 }
 
 // Closing the transport stops its pipelines. synctest detects any leak.
-func TestStopsWithAPipeline(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+func TestCloseStopsPipelines(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		if _, err := p.AppendEntries(entries(0, 1, 10), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
 		}
@@ -260,9 +260,9 @@ func TestTheShortestRoundTripCounts(t *testing.T) {
 }
 
 // An append that is waiting for the send window is not sent after this node has resigned.
-func TestNothingFollowsAResignation(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		p := away(t, from)
+func TestPipelineSendsNothingAfterResign(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		p := openPipeline(t, from)
 		defer p.Close()
 		sent := make(chan uint64, 1)
 		var tried atomic.Uint64
@@ -289,10 +289,10 @@ func TestNothingFollowsAResignation(t *testing.T) {
 }
 
 // When a follower's latency drops, the pipeline ends after all pending responses have arrived.
-func TestAPipelineEndsWhereItsFollowerIsNear(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		go follow(to, func(int) time.Duration { return time.Second })
-		p := away(t, from)
+func TestPipelineEndsWhenLatencyDrops(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		go respondAfter(to, func(int) time.Duration { return time.Second })
+		p := openPipeline(t, from)
 		defer p.Close()
 		if _, err := p.AppendEntries(entries(0, 1, 10), &raft.AppendEntriesResponse{}); err != nil {
 			t.Fatal(err)
@@ -301,7 +301,7 @@ func TestAPipelineEndsWhereItsFollowerIsNear(t *testing.T) {
 		from.rtts.mu.Lock()
 		from.rtts.peers = nil
 		from.rtts.mu.Unlock()
-		distant(from, minPipelineRTT/4)
+		setLatency(from, minPipelineRTT/4)
 		start := time.Now()
 		if _, err := p.AppendEntries(entries(1, 1, 10), &raft.AppendEntriesResponse{}); !errors.Is(err, errNear) {
 			t.Errorf("AppendEntries() = %v, want errNear", err)

@@ -8,7 +8,7 @@ import (
 )
 
 // Only responses in the leader's own term count as a follower's progress.
-func TestProgressOfFollowers(t *testing.T) {
+func TestProgressTracksAcknowledgementsPerTerm(t *testing.T) {
 	const patience = time.Second
 	far, now := []raft.ServerID{"n3"}, time.Unix(1000, 0)
 	accept := func(p *Progress, id raft.ServerID, term, before uint64, entries int) {

@@ -21,7 +21,7 @@ import (
 )
 
 // withPair runs f with two connected transports, without Raft.
-func join(t *testing.T, f func(from, to *Transport)) {
+func withPair(t *testing.T, f func(from, to *Transport)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := sim.NewNetwork()
@@ -100,7 +100,7 @@ func probe(term uint64) *raft.AppendEntriesRequest {
 // Heartbeats go through Raft's main loop like any request, even if Raft installs a handler for them
 // (hashicorp/raft#695).
 func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		to.SetHeartbeatHandler(func(rpc raft.RPC) {
 			rpc.Respond(nil, errors.New("answered beside the main loop"))
 		})
@@ -116,7 +116,7 @@ func TestHeartbeatsGoThroughTheMainLoop(t *testing.T) {
 }
 
 // Idle connections are stale after the peer restarts. That must not fail a transfer or an append.
-func TestAPeerThatWasStartedAgainIsReached(t *testing.T) {
+func TestStaleConnectionsAreRetriedAfterPeerRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := sim.NewNetwork()
 		var running sync.WaitGroup
@@ -167,8 +167,8 @@ func TestAPeerThatWasStartedAgainIsReached(t *testing.T) {
 
 // A leader reports no commit index beyond its synced log. A former leader acknowledges an append only after
 // syncing its log, which may already contain those entries.
-func TestNothingIsSaidOfWhatIsNotSynced(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		settled := make(chan struct{})
 		from.o.Synced = func() uint64 { return 7 }
 		to.o.Settle = func(<-chan struct{}) error { <-settled; return nil }
@@ -204,7 +204,7 @@ func TestNothingIsSaidOfWhatIsNotSynced(t *testing.T) {
 
 // A transport closes even while its log is unsynced, because the disk may have stalled.
 func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		to.o.Settle = func(stop <-chan struct{}) error { <-stop; return errors.New("stopped") }
 		answered := make(chan error, 1)
 		go func() {
@@ -221,7 +221,7 @@ func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 // The lease counts from an append's send time, not from its response. A rejection or a response from another
 // term renews nothing.
 func TestLeaseCountsFromSending(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		answer := func(delay time.Duration, resp raft.AppendEntriesResponse) {
 			rpc := <-to.Consumer()
 			time.Sleep(delay)
@@ -328,7 +328,7 @@ func TestLeaseKnowsBothConfigurations(t *testing.T) {
 
 // An empty replica has no configuration, and grants no vote.
 func TestBlankReplicaGivesNoVote(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		to.o.Blank = func() bool { return true }
 		to.o.Grace = time.Now()
 		go func() {
@@ -352,7 +352,7 @@ func TestBlankReplicaGivesNoVote(t *testing.T) {
 }
 
 // An append is limited in bytes, keeps at least one entry, and commits nothing beyond its last entry.
-func TestAppendsAreCut(t *testing.T) {
+func TestAppendsAreTruncatedByBytes(t *testing.T) {
 	entry := func(i uint64, size int) *raft.Log { return &raft.Log{Index: i, Data: make([]byte, size)} }
 	args := &raft.AppendEntriesRequest{PrevLogEntry: 9, LeaderCommitIndex: 100}
 	for i := uint64(10); i < 74; i++ {
@@ -376,7 +376,7 @@ func TestAppendsAreCut(t *testing.T) {
 // A node may have made a promise to a leader before it restarted. Until that expires, it votes only in a
 // leadership transfer.
 func TestVotesAreWithheldAfterARestart(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		from.campaigns.granted.Store(9)
 		grant := func() {
 			rpc := <-to.Consumer()
@@ -421,8 +421,8 @@ func TestVotesAreWithheldAfterARestart(t *testing.T) {
 }
 
 // A node with a slow disk sends no appends and does not campaign.
-func TestSilence(t *testing.T) {
-	join(t, func(from, _ *Transport) {
+func TestSlowDiskStopsAppendsAndCampaigns(t *testing.T) {
+	withPair(t, func(from, _ *Transport) {
 		from.o.Silent = func() bool { return true }
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errSilent) {
 			t.Errorf("AppendEntries() = %v, want errSilent", err)
@@ -434,7 +434,7 @@ func TestSilence(t *testing.T) {
 }
 
 // A passive node campaigns only after the others have had their turn.
-func TestModesty(t *testing.T) {
+func TestCampaignDelayExpires(t *testing.T) {
 	var m campaignDelay
 	now := time.Now()
 	for at, want := range []bool{true, true, true, false, false} {
@@ -448,8 +448,8 @@ func TestModesty(t *testing.T) {
 }
 
 // Truncation applies both to the bytes sent and to the request that Raft reads afterward.
-func TestLongAppendIsSentCut(t *testing.T) {
-	join(t, func(from, to *Transport) {
+func TestLargeAppendIsSentTruncated(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
 		args := heartbeat(5)
 		for i := range 64 {
 			args.Entries = append(args.Entries, &raft.Log{Index: uint64(i + 1), Data: make([]byte, 512<<10)})
@@ -471,7 +471,7 @@ func TestLongAppendIsSentCut(t *testing.T) {
 
 // A passive node does campaign if no leader is elected for a while.
 func TestPassiveNodeCampaignsLate(t *testing.T) {
-	join(t, func(from, to *Transport) {
+	withPair(t, func(from, to *Transport) {
 		from.o.Passive = func() bool { return true }
 		time.Sleep(2 * time.Second)
 		go func() {

@@ -11,7 +11,7 @@ import (
 
 // The send window follows the link's bandwidth. Small slow appends and a follower that is down do not shrink
 // it.
-func TestRoomFollowsTheLine(t *testing.T) {
+func TestSendWindowFollowsBandwidth(t *testing.T) {
 	const way, most = 50 * time.Millisecond, 2 * appendLimit
 	var r sendWindows
 	// after returns the window after a full one has been acknowledged over a link with the given rate.
@@ -61,10 +61,10 @@ func TestRoomFollowsTheLine(t *testing.T) {
 
 // A follower whose syncs take almost a second keeps its full window, unless it is in another zone, where a
 // slow link may be the cause.
-func TestABusyDiskGetsLongAppends(t *testing.T) {
-	join(t, func(from, to *Transport) {
-		go follow(to, func(int) time.Duration { return 900 * time.Millisecond })
-		distant(from, 100*time.Microsecond)
+func TestBusyLocalDiskKeepsFullWindow(t *testing.T) {
+	withPair(t, func(from, to *Transport) {
+		go respondAfter(to, func(int) time.Duration { return 900 * time.Millisecond })
+		setLatency(from, 100*time.Microsecond)
 		for _, zone := range []string{"", "b"} {
 			from.o.Zones = elsewhere{zone: zone}
 			for range 3 {

@@ -30,7 +30,7 @@ var zones = map[string]string{"n1": "a", "n2": "b", "n3": "b"}
 
 // twoZones has the transports of the leader n1 in zone a and the followers n2 and n3 in zone b, with in-memory
 // logs. The one-way latency between the zones is 10 ms.
-type town struct {
+type twoZones struct {
 	t       *testing.T
 	net     *sim.Network
 	leader  *Transport
@@ -43,7 +43,7 @@ type town struct {
 }
 
 // delay sets the latencies and counts the traffic.
-func (w *town) delay() {
+func (w *twoZones) delay() {
 	for name := range zones {
 		w.net.Delay(name, func(s sim.Sent) time.Duration {
 			w.mu.Lock()
@@ -58,9 +58,9 @@ func (w *town) delay() {
 }
 
 // inTwoZones runs f with a twoZones. If old is set, the nodes do not know the zones.
-func inTown(t *testing.T, old bool, f func(*town)) {
+func inTwoZones(t *testing.T, old bool, f func(*twoZones)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &town{t: t, net: sim.NewNetwork(), logs: map[string]map[uint64]*raft.Log{}, sent: map[string]int{}}
+		w := &twoZones{t: t, net: sim.NewNetwork(), logs: map[string]map[uint64]*raft.Log{}, sent: map[string]int{}}
 		for _, name := range []string{"n3", "n2", "n1"} {
 			w.logs[name] = map[uint64]*raft.Log{}
 			w.leader = w.open(name, func(peer string) string {
@@ -81,7 +81,7 @@ func inTown(t *testing.T, old bool, f func(*town)) {
 }
 
 // open opens a node's transport, and stores the entries that it receives.
-func (w *town) open(name string, zone func(string) string) *Transport {
+func (w *twoZones) open(name string, zone func(string) string) *Transport {
 	port, err := wire.New(wire.Options{
 		Self: name + "/i", Cluster: "c", Listen: name + ":1", Zone: zone,
 		Members: map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"},
@@ -136,7 +136,7 @@ func (w *town) open(name string, zone func(string) string) *Transport {
 	return tr
 }
 
-func (w *town) store(name string, entries ...*raft.Log) {
+func (w *twoZones) store(name string, entries ...*raft.Log) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, e := range entries {
@@ -144,14 +144,14 @@ func (w *town) store(name string, entries ...*raft.Log) {
 	}
 }
 
-func (w *town) entry(name string, index uint64) *raft.Log {
+func (w *twoZones) entry(name string, index uint64) *raft.Log {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.logs[name][index]
 }
 
 // beat sends enough heartbeats to measure both followers' latency.
-func (w *town) beat() {
+func (w *twoZones) beat() {
 	for range latencySamples {
 		for _, to := range []string{"n2/i", "n3/i"} {
 			_ = w.leader.AppendEntries(raft.ServerID(to), raft.ServerAddress(to), heartbeat(5), new(raft.AppendEntriesResponse))
@@ -161,7 +161,7 @@ func (w *town) beat() {
 
 // replicate sends an entry to both followers concurrently. It returns how long each took to respond, and how
 // many bytes each was sent.
-func (w *town) replicate(index uint64, data []byte) (took [2]time.Duration, bytes [2]int) {
+func (w *twoZones) replicate(index uint64, data []byte) (took [2]time.Duration, bytes [2]int) {
 	w.t.Helper()
 	e := &raft.Log{Index: index, Term: 5, Data: data}
 	w.store("n1", e)
@@ -188,7 +188,7 @@ func (w *town) replicate(index uint64, data []byte) (took [2]time.Duration, byte
 	return took, bytes
 }
 
-func (w *town) count() map[string]int {
+func (w *twoZones) count() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := map[string]int{}
@@ -210,7 +210,7 @@ const tenth = 2 * time.Millisecond // of the 20 ms round trip
 // Entry data is sent once to a zone with two followers. The second follower waits only for the hop between
 // them.
 func TestContentGoesToAZoneOnce(t *testing.T) {
-	inTown(t, false, func(w *town) {
+	inTwoZones(t, false, func(w *twoZones) {
 		w.beat()
 		const size, count = 100_000, 20
 		sum := 0
@@ -232,9 +232,9 @@ func TestContentGoesToAZoneOnce(t *testing.T) {
 
 // An unreachable neighbor delays only one entry, whether or not it was used before. The leader then sends all
 // data itself.
-func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
+func TestLeaderSendsDataIfNeighborIsUnreachable(t *testing.T) {
 	for _, before := range []uint64{0, 3} {
-		inTown(t, false, func(w *town) {
+		inTwoZones(t, false, func(w *twoZones) {
 			w.beat()
 			late := 0
 			for i := range uint64(10) {
@@ -264,10 +264,10 @@ func TestWhatANeighbourDoesNotHaveComesFromTheLeader(t *testing.T) {
 }
 
 // Text is compressed for another zone, unless older versions may be members.
-func TestTextGoesPackedToAnotherZone(t *testing.T) {
+func TestTextIsCompressedForAnotherZone(t *testing.T) {
 	text := []byte(strings.Repeat("The message waits until morning. ", 1000))
 	for _, old := range []bool{false, true} {
-		inTown(t, old, func(w *town) {
+		inTwoZones(t, old, func(w *twoZones) {
 			w.beat()
 			_, bytes := w.replicate(1, text)
 			if packed := bytes[0] < len(text)/2; packed == old {
@@ -278,7 +278,7 @@ func TestTextGoesPackedToAnotherZone(t *testing.T) {
 }
 
 // extendedFrame encodes an append as an extended frame.
-func formedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int, pack bool) []byte {
+func extendedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbour raft.ServerID, absent int, pack bool) []byte {
 	f := frameEncoder{t: tr}
 	f.encodeUncompressed(r, form, neighbour, absent)
 	if pack && f.compress(form) {
@@ -288,9 +288,9 @@ func formedFrame(tr *Transport, r *raft.AppendEntriesRequest, form byte, neighbo
 }
 
 // Malformed extended frames are rejected.
-func TestMalformedForms(t *testing.T) {
-	inTown(t, false, func(w *town) {
-		r := full()
+func TestMalformedExtendedFramesAreRejected(t *testing.T) {
+	inTwoZones(t, false, func(w *twoZones) {
+		r := sampleAppend()
 		r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 		read := func(b []byte) (*raft.AppendEntriesRequest, error) {
 			frame, formed, err := readAnyFrame(bytes.NewReader(b))
@@ -303,7 +303,7 @@ func TestMalformedForms(t *testing.T) {
 			}
 			return w.leader.decodeExtendedAppend(form, f)
 		}
-		whole := formedFrame(w.leader, r, formCarrier, "", 0, true)
+		whole := extendedFrame(w.leader, r, formCarrier, "", 0, true)
 		if got, err := read(whole); err != nil || !reflect.DeepEqual(got, r) || len(whole) > 1000 {
 			t.Fatalf("a frame of %d bytes was decoded as %+v, %v, want the original from at most 1000 bytes", len(whole), got, err)
 		}
@@ -327,7 +327,7 @@ func TestMalformedForms(t *testing.T) {
 }
 
 // Data from a neighbor is rejected if it does not match the leader's checksum.
-func TestADamagedNeighbourIsNotBelieved(t *testing.T) {
+func TestCorruptNeighborDataIsRejected(t *testing.T) {
 	good := []byte("what the leader has")
 	answer := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
 	for data, ok := range map[string]bool{string(good): true, "what the leader had": false, "more": false} {
@@ -348,10 +348,10 @@ func (z fuzzZones) Packer() *pack.Packer { return z.packer }
 
 func FuzzForm(f *testing.F) {
 	tr := &Transport{o: Options{Zones: fuzzZones{pack.New()}, Log: hclog.NewNullLogger()}}
-	r := full()
+	r := sampleAppend()
 	r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 	for _, pack := range []bool{false, true} {
-		f.Add(formedFrame(tr, r, formCarrier, "", 0, pack)[4:])
+		f.Add(extendedFrame(tr, r, formCarrier, "", 0, pack)[4:])
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		form, rest, err := tr.openExtendedFrame(frame)

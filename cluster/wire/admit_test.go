@@ -18,7 +18,7 @@ import (
 )
 
 // Dialing a member checks the certificate's common name, whatever hosts it also lists.
-func TestWhoDialsChecksWhomItReached(t *testing.T) {
+func TestDialVerifiesMemberName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		a := open(t, n, "a", "c", ca.config("a"))
@@ -35,7 +35,7 @@ func TestWhoDialsChecksWhomItReached(t *testing.T) {
 
 // When a member's certificate is no longer accepted, its connections close at once, new ones are rejected, and
 // it receives the reason.
-func TestCertificateThatDoesNotCountAnyMore(t *testing.T) {
+func TestRevokedCertificateIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		var gone atomic.Bool
@@ -88,7 +88,7 @@ func TestCertificateThatDoesNotCountAnyMore(t *testing.T) {
 }
 
 // Connections that send nothing or stall during the TLS handshake do not block members, and time out.
-func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
+func TestIdleConnectionsDoNotBlockMembers(t *testing.T) {
 	for _, from := range []string{"stranger", "a"} {
 		t.Run("from "+from, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -127,9 +127,9 @@ func TestSilentConnectionsKeepNobodyOut(t *testing.T) {
 }
 
 // One address cannot use up the handshake slots of others.
-func TestPlacesAtTheDoor(t *testing.T) {
+func TestOneAddressCannotUseAllHandshakeSlots(t *testing.T) {
 	var d handshakeLimiter
-	at := func(host string) net.Conn { return placed{host + ":1"} }
+	at := func(host string) net.Conn { return fakeConn{host + ":1"} }
 	first, _ := d.add(at("10.0.0.1"))
 	for i := range maxHandshakesPerHost + 10 {
 		_, out := d.add(at("10.0.0.9"))
@@ -157,13 +157,13 @@ func TestPlacesAtTheDoor(t *testing.T) {
 }
 
 // fakeConn is a connection with only a remote address.
-type placed struct{ from string }
+type fakeConn struct{ from string }
 
-func (p placed) RemoteAddr() net.Addr           { return raftAddr(p.from) }
-func (placed) LocalAddr() net.Addr              { return raftAddr("") }
-func (placed) Read([]byte) (int, error)         { return 0, io.EOF }
-func (placed) Write(b []byte) (int, error)      { return len(b), nil }
-func (placed) Close() error                     { return nil }
-func (placed) SetDeadline(time.Time) error      { return nil }
-func (placed) SetReadDeadline(time.Time) error  { return nil }
-func (placed) SetWriteDeadline(time.Time) error { return nil }
+func (p fakeConn) RemoteAddr() net.Addr           { return raftAddr(p.from) }
+func (fakeConn) LocalAddr() net.Addr              { return raftAddr("") }
+func (fakeConn) Read([]byte) (int, error)         { return 0, io.EOF }
+func (fakeConn) Write(b []byte) (int, error)      { return len(b), nil }
+func (fakeConn) Close() error                     { return nil }
+func (fakeConn) SetDeadline(time.Time) error      { return nil }
+func (fakeConn) SetReadDeadline(time.Time) error  { return nil }
+func (fakeConn) SetWriteDeadline(time.Time) error { return nil }

@@ -13,17 +13,17 @@ import (
 )
 
 // countingConn counts reads and writes.
-type counted struct {
+type countingConn struct {
 	net.Conn
 	reads, writes *atomic.Int64
 }
 
-func (c counted) Read(p []byte) (int, error) {
+func (c countingConn) Read(p []byte) (int, error) {
 	c.reads.Add(1)
 	return c.Conn.Read(p)
 }
 
-func (c counted) Write(p []byte) (int, error) {
+func (c countingConn) Write(p []byte) (int, error) {
 	c.writes.Add(1)
 	return c.Conn.Write(p)
 }
@@ -52,7 +52,7 @@ func TestRecordsOfAWriteGoOutTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
 		var reads, writes atomic.Int64
-		near, far := handshake(t, counted{out, &reads, &writes}, in)
+		near, far := handshake(t, countingConn{out, &reads, &writes}, in)
 		defer near.Close()
 		defer far.Close()
 		got := make([]byte, 1<<20)
@@ -86,7 +86,7 @@ func TestRecordsOfAWriteGoOutTogether(t *testing.T) {
 }
 
 // Close does not wait for a stuck write.
-func TestClosingDoesNotWaitForABurst(t *testing.T) {
+func TestCloseDoesNotWaitForStuckWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
 		near, _ := handshake(t, out, in)
@@ -108,7 +108,7 @@ func TestClosingDoesNotWaitForABurst(t *testing.T) {
 }
 
 // After a batch has failed, later writes fail too, because the peer could not decrypt them.
-func TestNothingFollowsABurstThatFailed(t *testing.T) {
+func TestWritesFailAfterFailedBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out, in := net.Pipe()
 		near, far := handshake(t, out, in)
@@ -141,7 +141,7 @@ func BenchmarkExchange(b *testing.B) {
 		b.Fatal(err)
 	}
 	var reads, writes atomic.Int64
-	near, far := handshake(b, counted{out, &reads, &writes}, counted{in, &reads, &writes})
+	near, far := handshake(b, countingConn{out, &reads, &writes}, countingConn{in, &reads, &writes})
 	defer near.Close()
 	entry, answer := make([]byte, 50_000), make([]byte, 64)
 	go func() {

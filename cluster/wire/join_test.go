@@ -21,7 +21,7 @@ import (
 )
 
 // runJoinPort runs a port that handles join requests with f.
-func welcoming(t *testing.T, n *sim.Network, ca *authority, f func(context.Context, []byte) ([]byte, error)) {
+func runJoinPort(t *testing.T, n *sim.Network, ca *authority, f func(context.Context, []byte) ([]byte, error)) {
 	t.Helper()
 	p, err := New(Options{
 		Self: "a/i", Cluster: "c", Listen: "a:1", Members: map[string]string{"a": "a:1", "b": "b:1"},
@@ -45,11 +45,11 @@ func welcoming(t *testing.T, n *sim.Network, ca *authority, f func(context.Conte
 
 // A node without a certificate joins knowing only the CA's digest, and never sends its request to another
 // server.
-func TestJoin(t *testing.T) {
+func TestJoinVerifiesPinnedCAAndToken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		var asked atomic.Int32
-		welcoming(t, n, ca, func(_ context.Context, request []byte) ([]byte, error) {
+		runJoinPort(t, n, ca, func(_ context.Context, request []byte) ([]byte, error) {
 			asked.Add(1)
 			if string(request) != "secret" {
 				return nil, errors.New("the token is not known")
@@ -88,14 +88,14 @@ func TestJoin(t *testing.T) {
 }
 
 // A port without Options.Join rejects join requests, and all other protocols require a certificate.
-func TestNobodyJoinsUnasked(t *testing.T) {
+func TestOnlyEnabledJoinsSkipClientCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		open(t, n, "b", "c", ca.config("b"))
 		if _, err := Join(t.Context(), n.Host("new"), "b:1", sha256.Sum256(ca.cert.Raw), []byte("secret")); err == nil {
 			t.Error("Join() at a port without Options.Join succeeded, want an error")
 		}
-		welcoming(t, n, ca, func(context.Context, []byte) ([]byte, error) { return nil, nil })
+		runJoinPort(t, n, ca, func(context.Context, []byte) ([]byte, error) { return nil, nil })
 		for _, protocols := range [][]string{{joinProtocol, callProtocol}, {callProtocol}, {raftProtocol}, nil} {
 			conn, err := n.Host("new").Dial(t.Context(), "a:1")
 			if err != nil {
@@ -118,7 +118,7 @@ func TestNobodyJoinsUnasked(t *testing.T) {
 func TestJoiningIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
-		welcoming(t, n, ca, func(ctx context.Context, request []byte) ([]byte, error) {
+		runJoinPort(t, n, ca, func(ctx context.Context, request []byte) ([]byte, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
@@ -164,7 +164,7 @@ func TestJoiningIsBounded(t *testing.T) {
 	})
 }
 
-func TestFrames(t *testing.T) {
+func TestJoinFramesAreValidated(t *testing.T) {
 	for _, text := range []string{"", "\x00\x00\x00", "\x00\x00\x00\x05abcd", "\xff\xff\xff\xff"} {
 		if got, err := readFrame(strings.NewReader(text), 16); err == nil {
 			t.Errorf("readFrame(%q) = %q, want an error", text, got)

@@ -18,7 +18,7 @@ import (
 
 // A restarting member leaves connections that end at any point. They must not count as rejections, which
 // trigger an alert.
-func TestWhoIsCutOffIsNoStrangeNode(t *testing.T) {
+func TestInterruptedTLSHandshakeIsNotCounted(t *testing.T) {
 	// The client's first record has more than 200 bytes. It sends fewer than 4,000 before the hello, which has
 	// at least 50.
 	for _, after := range []int{0, 1, 5, 100, 200, 600, 900} {
@@ -47,7 +47,7 @@ func TestWhoIsCutOffIsNoStrangeNode(t *testing.T) {
 }
 
 // The same applies to a connection that ends after the TLS handshake.
-func TestHelloCutOff(t *testing.T) {
+func TestInterruptedHelloIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted := openCounted(t, n, ca.config("b"))
@@ -75,7 +75,7 @@ func TestHelloCutOff(t *testing.T) {
 }
 
 // Handshakes that are pending when the port stops do not count as rejections either.
-func TestNodeThatStopsRefusesNobody(t *testing.T) {
+func TestShutdownCountsNoRejections(t *testing.T) {
 	var counted func() map[string]int64
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
@@ -99,7 +99,7 @@ func TestNodeThatStopsRefusesNobody(t *testing.T) {
 }
 
 // The counters start at zero, so that the first rejection triggers an alert.
-func TestStrangeNodeIsCounted(t *testing.T) {
+func TestUnknownNodeIsCountedAsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted := openCounted(t, n, ca.config("b"))
@@ -127,7 +127,7 @@ func TestStrangeNodeIsCounted(t *testing.T) {
 }
 
 // A connection that stalls, as from a machine that lost power, is counted as a timeout.
-func TestSilentConnectionIsNoStrangeNode(t *testing.T) {
+func TestStalledHandshakeIsCountedAsTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		counted := openCounted(t, n, ca.config("b"))
@@ -181,16 +181,16 @@ func openPortCounted(t *testing.T, n *sim.Network, c *tls.Config) (*Port, func()
 
 // A removed node keeps connecting until it learns of its removal. It counts as a non-member only after
 // churnGrace.
-func TestWhoHasLeftIsNoStranger(t *testing.T) {
-	strangerOnlyLater(t, pkix.Name{CommonName: "a"}, hasLeft)
+func TestRemovedMemberIsCountedAsLeft(t *testing.T) {
+	testNonMemberAfterGrace(t, pkix.Name{CommonName: "a"}, hasLeft)
 }
 
 // The same applies to a new node that this one has not learned of yet.
-func TestWhoHasJoinedIsNoStranger(t *testing.T) {
-	strangerOnlyLater(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, isNew)
+func TestNewCertificateIsCountedAsNew(t *testing.T) {
+	testNonMemberAfterGrace(t, pkix.Name{CommonName: "z", SerialNumber: "7629f282fb8ade49"}, isNew)
 }
 
-func strangerOnlyLater(t *testing.T, subject pkix.Name, first string) {
+func testNonMemberAfterGrace(t *testing.T, subject pkix.Name, first string) {
 	synctest.Test(t, func(t *testing.T) {
 		n, ca := sim.NewNetwork(), newAuthority(t)
 		b, counted := openPortCounted(t, n, ca.config("b"))

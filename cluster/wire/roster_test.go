@@ -12,8 +12,8 @@ import (
 )
 
 // A removed member loses its connections in both directions, and is rejected until it is added again.
-func TestMembersComeAndGo(t *testing.T) {
-	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
+func TestRemovedMemberIsDisconnectedUntilReadded(t *testing.T) {
+	withPortPair(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		all := map[string]string{"a": "a:1", "b": "b:1"}
 		near, far := a.Open(7, func(string) {}), b.Open(7, func(string) {})
 		defer near.Close()
@@ -65,7 +65,7 @@ func TestMembersComeAndGo(t *testing.T) {
 }
 
 // A member that has moved is dialed at its new address.
-func TestMembersMove(t *testing.T) {
+func TestMovedMemberIsDialedAtNewAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
 		a, b := open(t, n, "a", "c", nil), open(t, n, "b", "c", nil)
@@ -90,8 +90,8 @@ func TestMembersMove(t *testing.T) {
 }
 
 // A handler receives the caller's incarnation, and non-members get an error.
-func TestCallersSayWhoTheyAre(t *testing.T) {
-	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
+func TestHandlerReceivesCallerID(t *testing.T) {
+	withPortPair(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		for _, p := range []*Port{a, b} {
 			p.Handle("who", func(ctx context.Context, _ string, _ []byte) ([]byte, error) {
 				return []byte(CallerID(ctx)), nil

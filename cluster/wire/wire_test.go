@@ -133,7 +133,7 @@ func openWith(t *testing.T, n *sim.Network, name, cluster string, config *tls.Co
 }
 
 // withPortPair runs f with two ports, once without TLS and once with it.
-func pairs(t *testing.T, f func(t *testing.T, n *sim.Network, a, b *Port)) {
+func withPortPair(t *testing.T, f func(t *testing.T, n *sim.Network, a, b *Port)) {
 	for _, kind := range []string{"plain", "tls"} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -149,8 +149,8 @@ func pairs(t *testing.T, f func(t *testing.T, n *sim.Network, a, b *Port)) {
 	}
 }
 
-func TestCalls(t *testing.T) {
-	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
+func TestCallReturnsResultsAndErrors(t *testing.T) {
+	withPortPair(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		for _, to := range []string{"a", "b"} {
 			got, err := a.Call(t.Context(), to, "echo", []byte("x"))
 			if err != nil || string(got) != "a:x" {
@@ -186,7 +186,7 @@ func TestCalls(t *testing.T) {
 }
 
 func TestLayersCarryRaft(t *testing.T) {
-	pairs(t, func(t *testing.T, n *sim.Network, a, b *Port) {
+	withPortPair(t, func(t *testing.T, n *sim.Network, a, b *Port) {
 		lost := make(chan string, 1)
 		near := a.Open(7, func(string) {})
 		far := b.Open(7, func(peer string) { lost <- peer })
@@ -253,8 +253,8 @@ func TestLayersCarryRaft(t *testing.T) {
 }
 
 // Only append connections are returned by AcceptAppends.
-func TestAppendsHaveTheirConnections(t *testing.T) {
-	pairs(t, func(t *testing.T, _ *sim.Network, a, b *Port) {
+func TestAppendsUseSeparateConnections(t *testing.T) {
+	withPortPair(t, func(t *testing.T, _ *sim.Network, a, b *Port) {
 		near, far := a.Open(7, func(string) {}), b.Open(7, func(string) {})
 		defer near.Close()
 		for what, c := range map[string]struct {
@@ -287,7 +287,7 @@ func TestAppendsHaveTheirConnections(t *testing.T) {
 	})
 }
 
-func TestForeignersAreRefused(t *testing.T) {
+func TestNonMembersAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
 		ours, theirs := newAuthority(t), newAuthority(t)
@@ -348,7 +348,7 @@ func TestFramesAreBounded(t *testing.T) {
 }
 
 // Pipelined appends may exceed frameLimit before any response.
-func TestAppendsNeedNoAnswerBetween(t *testing.T) {
+func TestAppendConnectionsHaveNoRequestLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
 		near, far := open(t, n, "a", "c", nil).Open(1, func(string) {}), open(t, n, "b", "c", nil).Open(1, func(string) {})
@@ -372,7 +372,7 @@ func TestAppendsNeedNoAnswerBetween(t *testing.T) {
 	})
 }
 
-func TestBadHellos(t *testing.T) {
+func TestMalformedHellosAreRejected(t *testing.T) {
 	for _, text := range []string{"", "\x02\x00\x02{}", "\x01\xff\xff{}", "\x01\x00\x02{", "\x01\x00\x02}}"} {
 		if h, err := readHello(strings.NewReader(text)); err == nil {
 			t.Errorf("readHello(%q) = %+v, want an error", text, h)
@@ -388,7 +388,7 @@ func TestBadHellos(t *testing.T) {
 	}
 }
 
-func TestProbe(t *testing.T) {
+func TestProbeDetectsClosedPort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := sim.NewNetwork()
 		a := open(t, n, "a", "c", nil)

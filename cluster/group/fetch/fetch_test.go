@@ -79,16 +79,18 @@ func (s *sender) another(t *testing.T) *sender {
 }
 
 // testChunks implements Chunks with package transfer.
-type real struct {
+type testChunks struct {
 	pins *transfer.Pins
 	fs   vfs.FS
 }
 
-func (real) Pin(context.Context, uint64) ([]byte, int64, error) { return nil, 0, errors.ErrUnsupported }
+func (testChunks) Pin(context.Context, uint64) ([]byte, int64, error) {
+	return nil, 0, errors.ErrUnsupported
+}
 
-func (r real) Chunk(id [16]byte, i int) ([]byte, error) { return r.pins.Chunk(1, id, i) }
+func (r testChunks) Chunk(id [16]byte, i int) ([]byte, error) { return r.pins.Chunk(1, id, i) }
 
-func (r real) Resume(manifest []byte) (id [16]byte, d Download, err error) {
+func (r testChunks) Resume(manifest []byte) (id [16]byte, d Download, err error) {
 	m, err := transfer.Decode(manifest)
 	if err != nil {
 		return id, nil, err
@@ -97,7 +99,7 @@ func (r real) Resume(manifest []byte) (id [16]byte, d Download, err error) {
 	return m.ID, download{down}, err
 }
 
-func (real) Take(raft.SnapshotSink, []byte) error { return errors.ErrUnsupported }
+func (testChunks) Take(raft.SnapshotSink, []byte) error { return errors.ErrUnsupported }
 
 type download struct{ *transfer.Download }
 
@@ -118,7 +120,7 @@ func (s *sender) call(_ context.Context, request []byte) ([]byte, error) {
 	if n == s.fails {
 		return nil, errors.New("the line is cut")
 	}
-	chunk, err := New(real{pins: s.pins}).serve(request, nil, nil)
+	chunk, err := New(testChunks{pins: s.pins}).serve(request, nil, nil)
 	if n == s.damage {
 		chunk[0] ^= 1
 	}
@@ -174,14 +176,14 @@ func (s *sender) arrived(t *testing.T, fs vfs.FS) {
 
 // An interrupted download resumes where it stopped, even after a restart of the receiver. A corrupt chunk is
 // fetched again.
-func TestFetchingGoesOn(t *testing.T) {
+func TestInterruptedDownloadResumes(t *testing.T) {
 	s, fs := newSender(t), vfs.NewMem()
 	chunks := len(s.manifest.Chunks)
 	if chunks < 5 {
 		t.Fatalf("the state has %d chunks, want at least 5", chunks)
 	}
 	s.fails, s.damage = 4, 2
-	f := New(real{fs: fs})
+	f := New(testChunks{fs: fs})
 	if at := s.receive(t, f); at.Done || at.Error == "" || at.Have != 2 {
 		t.Fatalf("progress after the interruption = %+v, want an error after 2 chunks", at)
 	}
@@ -189,7 +191,7 @@ func TestFetchingGoesOn(t *testing.T) {
 	if f.take(s.encoded(t), use) == nil {
 		t.Error("take() of a partial download succeeded, want an error")
 	}
-	f = New(real{fs: fs}) // the receiver has restarted
+	f = New(testChunks{fs: fs}) // the receiver has restarted
 	if at := s.receive(t, f); !at.Done || at.Have != chunks {
 		t.Fatalf("progress after resuming = %+v, want all chunks", at)
 	}
@@ -203,10 +205,10 @@ func TestFetchingGoesOn(t *testing.T) {
 }
 
 // Malformed requests return errors.
-func TestBadRequests(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	s := newSender(t)
 	for _, request := range [][]byte{nil, {'X'}, {kindFetch}, {kindFetch, 1, 2}, {kindChunk}, append([]byte{kindChunk}, make([]byte, 20)...)} {
-		if answer, err := New(real{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
+		if answer, err := New(testChunks{s.pins, vfs.NewMem()}).serve(request, nil, nil); err == nil {
 			t.Errorf("serve(%q) = %q, want an error", request, answer)
 		}
 	}
@@ -217,7 +219,7 @@ func TestBadRequests(t *testing.T) {
 func TestSecondTransferWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSender(t)
-		f := New(real{fs: vfs.NewMem()})
+		f := New(testChunks{fs: vfs.NewMem()})
 		var running sync.WaitGroup
 		start := func(run func(context.Context)) bool {
 			running.Go(func() { run(context.Background()) })

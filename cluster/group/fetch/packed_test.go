@@ -10,32 +10,32 @@ import (
 )
 
 // testLayer connects two agents, and records the size of the last response.
-type way struct {
+type testLayer struct {
 	zone     string
 	packer   *pack.Packer
 	other    *Agent
 	answered int
 }
 
-func (*way) Serve(wire.Handler)     {}
-func (w *way) Zone(string) string   { return w.zone }
-func (w *way) Packer() *pack.Packer { return w.packer }
-func (w *way) Call(_ context.Context, _ string, request []byte) ([]byte, error) {
+func (*testLayer) Serve(wire.Handler)     {}
+func (w *testLayer) Zone(string) string   { return w.zone }
+func (w *testLayer) Packer() *pack.Packer { return w.packer }
+func (w *testLayer) Call(_ context.Context, _ string, request []byte) ([]byte, error) {
 	answer, err := w.other.Handle("n2/i", request)
 	w.answered = len(answer)
 	return answer, err
 }
 
 // singleChunk returns the same chunk for every request.
-type same struct {
-	real
+type singleChunk struct {
+	testChunks
 	chunk []byte
 }
 
-func (s same) Chunk([16]byte, int) ([]byte, error) { return s.chunk, nil }
+func (s singleChunk) Chunk([16]byte, int) ([]byte, error) { return s.chunk, nil }
 
 // A chunk is compressed between zones if that makes it smaller, and arrives unchanged.
-func TestChunksArePackedBetweenZones(t *testing.T) {
+func TestChunksAreCompressedBetweenZones(t *testing.T) {
 	text := bytes.Repeat([]byte("a state has much that repeats, "), 10_000)
 	for _, c := range []struct {
 		zone  string
@@ -46,8 +46,8 @@ func TestChunksArePackedBetweenZones(t *testing.T) {
 		{"b", []byte("short"), len("short") + 4},
 		{"", text, len(text)},
 	} {
-		w := &way{zone: c.zone, packer: pack.New()}
-		w.other = &Agent{o: Options{Fetcher: New(same{chunk: c.chunk})}, layer: w}
+		w := &testLayer{zone: c.zone, packer: pack.New()}
+		w.other = &Agent{o: Options{Fetcher: New(singleChunk{chunk: c.chunk})}, layer: w}
 		near := &Agent{layer: w}
 		got, err := near.callSource(t.Context(), "n1/i", append([]byte{kindChunk}, make([]byte, 20)...))
 		if err != nil || !bytes.Equal(got, c.chunk) || w.answered > c.most {

@@ -9,16 +9,16 @@ import (
 )
 
 // emptyStore is a store without snapshots.
-type none struct{ Snapshots }
+type emptyStore struct{ Snapshots }
 
-func (none) HasData(string) bool                 { return false }
-func (none) List() ([]*raft.SnapshotMeta, error) { return nil, nil }
+func (emptyStore) HasData(string) bool                 { return false }
+func (emptyStore) List() ([]*raft.SnapshotMeta, error) { return nil, nil }
 
 // Raft may retry a snapshot that cannot be opened, which must not become a busy loop.
-func TestAFailedOpenTakesTime(t *testing.T) {
+func TestFailedOpenPausesBeforeReturning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		if _, _, err := (snapshots{none{}, &Agent{}}).Open("gone"); err == nil || time.Since(began) < failedPause {
+		if _, _, err := (snapshots{emptyStore{}, &Agent{}}).Open("gone"); err == nil || time.Since(began) < failedPause {
 			t.Errorf("Open() = %v after %v, want an error after failedPause", err, time.Since(began))
 		}
 	})

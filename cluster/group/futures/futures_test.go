@@ -7,7 +7,7 @@ import (
 )
 
 // A transfer waits for pending proposals, and no new proposal starts meanwhile.
-func TestProposalsAndTransfersAreApart(t *testing.T) {
+func TestProposalsAndTransfersDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all Transfers
 		if !all.Propose() {

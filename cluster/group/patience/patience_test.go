@@ -11,11 +11,11 @@ import (
 )
 
 // memStore is an in-memory Store.
-type shelf map[string]uint64
+type memStore map[string]uint64
 
-func (s shelf) SetUint64(key []byte, value uint64) error { s[string(key)] = value; return nil }
+func (s memStore) SetUint64(key []byte, value uint64) error { s[string(key)] = value; return nil }
 
-func (s shelf) GetUint64(key []byte) (uint64, error) {
+func (s memStore) GetUint64(key []byte) (uint64, error) {
 	v, ok := s[string(key)]
 	if !ok {
 		return 0, errors.New("not found")
@@ -35,8 +35,8 @@ func (v *voter) Term() (uint64, error) { return v.term, nil }
 func (v *voter) Wait() { v.waits = v.promise.Kept() }
 
 // A follower accepts the latest request from the leader of its term, and remembers it after a restart.
-func TestPromise(t *testing.T) {
-	store := shelf{}
+func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
+	store := memStore{}
 	p, err := Open(store, time.Second)
 	if err != nil || p.Kept() != time.Second {
 		t.Fatalf("Open() = %v with Kept() = %v, want nil and 1s", err, p.Kept())
@@ -71,18 +71,18 @@ func TestPromise(t *testing.T) {
 }
 
 // closingVoter is closed while its promise is being stored.
-type closing struct {
+type closingVoter struct {
 	voter
-	shelf
+	memStore
 	closed bool
 }
 
-func (c *closing) SetUint64(key []byte, value uint64) error {
+func (c *closingVoter) SetUint64(key []byte, value uint64) error {
 	c.closed = true
-	return c.shelf.SetUint64(key, value)
+	return c.memStore.SetUint64(key, value)
 }
 
-func (c *closing) Term() (uint64, error) {
+func (c *closingVoter) Term() (uint64, error) {
 	if c.closed {
 		return 0, errors.New("closed")
 	}
@@ -92,7 +92,7 @@ func (c *closing) Term() (uint64, error) {
 // A replica that is closed while storing a promise does not confirm it, because it may have been reopened with
 // the old timeout.
 func TestAClosedReplicaPromisesNothing(t *testing.T) {
-	c := &closing{voter: voter{term: 5}, shelf: shelf{}}
+	c := &closingVoter{voter: voter{term: 5}, memStore: memStore{}}
 	p, err := Open(c, time.Second)
 	if err != nil {
 		t.Fatal(err)
@@ -104,20 +104,20 @@ func TestAClosedReplicaPromisesNothing(t *testing.T) {
 }
 
 // stalledStore blocks writes until well is closed.
-type hung struct {
-	shelf
+type stalledStore struct {
+	memStore
 	well chan struct{}
 }
 
-func (h hung) SetUint64(key []byte, value uint64) error {
+func (h stalledStore) SetUint64(key []byte, value uint64) error {
 	<-h.well
-	return h.shelf.SetUint64(key, value)
+	return h.memStore.SetUint64(key, value)
 }
 
 // Requests do not pile up behind a stalled disk.
-func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
+func TestRequestTimesOutBehindHungDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := hung{shelf{}, make(chan struct{})}
+		h := stalledStore{memStore{}, make(chan struct{})}
 		p, err := Open(h, time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -139,26 +139,26 @@ func TestNobodyWaitsLongForAHungDisk(t *testing.T) {
 }
 
 // fakeLease records the timeout and request that it is given.
-type ledger struct {
+type fakeLease struct {
 	agreed  time.Duration
 	request uint64
 }
 
-func (l *ledger) Lengthen(_ uint64, _ raft.ServerID, d time.Duration, request uint64) {
+func (l *fakeLease) Lengthen(_ uint64, _ raft.ServerID, d time.Duration, request uint64) {
 	l.agreed, l.request = d, request
 }
 
-func (l *ledger) Shorten(d time.Duration) { l.agreed = min(l.agreed, d) }
+func (l *fakeLease) Shorten(d time.Duration) { l.agreed = min(l.agreed, d) }
 
-func (l *ledger) Agreed(uint64, raft.ServerID) uint64 { return l.request }
+func (l *fakeLease) Agreed(uint64, raft.ServerID) uint64 { return l.request }
 
 // A leader never relies on a longer timeout than its follower uses. It shortens its lease before requesting
 // less, and lengthens it only after the follower has agreed. A superseded response is ignored.
 func TestLeaderCountsOnWhatIsKept(t *testing.T) {
-	store := shelf{}
+	store := memStore{}
 	p, _ := Open(store, time.Second)
 	v := &voter{term: 5, promise: p}
-	lease := &ledger{}
+	lease := &fakeLease{}
 	between := func() {}
 	fails := false
 	check := func(when string) {
@@ -209,7 +209,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 }
 
 // The timeout grows at once, shrinks after a minute in which less was enough, and stays within its limits.
-func TestPace(t *testing.T) {
+func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 	start := time.Now()
 	p := Pace{Least: time.Second, Most: Most}
 	p.Begin(start, time.Second)

@@ -9,7 +9,7 @@ import (
 )
 
 // Replicas of different versions compare their digests, so the hashed bytes must never change.
-func TestLinkSumsWhatItSays(t *testing.T) {
+func TestRunningDigestFormatIsStable(t *testing.T) {
 	before := sha256.Sum256([]byte("before"))
 	summed := append(before[:],
 		0, 0, 0, 0, 0, 0, 0, 2, // index

@@ -15,13 +15,13 @@ import (
 )
 
 // testCluster simulates nodes in virtual time. They can die, restart and be partitioned.
-type town struct {
+type testCluster struct {
 	t       *testing.T
 	names   []string
 	running sync.WaitGroup
 
 	mu    sync.Mutex
-	nodes map[string]*resident
+	nodes map[string]*testNode
 	cut   map[string]bool // partitioned from all others
 	slow  map[string]bool // respond too late
 	old   map[string]bool // lack the RPC methods
@@ -31,15 +31,15 @@ type town struct {
 }
 
 // testNode is one run of a node.
-type resident struct {
+type testNode struct {
 	*Counters
 	boot uint64
 	end  context.CancelFunc
 }
 
-func inTown(t *testing.T, n int, f func(*testing.T, *town)) {
+func inCluster(t *testing.T, n int, f func(*testing.T, *testCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &town{t: t, nodes: map[string]*resident{}, cut: map[string]bool{}, slow: map[string]bool{}, old: map[string]bool{}, off: map[string]time.Duration{}}
+		w := &testCluster{t: t, nodes: map[string]*testNode{}, cut: map[string]bool{}, slow: map[string]bool{}, old: map[string]bool{}, off: map[string]time.Duration{}}
 		for i := range n {
 			w.names = append(w.names, fmt.Sprintf("n%d", i+1))
 		}
@@ -57,15 +57,15 @@ func inTown(t *testing.T, n int, f func(*testing.T, *town)) {
 	})
 }
 
-func (w *town) start(name string) {
+func (w *testCluster) start(name string) {
 	ctx, end := context.WithCancel(w.t.Context())
 	w.mu.Lock()
 	w.runs++
-	r := &resident{boot: w.runs, end: end}
+	r := &testNode{boot: w.runs, end: end}
 	w.mu.Unlock()
 	c, err := New(Options{
 		Node: name, Boot: r.boot, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
-		Members: func() []Member { return w.seen(name, r.boot) },
+		Members: func() []Member { return w.membersSeenBy(name, r.boot) },
 		Call: func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 			return w.call(ctx, name, node, method, request)
 		},
@@ -83,7 +83,7 @@ func (w *town) start(name string) {
 }
 
 // kill stops a node without letting it report its local counts.
-func (w *town) kill(name string) {
+func (w *testCluster) kill(name string) {
 	w.mu.Lock()
 	r := w.nodes[name]
 	delete(w.nodes, name)
@@ -93,7 +93,7 @@ func (w *town) kill(name string) {
 	}
 }
 
-func (w *town) seen(by string, boot uint64) (all []Member) {
+func (w *testCluster) membersSeenBy(by string, boot uint64) (all []Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, name := range w.names {
@@ -110,7 +110,7 @@ func (w *town) seen(by string, boot uint64) (all []Member) {
 	return all
 }
 
-func (w *town) call(ctx context.Context, from, node, method string, request []byte) ([]byte, error) {
+func (w *testCluster) call(ctx context.Context, from, node, method string, request []byte) ([]byte, error) {
 	time.Sleep(time.Duration(rand.IntN(3000)) * time.Microsecond)
 	w.mu.Lock()
 	w.calls++
@@ -130,13 +130,13 @@ func (w *town) call(ctx context.Context, from, node, method string, request []by
 	return b, err
 }
 
-func (w *town) node(name string) *resident {
+func (w *testCluster) node(name string) *testNode {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.nodes[name]
 }
 
-func (w *town) set(what map[string]bool, name string, yes bool) {
+func (w *testCluster) set(what map[string]bool, name string, yes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	what[name] = yes
@@ -144,7 +144,7 @@ func (w *town) set(what map[string]bool, name string, yes bool) {
 
 // load makes concurrent clients on all nodes count with random pauses, and returns how many counts were within
 // the limit.
-func (w *town) load(k Key, clients, times int, pause time.Duration, per time.Duration, most int64) int {
+func (w *testCluster) load(k Key, clients, times int, pause time.Duration, per time.Duration, most int64) int {
 	var mu sync.Mutex
 	var sending sync.WaitGroup
 	taken := 0
@@ -170,19 +170,19 @@ func (w *town) load(k Key, clients, times int, pause time.Duration, per time.Dur
 }
 
 // skewClock offsets a node's clock.
-func (w *town) wind(name string, by time.Duration) {
+func (w *testCluster) skewClock(name string, by time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.off[name] = by
 }
 
-func (w *town) time(name string) time.Time {
+func (w *testCluster) time(name string) time.Time {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return time.Now().Add(w.off[name])
 }
 
-func (w *town) called() int {
+func (w *testCluster) callCount() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.calls
