@@ -47,7 +47,7 @@ func reconfigure(t *testing.T, all []*testReplica, what string, f func(g *Group)
 	wait(t, what, func() bool {
 		err := f(leader(t, all).g)
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s = %v, want nil, ErrNotLeader or ErrUnknownOutcome", what, err)
 		}
 		return err == nil
 	})
