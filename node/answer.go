@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// serveAdministrators answers administrators until ctx ends, and, where the file says so, every account that
-// asks what mail waits.
+// serveAdmin serves the admin API until ctx ends, and the public queue listing socket if one is configured.
 func (n *node) serveAdministrators(ctx context.Context) error {
 	path := n.file.Admin.Queue
 	n.adminTo.Guard = n.ports()

@@ -11,11 +11,11 @@ import (
 	"quorumta/queue/call"
 )
 
-// callBounce has the leader of a message's shard return it to its sender.
+// callBounce is the RPC that makes a shard's leader bounce a message.
 const callBounce = "delivery.bounce"
 
-// bouncing is what is asked for, and bounced the answer: Refused is why it is not
-// done, "" where it is; NotFound: the message is not open.
+// bounceRequest and bounceResponse are the messages of callBounce. Refused is the reason for a refusal, and
+// NotFound means that the message is not queued.
 type (
 	bouncing struct {
 		ID  mail.MessageID
@@ -28,7 +28,7 @@ type (
 	}
 )
 
-// wireBounce has messages returned, whichever node a command asks.
+// wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
 func (n *node) wireBounce() {
 	n.cluster.Handle(callBounce, call.HandlerOf(func(ctx context.Context, b bouncing) (bounced, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
@@ -43,7 +43,7 @@ func (n *node) wireBounce() {
 	n.admin.Bounce(n.bounce)
 }
 
-// bounce returns a message here, or at the node that leads its shard.
+// bounce returns a message to its sender, forwarding the request to the shard's leader if necessary.
 func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) error {
 	err := n.delivery.Bounce(ctx, id, by, why)
 	if !errors.Is(err, delivery.ErrElsewhere) {
@@ -65,11 +65,11 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	return nil
 }
 
-// refusedThere is a queue.ErrRefused in the words of another node.
+// remoteRefusal is a queue.ErrRefused with the text from another node.
 type refusedThere struct{ text string }
 
 // Error implements error.
 func (e *refusedThere) Error() string { return e.text }
 
-// Is reports whether the error is that of a refusal.
+// Is reports whether target is queue.ErrRefused.
 func (e *refusedThere) Is(target error) bool { return target == queue.ErrRefused }

@@ -13,15 +13,15 @@ import (
 	"quorumta/node/rules"
 )
 
-// callouts ask other servers for rules, while a client waits. They outlive a reload, for they
-// remember answers and keep connections.
+// callouts holds the clients through which policy rules query other servers. It survives reloads, to keep its
+// caches and connections.
 type callouts struct {
 	hops     *verify.Hops
 	services *policyservice.Client
 }
 
-// exchangers route to the mail exchangers of any domain: senders are asked about there for whose
-// domain the configuration has no router. Strangers write what these are, so that none is inside.
+// newMXRoutes returns a table that routes any domain to its MX hosts, for verifying senders that no router
+// handles. MX records are untrusted, so it ignores internal addresses.
 func exchangers(f *config.File, o route.Options) (*route.Table, error) {
 	outside := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
 	o.Hostname, o.Routers = f.Hostname, []route.Router{{
@@ -30,8 +30,8 @@ func exchangers(f *config.File, o route.Options) (*route.Table, error) {
 	return route.New(o)
 }
 
-// into has expressions ask them. accepted are the facts with the recipient as mail is accepted
-// for it.
+// addSources makes the callouts available to expressions through s. accepted rewrites the recipient in the
+// facts as acceptance would.
 func (c *callouts) into(s *policy.Sources, accepted func(*policy.Facts) (*policy.Facts, error)) {
 	s.Verified = func(ctx context.Context, facts *policy.Facts) (bool, error) {
 		f, err := accepted(facts)
@@ -46,15 +46,15 @@ func (c *callouts) into(s *policy.Sources, accepted func(*policy.Facts) (*policy
 	}
 }
 
-// calloutsAlone ask other servers where there is no node that delivers.
+// newStandaloneCallouts returns callouts that work without a running node.
 func (m *makers) calloutsAlone(f *config.File, x *made) (*callouts, error) {
 	sites := site.New(site.Options{SMTP: rules.Sessions(f)})
 	sites.SetTransports(x.Transports)
 	return m.calloutsOf(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
 
-// calloutsOf ask other servers by what delivery knows of them; own tells which member listens
-// at an address.
+// newCallouts returns callouts that use the given delivery state. own identifies the member that listens at an
+// address.
 func (m *makers) calloutsOf(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error
 	if hops.Exchangers, err = exchangers(f, route.Options{Resolver: m.resolver, Own: own}); err != nil {

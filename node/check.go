@@ -15,11 +15,11 @@ import (
 	"quorumta/node/rules"
 )
 
-// ErrPrinted is an error whose text has been written out already.
+// ErrPrinted reports a failure whose details have already been printed.
 var ErrPrinted = errors.New("printed")
 
-// Load reads a configuration as a node does at its start. All that is wrong with the file is in an
-// error of type config.Faults.
+// Load loads and validates a configuration as a starting node does. Errors in the file are returned as
+// config.Faults.
 func Load(path, name string) (*config.File, error) {
 	f, err := config.Load(path, name)
 	if err != nil {
@@ -28,8 +28,8 @@ func Load(path, name string) (*config.File, error) {
 	return f, rules.Check(f)
 }
 
-// Check reads a configuration over, and writes to w what is wrong with it, a line each: warnings,
-// and faults, with which it fails. An even number of members is one unless force is set.
+// Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
+// errors. An even number of members is an error unless force is set.
 func Check(ctx context.Context, path, name string, force bool, w io.Writer) error {
 	f, err := Load(path, name)
 	if err != nil {
@@ -56,7 +56,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 		fmt.Fprintln(w, text)
 	}
 	if len(found.fatal)+len(found.later) > 0 {
-		return printed(w, slices.Compact(append(found.fatal, found.later...).Sorted())) // two parts may find one fault
+		return printed(w, slices.Compact(append(found.fatal, found.later...).Sorted())) // two checks may report the same error
 	}
 	closed, fatal := readable.Closed(ctx, f)
 	for _, line := range closed {
@@ -71,7 +71,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 	return nil
 }
 
-// printed writes the faults of a file to w, a line each; other errors are for the caller to tell.
+// printFaults writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
 func printed(w io.Writer, err error) error {
 	var faults config.Faults
 	if !errors.As(err, &faults) {
@@ -83,9 +83,8 @@ func printed(w io.Writer, err error) error {
 	return ErrPrinted
 }
 
-// founds reports whether a node would found a cluster with the members of its file:
-// not one that joins, nor one that has begun, for which they are where it finds the
-// others.
+// willBootstrap reports whether the node would bootstrap a cluster from cluster.members. A node that is
+// joining or has already started uses that list only to find the others.
 func founds(f *config.File) bool {
 	if _, err := os.Stat(filepath.Join(f.Data, setup.FirstStartFile)); err == nil {
 		return false

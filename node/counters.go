@@ -6,7 +6,7 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// wireCounters makes what counts for the whole cluster.
+// wireCounters creates the cluster-wide rate limit counters.
 func (n *node) wireCounters() (err error) {
 	n.counters, err = counting.Of(n.cluster, n.file.Data, n.queue.Time, n.log, n.telemetry.Meter("counters"))
 	if err == nil {
@@ -15,7 +15,8 @@ func (n *node) wireCounters() (err error) {
 	return err
 }
 
-// guarded are the logins that a file names, under its limits.
+// installLoginGuard wraps the node's logins in the failed-login limits of t, and shares the guard with the web
+// UI.
 func (n *node) guarded(t *rates.Table) smtp.Logins {
 	g := counting.Guarded(n.logins, t, &n.guesses, n.resolver.LookupAddr, n.log)
 	n.bars.Store(g)

@@ -20,16 +20,16 @@ import (
 	"quorumta/node/keys/keyring"
 )
 
-// opened are the credentials of a node that starts, and by what it knows the others.
+// clusterTLS holds the keyring and TLS settings that a starting node has loaded.
 type opened struct {
 	ring *keyring.Ring
-	// mutual is for both sides of a connection, ca the certificate, DER, of the
-	// configuration's CA.
+	// mutual is used on both sides of a connection. ca is the configured CA certificate in DER.
 	mutual *tls.Config
 	ca     []byte
 }
 
-// openCredentials reads the certificate, the key and the CA.
+// openCredentials loads the node's certificate, key and CA, and checks that the data directory belongs to that
+// CA.
 func (n *node) openCredentials() (c opened, err error) {
 	f := n.file
 	if c.ring, err = keyring.Open(f.Data, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, keyring.ErrDamaged) {
@@ -60,7 +60,7 @@ func (n *node) openCredentials() (c opened, err error) {
 	return c, setup.CheckOwner(f.Data, n.ca)
 }
 
-// newRegistrar answers nodes that want to join.
+// newRegistrar returns the handler for join requests.
 func (n *node) newRegistrar(c opened) *enroll.Registrar {
 	return &enroll.Registrar{
 		Roster: roster{n}, Signer: c.ring.Signer,
@@ -76,8 +76,7 @@ func (n *node) newRegistrar(c opened) *enroll.Registrar {
 	}
 }
 
-// offerAuthority has the node take part when the CA is exchanged, and sign for
-// administrators.
+// wireAuthority sets up certificate renewal, CA rotation and the signing of administrator certificates.
 func (n *node) offerAuthority(c opened) error {
 	e := &exchange.Exchange{Node: n.cluster, Ring: c.ring, Shown: func() *x509.Certificate { return n.inside.Fresh().Leaf }, Configured: c.ca, Hosts: hostsOf(n.file)}
 	e.Log, e.CertFile, e.KeyFile = n.log, n.file.Cluster.TLS.Cert, n.file.Cluster.TLS.Key

@@ -15,8 +15,8 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// receive takes mail until ctx ends: from clients, and from the folders of this host where the
-// sendmail command has left it while no node took any.
+// runInbound runs the SMTP server until ctx ends. It also forwards the mail that the sendmail command left in
+// drop directories while no node was accepting it.
 func (n *node) receive(ctx context.Context) error {
 	n.findLeaders(ctx)
 	ctx, cancel := context.WithCancel(ctx)
@@ -41,7 +41,7 @@ func (n *node) receive(ctx context.Context) error {
 	return n.smtp.Run(ctx)
 }
 
-// countWaiting measures how long mail of the host's programs waits in their folders.
+// registerDropWaitMetric exports how long mail has been waiting in each drop directory.
 func countWaiting(m metric.Meter, folders []*drop.Forwarder) error {
 	_, err := m.Float64ObservableGauge("quorumta_smtp_folder_waiting", metric.WithUnit("s"),
 		metric.WithDescription("How long mail left by the sendmail command has been waiting in a drop directory; by folder"),
@@ -54,8 +54,8 @@ func countWaiting(m metric.Meter, folders []*drop.Forwarder) error {
 	return err
 }
 
-// insider hands mail of an account to a listener of this node, which treats it as if the
-// account's program were there.
+// localSubmitter returns a function that makes an in-process sender to a listener, authenticated as the given
+// UID.
 func (n *node) insider(listener string) func(uid uint32) *submit.Sender {
 	return func(uid uint32) *submit.Sender {
 		return &submit.Sender{Host: n.file.Hostname, Nodes: []submit.Node{{

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// watchAuthority tells how long the CA of the cluster holds: the newest that the members trust, or the
-// one of the configuration, by its file, until they have exchanged it.
+// registerCAExpiryMetric exports the time until the cluster CA expires: the newest trusted CA, or the one at
+// path before any rotation.
 func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) error {
 	first := authorityOf(path)
 	_, err := m.Int64ObservableGauge("quorumta_raft_authority_expiry", metric.WithUnit("s"),
@@ -20,7 +20,7 @@ func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) erro
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			ca := first
 			if all := exchanged(); len(all) > 0 {
-				ca, _ = x509.ParseCertificate(all[len(all)-1]) // without it there is a number less
+				ca, _ = x509.ParseCertificate(all[len(all)-1]) // on error the gauge is omitted
 			}
 			if ca != nil {
 				o.Observe(int64(time.Until(ca.NotAfter).Seconds()))
@@ -30,7 +30,8 @@ func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) erro
 	return err
 }
 
-// authorityOf is the last certificate of a file; nil where it has none: whoever needs it has told so.
+// lastCertificate returns the last valid certificate in a PEM file, or nil. Read errors are reported
+// elsewhere.
 func authorityOf(path string) (ca *x509.Certificate) {
 	text, _ := textfile.ReadPEM(path)
 	for {

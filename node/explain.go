@@ -12,14 +12,13 @@ import (
 	"quorumta/queue/call"
 )
 
-// The calls that ask the node that leads a message's shard why it waits, and where
-// its mail goes.
+// RPCs that ask a shard's leader why a message is waiting and how it is routed.
 const (
 	callExplain = "delivery.explain"
 	callTrace   = "delivery.trace"
 )
 
-// wireExplain has the commands told why messages wait, whichever node they ask.
+// wireExplain registers the RPCs and the admin handler that explain why a message is waiting.
 func (n *node) wireExplain() {
 	n.cluster.Handle(callExplain, call.HandlerOf(func(_ context.Context, id mail.MessageID) ([]explain.Waiting, error) {
 		all, _ := n.delivery.Explain(id)
@@ -40,15 +39,15 @@ func (n *node) wireExplain() {
 		}
 		for _, t := range fromLeader(ctx, n, id, 30*time.Second, callTrace, n.delivery.Trace) {
 			x := out[t.Recipient]
-			x.Route, _ = json.Marshal(t.Trace) // of texts and numbers
+			x.Route, _ = json.Marshal(t.Trace) // only strings and numbers; cannot fail
 			out[t.Recipient] = x
 		}
 		return out
 	})
 }
 
-// fromLeader is what the leader of a message's shard says of it: this node, or another
-// by the call, within the time. Nil where there is nobody to ask.
+// queryShardLeader calls here, and falls back to the RPC name on the shard's leader if that is another node.
+// It returns nil if no leader responds in time.
 func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within time.Duration, name string, here func(context.Context, mail.MessageID) ([]T, bool)) []T {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -62,7 +61,7 @@ func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within t
 	return all
 }
 
-// waits is the stable form.
+// toAPIWaits converts a wait reason to its API form.
 func waits(w explain.Waiting) *api.Waits {
 	out := &api.Waits{For: w.For, Why: w.Why, Rule: w.Rule, Step: w.Step}
 	if !w.Until.IsZero() {

@@ -8,11 +8,11 @@ import (
 	"quorumta/internal/system/pressure"
 )
 
-// ownFiles is about how many files a node has open when no client is there.
+// baseDescriptors is roughly how many file descriptors a node uses without clients.
 const ownFiles = 500
 
-// tooFewFiles says so where this process may open fewer files than all clients need whom the
-// configuration lets in.
+// descriptorLimitWarnings warns if the file descriptor limit is too low for the configured number of
+// connections.
 func tooFewFiles(f *config.File, most int64) (warnings []string) {
 	clients := int64(f.Limits.Connections)
 	if f.API.Listen != "" {

@@ -24,16 +24,18 @@ import (
 	"quorumta/smtp"
 )
 
-// played are the keys of a configuration whose changes a forecast shows.
+// previewedKeys are the configuration keys whose changes an impact preview covers.
 var played = []string{"nets", "lists", "limits", "filters", "policy", "rates", "priorities", "lookups", "logins", "routers", "rewrites", "srs", "batv", "postmaster"}
 
-// Before a push that is to be confirmed, the mail of the last lookBack is played for lookTime at most.
+// Before a push that needs confirmation, the mail of the last previewWindow is replayed for at most
+// previewTimeLimit.
 const (
 	lookBack = time.Hour
 	lookTime = 3 * time.Second
 )
 
-// forecast plays mail that is on record through this node's file, and through that with another shared part.
+// previewImpact replays recorded mail through the current and a proposed configuration. Only one such request
+// runs at a time.
 func (n *node) forecast(ctx context.Context, q api.ForecastRequest, tell func(*api.ForecastPart) error) (*api.Forecast, error) {
 	if !n.pushes.forecasting.TryLock() {
 		return nil, errors.New("this node is already running an impact preview; wait for it to finish or use another node")
@@ -46,12 +48,14 @@ func (n *node) forecast(ctx context.Context, q api.ForecastRequest, tell func(*a
 	return n.play(ctx, []byte(q.Text), o)
 }
 
-// foretell says what a configuration that is about to be pushed will refuse, and not deliver.
+// previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
 func (n *node) foretell(ctx context.Context, text []byte) (*api.Forecast, error) {
 	now := n.queue.Time()
 	return n.play(ctx, text, forecast.Options{Since: now.Add(-lookBack), Until: now, Most: lookTime, Tell: func(*api.ForecastPart) error { return nil }})
 }
 
+// runPreview loads the current configuration and the one with text as its shared part, and compares their
+// results.
 func (n *node) play(ctx context.Context, text []byte, o forecast.Options) (*api.Forecast, error) {
 	today, tomorrow, diff, err := n.pushes.Beside(text)
 	if err != nil {
@@ -75,7 +79,7 @@ func (n *node) play(ctx context.Context, text []byte, o forecast.Options) (*api.
 	return f, nil
 }
 
-// unplayed says what a forecast leaves out.
+// previewCaveats returns notes about what an impact preview does not cover.
 func (n *node) unplayed(today, tomorrow *config.File, since time.Time) (notes []string) {
 	all := changes(today, tomorrow)
 	if keys := slices.DeleteFunc(slices.Clone(all), func(key string) bool { return slices.Contains(played, key) }); len(keys) > 0 {
@@ -99,13 +103,13 @@ func (n *node) unplayed(today, tomorrow *config.File, since time.Time) (notes []
 	return notes
 }
 
-// playable makes of a file what mail is played through, with tables of its own, until done is called.
+// newPreviewConfig compiles f for a replay, with its own lookup tables. done closes them.
 func (n *node) playable(f *config.File) (c *forecast.Configuration, done func(), err error) {
 	m := &makers{}
 	around := surroundings{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	made, err := m.of(f, around)
 	if m.resolver != nil {
-		m.resolver.Close() // nobody asks it
+		m.resolver.Close() // a replay makes no DNS queries
 	}
 	if err != nil {
 		return nil, nil, err

@@ -12,25 +12,25 @@ import (
 	"quorumta/queue/state"
 )
 
-// logOptions says whose log it is. All fields are needed.
+// logOptions configures openLog. All fields are required.
 type logOptions struct {
 	File    *config.File
 	Version string
 	Level   slog.Leveler
-	// Past is the history of a message. It is not called before the queue tells of one.
+	// Past returns a message's history. It is not called before the queue has reported an event.
 	Past func(mail.MessageID) []state.Record
 }
 
-// nodeLog is where a node's lines go.
+// nodeLog holds a node's log output and telemetry.
 type nodeLog struct {
 	Telemetry *telemetry.Telemetry
 
-	to outlet.Outlet // nil: standard error
-	// mail writes the lines of another program; nil: the log has the form of our own.
+	to outlet.Outlet // nil means standard error
+	// mail writes the log in Exim or Postfix format. It is nil for the native formats.
 	mail *maillog.Log
 }
 
-// openLog opens the log, and begins to measure.
+// openLog opens the log output and starts telemetry.
 func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 	l, f := &nodeLog{}, o.File
 	t := telemetry.Options{
@@ -63,7 +63,7 @@ func (l *nodeLog) Recorder() func([]state.Record, []mail.MessageID) {
 	return l.mail.Add
 }
 
-// Run writes what happens to mail until the context ends.
+// Run writes the mail log, if there is one, until ctx ends.
 func (l *nodeLog) Run(ctx context.Context) error {
 	if l.mail == nil {
 		<-ctx.Done()
@@ -72,7 +72,7 @@ func (l *nodeLog) Run(ctx context.Context) error {
 	return l.mail.Run(ctx)
 }
 
-// Reopen has a file that was rotated opened anew.
+// Reopen reopens the log file after rotation.
 func (l *nodeLog) Reopen() {
 	if l.to != nil {
 		l.to.Reopen()

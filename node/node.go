@@ -22,25 +22,23 @@ import (
 	"quorumta/queue/state"
 )
 
-// Bounds of the steps of a drain. With drain_grace at its default they fit into the 90 s
-// that systemd gives a service to stop: sessions and deliveries end beside each other.
+// Timeouts of the drain steps. With the default drain_grace they fit in the 90 s that systemd allows for
+// stopping, since sessions and deliveries finish concurrently.
 const (
-	leadsBound    = 15 * time.Second // leads are handed over
-	sessionsBound = 30 * time.Second // open transactions finish
-	goodbyeBound  = 5 * time.Second  // traces and metrics are sent
+	leadsBound    = 15 * time.Second // transferring leadership
+	sessionsBound = 30 * time.Second // finishing open transactions
+	goodbyeBound  = 5 * time.Second  // exporting traces and metrics
 )
 
 // removalLinger is how long a removed node keeps its admin API open, so that a "cluster remove"
 // command that is connected to this node can see that the removal has finished.
 const removalLinger = 2 * time.Second
 
-// greetingBound is how long a node that starts has its first clients wait for a leader.
+// leaderWaitTimeout is how long a starting node delays its first clients while it waits for a leader.
 const greetingBound = 3 * time.Second
 
-// runNode runs the node of a configuration until ctx ends or it is asked to
-// drain; it drains then, and returns nil. Each value from reload has the
-// configuration read again. It fails when the node cannot start or one of its
-// rooms breaks.
+// runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
+// reload reloads the configuration. It fails if the node cannot start or a component fails.
 func runNode(ctx context.Context, f *config.File, version string, reload <-chan os.Signal) error {
 	n := &node{file: f, version: version}
 	n.programs, n.drain = programsOf(f), make(chan struct{}, 1)
@@ -81,14 +79,15 @@ func runNode(ctx context.Context, f *config.File, version string, reload <-chan 
 	return errors.Join(err, n.cluster.Close())
 }
 
-// room is a part of the node that runs until its context ends.
+// component is a part of the node that runs in its own goroutine until it is stopped.
 type room struct {
 	cancel context.CancelFunc
 	ended  chan struct{}
-	err    error // read after ended
+	err    error // valid once ended is closed
 }
 
-// start runs f; a room that ends on its own account ends the node.
+// startComponent runs f in a goroutine. If f fails before it is stopped, the error is sent to broken, which
+// stops the node.
 func start(ctx context.Context, broken chan<- error, name string, f func(context.Context) error) *room {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	r := &room{cancel: cancel, ended: make(chan struct{})}
@@ -98,20 +97,21 @@ func start(ctx context.Context, broken chan<- error, name string, f func(context
 		if r.err != nil && ctx.Err() == nil {
 			select {
 			case broken <- fmt.Errorf("%s: %w", name, r.err):
-			default: // one reason is enough
+			default: // the first failure is enough
 			}
 		}
 	}()
 	return r
 }
 
-// stop ends the room and returns when nothing of it is running.
+// stop cancels the component and waits for it to return.
 func (r *room) stop() {
 	r.cancel()
 	<-r.ended
 }
 
-// run runs the rooms, inner ones first, and ends them, outer ones first.
+// run starts the components in dependency order, waits for a shutdown or failure, and stops them, dependents
+// first.
 func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	broken := make(chan error, 1)
 	metrics, err := n.listenMetrics()
@@ -136,7 +136,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	renew := start(ctx, broken, "certificates", n.authority.Keep)
 	steer := start(ctx, broken, "admin", n.serveAdministrators)
 	people := start(ctx, broken, "view", n.people.Run)
-	receive := start(ctx, broken, "smtp", n.receive) // whoever is greeted finds the other two
+	receive := start(ctx, broken, "smtp", n.receive) // after admin and view, so that both are up once SMTP greets
 	serve := start(ctx, broken, "api", n.applications.Run)
 	watch := start(ctx, broken, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
@@ -180,8 +180,8 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	return err
 }
 
-// findLeaders returns when a message could be taken, or soon: a node that has just started
-// knows no leader yet, and its first clients had better wait for a greeting than be refused.
+// awaitLeaders waits up to leaderWaitTimeout for the queue to become ready. A new node knows no leader yet,
+// and a late greeting is better than a rejection.
 func (n *node) findLeaders(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, greetingBound)
 	defer cancel()
@@ -196,7 +196,7 @@ func (n *node) findLeaders(ctx context.Context) {
 	}
 }
 
-// wait returns nil when the node is to drain, or why it cannot go on.
+// waitForShutdown handles reloads until the node must stop. It returns nil for a drain, or the fatal error.
 func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.Signal) error {
 	for {
 		select {
@@ -214,16 +214,15 @@ func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.S
 			return err
 		case <-reload:
 			n.book.Reopen()
-			_ = n.reloadCounted() // it is in the log
+			_ = n.reloadCounted() // already logged
 		case done := <-n.pushes.again:
 			done <- n.reloadCounted()
 		}
 	}
 }
 
-// quieten has balancers look away, and then takes no mail any more: open
-// transactions finish, sessions end between them. It returns when no session is
-// left. There is no way back but a restart.
+// stopAcceptingMail fails the readiness check, waits for the grace period so that load balancers react, and
+// drains the SMTP sessions. Only a restart undoes it.
 func (n *node) quieten(ctx context.Context) error {
 	n.quieting.Lock()
 	defer n.quieting.Unlock()
@@ -242,9 +241,8 @@ func (n *node) quieten(ctx context.Context) error {
 	return err
 }
 
-// bow takes leave in the order that costs nothing: leads are handed over first, so that
-// whoever loses patience finds a node that nobody needs; balancers look away, and sessions
-// and deliveries that have begun end.
+// shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
+// that killing the node later causes no failover.
 func (n *node) bow(ctx context.Context, deliver *room) {
 	ctx = context.WithoutCancel(ctx)
 	n.notify("STOPPING=1")
@@ -260,17 +258,17 @@ func (n *node) bow(ctx context.Context, deliver *room) {
 	}
 	delivering.Wait()
 	deliver.stop()
-	n.handOver(ctx) // what nobody could take before
+	n.handOver(ctx) // shards that no other node could take earlier
 }
 
-// leads reports whether this node leads any shard.
+// leadsAnyShard reports whether this node leads any shard.
 func (n *node) leads() bool {
 	return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool {
 		return x.Name == n.cluster.Name() && len(x.Leads) > 0
 	})
 }
 
-// handOver hands all leads over that others can take.
+// transferLeadership transfers every shard that another node can lead, and logs failures.
 func (n *node) handOver(ctx context.Context) {
 	leads, cancel := context.WithTimeout(ctx, leadsBound)
 	defer cancel()
@@ -279,15 +277,15 @@ func (n *node) handOver(ctx context.Context) {
 	}
 }
 
-// beginDrain has the node drain; it returns at once.
+// beginDrain requests a drain and returns immediately.
 func (n *node) beginDrain() {
 	select {
 	case n.drain <- struct{}{}:
-	default: // it was asked before
+	default: // already requested
 	}
 }
 
-// ready is the answer of /readyz.
+// ready returns why the node is not ready, or nil. It backs /readyz.
 func (n *node) ready() error {
 	switch {
 	case n.draining.Load():
@@ -298,9 +296,8 @@ func (n *node) ready() error {
 	return cmp.Or(n.cluster.Waiting(), n.queue.Ready())
 }
 
-// fatal ends the process: the disk has failed, and nothing that is on it or in
-// memory may be acknowledged any more. Listeners go first, for a process with
-// a thread stuck in the kernel keeps them open.
+// exitOnStorageFailure exits the process after a disk failure, since nothing may be acknowledged any more. It
+// closes the listeners first, because a process with a thread stuck in the kernel keeps them open.
 func (n *node) fatal(err error) {
 	n.log.Error("storage failure; stopping the node", "error", err)
 	gone, cancel := context.WithCancel(context.Background())
@@ -324,6 +321,7 @@ func (n *node) fatal(err error) {
 	os.Exit(1)
 }
 
+// listenMetrics opens the metrics listener. It returns nil if none is configured.
 func (n *node) listenMetrics() (net.Listener, error) {
 	if n.file.Admin.Metrics == "" {
 		return nil, nil
@@ -335,6 +333,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.ports()}), nil
 }
 
+// logLevel converts a configured level name. The default is info.
 func logLevel(name string) slog.Level {
 	return map[string]slog.Level{"debug": slog.LevelDebug, "warn": slog.LevelWarn, "error": slog.LevelError}[name]
 }

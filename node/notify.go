@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// notify tells systemd how far the node is, where it asks for that (sd_notify(3)):
-// it sends no signals, and begins nothing that comes after the node, before READY=1.
+// notifySystemd sends a state to systemd if NOTIFY_SOCKET is set (sd_notify(3)). Before READY=1, systemd sends
+// no signals and starts no dependent units.
 func (n *node) notify(state string) {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
@@ -25,19 +25,19 @@ func (n *node) notify(state string) {
 	}
 }
 
-// watchdog tells systemd that the node still answers, where it wants to know (WatchdogSec=):
-// a node whose parts wait for each other for good is ended, and begins anew.
+// runWatchdog pings the systemd watchdog (WatchdogSec=) until ctx ends, so that a deadlocked node is
+// restarted.
 func (n *node) watchdog(ctx context.Context) error {
 	every, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
 	if err != nil || every < 3 {
-		return nil // nobody asks
+		return nil // no watchdog is configured
 	}
 	tick := time.NewTicker(time.Duration(every) * time.Microsecond / 3)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			_ = n.ready() // that there is an answer counts, and not which
+			_ = n.ready() // only checks that the call returns
 			n.notify("WATCHDOG=1")
 		case <-ctx.Done():
 			return nil

@@ -14,7 +14,7 @@ import (
 	"quorumta/node/rules"
 )
 
-// wireTokens makes what gets the OAuth tokens of logins at next hosts.
+// wireTokens creates the manager of the OAuth tokens for next hops.
 func (n *node) wireTokens() (err error) {
 	n.tokens, err = tokens.New(tokens.Options{
 		Cluster: n.cluster, Name: n.file.Node,
@@ -26,12 +26,11 @@ func (n *node) wireTokens() (err error) {
 	return err
 }
 
-// statusBound is how long check waits for the node of a file.
+// statusTimeout limits how long Check waits for the running node.
 const statusBound = 5 * time.Second
 
-// tokenWarnings are the certificates of OAuth clients that expire soon, and the tokens that the
-// node of a file cannot renew, if it runs. No token server is asked from here: that could use up
-// a refresh token.
+// tokenWarnings returns warnings about expiring OAuth client certificates, and about tokens that the running
+// node cannot renew. It never contacts a token server, which could consume a refresh token.
 func tokenWarnings(ctx context.Context, f *config.File) (lines []string) {
 	if len(rules.OAuthClients(f)) == 0 {
 		return nil
@@ -43,7 +42,7 @@ func tokenWarnings(ctx context.Context, f *config.File) (lines []string) {
 	defer client.Close()
 	status, err := client.Status(ctx)
 	if err != nil {
-		return lines // a file is also checked where no node runs
+		return lines // the node need not be running
 	}
 	for _, x := range status.Nodes {
 		for _, t := range x.Own.Tokens {

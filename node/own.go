@@ -7,7 +7,7 @@ import (
 	"quorumta/node/keys/acme"
 )
 
-// own is what this node tells of itself to who asks for the cluster's status.
+// localStatus returns this node's certificates, tokens and configuration state for the cluster status.
 func (n *node) own() api.Own {
 	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.inside.Expires()}, Error: n.authority.Failed()}
 	out := api.Own{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
@@ -15,7 +15,7 @@ func (n *node) own() api.Own {
 	return out
 }
 
-// wireACME makes what has a CA on the internet sign certificates.
+// wireACME creates the manager of ACME certificates.
 func (n *node) wireACME() error {
 	orders, err := n.telemetry.Meter("smtp").Int64Counter("quorumta_smtp_certificate_orders",
 		metric.WithDescription("ACME certificate orders. The result is signed or failed; by result"))

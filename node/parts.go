@@ -1,5 +1,8 @@
-// Package node is one running node: it makes its parts of a configuration, runs them, and ends
-// them without losing mail. What is not about a running node asks it by Load, Check and Session.
+// Package node builds the components of one node from its configuration, runs them, and shuts them down
+// without losing mail. Load, Check and Session use the same construction without starting a node.
+//
+// One goroutine wires, reloads and stops the node. A reload applies a configuration completely or not at all.
+// Each component runs in its own goroutine.
 package node
 
 import (
@@ -32,7 +35,7 @@ import (
 	"quorumta/smtp"
 )
 
-// node is one node: its parts by subject, wired and not yet running.
+// node holds the components of one node, grouped by subject.
 type node struct {
 	file    *config.File
 	version string
@@ -48,94 +51,94 @@ type node struct {
 	ending
 }
 
-// reception is what takes mail.
+// inbound holds the components that accept mail.
 type reception struct {
 	smtp *smtp.Server
-	// programs is the listener that the node adds to the configuration's, if any.
+	// localListeners holds the listener that the node adds for local programs, if any.
 	programs []config.Listener
-	// shown are the certificates that mail clients see, and issued has those of them that a CA on
-	// the internet signs.
+	// listenerCerts are the certificates presented to mail clients. acmeCerts manages those issued through
+	// ACME.
 	shown  certificate.Listeners
 	issued *acme.Keeper
-	// applications is where these come in; nil: nowhere.
+	// applications is the HTTP API port, or nil.
 	applications *applications.Port
-	// counters count for limits, in the whole cluster.
+	// counters are the cluster-wide rate limit counters.
 	counters counting.Shared
-	// guesses are wrong passwords at the view, and bars what the limits say of all.
+	// lockouts tracks failed logins, and loginGuard applies the failed-login rate limits.
 	guesses lockout.Table
 	bars    atomic.Pointer[counting.Guard]
-	// filters counts what filters say.
+	// filters holds the filter metrics.
 	filters *filter.Meters
-	// routers are asked about recipients before they are accepted, callouts other servers.
+	// routers and callouts verify recipients before they are accepted.
 	routers  atomic.Pointer[route.Table]
 	callouts *callouts
 }
 
-// sending is what delivers mail.
+// outbound holds the components that deliver mail.
 type sending struct {
 	delivery *delivery.Deliverer
 	makers
-	// places tells which addresses are listeners of the cluster itself.
+	// loopGuard recognizes the addresses of the cluster's own listeners.
 	places *loopguard.Guard
-	// security is what is known of TLS with others.
+	// security provides the outbound TLS policies.
 	security *security.Security
-	// tokens are those of logins by OAuth.
+	// tokens holds the OAuth tokens for next hops.
 	tokens *tokens.Keeper
 }
 
-// administration is what answers operators.
+// administration holds the components that serve operators.
 type administration struct {
 	admin   *admin.Server
 	adminTo admin.Options
 	people  *viewing.Rooms
 	records admin.Records
-	// archive is read from by who makes backups.
+	// archive serves backups.
 	archive *archive.Archive
 }
 
-// credentials are by what the node is known in its cluster.
+// credentials identify the node within its cluster.
 type credentials struct {
-	// inside is its certificate of the cluster's CA, whose own hash is ca; authority renews it.
+	// clusterCert is the node's certificate, which authority renews. ca is the hash of the configured CA
+	// certificate.
 	inside    *certificate.Certificate
 	ca        [sha256.Size]byte
 	authority *exchange.Exchange
 }
 
-// settings are what a reload exchanges or compares with.
+// settings holds the state that a reload replaces or compares against.
 type settings struct {
-	// loaded is the file that was read last; it belongs to the goroutine that
-	// wires and reloads.
+	// loaded is the most recently applied configuration. The goroutine that wires and reloads owns it.
 	loaded  *config.File
 	reloads reloads
-	// pushes are what the node has to do with configurations for the whole cluster.
+	// pushes handles cluster-wide configuration pushes.
 	pushes pushes
-	// env are the nets and lists of the operator's expressions, grace is how
-	// long /readyz says no before the listeners close, nanoseconds.
+	// env holds the networks and lists for expressions. grace is how long /readyz fails before the listeners
+	// close, in nanoseconds.
 	env   atomic.Pointer[policy.Env]
 	grace atomic.Int64
-	// loudness is the lowest level that is logged.
+	// minLogLevel is the lowest level that is logged.
 	loudness slog.LevelVar
 }
 
-// reporting is what a node tells of itself.
+// reporting holds the node's log and telemetry.
 type reporting struct {
 	book      *nodeLog
 	telemetry *telemetry.Telemetry
 	log       *slog.Logger
 }
 
-// shortages tell what the process has little left of.
+// resourceGauges report memory and file descriptor pressure.
 type shortages struct {
 	memory *pressure.Gauge
 	files  *pressure.Files
 }
 
-// ending is how far a node is on its way out.
+// shutdownState tracks the progress of a drain.
 type ending struct {
-	// drain is sent to to begin draining; draining tells /readyz. quieted: this
-	// node takes no mail any more, and may leave the cluster.
+	// drain receives drain requests. draining makes /readyz fail. inboundStopped is set once the node accepts
+	// no more mail and may leave the cluster.
 	drain    chan struct{}
 	draining atomic.Bool
 	quieted  atomic.Bool
-	quieting sync.Mutex // held while listeners close
+	quieting sync.Mutex // held while the listeners close
 }

@@ -23,7 +23,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// wireCluster opens the node's place in the cluster.
+// wireCluster opens the node's storage and cluster membership.
 func (n *node) wireCluster() error {
 	f := n.file
 	if err := salvage.Check(f.Data); err != nil {
@@ -113,9 +113,8 @@ func (n *node) awaitMembership(ctx context.Context) {
 	}
 }
 
-// seeds are where others are found: as the configuration says, and as the
-// cluster said when this node joined. The node's own address is the
-// configuration's.
+// seedAddresses merges the configured member addresses with those learned when the node joined. The node's own
+// address always comes from the configuration.
 func seeds(configured, joined map[string]string, self string) map[string]string {
 	all := maps.Clone(configured)
 	for name, address := range joined {
@@ -126,15 +125,14 @@ func seeds(configured, joined map[string]string, self string) map[string]string 
 	return all
 }
 
-// level is the newest level of events that the cluster may write.
+// formatVersion returns the newest event format version that the cluster may write.
 func (n *node) level() int { return max(1, n.cluster.Map().Level) }
 
-// foundingWait is how long who joins waits for a cluster that has just been founded. The answer has to
-// be there within five seconds.
+// bootstrapWait is how long a join request waits for a cluster that is still bootstrapping. The response is
+// due within five seconds.
 const foundingWait = 3 * time.Second
 
-// roster is the cluster as it admits members; the node's cluster is open when
-// its methods are called.
+// roster adapts the node's cluster to enroll.Roster. The cluster must be open when its methods are called.
 type roster struct{ *node }
 
 // ClusterID implements enroll.Roster.
@@ -162,8 +160,8 @@ func (r roster) Join(ctx context.Context, m enroll.Member) error {
 	return r.cluster.Join(ctx, asMember(m))
 }
 
-// founded is what a decision on the map comes to. One that waits for a new cluster's founders gets
-// some seconds.
+// retryWhileBootstrapping calls decide with the cluster map, and retries for up to bootstrapWait while it
+// returns control.ErrFounding.
 func (r roster) founded(ctx context.Context, decide func(control.Map) error) error {
 	ctx, cancel := context.WithTimeout(ctx, foundingWait)
 	defer cancel()
@@ -181,8 +179,8 @@ func (r roster) founded(ctx context.Context, decide func(control.Map) error) err
 	}
 }
 
-// admissible fails for a witness while there may be members that do not know what that is. One of them may
-// decide who joins, and would admit a node with mail.
+// checkWitnessSupport rejects a witness while some members may not support witnesses. Such a member could
+// admit it as a full node.
 func admissible(m control.Map, x control.Member) error {
 	if !x.Witness || m.Level >= control.CertifiedLevel {
 		return nil
@@ -191,11 +189,13 @@ func admissible(m control.Map, x control.Member) error {
 	return err
 }
 
+// toControlMember converts a joining member to its cluster map entry.
 func asMember(m enroll.Member) control.Member {
 	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, Level: m.Level, Certified: m.Certified, Issued: m.Issued, Zone: m.Zone, Witness: m.Witness}
 }
 
-// memoryOf is what bounds the memory of the node's stores: a witness reads nothing again.
+// storeMemoryLimit returns the memory limit of the node's stores. A witness needs less, since it reads nothing
+// back.
 func memoryOf(f *config.File) int64 {
 	if f.Cluster.Witness {
 		return storeMemory / 6
@@ -203,14 +203,14 @@ func memoryOf(f *config.File) int64 {
 	return storeMemory
 }
 
-// pattern is how a node is configured that joins by this one.
+// joinPattern returns the configuration template for a node that joins through this one.
 func pattern(f *config.File) (*enroll.Pattern, error) {
 	shared, err := f.Shared()
 	if err != nil {
 		return nil, err
 	}
 	mode := fs.ModePerm
-	for _, name := range f.Files() { // their content comes into one
+	for _, name := range f.Files() { // their contents are merged into one file
 		info, err := os.Stat(name)
 		if err != nil {
 			return nil, fmt.Errorf("read configuration: %w", err)
@@ -230,7 +230,7 @@ func pattern(f *config.File) (*enroll.Pattern, error) {
 	}
 	for _, l := range f.Listeners {
 		more := enroll.Ways(&l)
-		if f.ACME.Signs(l.Certificate) { // others are files of this node
+		if f.ACME.Signs(l.Certificate) { // other certificates are local files
 			more["certificate"] = strconv.Quote(l.Certificate)
 		}
 		p.Listeners = append(p.Listeners, enroll.Listener{Name: l.Name, Address: l.Address, TLS: l.Security(), Proxy: l.Proxy, Extensions: l.Extensions, More: more})

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	// programsSocket is where the sendmail command looks for a node.
+	// programsSocket is where the sendmail command connects to the node.
 	programsSocket = "/run/quorumta/sendmail"
-	// usualFolder has the configuration of a host's own node.
+	// defaultConfigDir holds the configuration of the host's primary node.
 	usualFolder = "/etc/quorumta"
-	// withoutListener says what a configuration lacks that has no listener for programs.
+	// withoutListener is the warning for a configuration without a listener for local programs.
 	withoutListener = "no listener is configured for mail from local programs (cron, PHP, sendmail), so the node accepts all such mail at " + programsSocket + ". " +
 		"To apply policy to it, add listeners: [{name: local, address: " + programsSocket + `, submission: {}}] and a policy.rcpt rule such as {name: programs, if: client.login != "", do: accept}`
 )
 
-// programsOf is the listener that a node adds for the programs of its host, where its
-// configuration has none; nil where it has, and where another node is the host's own.
+// implicitLocalListener returns the listener that a node adds for local programs. It returns nil if the
+// configuration has one, or if this is a witness or not the host's primary node.
 func programsOf(f *config.File) []config.Listener {
 	if f.Cluster.Witness || !hostsOwn(f) {
 		return nil
@@ -44,9 +44,8 @@ func programsOf(f *config.File) []config.Listener {
 	return []config.Listener{l}
 }
 
-// hostsOwn reports whether a configuration is that of the host's own node: it lies in the usual
-// folder, or the node runs as the account to which the mail of the programs belongs. Other nodes
-// on the same machine, as for a test, leave that mail alone.
+// isPrimaryNodeOfHost reports whether f is in the default directory, or its user owns the drop directory.
+// Other nodes on the machine, such as test nodes, must leave local mail alone.
 func hostsOwn(f *config.File) bool {
 	info, err := os.Stat(value.DropFolder)
 	if err != nil {
@@ -59,8 +58,8 @@ func hostsOwn(f *config.File) bool {
 	return err == nil && who.Owns(info)
 }
 
-// hostWarnings are what a configuration means on this host: for rights, and for the mail of the
-// host's programs.
+// hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses
+// and local mail.
 func hostWarnings(f *config.File) []string {
 	warnings := slices.Concat(rightsWarnings(f), tooFewFiles(f, pressure.MostFiles()), unreached(f))
 	if len(programsOf(f)) > 0 {
@@ -69,14 +68,13 @@ func hostWarnings(f *config.File) []string {
 	return warnings
 }
 
-// accepting accepts what comes by a listener that the node has added, and asks the rules about all
-// else.
+// acceptListenerStage accepts all recipients on one listener and delegates the rest to rules.
 type accepting struct {
 	listener string
 	rules    smtp.Stage
 }
 
-// acceptPrograms has a stage do that for the listener that the node has added, if it has.
+// acceptLocalPrograms wraps stage so that it accepts all mail on the implicit local listener, if there is one.
 func (n *node) acceptPrograms(stage smtp.Stage) smtp.Stage {
 	for _, l := range n.programs {
 		stage = accepting{l.Name, stage}
@@ -93,8 +91,8 @@ func (a accepting) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, e
 	return a.rules.Decide(ctx, m)
 }
 
-// listen opens the node's listeners. Where the socket that it has added cannot be had, programs
-// leave their mail in the folder, from which the node takes it.
+// listenerOpener returns the function that opens the node's listeners. If the implicit local socket cannot be
+// opened, it falls back to an in-process listener fed by the drop directory.
 func (n *node) listen() func(address string) (net.Listener, error) {
 	f := *n.file
 	f.Listeners = slices.Concat(f.Listeners, n.programs)

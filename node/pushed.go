@@ -16,16 +16,16 @@ import (
 	"quorumta/node/rules"
 )
 
-// pushes are what a node has to do with configurations that are pushed to the whole cluster.
+// pushes holds the node's state for cluster-wide configuration pushes.
 type pushes struct {
 	*rollout.Rollout
-	// again asks the goroutine that reloads to do so, and gets what came of it.
+	// reloadRequests asks the main goroutine to reload. Each request carries a channel for the result.
 	again chan chan error
-	// forecasting is held while mail is played for an operator.
+	// forecasting is held during an operator's impact preview.
 	forecasting sync.Mutex
 }
 
-// offerPushes lets the node take configurations, and push them to others.
+// wirePushes sets up sending and receiving configuration pushes.
 func (n *node) offerPushes() error {
 	n.pushes.again = make(chan chan error)
 	n.pushes.Rollout = rollout.New(rollout.Options{
@@ -48,12 +48,12 @@ func (n *node) offerPushes() error {
 	return err
 }
 
-// takenBack puts among the acts of operators that a push has taken itself back.
+// auditRollback records an automatic configuration rollback in the audit log.
 func (n *node) takenBack(ctx context.Context, number uint64, why string) {
 	n.admin.Audit(ctx, audit.Act{By: "quorumta", What: "cluster config back", Why: why, Touched: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
-// readOver has a file read over as the command check does.
+// checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
 func (n *node) readOver(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
 	err := Check(ctx, path, n.file.Node, true, &out)
@@ -67,7 +67,8 @@ func (n *node) readOver(ctx context.Context, path string) rollout.Findings {
 	return found
 }
 
-// shut says why a relay with a file would take no mail; "" also where the file cannot be read.
+// whyNoMailAccepted returns why the configuration at path would accept no mail. It returns "" if it accepts
+// some or cannot be loaded.
 func shut(path, node string) string {
 	f, err := config.Load(path, node)
 	if err != nil {
@@ -76,7 +77,7 @@ func shut(path, node string) string {
 	return rules.Shut(f)
 }
 
-// reloadNow has the node read its file again, and fails where it goes on with the old one.
+// reloadNow has the main goroutine reload the configuration, and returns the result.
 func (n *node) reloadNow(ctx context.Context) error {
 	done := make(chan error, 1)
 	select {

@@ -11,7 +11,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// hostsOf are the names and addresses by which others reach the node's own ports.
+// advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached.
 func hostsOf(f *config.File) (hosts []string) {
 	for _, address := range []string{f.Cluster.Members[f.Node], f.Cluster.Listen, f.Admin.Listen} {
 		host, _, err := net.SplitHostPort(address)
@@ -22,11 +22,11 @@ func hostsOf(f *config.File) (hosts []string) {
 	return hosts
 }
 
-// nameTime is for how long the name of an address is looked up.
+// resolveTimeout limits the lookups in hostsOverlap.
 const nameTime = 2 * time.Second
 
-// unreached warns where the others look for the node at another address than it listens on. Names
-// that cannot be looked up match.
+// listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
+// Unresolvable names are assumed to match.
 func unreached(f *config.File) []string {
 	listen, told := f.Cluster.Listen, f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
@@ -38,7 +38,7 @@ func unreached(f *config.File) []string {
 		listen, told, f.Node)}
 }
 
-// meet reports whether two hosts have an address in common.
+// hostsOverlap reports whether a socket bound to listen may be reachable at the host other.
 func meet(listen, other string) bool {
 	if ip, err := netip.ParseAddr(listen); listen == "" || listen == other || err == nil && ip.IsUnspecified() {
 		return true

@@ -18,7 +18,7 @@ import (
 	"quorumta/smtp"
 )
 
-// ownOf is what a listener does unlike others.
+// listenerOptions returns the per-listener settings of l.
 func ownOf(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
 		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Once,
@@ -26,7 +26,7 @@ func ownOf(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	}
 }
 
-// listenerOf is a listener of a file, without its certificates.
+// toSMTPListener converts a configured listener, without its certificates.
 func listenerOf(f *config.File, l *config.Listener) smtp.Listener {
 	x := smtp.Listener{
 		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Proxy: l.Proxy, Logins: l.Logins, Own: ownOf(f, l),
@@ -41,7 +41,8 @@ func listenerOf(f *config.File, l *config.Listener) smtp.Listener {
 	return x
 }
 
-// receptionOf is what a file says of taking mail.
+// buildInboundPolicy compiles the complete SMTP policy of f and connects it to the node's counters, resolver
+// and routers.
 func (n *node) receptionOf(f *config.File) (smtp.Policy, error) {
 	p, err := policyOf(f)
 	if err != nil {
@@ -60,8 +61,8 @@ func (n *node) receptionOf(f *config.File) (smtp.Policy, error) {
 	return p, nil
 }
 
-// looksOf is who looks at messages beside rules. Who vouches for them is asked only if the file
-// wants to know.
+// buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
+// is enabled only if the configuration uses it.
 func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.Looks, err error) {
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
@@ -80,9 +81,8 @@ func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.L
 	return l, nil
 }
 
-// sourcesOf answers what rules ask for while a client waits: the DNS, the routers as they are at
-// that moment, and other servers. A recipient is rewritten before it is looked for, as it is when
-// it is accepted.
+// newPolicySources returns the lookups available to rules: DNS, the current routers and callouts. A recipient
+// is rewritten before it is verified, as it would be on acceptance.
 func sourcesOf(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, asked *callouts, log *slog.Logger) policy.Sources {
 	lists := &dns.Lists{Resolver: resolver, Log: log}
 	accepted := func(facts *policy.Facts) (*policy.Facts, error) {

@@ -15,8 +15,7 @@ import (
 	"quorumta/smtp"
 )
 
-// wireRecords makes what the node keeps beside the history of messages: counts, refusals, and the acts of
-// operators.
+// wireRecords creates the statistics, the rejection log and the audit log.
 func (n *node) wireRecords() {
 	f := n.file
 	n.records = admin.Records{
@@ -38,7 +37,7 @@ func (n *node) wireRecords() {
 	n.admin.OfferRecords(n.records)
 }
 
-// others are the other members, and whether they live.
+// peerLiveness maps each other member to whether it is alive.
 func (n *node) others() map[string]bool {
 	all := map[string]bool{}
 	for _, m := range n.cluster.Nodes() {
@@ -49,13 +48,14 @@ func (n *node) others() map[string]bool {
 	return all
 }
 
+// livePeers returns the names of the other members that are alive.
 func (n *node) othersAlive() []string {
 	all := n.others()
 	maps.DeleteFunc(all, func(_ string, alive bool) bool { return !alive })
 	return slices.Collect(maps.Keys(all))
 }
 
-// refused keeps a refusal, and counts it.
+// recordRefusal adds a rejection to the rejection log and the statistics.
 func (n *node) refused(r smtp.Refusal) {
 	c := &r.Client
 	if r.Inputs != "" || r.Stage == "auth" {

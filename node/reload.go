@@ -10,16 +10,14 @@ import (
 	"quorumta/node/rules"
 )
 
-// reloaded are the keys that a reload takes over.
+// reloadableKeys are the configuration keys that a reload applies.
 var reloaded = []string{"acme", "nets", "lists", "limits", "filters", "policy", "rates", "priorities", "pools", "lookups", "logins", "transports", "routers", "sites", "known_sites", "retry", "retry_limits", "dsn", "freeze", "rewrites", "dkim", "arc", "srs", "batv", "dns", "tls_reports", "log.level", "drain_grace"}
 
-// onceRead are the keys that only a first start reads.
+// bootstrapOnlyKeys are read only at the first start.
 var onceRead = []string{"cluster.members", "cluster.shards", "cluster.replicas"}
 
-// reload reads the file again and exchanges what can be while mail flows;
-// sessions, transactions and attempts that have begun go on. Of a file that is
-// not as it should be nothing is taken. What has changed beside that is named:
-// it takes a restart, which costs nothing in a cluster.
+// reload loads the configuration again and applies the reloadable keys without interrupting sessions or
+// deliveries. An invalid file changes nothing. Changed keys that need a restart are logged.
 func (n *node) reload() error {
 	var taken, fixed []string
 	f, err := config.Load(n.file.Path(), n.file.Node)
@@ -33,7 +31,7 @@ func (n *node) reload() error {
 		return err
 	}
 	level := logLevel(f.Log.Level)
-	n.loudness.Set(min(level, n.loudness.Level())) // the change itself is told
+	n.loudness.Set(min(level, n.loudness.Level())) // so that this reload is still logged
 	defer n.loudness.Set(level)
 	for _, w := range append(f.Warnings(), hostWarnings(f)...) {
 		n.log.Warn(w)
@@ -46,7 +44,7 @@ func (n *node) reload() error {
 	return nil
 }
 
-// exchange takes over a file, or nothing of it.
+// applyConfig applies the reloadable settings of f, or returns an error.
 func (n *node) exchange(f *config.File) error {
 	for i, l := range n.file.Listeners {
 		if l.Proxy != "" && f.Nets[l.Proxy] == nil {
@@ -78,11 +76,13 @@ func (n *node) exchange(f *config.File) error {
 	return nil
 }
 
-// changes are the keys in which two files differ: "nets", "keep.history".
+// changedKeys returns the keys in which two configurations differ, such as "nets" or "keep.history".
 func changes(a, b *config.File) []string {
 	return differ(reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem(), "")
 }
 
+// diffFields returns the YAML keys of the fields that differ between two structs, prefixed with above. It
+// descends one level into sections that are not reloadable as a whole.
 func differ(a, b reflect.Value, above string) []string {
 	var keys []string
 	for field, value := range a.Fields() {
@@ -100,7 +100,8 @@ func differ(a, b reflect.Value, above string) []string {
 	return keys
 }
 
-// sorted tells keys that a reload takes over from those that take a restart.
+// splitReloadable separates the keys that a reload applies from those that need a restart. It drops
+// bootstrap-only keys.
 func sorted(keys []string) (taken, fixed []string) {
 	for _, key := range keys {
 		switch {

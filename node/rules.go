@@ -22,9 +22,8 @@ import (
 	"quorumta/smtp"
 )
 
-// makers make what a file says of delivery, and outlive a reload: the resolver, the
-// keys that sign, the directories of lookups, the files with aliases, who checks
-// passwords. The zero value is ready.
+// ruleBuilder compiles delivery rules and holds the resources that survive a reload: the resolver, signing
+// keys, lookup tables, alias files and authentication backends. The zero value is ready to use.
 type makers struct {
 	resolver    *dns.Resolver
 	keys        *outgoing.Keys
@@ -33,7 +32,7 @@ type makers struct {
 	logins      *rules.Logins
 }
 
-// made is what they have made of a file, which may still be given up.
+// builtRules are compiled delivery rules whose resources await commit or discard.
 type made struct {
 	delivery.Rules
 	names  *dns.Settings
@@ -41,19 +40,20 @@ type made struct {
 	logins *rules.OpenedLogins
 }
 
-// keep has what was opened take the place of what was before, drop gives it up.
+// commit makes the newly opened tables and backends replace the previous ones.
 func (x made) keep() { x.opened.Keep(); x.logins.Keep() }
+
+// discard closes the newly opened tables and backends.
 func (x made) drop() { x.opened.Drop(); x.logins.Drop() }
 
-// surroundings are what the makers need of the program around them: which member
-// listens at an address, and where is logged and counted.
+// buildEnv provides a ruleBuilder with logging, metrics, and the member that listens at an address.
 type surroundings struct {
 	whose func(netip.AddrPort) (string, bool)
 	log   *slog.Logger
 	meter func(string) metric.Meter
 }
 
-// of compiles what a file says of delivery.
+// build compiles the delivery rules of f. The caller must commit or discard the result.
 func (m *makers) of(f *config.File, around surroundings) (x made, err error) {
 	if x.names, err = rules.DNS(f); err != nil {
 		return x, err
@@ -77,7 +77,8 @@ func (m *makers) of(f *config.File, around surroundings) (x made, err error) {
 	return x, err
 }
 
-// fill makes all that needs no directory, and the routers.
+// compileInto adds the authentication backends, routers, transports and remaining delivery rules to x. x's
+// lookup tables must be open.
 func (m *makers) fill(x *made, f *config.File, around surroundings) (err error) {
 	if m.aliases == nil {
 		m.aliases = rules.AliasFiles(around.log)
@@ -114,7 +115,8 @@ func (m *makers) fill(x *made, f *config.File, around surroundings) (err error) 
 	return err
 }
 
-// rulesOf takes over what a file says of delivery.
+// installDeliveryRules compiles the delivery rules of f, switches the node's resolver, tables and routers to
+// them, and returns them.
 func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 	x, err := n.makers.of(f, surroundings{n.places.Whose, n.log, n.telemetry.Meter})
 	if err != nil {
@@ -124,7 +126,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 		x.drop()
 		return delivery.Rules{}, err
 	}
-	x.DSN.Hostname, x.DSN.Postmaster = n.file.Hostname, mail.Address(n.file.Postmaster) // a restart changes these
+	x.DSN.Hostname, x.DSN.Postmaster = n.file.Hostname, mail.Address(n.file.Postmaster) // changing these needs a restart
 	x.TLS = n.security.Checker(n.resolver)
 	n.security.Set(f, n.resolver)
 	n.tokens.Want(rules.OAuthClients(f))
@@ -135,7 +137,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 	for _, r := range f.Routers {
 		if r.Redirect != nil {
 			for _, path := range r.Redirect.Files {
-				n.aliases.Ahead(path) // the next message need not wait for a large one
+				n.aliases.Ahead(path) // preload, so that no message waits for a large file
 			}
 		}
 	}
@@ -145,7 +147,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 	return x.Rules, nil
 }
 
-// freeze is what a file says of messages that the relay holds itself.
+// freezeSettings returns the settings of f for frozen messages.
 func freeze(f *config.File) thaw.Freeze {
 	return thaw.Freeze{
 		Reports: f.DSN.DoubleBounce == "freeze", IgnoreAfter: time.Duration(f.Freeze.IgnoreBounceErrorsAfter),
@@ -153,6 +155,7 @@ func freeze(f *config.File) thaw.Freeze {
 	}
 }
 
+// smtpLimits returns the SMTP limits of f.
 func limitsOf(f *config.File) smtp.Limits {
 	l := f.Limits
 	return smtp.Limits{
@@ -161,7 +164,7 @@ func limitsOf(f *config.File) smtp.Limits {
 	}
 }
 
-// policyOf compiles the rules of a file.
+// compilePolicy compiles the policy stages, priorities, rewrites and return paths of f.
 func policyOf(f *config.File) (smtp.Policy, error) {
 	p := smtp.Policy{Env: f.Env(), Trusted: trusted(f)}
 	var err error
@@ -197,8 +200,8 @@ func policyOf(f *config.File) (smtp.Policy, error) {
 	return p, err
 }
 
-// trusted is the net whose trace contexts are believed: by its name, or
-// loopback in a cluster on one machine.
+// trustedNetwork returns the network whose trace contexts are trusted: "trusted" if defined, otherwise
+// "loopback" if defined, otherwise "".
 func trusted(f *config.File) string {
 	for _, name := range []string{"trusted", "loopback"} {
 		if f.Nets[name] != nil {

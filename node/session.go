@@ -22,17 +22,17 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Session is one with a client that is written down, played against the rules of a configuration.
-// Nothing is sent, stored or listened at.
+// Session is a scripted SMTP session that tests a configuration's rules. It delivers and stores nothing and
+// opens no listener.
 type Session struct {
 	File     *config.File
 	Listener *config.Listener
 	Client   dialogue.Client
-	// Name is the client's in the DNS, which is asked where it is empty.
+	// Name overrides the client's reverse DNS name. If it is empty, DNS is queried.
 	Name string
 }
 
-// Play plays the session, and writes to out what the relay answers and what each rule says.
+// Play runs the commands from in, and writes the replies and the result of each rule to out.
 func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
 	f := s.File
 	var m makers
@@ -79,7 +79,7 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	return dialogue.Play(ctx, o, s.Client, in, out)
 }
 
-// explained is what a rule came to, in words.
+// describeStep formats the result of a rule for the operator.
 func explained(s rules.Step) string {
 	rule := s.Rule
 	if !s.Rcpt.IsNull() {
@@ -100,7 +100,7 @@ func explained(s rules.Step) string {
 	return text
 }
 
-// traceSources tells what is asked for, and the answers.
+// traceSources wraps s so that it prints each lookup and its result.
 func traceSources(s policy.Sources, say func(string, ...any)) policy.Sources {
 	told := func(what string, answer any, err error) {
 		if err != nil {

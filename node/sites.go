@@ -11,13 +11,13 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// offerSites lets the admin API answer about sites.
+// wireSites registers the admin API handlers for destinations.
 func (n *node) offerSites() {
 	n.admin.OfferSites(admin.Sites{
 		Key: func(subject, name string) (string, bool) {
 			key := suspension.Key(suspension.Subject(subject), name)
 			_, _, ok := suspension.Parse(key)
-			// One that is there may have been written in another spelling.
+			// An existing entry may use another spelling.
 			for _, note := range n.queue.Notes(suspension.Suspensions) {
 				if s, there, ok := suspension.Parse(note.Key); ok && suspension.Key(s, there) == key {
 					return note.Key, true
@@ -35,7 +35,7 @@ func (n *node) offerSites() {
 	})
 }
 
-// sites are this node's, as the API has them.
+// listSites returns the status of this node's destinations in API form, sorted by key.
 func (n *node) sites() []api.Site {
 	list := []api.Site{}
 	all, waiting, suspensions := n.delivery.Sites()
@@ -66,7 +66,7 @@ func (n *node) sites() []api.Site {
 	return list
 }
 
-// warmUps are how far new addresses are, as the API has it.
+// listWarmUps returns the progress of IP warm-ups in API form.
 func (n *node) warmUps() (list []api.WarmUp) {
 	for _, s := range n.delivery.WarmUps() {
 		list = append(list, api.WarmUp{

@@ -13,9 +13,8 @@ import (
 	"quorumta/node/rules"
 )
 
-// Serve runs the node of a configuration file until ctx ends or the node is asked to drain: it
-// drains then. Each value from reload has the file read again. Faults of the file go to w, a line
-// each.
+// Serve runs the node configured at path until ctx ends or a drain is requested, and then drains it. Each
+// value from reload reloads the file. Configuration errors are written to w, one per line.
 func Serve(ctx context.Context, path, name, version string, reload <-chan os.Signal, w io.Writer) error {
 	f, err := Load(path, name)
 	if err != nil {
@@ -38,18 +37,17 @@ func Serve(ctx context.Context, path, name, version string, reload <-chan os.Sig
 }
 
 const (
-	// memoryGoal is what the collector keeps a node's memory at, bytes. Most of it is
-	// caches and memtables, which last.
+	// memoryGoal is the garbage collector's soft memory limit, in bytes. Most of it is long-lived caches and
+	// memtables.
 	memoryGoal = 450 << 20
-	// garbage is how much of that may be there before it is collected, in percent of
-	// what is in use, while the goal is far: with 100, as is usual, mail takes 3 to 4 %
-	// more processor time.
+	// gcPercent is the GOGC value. The default of 100 costs 3 to 4% more CPU time per message.
 	garbage = 200
 )
 
-// boundMemory sets both, unless GOMEMLIMIT and GOGC do.
+// tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
+// set.
 func boundMemory() {
-	_ = launch.Heap(memoryGoal) // a kernel without huge pages is slower, and no more
+	_ = launch.Heap(memoryGoal) // a kernel without huge pages is merely slower
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memoryGoal)
 	}

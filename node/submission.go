@@ -8,7 +8,7 @@ import (
 	"quorumta/smtp"
 )
 
-// submissionOf is what a listener of a file completes; nil for one that relays.
+// submissionSettings converts a listener's submission section. It returns nil if there is none.
 func submissionOf(f *config.File, s *config.Submission) *smtp.Submission {
 	if s == nil {
 		return nil

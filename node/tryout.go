@@ -21,18 +21,18 @@ import (
 	"quorumta/smtp"
 )
 
-// findings are what a file comes to when it is tried out.
+// findings are the results of dryRun.
 type findings struct {
-	// fatal keep a node from starting.
+	// fatal errors prevent the node from starting.
 	fatal config.Faults
-	// later are those with which it starts, and mail fails.
+	// later errors let the node start but make mail fail.
 	later config.Faults
-	// empty are files that have nothing in them yet, open tells of an open relay.
+	// empty has warnings about empty files, and open about an open relay.
 	empty, open []string
 }
 
-// tryOut makes of a file what a node makes of it, by the same functions, and gives
-// it up again. Nothing is listened at, and nobody is asked.
+// dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
+// and contacts no server.
 func tryOut(f *config.File) findings {
 	x := findings{}
 	x.build(f)
@@ -45,7 +45,7 @@ func tryOut(f *config.File) findings {
 	return x
 }
 
-// build makes what delivers, and what takes mail.
+// checkRules compiles the delivery rules and the policy, and checks for an open relay.
 func (x *findings) build(f *config.File) {
 	var m makers
 	around := surroundings{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
@@ -66,8 +66,8 @@ func (x *findings) build(f *config.File) {
 	}
 }
 
-// placed finds the place of an error in the file: it has one, or names a router or a
-// lookup.
+// locateError converts err to faults with a position in the file. An error without one is located by the
+// router or lookup that it names.
 func placed(f *config.File, err error) config.Faults {
 	var faults config.Faults
 	if errors.As(err, &faults) {
@@ -90,8 +90,8 @@ func placed(f *config.File, err error) config.Faults {
 	return config.Faults{{File: f.Path(), Line: 1, Column: 1, What: err.Error()}}
 }
 
-// pair reads a certificate with its key. Empty files are told and let pass: a
-// configuration is read over before its certificates are there, too.
+// checkKeyPair loads a certificate and key and records any problem. Empty files are only a warning, since a
+// configuration may be checked before its certificates exist.
 func (x *findings) pair(f *config.File, path, cert, key string) (pair tls.Certificate, ok bool) {
 	if cert == "" || x.without(cert) || x.without(key) {
 		return pair, false
@@ -107,7 +107,7 @@ func (x *findings) pair(f *config.File, path, cert, key string) (pair tls.Certif
 	return pair, true
 }
 
-// without reports whether a file is empty, and tells it once.
+// warnIfEmpty reports whether a file is empty, and records a warning once per file.
 func (x *findings) without(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() > 0 {
@@ -123,7 +123,7 @@ func (x *findings) without(path string) bool {
 	return true
 }
 
-// cluster reads the certificates that members show each other.
+// checkClusterTLS checks the node's cluster certificate, the CA and the CA key.
 func (x *findings) cluster(f *config.File) {
 	t := f.Cluster.TLS
 	pair, ok := x.pair(f, "cluster.tls", t.Cert, t.Key)

@@ -19,15 +19,14 @@ import (
 	"quorumta/node/rules"
 )
 
-// staysRoot is what a node without a user means that root has started.
+// runsAsRootWarning applies if root starts a node with no user configured.
 const staysRoot = "user is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
 
-// gainsNothing is what it means for commands that this process cannot gain rights. A node
-// with the key user gives that up at its start where no command needs it.
+// noNewPrivsWarning applies if allow_setuid is set but the process cannot gain privileges. A node with a
+// configured user sets no_new_privs at startup unless a command needs setuid.
 const gainsNothing = "allow_setuid has no effect because this process cannot gain privileges; restart the node and, under systemd, set NoNewPrivileges=no"
 
-// rightsWarnings are what it means that root runs a node without a user, and that commands
-// are to gain rights where nobody can.
+// privilegeWarnings returns the warnings about running as root and about an ineffective allow_setuid.
 func rightsWarnings(f *config.File) (warnings []string) {
 	if given, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && given == 1 && gains(f) {
 		warnings = append(warnings, gainsNothing)
@@ -42,9 +41,8 @@ func rightsWarnings(f *config.File) (warnings []string) {
 	return warnings
 }
 
-// become has the node run as the configuration's user from here on, with the
-// capabilities that it needs: it begins anew, in the same process. It returns where
-// it is that user already, and where none is named.
+// switchUser re-executes the process as the configured user, with the capabilities that it needs. It returns
+// only on error, if no user is configured, or if it is already that user.
 func become(f *config.File) error {
 	if f.User == "" {
 		return nil
@@ -65,19 +63,19 @@ func become(f *config.File) error {
 	return launch.As(who, capabilities(f, who), gains(f))
 }
 
-// denied is what it means for a node that it may not act for somebody.
+// permissionDeniedText explains why this process may not act as who, which must be the case.
 func denied(who owner.Owner) string { return who.Permitted().Error() }
 
-// unseen is what that means for who only reads a file over, and is not the node.
+// permissionUncheckedText is the warning of an unprivileged check that cannot verify whether the node may act
+// as who.
 func unseen(who owner.Owner) string {
 	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", who)
 }
 
-// lowPort is the first that needs no right.
+// firstUnprivilegedPort is the lowest port that needs no capability.
 const lowPort = 1024
 
-// capabilities are those that the node needs beside its user's rights: for ports, and
-// to write into mailboxes and run commands as others.
+// requiredCapabilities returns the capabilities needed to bind privileged ports and to deliver as other users.
 func capabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 	addresses := []string{f.Cluster.Listen, f.Admin.Listen, f.Admin.Metrics, f.TLS.ACME.HTTP, f.TLS.ACME.TLS}
 	for _, l := range f.Listeners {
@@ -97,7 +95,7 @@ func capabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 	return keep
 }
 
-// gains reports whether a command may gain rights: then the node cannot give that up.
+// allowsSetUID reports whether any pipe transport may gain privileges, which rules out no_new_privs.
 func gains(f *config.File) bool {
 	for _, t := range f.Transports {
 		if t.Pipe != nil && t.Pipe.AllowSetUID {
@@ -107,8 +105,8 @@ func gains(f *config.File) bool {
 	return false
 }
 
-// handOver makes the folders that are missing, for the user, and gives the user what
-// init wrote as root. It touches nothing in a folder that others may write to.
+// chownNodeFiles creates missing directories for who, and gives who the files that init wrote as root. It
+// changes nothing in a directory that others can write to.
 func handOver(f *config.File, who owner.Owner) error {
 	for _, folder := range []struct {
 		path string

@@ -11,14 +11,14 @@ import (
 	"quorumta/node/keys/certificate"
 )
 
-// reloads tells of the configuration: what became of its reloads, and when the one
-// was taken that holds.
+// reloadMetrics holds the metrics of configuration reloads.
 type reloads struct {
 	total metric.Int64Counter
 	taken metric.Float64Gauge
 	well  metric.Int64Gauge
 }
 
+// newReloadMetrics registers the reload metrics and records the initial load.
 func newReloads(m metric.Meter) (r reloads, err error) {
 	var errs [3]error
 	r.total, errs[0] = m.Int64Counter("quorumta_config_reloads",
@@ -37,13 +37,13 @@ func newReloads(m metric.Meter) (r reloads, err error) {
 	return r, nil
 }
 
-// holds notes that the configuration as it was just read is the one that counts.
+// recordLoaded records that a configuration has just been applied.
 func (r *reloads) holds() {
 	r.taken.Record(context.Background(), float64(time.Now().UnixMilli())/1000)
 	r.well.Record(context.Background(), 1)
 }
 
-// count counts a reload.
+// recordReload records the result of a reload.
 func (r *reloads) count(taken bool) {
 	result := "taken"
 	if taken {
@@ -55,7 +55,7 @@ func (r *reloads) count(taken bool) {
 	r.total.Add(context.Background(), 1, metric.WithAttributes(attribute.String("result", result)))
 }
 
-// watch makes the metrics of what the node was given: configuration and certificates.
+// registerMetrics registers the metrics for certificate expiry and configuration reloads.
 func (n *node) watch() error {
 	if err := watchCertificates(n.telemetry.Meter("smtp"), n.shown); err != nil {
 		return err
@@ -68,15 +68,14 @@ func (n *node) watch() error {
 	return err
 }
 
-// reloadCounted reloads, and counts whether the file was taken; it fails where the old one stays.
+// reloadAndRecord reloads the configuration and records the result in the metrics.
 func (n *node) reloadCounted() error {
 	err := n.reload()
 	n.reloads.count(err == nil)
 	return err
 }
 
-// watchCertificates tells how long the listeners' certificates hold, as they are shown
-// now.
+// registerListenerExpiryMetric exports the time until each listener certificate expires.
 func watchCertificates(m metric.Meter, c certificate.Listeners) error {
 	_, err := m.Int64ObservableGauge("quorumta_smtp_certificate_expiry", metric.WithUnit("s"),
 		metric.WithDescription("Time until a listener certificate expires. The label is its file or name; by certificate"),

@@ -38,11 +38,11 @@ import (
 	"quorumta/smtp"
 )
 
-// storeMemory bounds memtables and caches of a node's stores, bytes. With C's
-// allocator under them they may take twice as much.
+// storeMemory limits the memtables and caches of a node's stores, in bytes. With the C allocator they may use
+// twice as much.
 const storeMemory = 192 << 20
 
-// wire makes the rooms, inner ones first.
+// wire creates the node's components in dependency order, without starting them.
 func (n *node) wire() error {
 	if err := n.wireCluster(); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (n *node) wire() error {
 	return err
 }
 
-// indexOf is where the node keeps its index of messages; "" at a witness, which has none.
+// indexDir returns the directory of the search index, or "" for a witness.
 func indexOf(f *config.File) string {
 	if f.Cluster.Witness {
 		return ""
@@ -107,6 +107,7 @@ func indexOf(f *config.File) string {
 	return filepath.Join(f.Data, "index")
 }
 
+// wireDelivery creates the deliverer and its dependencies, including the pressure gauges and callouts.
 func (n *node) wireDelivery() error {
 	f := n.file
 	n.places = loopguard.New(loopguard.Options{
@@ -161,7 +162,7 @@ func (n *node) wireDelivery() error {
 	return err
 }
 
-// remember makes the memory of what fails, which the nodes share.
+// wireFailureTable creates the table of failing hosts, which the nodes share through callFailures.
 func (n *node) remember() *failures.Table {
 	book := failures.New(failures.Options{
 		Name: n.file.Node,
@@ -179,18 +180,18 @@ func (n *node) remember() *failures.Table {
 	return book
 }
 
-// callFailures tells a member of hosts and addresses that fail or work again.
+// callFailures is the RPC that exchanges host failures and recoveries.
 const callFailures = "delivery.failures"
 
-// permit is what this node holds of a limit of the whole cluster.
+// permit returns this node's leased share of a cluster-wide connection limit.
 func (n *node) permit(key string, connections int) site.Permit {
 	return n.queue.Permit(key, connections)
 }
 
-// callListeners asks a member where it takes mail.
+// callListeners is the RPC that returns a member's SMTP addresses.
 const callListeners = "relay.listeners"
 
-// members are the names of the members, and where they listen for each other.
+// memberAddresses maps each member's name to its cluster address.
 func (n *node) members() map[string]string {
 	members := map[string]string{}
 	for _, m := range n.cluster.Nodes() {
@@ -199,13 +200,14 @@ func (n *node) members() map[string]string {
 	return members
 }
 
-// mayDeliver: the disk is well, and the shard is led, with a lease that runs and
-// a state that nothing is wrong with.
+// mayDeliver reports whether the disk is healthy and this node still leads shard in term, with a valid lease
+// and an intact state.
 func (n *node) mayDeliver(shard uint16, term uint64) bool {
 	held, ok := n.cluster.Term(shard)
 	return ok && held == term && n.cluster.Healthy()
 }
 
+// wireSMTP creates the SMTP server, its certificates and the application API port.
 func (n *node) wireSMTP() error {
 	f := n.file
 	rules, err := n.receptionOf(f)
@@ -255,11 +257,12 @@ func (n *node) wireSMTP() error {
 	return err
 }
 
-// ports is what all ports have in common that are not for mail.
+// connectionGuard returns the overload protection shared by all non-SMTP listeners.
 func (n *node) ports() clientlimit.Guard {
 	return clientlimit.Guard{Crowded: n.files.Crowded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 
+// registerNodeExpiryMetric exports the time until the node's cluster certificate expires.
 func (n *node) countExpiry() error {
 	_, err := n.telemetry.Meter("raft").Int64ObservableGauge("quorumta_raft_certificate_expiry",
 		metric.WithUnit("s"), metric.WithDescription("Time until the node's certificate expires"),

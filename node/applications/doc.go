@@ -1,2 +1,3 @@
-// Package applications puts the API for applications into a node.
+// Package applications wires the API server for applications into a node. Submitted messages go through an
+// in-process SMTP session, so the same policy applies to them.
 package applications

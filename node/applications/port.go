@@ -37,7 +37,7 @@ import (
 	"quorumta/smtp/caller"
 )
 
-// Options are the parts of a node that the port works with. All are needed.
+// Options holds the dependencies of the API port. All fields are required.
 type Options struct {
 	File    *config.File
 	Node    *cluster.Node
@@ -45,34 +45,34 @@ type Options struct {
 	Admin   *admin.Server
 	Logins  *rules.Logins
 	Connect func(listener string, who caller.Known) (net.Conn, error)
-	// Env has the nets of the file, as that is read now.
+	// Env returns the networks of the current configuration.
 	Env func() *policy.Env
-	// Known is the table of known sites, as it is now.
+	// Known returns the current provider profiles.
 	Known func() *providers.Table
-	// TLS is what a listener shows.
+	// TLS returns the TLS configuration of a listener.
 	TLS   func(*config.Listener) *tls.Config
 	Guard clientlimit.Guard
-	// Guesses are the wrong passwords that the node knows of.
+	// Guesses tracks the node's failed logins.
 	Guesses *lockout.Table
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
 
-// Port is where applications come in. The nil Port is that of a node without one.
+// Port is the HTTP API listener. A nil Port is valid and means that the node has none.
 type Port struct {
 	o        Options
 	server   *api.Server
 	keys     *keys.File
 	listener net.Listener
-	// requests bounds those that a client has under way, and bounded the connections.
+	// requests limits a client's concurrent requests, and bounded the connections.
 	requests *clientlimit.Limit
 	bounded  *clientlimit.Listener
-	// tls is nil where the port speaks in the clear.
+	// tls is nil for plain HTTP.
 	tls *tls.Config
 }
 
-// Listener is the relay's own listener for what applications hand in, if there are any: rules know
-// it by its name. Nobody comes to it by a socket.
+// Listener returns the in-process SMTP listener for API submissions, or nil if the API is disabled. Policy
+// rules can match its name.
 func Listener(f *config.File) []smtp.Listener {
 	if f.API.Listen == "" {
 		return nil
@@ -80,7 +80,7 @@ func Listener(f *config.File) []smtp.Listener {
 	l := smtp.Listener{
 		Name: f.API.Listener().Name, Address: sockets.Inside, TLS: smtp.TLSOff, Hold: api.LongestWait,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: []string{"Bcc", "Resent-Bcc"}}},
-		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // all come from this process, and the port bounds them
+		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}
 	if f.API.Senders != "" {
 		l.Logins = []string{rules.Applications}
@@ -88,7 +88,7 @@ func Listener(f *config.File) []smtp.Listener {
 	return []smtp.Listener{l}
 }
 
-// Open opens the port; nil where the file has none. It is called before the node's cluster runs.
+// Open opens the API port, or returns nil if none is configured. The cluster must not be running yet.
 func Open(o Options) (*Port, error) {
 	a := &o.File.API
 	o.Node.Handle(callPort, call.HandlerOf(func(context.Context, struct{}) (bool, error) { return a.Listen != "", nil }))
@@ -131,23 +131,23 @@ func Open(o Options) (*Port, error) {
 	return p, nil
 }
 
-// SetLimits takes over the limits of a file, from now on.
+// SetLimits applies the connection, request and message size limits of f.
 func (p *Port) SetLimits(f *config.File) {
 	if p == nil {
 		return
 	}
-	// Half of all is enough for a busy application, or for a balancer that speaks for several.
+	// Half of the total is enough for a busy application, or a load balancer in front of several.
 	each := max(f.Limits.PerClient, f.Limits.Connections/2)
 	p.requests.Set(each)
 	p.server.SetMaxMessage(int64(f.Limits.Message))
-	if p.tls == nil { // a proxy speaks for all clients
+	if p.tls == nil { // all clients arrive through a proxy
 		each = 0
 	}
-	// Who has too many requests under way is told so, for which he needs more connections.
+	// Allow extra connections, so that a client with too many requests can get an error response.
 	p.bounded.Bound(f.Limits.Connections, each+each/2)
 }
 
-// About is what is known of each application, by name; nil where there is no port.
+// About returns the status of each application, sorted by name, or nil if there is no port.
 func (p *Port) About() []adminapi.Application {
 	if p == nil {
 		return nil
@@ -162,14 +162,15 @@ func (p *Port) About() []adminapi.Application {
 	return all
 }
 
-// Unsuppress makes the function by which people end a suppression. It needs no port at this node.
+// Unsuppress returns the function with which operators lift a suppression. It works on nodes without an API
+// port.
 func Unsuppress(q *queue.Queue) func(ctx context.Context, application, address, by string) error {
 	return func(ctx context.Context, application, address, by string) error {
 		return api.EndSuppression(ctx, q, application, address, by)
 	}
 }
 
-// connect begins a session for an application.
+// connect opens an in-process SMTP session for an application.
 func (p *Port) connect(c api.Client) (net.Conn, error) {
 	if p.o.File.API.Senders != "" {
 		p.o.Logins.Certified([]string{rules.Applications}, c.Name)
@@ -179,7 +180,8 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 	})
 }
 
-// search finds messages of an application alone: the words of a query are joined by "and".
+// scopedSearch returns a search function that is restricted to one application's messages. This relies on
+// query terms being ANDed.
 func (p *Port) search() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
 	client := p.o.Admin.As("applications", cluster.Look)
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
@@ -193,17 +195,16 @@ func (p *Port) search() func(context.Context, string, adminapi.SearchRequest) (*
 }
 
 const (
-	// headTime and bodyTime are how long a request may take to come, and answerTime an answer
-	// to go: some wait for events, or for a leader.
+	// HTTP timeouts. answerTime is long because some requests wait for events or for a leader.
 	headTime   = 10 * time.Second
 	bodyTime   = 5 * time.Minute
 	answerTime = 10 * time.Minute
 	idleTime   = 2 * time.Minute
-	// goodbyeTime is for requests that are open when the node ends.
+	// shutdownTimeout is how long open requests may take when the node stops.
 	goodbyeTime = 5 * time.Second
 )
 
-// Run answers applications, and posts events to them, until ctx ends.
+// Run serves the API and posts webhooks until ctx ends.
 func (p *Port) Run(ctx context.Context) error {
 	if p == nil {
 		<-ctx.Done()

@@ -11,21 +11,22 @@ import (
 )
 
 const (
-	// callPort asks a member whether applications come in there.
+	// callPort is the RPC that reports whether a member has an API port.
 	callPort = "api.port"
-	// portTime bounds the question, and portsLast is how long the answers count.
+	// portQueryTimeout limits that RPC, and electionTTL is how long its result is cached.
 	portTime  = time.Second
 	portsLast = 5 * time.Second
 )
 
-// election finds out which node posts events. It is used by one goroutine.
+// election determines which node posts webhooks. One goroutine uses it.
 type election struct {
 	node  *cluster.Node
 	asked time.Time
 	won   bool
 }
 
-// posts reports whether this node is the one: it leads the first shard, or stands in for who does.
+// shouldPost reports whether this node posts webhooks: it leads the first shard, or substitutes for that
+// leader.
 func (e *election) posts() bool {
 	shards := e.node.Shards()
 	if len(shards) == 0 {
@@ -48,8 +49,8 @@ func (e *election) posts() bool {
 	return e.won
 }
 
-// standsIn reports whether a node posts in the place of the first shard's leader: no applications
-// come in there, and it is the first of those that live where they do.
+// substitutesForLeader reports whether self posts instead of the first shard's leader. It does if the leader
+// has no API port and self is the first live member with one.
 func standsIn(self, leader string, alive []string, hasPort func(string) bool) bool {
 	if leader == "" || leader == self || hasPort(leader) {
 		return false
@@ -62,7 +63,8 @@ func standsIn(self, leader string, alive []string, hasPort func(string) bool) bo
 	return false
 }
 
-// hasPort asks a member. One that does not answer may have the port, and post itself.
+// hasPort reports whether a member has an API port. An unresponsive one is assumed to, since it may be
+// posting.
 func (e *election) hasPort(member string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), portTime)
 	defer cancel()

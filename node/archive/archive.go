@@ -1,6 +1,6 @@
-// Package archive makes backups of a running cluster: what it keeps for its members, and
-// the state of each shard, as its leader has it, one after the other. The file's form is that of
-// package cluster/store/backup.
+// Package archive makes a backup of a running cluster: its stored items, and then a consistent snapshot of
+// each shard from that shard's leader. Package cluster/store/backup defines the file format. An Archive is
+// safe for concurrent use.
 package archive
 
 import (
@@ -17,28 +17,26 @@ import (
 	"quorumta/node/founding/inherited"
 )
 
-// tries is how often a shard is begun whose leader goes away meanwhile.
+// maxTries is the number of attempts to pin a shard, whose leader may change.
 const tries = 5
 
-// tryPause is how long a new leader is waited for.
+// tryPause is the wait for a new leader between attempts.
 const tryPause = 2 * time.Second
 
-// Archive makes backups on a node, and gives other nodes the shards that this
-// one leads.
+// Archive writes backups, and serves the shards that this node leads to backups on other nodes.
 type Archive struct {
 	node     *cluster.Node
 	lendings lendings
 
-	mu     sync.Mutex // guards closed, and that pinned grows only until then
+	mu     sync.Mutex // guards closed, after which pinned must not grow
 	closed bool
 	pinned sync.WaitGroup
 }
 
-// ErrClosed is returned where the node ends: another one can be asked.
+// ErrClosed is returned while the node shuts down. Another node can serve the request.
 var ErrClosed = errors.New("the node is shutting down; send the request to another node")
 
-// New makes the archive of a node that has not been run yet: it handles calls
-// of the node's.
+// New returns an Archive and registers its RPCs. The node must not be running yet.
 func New(node *cluster.Node) *Archive {
 	a := &Archive{node: node, lendings: lendings{open: map[string]*lending{}}}
 	node.Handle(methodLend, a.lend)
@@ -46,9 +44,8 @@ func New(node *cluster.Node) *Archive {
 	return a
 }
 
-// Close ends what is being read of this node's shards, and returns when none of them
-// is pinned any more: a store cannot be closed before. Backups that read from here
-// fail, or begin the shard anew at its next leader.
+// Close aborts remote reads and waits until no shard is pinned, which must precede closing the store. Backups
+// that read from this node fail or retry at the next leader.
 func (a *Archive) Close() {
 	a.mu.Lock()
 	a.closed = true
@@ -57,7 +54,7 @@ func (a *Archive) Close() {
 	a.pinned.Wait()
 }
 
-// enter counts a shard that is about to be pinned; leave takes it back.
+// addPin counts a new pinned snapshot, unless the Archive is closed.
 func (a *Archive) enter() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -68,8 +65,8 @@ func (a *Archive) enter() error {
 	return nil
 }
 
-// Write writes a backup to w, at most rate bytes a second (0: unbounded). A
-// shard that has no leader fails it, as cluster.ErrNotLeader.
+// Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
+// cluster.ErrNotLeader if a shard has no leader.
 func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(api.Progress)) error {
 	kept, err := inherited.Encode(a.node.Map(), func(x cluster.Item) ([]byte, error) { return a.node.Content(ctx, x) })
 	if err != nil {
@@ -96,15 +93,15 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(
 	return err
 }
 
-// source is a shard's state at its leader, pinned.
+// source is a pinned snapshot of a shard on its leader.
 type source struct {
 	backup.Source
 	node string
-	// give returns what was pinned.
+	// release unpins it.
 	give func()
 }
 
-// borrow pins the shard's state at its leader.
+// openSource pins a snapshot on the shard's leader, with retries.
 func (a *Archive) borrow(ctx context.Context, shard uint16) (*source, error) {
 	var last error
 	for range tries {
@@ -122,6 +119,7 @@ func (a *Archive) borrow(ctx context.Context, shard uint16) (*source, error) {
 	return nil, fmt.Errorf("cannot back up shard %d: %w", shard, last)
 }
 
+// openSourceAt pins a snapshot on the given leader, which may be this node.
 func (a *Archive) borrowAt(ctx context.Context, shard uint16, leader string) (*source, error) {
 	switch leader {
 	case "":
@@ -136,8 +134,8 @@ func (a *Archive) borrowAt(ctx context.Context, shard uint16, leader string) (*s
 	return a.borrowFrom(ctx, shard, leader)
 }
 
-// pin is a view of a shard that this node leads, with everything in it that was
-// acknowledged before the call.
+// pin returns a snapshot of a shard that this node leads, and a function that releases it. Close waits for the
+// release.
 func (a *Archive) pin(ctx context.Context, shard uint16) (backup.Source, func(), error) {
 	if err := a.enter(); err != nil {
 		return nil, nil, err
@@ -150,6 +148,7 @@ func (a *Archive) pin(ctx context.Context, shard uint16) (backup.Source, func(),
 	return s, sync.OnceFunc(func() { done(); a.pinned.Done() }), nil
 }
 
+// snapshotAfterBarrier returns a snapshot that includes everything acknowledged before the call.
 func (a *Archive) view(ctx context.Context, shard uint16) (backup.Source, func(), error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -16,42 +16,41 @@ import (
 	"quorumta/cluster/store/backup"
 )
 
-// A node that makes a backup reads the shards that others lead by calls:
+// A node that makes a backup reads the shards of other leaders by RPC:
 //
 //	archive.lend   JSON {shard} → JSON {id, size}
 //	archive.read   id 26 · offset 8, big endian → bytes from there, none at the end
 //
-// Bytes are read in order; the last answer can be asked for again.
+// Reads must be sequential, but the last one can be repeated.
 const (
 	methodLend = "archive.lend"
 	methodRead = "archive.read"
 
-	idSize = 26 // of rand.Text
+	idSize = 26 // length of rand.Text
 
-	// chunk is the most that one answer carries, bytes.
+	// chunkSize is the maximum size of one response, in bytes.
 	chunk = 1 << 20
-	// callTimeout bounds a call.
+	// callTimeout limits one RPC.
 	callTimeout = 30 * time.Second
-	// idle is how long a loan lasts that nobody reads.
+	// idleTimeout closes a snapshot that is not being read.
 	idle = 2 * time.Minute
-	// mostLoans bounds how many are open at once: each pins what is deleted
-	// meanwhile.
+	// maxLoans limits the open snapshots, since each prevents deleted data from being freed.
 	mostLoans = 8
 )
 
-// lendings are the views that other nodes read.
+// lendings holds the snapshots that other nodes are reading.
 type lendings struct {
 	mu     sync.Mutex // guards the rest
 	open   map[string]*lending
 	closed bool
 }
 
-// lending is one view, written into a pipe as it is read.
+// lending is one snapshot, streamed through a pipe.
 type lending struct {
 	mu     sync.Mutex // guards the rest
 	pipe   *io.PipeReader
-	offset int64  // behind last
-	last   []byte // the newest answer
+	offset int64  // offset after last
+	last   []byte // the most recent response
 	expire *time.Timer
 }
 
@@ -64,7 +63,7 @@ type loan struct {
 	Size int64  `json:"size"`
 }
 
-// lend pins a shard that this node leads, for another.
+// handleLend pins a shard that this node leads for another node, and returns its ID and size.
 func (a *Archive) lend(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	var r loanRequest
 	if err := json.Unmarshal(body, &r); err != nil {
@@ -85,7 +84,7 @@ func (a *Archive) lend(ctx context.Context, _ string, body []byte) ([]byte, erro
 	return nil, err
 }
 
-// add begins to write the view for who reads it; done is called when it ends.
+// add registers a snapshot and starts streaming it. done is called when the stream ends.
 func (s *lendings) add(view backup.Source, size int64, done func()) (loan, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -106,7 +105,7 @@ func (s *lendings) add(view backup.Source, size int64, done func()) (loan, error
 	return loan{id, size}, nil
 }
 
-// end gives the view up.
+// release closes the snapshot with the given ID.
 func (s *lendings) end(id string) {
 	s.mu.Lock()
 	l := s.open[id]
@@ -118,7 +117,7 @@ func (s *lendings) end(id string) {
 	}
 }
 
-// endAll gives all views up, for good.
+// releaseAll closes all snapshots and rejects new ones.
 func (s *lendings) endAll() {
 	s.mu.Lock()
 	s.closed = true
@@ -129,7 +128,7 @@ func (s *lendings) endAll() {
 	}
 }
 
-// read answers with the next bytes of a loan.
+// handleRead returns the next chunk of a snapshot, and releases it at the end or on error.
 func (a *Archive) read(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if len(body) != idSize+8 {
 		return nil, errors.New("malformed backup request: wrong length")
@@ -148,7 +147,7 @@ func (a *Archive) read(_ context.Context, _ string, body []byte) ([]byte, error)
 	return part, err
 }
 
-// at are the bytes at the offset, or none at the end.
+// readAt returns the chunk at offset, which must be the next or the previous one. It is empty at the end.
 func (l *lending) at(offset int64) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,7 +155,7 @@ func (l *lending) at(offset int64) ([]byte, error) {
 	switch offset {
 	case l.offset - int64(len(l.last)):
 		if len(l.last) > 0 {
-			return l.last, nil // the answer was lost
+			return l.last, nil // the response was lost
 		}
 	case l.offset:
 	default:
@@ -172,7 +171,7 @@ func (l *lending) at(offset int64) ([]byte, error) {
 	return l.last, nil
 }
 
-// borrowed is a shard's state at another node.
+// remoteSnapshot is a backup.Source that reads a shard from another node.
 type borrowed struct {
 	a    *Archive
 	ctx  context.Context // of the backup
@@ -180,7 +179,7 @@ type borrowed struct {
 	loan loan
 }
 
-// borrowFrom pins the shard's state at its leader.
+// openRemoteSource pins a shard's snapshot on a remote leader.
 func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (*source, error) {
 	body, err := json.Marshal(loanRequest{shard})
 	if err != nil {
@@ -199,7 +198,7 @@ func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (
 	if len(b.loan.ID) != idSize {
 		return nil, fmt.Errorf("%s returned an invalid snapshot ID for the backup", leader)
 	}
-	return &source{b, leader, func() {}}, nil // the loan ends by itself
+	return &source{b, leader, func() {}}, nil // the leader releases it at its end or on timeout
 }
 
 // Size implements backup.Source.
@@ -222,13 +221,14 @@ func (b borrowed) WriteTo(w io.Writer) (int64, error) {
 			return offset, err
 		}
 	}
-	_, _ = b.read(offset) // there is nothing more: the loan may end
+	_, _ = b.read(offset) // reading at the end releases the snapshot
 	return offset, nil
 }
 
-// readTries is how often the same bytes are asked for.
+// readTries is the number of attempts per chunk.
 const readTries = 3
 
+// readChunk fetches the chunk at offset, with retries.
 func (b borrowed) read(offset int64) (part []byte, err error) {
 	request := binary.BigEndian.AppendUint64([]byte(b.loan.ID), uint64(offset))
 	for range readTries {

@@ -12,8 +12,8 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// Bound gives a policy the limits of a file, and rules that greylist their memory. Connections
-// are counted before their rules are asked, recipients once they are accepted.
+// Bound adds the rate limits and greylisting of f to a policy. Connections are counted before the connect
+// rules run, and recipients after they are accepted.
 func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 	stage, _ := p.Rcpt.(smtp.Rules)
 	for i := range stage {
@@ -40,11 +40,11 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 	return nil
 }
 
-// connections turns clients away that come too often, or have guessed too many passwords.
+// connectionLimitStage rejects clients that exceed a connection or failed-login limit.
 type connections struct {
-	next  smtp.Stage // nil: there are no rules
+	next  smtp.Stage // nil if there are no connect rules
 	rates *rates.Table
-	// logins are the listeners at which one can log in.
+	// logins marks the listeners that offer AUTH.
 	logins map[string]bool
 }
 
@@ -68,7 +68,7 @@ func (c connections) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision,
 	return d, err
 }
 
-// accepted counts recipients who are.
+// recipientLimitStage counts the recipients that next accepts against the rate limits.
 type accepted struct {
 	next  smtp.Stage
 	rates *rates.Table

@@ -1,2 +1,3 @@
-// Package counting joins the cluster's counters to those who count.
+// Package counting connects the cluster-wide rate counters to their users: rate limits, greylisting, login
+// lockout, callouts and IP warm-up. Counts are saved to disk on a best-effort basis.
 package counting

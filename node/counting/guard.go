@@ -15,8 +15,8 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// Guard looks at no password while too many logins have failed, and counts those that do. Ports for mail
-// and the view have one: who is barred at one is barred at the others.
+// Guard wraps Logins to count failed logins, and to refuse to check passwords after too many. SMTP and the web
+// UI share one Guard, so a lockout applies to both.
 type Guard struct {
 	smtp.Logins
 	rates   *rates.Table
@@ -25,13 +25,13 @@ type Guard struct {
 	log     *slog.Logger
 }
 
-// Guarded are logins under the limits of a table, and of guesses at the view. name finds the names of
-// clients.
+// Guarded returns a Guard that applies the limits in t and the lockout table g to l. name looks up a client's
+// name.
 func Guarded(l smtp.Logins, t *rates.Table, g *lockout.Table, name func(context.Context, netip.Addr) (string, error), log *slog.Logger) *Guard {
 	return &Guard{l, t, g, name, log}
 }
 
-// errBarred: too many logins have failed, so that no more are tried.
+// errBarred is returned after too many failed logins.
 var errBarred = errors.New("too many failed login attempts")
 
 // Check implements smtp.Logins.
@@ -66,8 +66,8 @@ func (g *Guard) Names(logins []string, login string, domains []string) []string 
 	return nil
 }
 
-// Barred reports whether the limits for failed logins bar a client, or a name. An account is not barred
-// by what others guess where it has logged in before.
+// Barred reports whether a failed-login limit blocks the client or the account. Failures by others do not
+// block an account at an address where it has logged in before.
 func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (bool, error) {
 	if !g.rates.Counts(rates.FailedLogins) {
 		return false, nil
@@ -79,12 +79,13 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 	return g.over(ctx, client, "")
 }
 
+// overLimit reports whether a failed-login limit is reached for the client and name.
 func (g *Guard) over(ctx context.Context, client netip.Addr, name string) (bool, error) {
 	d, _, _, err := g.rates.Count(ctx, rates.FailedLogins, 0, g.facts(ctx, client, name))
 	return d.Do != "", err
 }
 
-// Tried notes whether a password was right.
+// Tried records the result of a password check.
 func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right bool) {
 	if client.IsValid() {
 		g.guesses.Tried(clientlimit.At(client), login.Fold(name), right)
@@ -97,6 +98,7 @@ func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right
 	}
 }
 
+// loginFacts returns the policy variables of a login attempt.
 func (g *Guard) facts(ctx context.Context, client netip.Addr, name string) *policy.Facts {
 	f := &policy.Facts{ClientIP: client, Login: name}
 	f.Name = func() (string, error) { return g.name(ctx, client) }

@@ -12,15 +12,15 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// kept is the file in the data directory that has what was counted before a restart. Where
-// there are other nodes these know more of it; a node alone has nothing else.
+// countsFile, in the data directory, preserves counts across a restart. A single node depends on it; in a
+// cluster the other nodes have newer counts.
 const kept = "counts"
 
-// saved is how often a node that is alone writes it; others do when they stop.
+// saveInterval is how often a single node saves its counts. Nodes in a cluster save only when they stop.
 const saved = time.Minute
 
-// Run has the counters at work until ctx ends, with what was counted before the node stopped.
-// What cannot be read or written is forgotten, and the log says so.
+// Run loads the saved counts, runs the counters until ctx ends, and saves them. Load and save errors are only
+// logged.
 func (s Shared) Run(ctx context.Context) error {
 	if err := s.read(); err != nil {
 		s.log.Warn("failed to load saved rate limit counters; starting from zero", "error", err)
@@ -47,6 +47,7 @@ func (s Shared) Run(ctx context.Context) error {
 	return err
 }
 
+// load reads the saved counts, if any.
 func (s Shared) read() error {
 	f, err := os.Open(filepath.Join(s.dir, kept))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -58,6 +59,7 @@ func (s Shared) read() error {
 	return errors.Join(s.Counters.Read(f), f.Close())
 }
 
+// save writes the counts to disk and logs any error.
 func (s Shared) write() {
 	var b bytes.Buffer
 	err := s.Counters.Write(&b)

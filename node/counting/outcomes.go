@@ -9,8 +9,8 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// Outcomes count what becomes of mail, for those limits of a file that are about failures; nil
-// where there is none.
+// Outcomes returns a function that counts delivery results against the failure limits of f, or nil if there
+// are none.
 func Outcomes(f *config.File, by Shared) (func(ctx context.Context, facts *policy.Facts, failed bool), error) {
 	t, err := rules.Rates(f, by, by.open)
 	if err != nil || !t.Counts(rates.Failures) {

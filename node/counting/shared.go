@@ -16,21 +16,20 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// Shared are the counters of a node's cluster. They implement rates.Counters and rules.Memory.
+// Shared provides a node's cluster-wide counters. It implements rates.Counters and rules.Memory.
 type Shared struct {
 	*counters.Counters
 	now func() time.Time
-	// open are the connections of this node.
+	// open counts this node's connections.
 	open *rates.Open
-	// The rest is for Run: where counts are kept, whether there are no other nodes, and who is
-	// told of failures.
+	// The rest is for Run: the data directory, whether this is the only node, and the log.
 	dir   string
 	alone func() bool
 	log   *slog.Logger
 }
 
-// Of makes the counters of a node that has not been run yet: it handles their calls. dir is its
-// data directory.
+// Of returns a node's counters and registers their RPCs. The node must not be running yet. dir is its data
+// directory.
 func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, meter metric.Meter) (Shared, error) {
 	c, err := counters.New(counters.Options{
 		Node: node.Name(), Boot: node.Boot(), Call: node.Call, Now: now, Log: log, Meter: meter,
@@ -50,10 +49,10 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 	return Shared{c, now, new(rates.Open), dir, func() bool { return len(node.Nodes()) == 1 }, log}, nil
 }
 
-// Alone are counters of nobody else, for trying out what rates do. They are not run.
+// Alone returns standalone counters for testing rate limits. Run must not be called on them.
 func Alone() (Shared, error) { return AloneAt(time.Now) }
 
-// AloneAt is Alone by another clock.
+// AloneAt is Alone with the given clock.
 func AloneAt(now func() time.Time) (Shared, error) {
 	c, err := counters.New(counters.Options{Now: now})
 	return Shared{Counters: c, now: now, open: new(rates.Open)}, err
@@ -71,7 +70,7 @@ func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (
 	return s.now().Sub(first), known, err
 }
 
-// answers is the set of what other hosts have said.
+// calloutSet is the counter set that caches callout results.
 const answers = "call-outs"
 
 // Noted implements verify.Memory.
@@ -82,21 +81,22 @@ func (s Shared) Noted(ctx context.Context, name string, keep time.Duration) bool
 
 // Note implements verify.Memory.
 func (s Shared) Note(ctx context.Context, name string, keep time.Duration) {
-	_, _ = s.Counters.Add(ctx, counters.Key{Set: answers, Name: name}, 1, keep, -1) // else the host is asked again
+	_, _ = s.Counters.Add(ctx, counters.Key{Set: answers, Name: name}, 1, keep, -1) // on error the callout is simply repeated
 }
 
-// Reserve counts a recipient of a new address, for delivery. The key has the day in it.
+// Reserve counts one recipient against an IP warm-up limit and reports whether it fits. The key includes the
+// day.
 func (s Shared) Reserve(ctx context.Context, key string, most int) bool {
 	x, err := s.Counters.Add(ctx, counters.Key{Set: "warm-up", Name: key}, 1, 25*time.Hour, int64(most))
 	return err == nil && !x.Over
 }
 
-// Offer lets the admin API answer about counts.
+// Offer registers the admin API handlers that list and reset counts.
 func (s Shared) Offer(to *admin.Server) {
 	to.OfferRates(admin.Rates{List: s.list, Reset: s.reset})
 }
 
-// list tells of counts. Members that do not answer are named, and the others' counts are there.
+// listCounts returns the matching counts in API form, and names the members that did not respond.
 func (s Shared) list(ctx context.Context, q api.RatesRequest) (*api.Rates, error) {
 	list, err := s.List(ctx, q.Rate, q.Key, q.Limit)
 	out := &api.Rates{Counts: []api.RateCount{}}
@@ -109,7 +109,7 @@ func (s Shared) list(ctx context.Context, q api.RatesRequest) (*api.Rates, error
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
 			n.Rate, n.What = x.Set[:i], x.Set[i+1:]
 		}
-		// Failures are counted without a limit: theirs is a share.
+		// Failures have no absolute limit, only a percentage.
 		if x.Per > 0 && (x.Most > 0 || x.Most == 0 && x.Used == 0) {
 			n.Limit = &x.Most
 		}
@@ -121,10 +121,10 @@ func (s Shared) list(ctx context.Context, q api.RatesRequest) (*api.Rates, error
 	return out, nil
 }
 
-// mostReset is how many rates can have counted under one key.
+// maxReset limits the counters that one reset affects.
 const mostReset = 1000
 
-// reset forgets what is counted under a key.
+// resetCounts clears the counters for a key and returns how many it cleared.
 func (s Shared) reset(ctx context.Context, rate, key string) (n int, err error) {
 	list, err := s.List(ctx, rate, key, mostReset)
 	for _, x := range list {

@@ -1,5 +1,5 @@
-// Package dialogue plays a client's side of SMTP against a server that keeps nothing, to see
-// what a configuration makes of it.
+// Package dialogue runs a test session: a scripted SMTP client against an in-memory server that stores
+// nothing, to show how a configuration behaves. The server has stopped when Play returns.
 package dialogue
 
 import (
@@ -19,26 +19,24 @@ import (
 	"quorumta/smtp"
 )
 
-// Client is who speaks.
+// Client describes the simulated client.
 type Client struct {
-	// Addr is where it seems to come from.
+	// Addr is its apparent address.
 	Addr netip.Addr
-	// TLS has all of it encrypted, so that rules see that.
+	// TLS encrypts the session, so that rules see TLS.
 	TLS bool
-	// Login is whom it has logged in as; "" for nobody. Nobody asks for a password.
+	// Login is the authenticated user, or "". No password is checked.
 	Login string
-	// Written: what it says was written before, so that a message is passed over that the
-	// server does not want to hear.
+	// Written marks the input as a prepared script, so the message after a rejected DATA is skipped.
 	Written bool
 }
 
-// replyTime is how long a reply may take: rules wait a minute at most, and each of their
-// questions has its own time.
+// replyTimeout limits the wait for a reply. Rules delay for at most a minute, and each lookup has its own
+// timeout.
 const replyTime = 5 * time.Minute
 
-// Play has the client say each line of in, and prints both sides. o is a server with one
-// listener; what it needs to take messages, and connections, is put in here. It returns when
-// either side has nothing more to say.
+// Play sends each line of in to a server built from o, and prints both sides to out. o must have one listener;
+// Play supplies the store and the connection. It returns when the input ends or the server disconnects.
 func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out io.Writer) error {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
@@ -54,7 +52,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 		}
 		o.Listeners[0].TLS = smtp.TLSImplicit
 		o.Listeners[0].Config = &tls.Config{Certificates: []tls.Certificate{certificate}}
-		p.conn = tls.Client(ours, &tls.Config{InsecureSkipVerify: true}) // it is our own, in memory
+		p.conn = tls.Client(ours, &tls.Config{InsecureSkipVerify: true}) // our own in-memory server
 	}
 	if c.Login != "" {
 		o.Listeners[0].Logins = []string{"trial"}
@@ -72,7 +70,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 	return errors.Join(err, <-ended)
 }
 
-// player is the client.
+// player is the scripted client.
 type player struct {
 	conn    net.Conn
 	replies *bufio.Reader
@@ -80,7 +78,7 @@ type player struct {
 	out     io.Writer
 }
 
-// play says lines and waits for the replies, until either side ends.
+// play sends the input and reads the replies until either side ends.
 func (p *player) play(c *Client) error {
 	p.replies = bufio.NewReader(p.conn)
 	code, err := p.hear()
@@ -110,11 +108,12 @@ func (p *player) play(c *Client) error {
 		}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) {
-		return nil // the server has ended it, and said why
+		return nil // the server has replied and disconnected
 	}
 	return err
 }
 
+// command prints and sends a command, and returns the reply code.
 func (p *player) command(line string) (code string, err error) {
 	_, _ = fmt.Fprintln(p.out, "> "+line)
 	if err := p.write(line); err != nil {
@@ -123,13 +122,14 @@ func (p *player) command(line string) (code string, err error) {
 	return p.hear()
 }
 
+// writeLine sends line with CRLF.
 func (p *player) write(line string) error {
 	_ = p.conn.SetDeadline(time.Now().Add(replyTime))
 	_, err := io.WriteString(p.conn, line+"\r\n")
 	return err
 }
 
-// hear prints a reply, and returns its code.
+// readReply prints the next reply and returns its code.
 func (p *player) hear() (code string, err error) {
 	_ = p.conn.SetDeadline(time.Now().Add(replyTime))
 	for {
@@ -145,7 +145,7 @@ func (p *player) hear() (code string, err error) {
 	}
 }
 
-// anybody has every password fit; what a login may send as is asked of the real ones.
+// anyPasswordLogins accepts every password. It delegates sender authorization to the real logins.
 type anybody struct{ real smtp.Logins }
 
 // Check implements smtp.Logins.

@@ -22,13 +22,13 @@ import (
 	"quorumta/smtp"
 )
 
-// store tells what would go on record, and keeps nothing.
+// store is an smtp.Store that prints what would be committed.
 type store struct {
 	out      io.Writer
 	hostname string
 }
 
-// Ready implements smtp.Store.
+// Await implements smtp.Store.
 func (*store) Await(context.Context) error { return nil }
 
 // MayWish implements smtp.Store.
@@ -37,7 +37,7 @@ func (*store) MayWish() bool { return true }
 // MayEditHeader implements smtp.Store.
 func (*store) MayEditHeader() error { return nil }
 
-// trialID is the id that messages seem to get.
+// trialID is the queue ID of every test message.
 const trialID mail.MessageID = "00000000000000000000"
 
 // Begin implements smtp.Store.
@@ -51,7 +51,7 @@ func (s *store) Begin(_ context.Context, _ *queue.Fingerprint, received func(mai
 type upload struct {
 	*store
 	content  bytes.Buffer
-	received int // octets of our own field
+	received int // length of our Received header
 }
 
 // Write implements io.Writer.
@@ -63,7 +63,7 @@ func (u *upload) Content() (io.Reader, error) { return bytes.NewReader(u.content
 // Abort implements smtp.Upload.
 func (*upload) Abort() {}
 
-// Commit implements smtp.Upload.
+// Commit implements smtp.Upload by printing the envelope and the actions of rules.
 func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	say := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
 	say("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(s.Rules, ", "))
@@ -103,6 +103,7 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	return trialID, nil
 }
 
+// appliesTo reports whether a treatment's recipient list includes n. An empty list means all.
 func concerns(recipients []uint32, n uint32) bool {
 	for _, r := range recipients {
 		if r == n {
@@ -112,7 +113,7 @@ func concerns(recipients []uint32, n uint32) bool {
 	return len(recipients) == 0
 }
 
-// door is a listener with one visitor.
+// singleConnListener is a net.Listener that yields one connection.
 type door struct {
 	conns chan net.Conn
 	gone  chan struct{}
@@ -139,7 +140,7 @@ func (d *door) Close() error {
 // Addr implements net.Listener.
 func (d *door) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 25} }
 
-// from is a connection that seems to come from an address.
+// connWithAddr is a connection with a simulated remote address.
 type from struct {
 	net.Conn
 	addr netip.Addr
@@ -150,7 +151,7 @@ func (f from) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(f.addr, 25025))
 }
 
-// selfSigned is a certificate for a name, for a session in memory.
+// selfSigned returns a self-signed certificate for an in-memory session.
 func selfSigned(name string) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -8,24 +8,25 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-// unknown is the kind of a change that nobody can tell.
+// unknown is the kind of a change that cannot be predicted.
 const unknown = "unknown"
 
-// change is one way in which two fates differ, with its cause. It names no recipient, so that it is the
-// same for all whom the cause concerns.
+// change is one difference between two outcomes, with its cause. It names no recipient, so it can group all
+// recipients with that cause.
 type change struct {
 	kind, what string
-	// before and after are the rules or routers.
+	// before and after name the responsible rules or routers.
 	before, after string
 }
 
-// verdicts are what is done, as it is said of recipients.
+// verdicts maps each verdict to its past participle.
 var verdicts = map[string]string{"accept": "accepted", "hold": "held", "discard": "discarded", "defer": "deferred", "reject": "rejected"}
 
+// isRejected reports whether f rejects or defers the recipient.
 func refuses(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
 
-// compare lists how two fates differ. Another name of a rule or a router, or another text of a reply, is no
-// difference.
+// compare returns the differences between two outcomes. Different rule names, router names or reply texts do
+// not count.
 func compare(before, after *api.Fate) (list []change) {
 	if before.Do != after.Do {
 		what := "would be " + verdicts[after.Do] + " instead of " + verdicts[before.Do]
@@ -72,10 +73,10 @@ func compare(before, after *api.Fate) (list []change) {
 	return list
 }
 
-// fewWays is by how many routers one address gets its mail at most, for all that a comparison knows.
+// maxRoutesPerAddress limits how many routes of one address are compared.
 const fewWays = 8
 
-// way is where mail goes, or what becomes of it instead.
+// describeRoute returns the destination of w, or "bounce" or "be deferred".
 func way(w *api.Way) string {
 	switch {
 	case w.Reply == "":
@@ -86,6 +87,7 @@ func way(w *api.Way) string {
 	return "be deferred"
 }
 
+// routeChange describes the change between two routes.
 func rerouted(before, after *api.Way) change {
 	c := change{kind: "route", before: routerOf(before), after: routerOf(after)}
 	switch {
@@ -101,6 +103,7 @@ func rerouted(before, after *api.Way) change {
 	return c
 }
 
+// describeRouter names the router of w for the report.
 func routerOf(w *api.Way) string {
 	if w.Router == "" {
 		return "no router"
@@ -108,6 +111,7 @@ func routerOf(w *api.Way) string {
 	return "router " + w.Router
 }
 
+// describeRule names the rule or other cause of a verdict for the report.
 func ruleOf(f *api.Fate) string {
 	switch {
 	case strings.HasPrefix(f.Rule, "limits."):
@@ -122,7 +126,7 @@ func ruleOf(f *api.Fate) string {
 	return ""
 }
 
-// byRules is a change whose cause are the rules that one side has on record, and the other has not.
+// changeByRules returns a change attributed to the rules that matched on only one side.
 func byRules(kind, what string, before, after *api.Fate) change {
 	only := func(these, not []string) string {
 		var names []string
@@ -136,7 +140,7 @@ func byRules(kind, what string, before, after *api.Fate) change {
 	return change{kind, what, only(before.Rules, after.Rules), only(after.Rules, before.Rules)}
 }
 
-// otherFields names the fields that are not treated alike.
+// differingHeaders returns the names of the headers whose changes differ, joined by commas.
 func otherFields(before, after []string) string {
 	var names []string
 	for _, change := range slices.Concat(before, after) {

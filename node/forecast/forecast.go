@@ -1,6 +1,6 @@
-// Package forecast plays the mail that is on record through the configuration in force and through another
-// one, and says what would change. It is apart from package node, which gives it both, since it runs
-// nothing and sends nothing.
+// Package forecast computes the impact preview of a configuration: it replays recorded mail through the
+// current and the proposed one and reports the differences. It stores and sends nothing. Each Run uses its own
+// pipeline of three goroutines.
 package forecast
 
 import (
@@ -19,36 +19,36 @@ import (
 	"quorumta/smtp"
 )
 
-// Options say what is played. All fields are needed but Details and Most.
+// Options configures Run. All fields except Details and Most are required.
 type Options struct {
 	Queue    *queue.Queue
 	Refusals *rejectlog.Log
-	// Today is the configuration in force, Tomorrow the other one.
+	// Today is the current configuration, and Tomorrow the proposed one.
 	Today, Tomorrow *Configuration
 	Since, Until    time.Time
-	// Tell gets how far it is, every second; with Details, also the decisions that change or are unknown.
+	// Tell receives progress every second and, with Details, the changed and unknown decisions.
 	Tell    func(*api.ForecastPart) error
 	Details bool
-	// Most is for how long mail is played; 0: all is.
+	// Most limits the duration of the replay; 0 means no limit.
 	Most time.Duration
 }
 
-// recorded is mail on its way through both sides.
+// recorded is a message or rejection passing through both replays.
 type recorded struct {
 	smtp.Recorded
-	// history is nil for a refusal. report is the message where we have written it ourselves.
+	// history is nil for a rejection. report is set for a message that we generated.
 	history *queue.History
 	report  *event.Accepted
-	// greylisted says of the keys that today's configuration asks for whether they were new.
+	// greylisted records whether each greylist key that the current configuration queried was new.
 	greylisted map[string]bool
-	// count is for how many refusals it stands. unplayable says that what rules were shown is not on record.
+	// count is the number of rejections represented. unplayable means that the rule inputs were not recorded.
 	count      int
 	unplayable bool
-	// fates are what the sides make of it: today's, and the other one.
+	// fates holds the outcomes under the current and the proposed configuration.
 	fates [2][]fate
 }
 
-// takenBy is the router that the history names for a recipient's delivery; "" where it has none.
+// deliveringRouter returns the router that delivered to a recipient according to the history, or "".
 func (m *recorded) takenBy(to mail.Address) string {
 	if m.history == nil {
 		return ""
@@ -73,17 +73,17 @@ func (m *recorded) takenBy(to mail.Address) string {
 	return ""
 }
 
-// run is one forecast. The record is read, played through today's configuration, and played through the
-// other one and added up: each by a goroutine, which hands the mail on in batches.
+// run is one preview. Three goroutines pass batches along: one reads the history, one replays the current
+// configuration, and one replays the proposed one and tallies.
 type run struct {
 	Options
 	sides [2]*side
-	// tally and told, which is when the run has last said how far it is, belong to the last goroutine.
+	// tally and lastProgress belong to the last goroutine.
 	tally tally
 	told  time.Time
 }
 
-// Run plays the mail, and returns what would change.
+// Run replays the mail and returns the differences.
 func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 	r := &run{Options: o, told: time.Now()}
 	r.tally.keepsDetails = o.Details
@@ -116,14 +116,14 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 	return f, nil
 }
 
-// together runs the steps beside each other. The first that fails or panics ends the others.
+// runConcurrently runs the steps concurrently. The first failure or panic cancels the others.
 func together(ctx context.Context, steps ...func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var all panics.Group
 	for _, step := range steps {
 		all.Go(func() {
-			err := context.Canceled // unless the step returns
+			err := context.Canceled // stays set if the step panics
 			defer func() {
 				if err != nil {
 					stop(err)
@@ -136,7 +136,8 @@ func together(ctx context.Context, steps ...func(context.Context) error) error {
 	return context.Cause(ctx)
 }
 
-// forgetOtherFilters marks the filters of a configuration that are others than those of their names today.
+// markChangedFilters clears each filter of c that differs from the current filter of the same name, so that
+// its recorded results are not used.
 func forgetOtherFilters(today *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
 		same := func(old config.Filter) bool {
@@ -149,7 +150,8 @@ func forgetOtherFilters(today *config.File, c *Configuration) {
 	}
 }
 
-// playToday plays the first side. It comes first since the other one learns from it what greylisting knew.
+// playCurrent replays batches through the current configuration. It runs first, because it provides the
+// greylisting state for the other replay.
 func (r *run) playToday(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
 	for batch := range in {
 		for _, m := range batch {
@@ -164,10 +166,10 @@ func (r *run) playToday(ctx context.Context, in <-chan []*recorded, out chan<- [
 	return nil
 }
 
-// mostDetails is how many decisions wait to be told.
+// maxPendingDetails is the number of buffered decisions that triggers a progress report.
 const mostDetails = 1000
 
-// playTomorrow plays the second side, adds up, and says how far the run is.
+// playProposed replays batches through the proposed configuration, tallies the results and reports progress.
 func (r *run) playTomorrow(ctx context.Context, in <-chan []*recorded) (err error) {
 	var reached time.Time
 	for batch := range in {
@@ -190,12 +192,14 @@ func (r *run) playTomorrow(ctx context.Context, in <-chan []*recorded) (err erro
 	return nil
 }
 
+// sendProgress reports the time reached and the buffered decisions.
 func (r *run) sendPart(reached time.Time) error {
 	part := &api.ForecastPart{Reached: &api.Time{Time: reached}, Decisions: r.tally.details}
 	r.told, r.tally.details = time.Now(), nil
 	return r.Tell(part)
 }
 
+// sendBatch sends batch to out unless ctx ends first.
 func handOn(ctx context.Context, out chan<- []*recorded, batch []*recorded) error {
 	select {
 	case out <- batch:

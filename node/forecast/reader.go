@@ -18,28 +18,28 @@ import (
 )
 
 const (
-	// batchSize is how many messages are handed on at once.
+	// batchSize is the number of messages per batch.
 	batchSize = 64
-	// ahead is how many batches may wait for a side: enough for the time in which the next ones are read.
+	// batchBuffer is the channel capacity between stages, enough to cover the next read.
 	ahead = 16
-	// easy is how long clients may wait for the queue before a forecast gives way to them. It rests at most
-	// mostRest times as long as it has worked.
+	// yieldThreshold is the commit latency above which a preview yields to inbound mail. It pauses for at most
+	// maxPauseFactor times as long as it has worked.
 	easy     = 200 * time.Millisecond
 	mostRest = 9
 )
 
-// reader reads accepted and refused mail, in the order of time. It sets the pace of a forecast.
+// reader reads accepted and rejected mail in chronological order, and paces the preview.
 type reader struct {
 	Options
 	out   chan<- []*recorded
 	batch []*recorded
-	// now is the time of the mail at hand, which never goes back.
+	// now is the time of the current mail. It never decreases.
 	now time.Time
-	// began is when it began, worked when it has last rested.
+	// began is the start of the preview, and worked the end of the last pause.
 	began, worked time.Time
 }
 
-// read hands on all mail, and returns a sentence for each part of the record that it could not reach.
+// read sends all mail to r.out. It returns a note for each part of the history that was unavailable.
 func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	r.began, r.worked = time.Now(), time.Now()
 	refused := r.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: r.Since, Until: r.Until}}})
@@ -65,11 +65,11 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	return missing, handOn(ctx, r.out, r.batch)
 }
 
-// message hands on one that was accepted.
+// addMessage queues an accepted message for replay.
 func (r *reader) message(ctx context.Context, h *queue.History) error {
 	a := h.Accepted()
 	if a.Resent.Of != "" {
-		return nil // no rule has decided about it
+		return nil // no rule ran on it
 	}
 	m := &recorded{history: h, Recorded: smtp.Recorded{
 		At: h.Records[0].At, Node: a.Submitter.Node, Client: a.Client, Stage: "data", From: a.Envelope.From.String(),
@@ -90,7 +90,7 @@ func (r *reader) message(ctx context.Context, h *queue.History) error {
 	return r.add(ctx, m)
 }
 
-// refusal hands on one, unless no configuration would have changed it.
+// addRefusal queues a rejection for replay, unless no configuration could have changed it.
 func (r *reader) refusal(ctx context.Context, one *rejectlog.Refusal) error {
 	if one.Inputs == "" {
 		return nil
@@ -103,7 +103,7 @@ func (r *reader) refusal(ctx context.Context, one *rejectlog.Refusal) error {
 	return r.add(ctx, m)
 }
 
-// add hands on a batch that is full, and then gives way to new mail.
+// add appends m to the batch. When the batch is full, it sends it and yields to inbound mail if necessary.
 func (r *reader) add(ctx context.Context, m *recorded) error {
 	if m.At.Before(r.now) {
 		m.At = r.now
@@ -128,4 +128,5 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 	return nil
 }
 
+// timeIsUp reports whether the preview has exceeded its time limit.
 func (r *reader) late() bool { return r.Most > 0 && time.Since(r.began) > r.Most }

@@ -19,30 +19,32 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// Configuration is one as far as mail is played through it. Nobody else may use its parts.
+// Configuration holds the compiled parts of a configuration that a replay needs. The replay uses them
+// exclusively.
 type Configuration struct {
 	File *config.File
-	// SMTP is how it takes mail, without its limits on rates and the sources of its rules.
+	// SMTP holds the inbound options, without rate limits and rule sources.
 	SMTP smtp.Options
-	// Tables are its lookups.
+	// Tables holds its lookups.
 	Tables map[string]*rules.Table
-	// Sources are those of its rules, with these routers.
+	// Sources returns the rule sources for the given routers.
 	Sources func(*route.Table) policy.Sources
-	// Bound gives a policy its limits, with counts of their own that go by a clock.
+	// Bound adds rate limits to a policy, with private counters that follow now.
 	Bound func(p *smtp.Policy, now func() time.Time) error
 }
 
-// side plays mail through one configuration.
+// side replays mail through one configuration.
 type side struct {
 	*smtp.Replayer
 	routers *route.Table
-	// mail is that at hand; today says that this is the configuration in force.
+	// mail is the mail being replayed. today marks the current configuration.
 	mail  *recorded
 	today bool
-	// byDNS: a router has taken a recipient whom it might not, had it asked the DNS.
+	// byDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
 	byDNS bool
 }
 
+// newSide prepares c for a replay, replacing DNS, greylisting and counters with recorded or simulated state.
 func newSide(c *Configuration, today bool) (*side, error) {
 	s, o := &side{today: today}, c.SMTP
 	var err error
@@ -56,7 +58,7 @@ func newSide(c *Configuration, today bool) (*side, error) {
 	if err := c.Bound(p, s.now); err != nil {
 		return nil, err
 	}
-	p.Connect = connect // which messages shared a connection is on no record
+	p.Connect = connect // the history does not say which messages shared a connection
 	for i := range rcpt {
 		if g := rcpt[i].Greylist; g != nil {
 			rcpt[i].Greylist = &decide.Greylist{For: g.For, Memory: greylist{s, rcpt[i].Name}}
@@ -74,7 +76,7 @@ func newSide(c *Configuration, today bool) (*side, error) {
 	return s, err
 }
 
-// now is the time of the mail at hand.
+// now returns the time of the current mail.
 func (s *side) now() time.Time {
 	if s.mail == nil {
 		return time.Time{}
@@ -82,7 +84,8 @@ func (s *side) now() time.Time {
 	return s.mail.At
 }
 
-// assume implements route.Options.Assume. Where the DNS chooses among routers, the history must tell.
+// assume implements route.Options.Assume. If DNS would choose between routers, the history must show which one
+// delivered.
 func (s *side) assume(a route.Assumption) error {
 	taken := (a.MX || a.MayPass) && s.mail.takenBy(a.Rcpt) == a.Router
 	s.byDNS = s.byDNS || a.MX && !taken
@@ -92,7 +95,8 @@ func (s *side) assume(a route.Assumption) error {
 	return nil
 }
 
-// refusal has the record answer rcpt.known where the routers would ask the DNS.
+// withRecordedRefusals wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
+// would need DNS.
 func (s *side) refusal(ask func(context.Context, *policy.Facts) (string, error)) func(context.Context, *policy.Facts) (string, error) {
 	return func(ctx context.Context, f *policy.Facts) (string, error) {
 		missed := s.Past.Missed
@@ -109,8 +113,8 @@ func (s *side) refusal(ask func(context.Context, *policy.Facts) (string, error))
 	}
 }
 
-// greylist implements decide.Memory for a rule. What today's configuration has asked is known by what
-// became of the mail, and nothing else is.
+// greylist implements decide.Memory for one rule. It infers the state from the recorded outcome, and only for
+// keys that the current configuration queried.
 type greylist struct {
 	*side
 	rule string
@@ -136,13 +140,13 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 	return longAgo, true, nil
 }
 
-// fate is what a side does with a recipient, or what it cannot tell.
+// fate is the outcome for one recipient under one configuration, or the reason why it is unknown.
 type fate struct {
 	api.Fate
 	address, unknown string
 }
 
-// play has the mail taken and routed, and returns a fate for each recipient that its client has named.
+// play replays acceptance and routing, and returns a fate for each recipient that the client gave.
 func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
 	if m.unplayable {
 		return nil, nil
@@ -155,7 +159,7 @@ func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
 		p = s.Play(ctx, &m.Recorded)
 	}
 	fates := make([]fate, len(p.Named))
-	first := -1 // of those that are taken: it stands for copies
+	first := -1 // first accepted recipient; copies are attributed to it
 	for i, n := range p.Named {
 		f := &fates[i]
 		f.address, f.unknown, f.Do, f.Rule = n.Address, n.Unknown, string(n.Do), n.Rule
@@ -181,7 +185,7 @@ func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
 	return fates, ctx.Err()
 }
 
-// route adds to a fate where the mail goes of one of those who get the message.
+// route routes recipient n of p, and adds the destinations and header changes to f.
 func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) error {
 	for i := range p.Treatments {
 		if t := &p.Treatments[i]; t.Of(n) {
@@ -211,14 +215,14 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 		}
 		f.To, f.Header = append(f.To, way), appendHeader(f.Header, &d.Handling)
 	})
-	if err != nil && ctx.Err() == nil { // the list is too long: so it would be in earnest
+	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
 		f.To, err = []api.Way{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
 	}
 	slices.SortStableFunc(f.To, func(a, b api.Way) int { return strings.Compare(a.Address, b.Address) })
 	return err
 }
 
-// appendHeader adds what is done to a header, each thing once.
+// appendHeaderChanges adds the header additions and removals in h to list, without duplicates.
 func appendHeader(list []string, h *mail.Handling) []string {
 	add := func(change string) {
 		if !slices.Contains(list, change) {

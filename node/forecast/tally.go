@@ -14,37 +14,37 @@ import (
 )
 
 const (
-	// mostEffects is how many are told apart; examples is how many decisions each names.
+	// maxEffects limits the distinct effects, and maxExamples the sample decisions of each.
 	mostEffects = 200
 	examples    = 3
-	// mostNames is how many domains or senders a sentence names.
+	// maxNames limits the domains or senders named in a summary.
 	mostNames = 3
 )
 
-// tally adds up the decisions.
+// tally aggregates the decisions of a preview.
 type tally struct {
 	api.Forecast
 	effects map[change]*effect
-	// details are the decisions that change or are unknown, since they were last taken.
+	// details holds the changed or unknown decisions since the last progress report.
 	details      []api.Decision
 	keepsDetails bool
-	// otherwise counts mail that today's configuration does not treat as it was treated.
+	// diverged counts mail that the current configuration treats differently than the history shows.
 	otherwise int
-	// taken and refused are recipients on record, and moved how many more would be refused.
+	// taken and refused count recorded recipients. moved is the net increase in rejections.
 	taken, refused, moved int
-	// delivered and undelivered are first attempts on record, and stuck how many more would not be delivered.
+	// delivered and undelivered count recorded first attempts. stuck is the net increase in undelivered ones.
 	delivered, undelivered, stuck int
 }
 
-// effect is the decisions of one change.
+// effect aggregates the decisions with the same change.
 type effect struct {
 	api.Effect
-	// domains and senders have one more than mostNames at most.
+	// domains and senders have at most maxNames+1 entries.
 	domains, senders []string
 	last             *recorded
 }
 
-// message counts one that was accepted.
+// countMessage counts an accepted message, its recipients and its first attempts.
 func (t *tally) message(h *queue.History) {
 	t.Messages++
 	if a := h.Accepted(); a.Client.Listener != "" {
@@ -56,7 +56,7 @@ func (t *tally) message(h *queue.History) {
 	}
 }
 
-// add counts mail that both sides have had.
+// add counts mail that has been through both replays.
 func (t *tally) add(m *recorded) {
 	if t.Refusals, t.refused = t.Refusals+m.count, t.refused+m.count; m.history != nil {
 		t.message(m.history)
@@ -71,7 +71,7 @@ func (t *tally) add(m *recorded) {
 	t.compare(m, m.fates[0], m.fates[1])
 }
 
-// lacks counts decisions of some mail that cannot be played at all.
+// countUnplayable counts n decisions as unknown because what was not recorded.
 func (t *tally) lacks(m *recorded, n int, what string) {
 	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
 	d := decisionOf(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
@@ -82,6 +82,7 @@ func (t *tally) lacks(m *recorded, n int, what string) {
 	}
 }
 
+// newDecision returns a decision that identifies the mail and one recipient.
 func decisionOf(m *recorded, to string) api.Decision {
 	d := api.Decision{At: api.Time{Time: m.At}, Client: m.Client.IP, From: m.Sender(), Recipient: to}
 	if m.history != nil {
@@ -90,7 +91,7 @@ func decisionOf(m *recorded, to string) api.Decision {
 	return d
 }
 
-// compare counts what differs in what the sides make of some mail.
+// countDifferences counts the differences between the fates under the two configurations.
 func (t *tally) compare(m *recorded, before, after []fate) {
 	t.Decisions += len(before)
 	if b := &before[0]; b.unknown == "" && refuses(&b.Fate) != (m.history == nil) {
@@ -128,6 +129,7 @@ func (t *tally) compare(m *recorded, before, after []fate) {
 	}
 }
 
+// boolToInt returns 1 for true and 0 for false.
 func one(yes bool) int {
 	if yes {
 		return 1
@@ -135,7 +137,7 @@ func one(yes bool) int {
 	return 0
 }
 
-// stuck counts those whom the routers defer or fail.
+// countUndeliverable returns the number of routes in f that are deferred or fail.
 func stuck(f *api.Fate) (n int) {
 	for i := range f.To {
 		n += one(f.To[i].Reply != "")
@@ -143,7 +145,7 @@ func stuck(f *api.Fate) (n int) {
 	return n
 }
 
-// count adds decisions to the effect of a change.
+// addToEffect adds n decisions to the effect of change c.
 func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
 	if t.effects == nil {
 		t.effects = map[change]*effect{}
@@ -169,6 +171,7 @@ func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
 	e.senders = named(e.senders, cmp.Or(d.From, d.Client))
 }
 
+// appendName adds name to list unless it is present or the list already exceeds maxNames.
 func named(list []string, name string) []string {
 	if len(list) > mostNames || slices.Contains(list, name) {
 		return list
@@ -176,7 +179,7 @@ func named(list []string, name string) []string {
 	return append(list, name)
 }
 
-// forecast is the result.
+// result returns the finished preview, with sorted effects and a summary.
 func (t *tally) forecast() *api.Forecast {
 	f := &t.Forecast
 	f.Changes, f.Unknowns = []api.Effect{}, []api.Effect{}
@@ -203,7 +206,7 @@ func (t *tally) forecast() *api.Forecast {
 	return f
 }
 
-// some is a number of things: "1 message", "1,204 messages".
+// pluralize formats a count with its noun: "1 message", "1,204 messages".
 func some(n int, thing string) string {
 	if n != 1 {
 		thing += "s"
@@ -211,7 +214,7 @@ func some(n int, thing string) string {
 	return humanize.Comma(int64(n)) + " " + thing
 }
 
-// sentence says an effect.
+// describe returns a sentence that summarizes the effect.
 func (e *effect) sentence(c change) string {
 	who := some(e.Decisions, "recipient")
 	switch {

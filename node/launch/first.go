@@ -7,10 +7,9 @@ import (
 	"syscall"
 )
 
-// First does what the first process of a container has to, and ends the program; in all other
-// processes it does nothing. It runs the program as a child, passes signals on to it, and clears
-// away what commands of transports leave behind: the kernel gives those processes to the first one,
-// and they would stay in its table for ever.
+// First acts as a container's init if the process has PID 1, and otherwise returns. It runs the program as a
+// child, forwards signals, and exits with the child's status. It also reaps the orphans of transport commands,
+// which would otherwise remain zombies.
 func First() {
 	if os.Getpid() != 1 {
 		return
@@ -19,7 +18,7 @@ func First() {
 	signal.Notify(signals)
 	program, err := os.Executable()
 	if err != nil {
-		return // it runs as it is
+		return // run without an init
 	}
 	child := exec.Command(program, os.Args[1:]...)
 	child.Args[0] = os.Args[0]
@@ -33,15 +32,14 @@ func First() {
 			if status, ended := reap(child.Process.Pid); ended {
 				os.Exit(status)
 			}
-		case syscall.SIGURG: // Go's own
+		case syscall.SIGURG: // used by the Go runtime
 		default:
 			_ = child.Process.Signal(s)
 		}
 	}
 }
 
-// reap takes all processes that have ended out of the kernel's table. It tells whether one of them
-// was the child, and the exit status that stands for its end.
+// reap collects all exited processes. It reports whether child was among them, and its exit status.
 func reap(child int) (status int, ended bool) {
 	for {
 		var s syscall.WaitStatus

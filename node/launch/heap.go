@@ -6,12 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Heap has the first size bytes of the heap in huge pages, where the kernel gives
-// them to who asks. Page by page a heap that grows takes a fault for every 4 KB: ten
-// and more a message, which cost a node up to a quarter of its processor time until
-// its heap is as large as it gets.
+// Heap requests huge pages for the first size bytes of the heap. Otherwise a growing heap takes a page fault
+// every 4 KB, ten or more per message, which costs up to a quarter of the CPU time until it stops growing.
 func Heap(size int) error {
-	// Go ends the process where it gets no memory, as under strict accounting: so this asks first.
+	// Probe first: Go aborts if an allocation fails, as it can under strict overcommit.
 	probe, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
 		return err
@@ -19,8 +17,8 @@ func Heap(size int) error {
 	if err := unix.Munmap(probe); err != nil {
 		return err
 	}
-	room := make([]byte, size) // which the kernel gives when it is touched, and nobody does
+	room := make([]byte, size) // never touched, so not yet backed by memory
 	err = unix.Madvise(room, unix.MADV_HUGEPAGE)
-	debug.FreeOSMemory() // what is allocated later lies there
+	debug.FreeOSMemory() // later allocations reuse this range
 	return err
 }

@@ -1,5 +1,5 @@
-// Package launch starts the program a second time in the same process, with
-// settings that only count from the start.
+// Package launch performs a re-exec of the program in the same process, to apply settings that take effect
+// only at startup. It also acts as a container's init.
 package launch
 
 import (
@@ -18,31 +18,29 @@ import (
 )
 
 const (
-	// calm is how late the kernel may wake Go's monitor, a thread that looks after
-	// the others. It sleeps for 20 µs at a time as long as there are system calls
-	// that take longer, and a node syncs all day: with the 50 µs that are usual it
-	// wakes 14,000 times a second, a fifth of what a node with little mail does. It
-	// must not be late by much: a processor that a long system call holds is idle until
-	// the monitor takes it back.
+	// monitorSlack is the timer slack of Go's sysmon thread. It sleeps for 20 µs at a time while system calls
+	// block, and a node syncs constantly. With the default slack of 50 µs it wakes 14,000 times a second, a
+	// fifth of a lightly loaded node's CPU time. The slack must stay small, because a processor held by a long
+	// system call is idle until sysmon retakes it.
 	calm = time.Millisecond
-	// prompt is that of the threads that run goroutines. One that looks for work
-	// sleeps for 3 µs before it takes the last goroutine of another.
+	// workerSlack is the timer slack of threads that run goroutines. An idle one sleeps for 3 µs before it
+	// steals another's last goroutine.
 	prompt = time.Microsecond
-	// threads are more than a node needs; it takes about a dozen.
+	// threads exceeds the dozen or so threads that a node uses.
 	threads = 24
 
-	// begun names the process that has begun again.
+	// reexecEnv is the environment variable that holds the PID of a re-executed process.
 	begun = "QUORUMTA_BEGUN"
-	// tunables are C's, whose allocator gives out the memtables. Page by page each
-	// new one takes a fault for every 4 KB that is written; it is to ask for huge pages.
+	// tunables configures the C allocator, which provides the memtables. Huge pages avoid a page fault for
+	// every 4 KB of each new one.
 	tunables  = "GLIBC_TUNABLES"
 	hugePages = "glibc.malloc.hugetlb"
 )
 
-// Again begins the program anew, in the same process with the same arguments, and
-// returns there; or here, where it cannot be done.
+// Again re-executes the program with the same arguments. It returns in the re-executed program, or in the
+// original one if that fails.
 func Again() {
-	signal.Ignore(syscall.SIGHUP) // until the program says what it does then
+	signal.Ignore(syscall.SIGHUP) // until the program installs its handler
 	if os.Getenv(begun) == strconv.Itoa(os.Getpid()) {
 		_ = os.Unsetenv(begun)
 		hurry()
@@ -51,15 +49,14 @@ func Again() {
 	_ = begin(func(program string) error { return syscall.Exec(program, os.Args, os.Environ()) })
 }
 
-// As begins the program anew as another user, in the same process with the same
-// arguments, with the capabilities to keep; what must not be given up for good is
-// kept with gain. It returns only if that fails, and then the process must end.
+// As re-executes the program as another user, retaining the capabilities in keep. If gain is set, child
+// processes may still gain privileges. It returns only on failure, after which the process must exit.
 func As(who owner.Owner, keep []uintptr, gain bool) error {
-	signal.Ignore(syscall.SIGHUP) // what is handled now would end the next program
+	signal.Ignore(syscall.SIGHUP) // a handled signal would revert to killing the new program
 	return begin(func(program string) error { return who.Exec(program, os.Args, os.Environ(), keep, gain) })
 }
 
-// begin has exec replace the program, with what can only be set before.
+// reexec sets the environment and timer slack, and calls exec to replace the program.
 func begin(exec func(program string) error) error {
 	program, err := os.Executable()
 	if err != nil {
@@ -69,25 +66,24 @@ func begin(exec func(program string) error) error {
 	if set := os.Getenv(tunables); !strings.Contains(set, hugePages) {
 		_ = os.Setenv(tunables, strings.TrimPrefix(set+":"+hugePages+"=1", ":"))
 	}
-	runtime.LockOSThread() // its slack is handed on, and to the monitor first
+	runtime.LockOSThread() // this thread's slack is inherited, first by sysmon
 	defer runtime.UnlockOSThread()
 	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(calm), 0, 0, 0); err != nil {
 		return err
 	}
 	err = exec(program)
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // as it was
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) // restore the default
 	return err
 }
 
-// hurry has the kernel wake threads in time. The monitor is none of them, for
-// it runs no goroutines; but those that it begins, where none is left, are like it:
-// so there are enough from the start.
+// startWorkerThreads creates enough threads with workerSlack up front. Threads that sysmon creates later would
+// inherit its larger slack.
 func hurry() {
 	var all sync.WaitGroup
 	all.Add(threads)
 	for range threads {
 		go func() {
-			runtime.LockOSThread() // until each has one of its own
+			runtime.LockOSThread() // forces a separate thread for each goroutine
 			defer runtime.UnlockOSThread()
 			_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(prompt), 0, 0, 0)
 			all.Done()

@@ -17,7 +17,7 @@ import (
 	"quorumta/node/rules"
 )
 
-// checkHere reads a shared part over, beside this node's own.
+// checkLocally validates a shared configuration merged with this node's own settings.
 func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err error) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -47,13 +47,14 @@ func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err erro
 	return out, nil
 }
 
-// pushedPath is that of the node's file with another shared part, while that is looked at.
+// pushedPath returns the path of the temporary merged file that is being validated.
 func (r *Rollout) pushedPath() string {
 	return filepath.Join(filepath.Dir(r.o.File), "."+filepath.Base(r.o.File)+".pushed")
 }
 
-// Beside loads this node's file as it is, and as a push of a text would make it; nothing is written. diff is
-// how their shared parts differ, without secrets. A place in the text stands in an error as pushed:LINE:COLUMN.
+// Beside loads this node's current configuration and the one that pushing text would produce, without writing
+// anything. diff compares their shared parts with secrets hidden. Errors locate positions in text as
+// pushed:LINE:COLUMN.
 func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string, err error) {
 	shared, err := scope.Parse(text)
 	if err != nil {
@@ -78,7 +79,7 @@ func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string
 	return today, tomorrow, udiff.Unified("current configuration", "new configuration", string(before), string(after)), errors.Join(err, also)
 }
 
-// writable reports why a file, or what a link leads to, cannot be replaced.
+// checkReplaceable returns an error if no file can be created next to path, after following symlinks.
 func writable(path string) error {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
@@ -91,8 +92,8 @@ func writable(path string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// placed gives a complaint about the merged file the place where that was written: in the
-// node's own file, or in the text that was pushed, whose first line is the first there.
+// remapPositions rewrites positions in the merged file at path to positions in the node's own file or in the
+// pushed text, which starts at line first.
 func placed(line, path, file string, first int, node scope.Part) string {
 	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
 	return place.ReplaceAllStringFunc(line, func(found string) string {

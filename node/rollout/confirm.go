@@ -12,53 +12,53 @@ import (
 	"quorumta/internal/config/scope"
 )
 
-// A push may take itself back. Before its configuration is kept, an item of another name is, whose content is
-// the configuration before, and whose label says until when it has to be confirmed. Every node watches that.
-// To confirm it, or to take it back, is to keep another such item in its place, which only one can do. Whoever
-// sees that it is to be taken back pushes the content.
+// Automatic rollback. Before a push that needs confirmation is stored, an item named unconfirmedItem is stored
+// with the previous configuration as its content and the deadline in its label. Every node watches it.
+// Confirming or rolling back replaces that item, which only one node can do. Any node that sees the rollback
+// decision then pushes the content.
 
 const (
 	unconfirmedItem = "configuration to confirm"
-	// watchEvery is how often a node looks whether a push has to be taken back.
+	// watchInterval is how often a node checks whether a push must be rolled back.
 	watchEvery = 500 * time.Millisecond
-	// orderBound is how long one step of that may take: the node that leads may have died.
+	// rollbackStepTimeout limits one step of a rollback, since the leader may have died.
 	orderBound = 2 * time.Second
-	// toldFor is for how long the status says that a push was taken back.
+	// rollbackNoticeTTL is how long the status reports a rollback.
 	toldFor = 24 * time.Hour
 )
 
-// What has become of a push that was to be confirmed.
+// States of a push that needs confirmation.
 const (
 	stateOpen      = ""
 	stateConfirmed = "confirmed"
 	stateBack      = "back"
 )
 
-// probation is the label of such an item.
+// probation is the label of an unconfirmedItem.
 type probation struct {
-	// Digest is that of the configuration, and After the number of the one before it; 0 for none.
+	// Digest identifies the pushed configuration. After is the number of its predecessor, or 0.
 	Digest string `json:"digest"`
 	After  uint64 `json:"after"`
-	// Since is when it was pushed, and Until by when it has to be confirmed, in Unix seconds.
+	// Since is the time of the push and Until the confirmation deadline, in Unix seconds.
 	Since int64 `json:"since"`
 	Until int64 `json:"until"`
-	// Most are the shares beyond which it is taken back at once.
+	// Most holds the failure rates above which it is rolled back immediately.
 	Most  api.Shares `json:"most"`
 	State string     `json:"state,omitempty"`
-	// Why says why it is taken back.
+	// Why is the reason for the rollback.
 	Why string `json:"why,omitempty"`
 }
 
-// watched is a push that was to be confirmed.
+// provisionalPush is a push that needs or needed confirmation.
 type watched struct {
 	probation
-	// item has the label, and pushed is its configuration; of number 0 where that was never kept.
+	// item carries the label. pushed is the configuration, with number 0 if it was never stored.
 	item, pushed cluster.Item
-	// runs: no other configuration has been pushed since.
+	// current is set if no other configuration has been pushed since.
 	runs bool
 }
 
-// watched is the newest one; the zero value where there is none.
+// latestProvisionalPush returns the latest push that needed confirmation, or the zero value.
 func (r *Rollout) watched() (w watched) {
 	m := r.o.Node.Map()
 	if w.item = m.Newest(unconfirmedItem); w.item.Number == 0 || json.Unmarshal([]byte(w.item.Label), &w.probation) != nil {
@@ -75,9 +75,10 @@ func (r *Rollout) watched() (w watched) {
 	return w
 }
 
+// awaitsConfirmation reports whether the push is current and neither confirmed nor rolled back.
 func (w *watched) open() bool { return w.runs && w.State == stateOpen }
 
-// Unconfirmed is the push that waits to be confirmed, or the newest one if that is taken back; else nil.
+// Unconfirmed returns the push that awaits confirmation or was recently rolled back, or nil.
 func (r *Rollout) Unconfirmed() *api.Unconfirmed {
 	w := r.watched()
 	newest := r.o.Node.Map().Newest(item)
@@ -88,7 +89,7 @@ func (r *Rollout) Unconfirmed() *api.Unconfirmed {
 	return &api.Unconfirmed{Number: w.pushed.Number, Until: api.Time{Time: time.Unix(w.Until, 0)}, Most: w.Most, TakenBack: w.Why}
 }
 
-// keepProbation keeps an item in the place of the one before.
+// storeProbation replaces the item before with one for p. It fails if another node replaced it first.
 func (r *Rollout) keepProbation(ctx context.Context, p probation, by string, content []byte, before cluster.Item) error {
 	label, err := json.Marshal(p)
 	if err != nil {
@@ -97,11 +98,12 @@ func (r *Rollout) keepProbation(ctx context.Context, p probation, by string, con
 	return r.o.Node.Keep(ctx, cluster.Item{Name: unconfirmedItem, Label: string(label), By: by}, content, before.Number, 1)
 }
 
-// prepare does what has to be on record before a configuration is kept in the place of another.
+// prepareRollback stores the rollback item for a push that needs confirmation. For other pushes, it clears an
+// item left by a failed push.
 func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, digest string, before cluster.Item) error {
 	w := r.watched()
 	switch {
-	case q.ConfirmSeconds == 0 && w.item.Number != 0 && w.pushed.Number == 0 && w.State == stateOpen: // its push has failed
+	case q.ConfirmSeconds == 0 && w.item.Number != 0 && w.pushed.Number == 0 && w.State == stateOpen: // left by a failed push
 		w.State = stateConfirmed
 		return r.keepProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
 	case q.ConfirmSeconds == 0:
@@ -135,7 +137,7 @@ func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, 
 	return r.keepProbation(ctx, p, q.By, former, w.item)
 }
 
-// Confirm has the push stay that waits for that or, with Back, takes it back.
+// Confirm confirms the pending push, or rolls it back if q.Back is set.
 func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Unconfirmed, error) {
 	w := r.watched()
 	switch told := r.Unconfirmed(); {
@@ -161,7 +163,7 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	return told, err
 }
 
-// decideBack puts on record that a push is to be taken back.
+// commitRollbackDecision records in the cluster that a push must be rolled back.
 func (r *Rollout) decideBack(ctx context.Context, w watched, why string) error {
 	former, err := r.o.Node.Content(ctx, w.item)
 	if err != nil {
@@ -171,7 +173,7 @@ func (r *Rollout) decideBack(ctx context.Context, w watched, why string) error {
 	return r.keepProbation(ctx, w.probation, fmt.Sprintf("%s, rolling back %d", r.o.Node.Name(), w.pushed.Number), former, w.item)
 }
 
-// takeBack pushes the configuration before.
+// pushPrevious performs a rollback by pushing the saved configuration.
 func (r *Rollout) takeBack(ctx context.Context, w watched) error {
 	former, err := r.o.Node.Content(ctx, w.item)
 	if err != nil {
@@ -188,7 +190,7 @@ func (r *Rollout) takeBack(ctx context.Context, w watched) error {
 	return r.o.Node.Keep(ctx, cluster.Item{Name: item, Label: shared.Digest, By: w.item.By}, former, w.pushed.Number, kept)
 }
 
-// watch takes pushes back that have to be, until ctx ends.
+// runRollbackWatcher rolls back pushes when necessary, until ctx ends.
 func (r *Rollout) watch(ctx context.Context) {
 	said := ""
 	for ctx.Err() == nil {
@@ -211,7 +213,8 @@ func (r *Rollout) watch(ctx context.Context) {
 	}
 }
 
-// look does the next step of taking a push back, if one is due.
+// stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
+// a rollback has been decided.
 func (r *Rollout) look(ctx context.Context, w watched) error {
 	why := "it was not confirmed in time"
 	if w.State == stateOpen && r.o.Now().Unix() < w.Until {

@@ -14,27 +14,28 @@ import (
 	"quorumta/queue/state"
 )
 
-// What becomes of mail under a configuration that is not confirmed.
+// Failure rate monitoring while a configuration is unconfirmed.
 
 const (
 	methodCounts = "configuration.counts"
-	// margin is how much more of all mail than was foretold may be refused, or not delivered.
+	// margin is how far a failure rate may exceed the predicted one.
 	margin = 0.1
-	// least is how many have to be, and sure by how many standard deviations they must exceed their share.
+	// minFailures is the number of failures needed for a rollback. They must also exceed the allowed rate by
+	// minDeviations standard deviations.
 	least = 10
 	sure  = 3
-	// Counts are of the last minute, in steps.
+	// Counts cover the last minute, in buckets.
 	steps = 6
 	step  = 10 * time.Second
 )
 
-// mostShare is the share at which a push is taken back. To lose half of the mail that got through is too
-// much, whatever was foretold.
+// maxFailureRate returns the rate at which a push is rolled back. Whatever the prediction, it never allows
+// losing more than half of the mail that previously got through.
 func mostShare(before, foretold float64) float64 {
 	return math.Round(1000*min(foretold+margin, (1+before)/2)) / 1000
 }
 
-// outcomes are recipients that were taken and refused, and first attempts for those.
+// outcomes counts accepted and rejected recipients, and the results of first delivery attempts.
 type outcomes struct {
 	Taken       int `json:"taken"`
 	Refused     int `json:"refused"`
@@ -42,12 +43,13 @@ type outcomes struct {
 	Undelivered int `json:"undelivered"`
 }
 
+// add adds more to o.
 func (o *outcomes) add(more outcomes) {
 	o.Taken, o.Refused = o.Taken+more.Taken, o.Refused+more.Refused
 	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
 }
 
-// beyond says which share is exceeded by more than chance; "" where none is.
+// exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
 func (o outcomes) beyond(most api.Shares) string {
 	exceeds := func(bad, good int, share float64) bool {
 		all := float64(bad + good)
@@ -62,9 +64,9 @@ func (o outcomes) beyond(most api.Shares) string {
 	return ""
 }
 
-// counts are this node's outcomes while it runs such a configuration.
+// counts holds this node's recent outcomes while it runs an unconfirmed configuration.
 type counts struct {
-	// number is the configuration's; 0 while nothing is counted.
+	// number is the configuration's number, or 0 while nothing is counted.
 	number atomic.Uint64
 
 	mu    sync.Mutex // guards the rest
@@ -75,7 +77,8 @@ type counts struct {
 	}
 }
 
-// follow has the node count while it runs a configuration that is not confirmed.
+// track enables counting if the running configuration, with digest runs, awaits confirmation, and disables it
+// otherwise.
 func (c *counts) follow(w watched, runs string) {
 	number := uint64(0)
 	if w.open() && runs == w.Digest {
@@ -89,6 +92,7 @@ func (c *counts) follow(w watched, runs string) {
 	}
 }
 
+// addLocked adds more to the current time bucket.
 func (c *counts) addLocked(more outcomes) {
 	now := time.Now().UnixNano() / int64(step)
 	x := &c.last[now%steps]
@@ -98,7 +102,7 @@ func (c *counts) addLocked(more outcomes) {
 	x.add(more)
 }
 
-// of are the outcomes of the last minute under a configuration.
+// recent returns the outcomes of the last minute under the given configuration.
 func (c *counts) of(_ context.Context, number uint64) (sum outcomes, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +114,7 @@ func (c *counts) of(_ context.Context, number uint64) (sum outcomes, _ error) {
 	return sum, nil
 }
 
-// Refused counts a refusal that the configuration has caused. It waits for nothing.
+// Refused counts a rejection caused by the configuration. It does no I/O.
 func (r *Rollout) Refused() {
 	if c := &r.counts; c.number.Load() != 0 {
 		c.mu.Lock()
@@ -119,7 +123,8 @@ func (r *Rollout) Refused() {
 	}
 }
 
-// Folded counts what this node has taken and tried, among the records of an entry. It waits for nothing.
+// Folded counts this node's accepted recipients and first attempts among the records of an applied entry. It
+// does no I/O.
 func (r *Rollout) Folded(records []state.Record) {
 	c := &r.counts
 	if c.number.Load() == 0 {
@@ -132,7 +137,7 @@ func (r *Rollout) Folded(records []state.Record) {
 	for i := range records {
 		e := records[i].Event
 		if records[i].ID.Time().Before(c.since) {
-			continue // a backlog says nothing of the new configuration's share
+			continue // a backlog says nothing about the new configuration
 		}
 		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
 			more.Taken += len(a.Envelope.Recipients)
@@ -144,7 +149,7 @@ func (r *Rollout) Folded(records []state.Record) {
 	c.addLocked(more)
 }
 
-// countAll adds up the outcomes of the nodes that answer soon.
+// clusterOutcomes sums the recent outcomes of all nodes that respond in time.
 func (r *Rollout) countAll(ctx context.Context, number uint64) (sum outcomes) {
 	ctx, cancel := context.WithTimeout(ctx, watchEvery)
 	defer cancel()

@@ -16,10 +16,10 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// mostText is the longest configuration that is unpacked, bytes.
+// maxTextBytes limits the size of a decompressed configuration.
 const mostText = 32 << 20
 
-// pack makes a text small enough for the cluster's log.
+// compress gzips a configuration for the cluster's log.
 func pack(text []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
@@ -28,6 +28,7 @@ func pack(text []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
+// decompress reverses compress, reading at most maxTextBytes.
 func unpack(content []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(content))
 	if err != nil {
@@ -37,8 +38,8 @@ func unpack(content []byte) ([]byte, error) {
 	return text, errors.Join(err, r.Close())
 }
 
-// replace writes a file, or what a link leads to, whole or not at all. Its mode and owner are
-// those of like.
+// replaceFile atomically writes path, following symlinks. The file gets the mode of like and, when run as
+// root, its owner.
 func replace(like, path string, text []byte) error {
 	info, err := os.Stat(like)
 	if err != nil {
@@ -68,7 +69,7 @@ func replace(like, path string, text []byte) error {
 	return durable.Names(filepath.Dir(path))
 }
 
-// oneWord keeps a name from becoming more than a word of a comment.
+// sanitizeWord replaces spaces and control characters, so that name is safe in a YAML comment.
 func oneWord(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c <= ' ' || c == 0x7f {
@@ -78,18 +79,18 @@ func oneWord(name string) string {
 	}, name)
 }
 
-// looked is what was seen of the file when it was read over last.
+// fileStamp caches the digest of the configuration file by size and modification time.
 type looked struct {
 	size   int64
 	at     int64
 	digest string
 }
 
-// unread reports whether the file says something else than what the node runs.
+// fileDiffersFromRunning reports whether the file's shared part differs from the running configuration.
 func (r *Rollout) unread() bool {
 	info, err := os.Stat(r.o.File)
 	if err != nil {
-		return false // a reload tells of it
+		return false // a reload reports this error
 	}
 	r.mu.Lock()
 	seen, runs := r.file, r.runs

@@ -14,16 +14,16 @@ import (
 	"quorumta/node/rules"
 )
 
-// Calls between the nodes. A name and its JSON may change only with the version of the cluster.
+// RPC methods. Their names and JSON may change only with the cluster's format version.
 const (
 	methodCheck = "configuration.check"
 	methodState = "configuration.state"
 )
 
 const (
-	// checkBound is how long the members may read a configuration over: tables can be large.
+	// checkTimeout limits validation on the members, whose tables can be large.
 	checkBound = 5 * time.Minute
-	// takeBound is how long a push waits for the members to run it.
+	// applyTimeout is how long a push waits for the members to apply it.
 	takeBound = 30 * time.Second
 )
 
@@ -44,6 +44,7 @@ type (
 	}
 )
 
+// state returns the digest of the running configuration and the last error in applying a push.
 func (r *Rollout) state() running {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -54,7 +55,7 @@ func (r *Rollout) state() running {
 	return s
 }
 
-// Own is what this node tells of its configuration.
+// Own returns this node's configuration state for the cluster status.
 func (r *Rollout) Own() *api.Configuration {
 	s, unread := r.state(), r.unread()
 	c := &api.Configuration{Digest: s.Digest, Unread: unread, Error: s.Error}
@@ -69,7 +70,7 @@ func (r *Rollout) Own() *api.Configuration {
 	return c
 }
 
-// List are the configurations that the cluster keeps, the newest last.
+// List returns the configurations stored in the cluster, oldest first.
 func (r *Rollout) List() []api.Pushed {
 	all := []api.Pushed{}
 	for _, x := range r.o.Node.Map().Items {
@@ -80,11 +81,12 @@ func (r *Rollout) List() []api.Pushed {
 	return all
 }
 
+// toAPIPushed converts a stored configuration's item to its API form.
 func pushed(x cluster.Item) api.Pushed {
 	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
 }
 
-// text is that of a configuration that the cluster keeps; 0 is the newest one.
+// loadStored returns a stored configuration's item and text. Number 0 means the newest.
 func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text []byte, err error) {
 	x = r.o.Node.Map().Newest(item)
 	for _, other := range r.o.Node.Map().Items {
@@ -103,8 +105,8 @@ func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text
 	return x, text, err
 }
 
-// Show is a configuration that the cluster keeps, without its secrets; 0 is the newest one or,
-// where there is none, that of this node.
+// Show returns a stored configuration with its secrets hidden. Number 0 means the newest, or this node's file
+// if none has been pushed.
 func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
 	out := &api.ShownConfiguration{}
 	x, text, err := r.text(ctx, number)
@@ -124,7 +126,8 @@ func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	return out, err
 }
 
-// Push has all members read a configuration over and, if none of them finds a mistake, run it.
+// Push validates a configuration on all reachable members and, if none finds an error, stores it and waits for
+// them to apply it.
 func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer, error) {
 	before, text := r.o.Node.Map().Newest(item), []byte(q.Text)
 	if q.Number != 0 {
@@ -173,7 +176,7 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 	return out, nil
 }
 
-// since are the configurations that were pushed after that of a number.
+// pushedAfter returns the configurations with a higher number.
 func (r *Rollout) since(number uint64) (later []cluster.Item) {
 	for _, x := range r.o.Node.Map().Items {
 		if x.Name == item && x.Number > number {
@@ -183,7 +186,7 @@ func (r *Rollout) since(number uint64) (later []cluster.Item) {
 	return later
 }
 
-// askAll has all members read a text over.
+// checkOnMembers validates text on all live members concurrently.
 func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 	ctx, cancel := context.WithTimeout(ctx, checkBound)
 	defer cancel()
@@ -217,8 +220,8 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 	return nodes
 }
 
-// await waits until the members that answer run the push with this digest, which follows the number
-// before. A further push ends the wait.
+// awaitApplied waits until the responsive members run the push with this digest, which follows number before.
+// A later push or applyTimeout ends the wait.
 func (r *Rollout) await(ctx context.Context, digest string, before uint64, out *api.PushAnswer) {
 	ctx, cancel := context.WithTimeout(ctx, takeBound)
 	defer cancel()

@@ -1,10 +1,9 @@
-// Package rollout gives all nodes of a cluster one configuration.
+// Package rollout distributes one shared configuration to all nodes of a cluster.
 //
-// What all nodes share is pushed: it is read over on each node, beside what that node has of its
-// own, and then kept by the cluster as an item of its map. Every node that sees the item writes
-// it into its file, in the place of what the file shared before, and reloads. So the file is
-// always what the node runs, and whoever changes it by hand is told of by the cluster's status,
-// and overruled by the next push alone.
+// A push is validated on each node together with that node's own settings, and then stored as an item of the
+// cluster map. Every node that sees the item replaces the shared part of its file and reloads, so the file
+// always shows what the node runs. A manual edit is reported in the cluster status and is overwritten only by
+// the next push.
 package rollout
 
 import (
@@ -27,57 +26,57 @@ import (
 )
 
 const (
-	// item is the name under which the cluster keeps configurations, kept how many.
+	// configItem is the item name of configurations, and retainedConfigs is how many are retained.
 	item = "configuration"
 	kept = 10
-	// takenFile is where, in the data directory, a node notes which one it took last.
+	// appliedFile, in the data directory, records the last configuration applied.
 	takenFile = "configuration.json"
-	// After a failure a node tries again after firstPause, and each time after twice as
-	// long, up to longestPause.
+	// Retries back off exponentially from firstPause to longestPause.
 	firstPause   = 5 * time.Second
 	longestPause = 5 * time.Minute
 )
 
-// Options say what a rollout works with; every field is needed.
+// Options configures a Rollout. All fields are required.
 type Options struct {
 	Node *cluster.Node
-	// File is the node's configuration, Data its data directory.
+	// File is the configuration file, and Data the data directory.
 	File, Data string
-	// Check reads a file over as the command does.
+	// Check validates a file as the check command does.
 	Check func(ctx context.Context, path string) Findings
-	// Reload has the node read its file again, and fails where it goes on with the old one.
+	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
-	// Foretell plays the last mail through a shared part. TakenBack is told of a push that was.
+	// Foretell replays recent mail through a shared configuration. TakenBack is called on an automatic
+	// rollback.
 	Foretell  func(ctx context.Context, text []byte) (*api.Forecast, error)
 	TakenBack func(ctx context.Context, number uint64, why string)
 	Now       func() time.Time
 	Log       *slog.Logger
 }
 
-// Findings are what is found when a file is read over.
+// Findings are the result of validating a file.
 type Findings struct {
-	// Said is what the command check says, a line each.
+	// Said is the output of the check command.
 	Said string
-	// Wrong: the node would not run with it.
+	// Wrong is set if the file has errors.
 	Wrong bool
-	// Stops says why all mail would stop with it, which now flows; "" where it would not.
+	// Stops explains why the file would stop all mail that currently flows, or is "".
 	Stops string
 }
 
-// Rollout is a node's part. Its methods are safe for concurrent use.
+// Rollout is one node's part in configuration pushes. It is safe for concurrent use.
 type Rollout struct {
 	o       Options
-	writing sync.Mutex // held while the file, or one beside it, is written
+	writing sync.Mutex // held while the file or a temporary copy is written
 	counts  counts
 
 	mu      sync.Mutex // guards the rest
-	runs    string     // digest of what the node runs
-	restart []string   // keys whose change takes a restart
-	failed  error      // why the newest configuration is not taken
+	runs    string     // digest of the running configuration
+	restart []string   // changed keys that need a restart
+	failed  error      // why the newest push could not be applied
 	file    looked
 }
 
-// New makes a node's part; runs is the digest of the configuration that it has read.
+// New returns a Rollout and registers its RPCs. runs is the digest of the loaded configuration.
 func New(o Options, runs string) *Rollout {
 	r := &Rollout{o: o, runs: runs}
 	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkHere))
@@ -86,14 +85,14 @@ func New(o Options, runs string) *Rollout {
 	return r
 }
 
-// Runs notes what the node runs from now on, and which keys take effect with a restart.
+// Runs records the digest of the running configuration and the changed keys that need a restart.
 func (r *Rollout) Runs(digest string, restart []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.runs, r.restart = digest, restart
 }
 
-// Run takes each configuration that is pushed, until ctx ends.
+// Run applies pushed configurations and performs rollbacks until ctx ends.
 func (r *Rollout) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -129,15 +128,15 @@ func (r *Rollout) Run(ctx context.Context) error {
 	}
 }
 
-// taken is what takenFile holds.
+// appliedRecord is the content of appliedFile.
 type taken struct {
 	Number uint64 `json:"number"`
 	Hash   []byte `json:"hash"`
-	// Digest is what the file shared then: if it has another by now, somebody else changed it.
+	// Digest is the file's shared part at that time. A different one now indicates a manual edit.
 	Digest string `json:"digest"`
 }
 
-// take has the node run an item, unless it was taken before.
+// apply writes and loads the configuration x, unless it has already been applied.
 func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 	last := r.last()
 	if x.Number == 0 || last.Number == x.Number && string(last.Hash) == string(x.Hash) {
@@ -169,13 +168,13 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 	return nil
 }
 
-// source says in a file where its shared part is from.
+// provenance returns the comment that says where a file's shared part came from.
 func source(x cluster.Item) string {
 	return fmt.Sprintf("as the cluster has it: configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), oneWord(x.By))
 }
 
-// last is what the node took last; the zero value where it never did, or where that cannot be
-// read: then it takes the newest once more.
+// lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
+// is applied again.
 func (r *Rollout) last() (t taken) {
 	text, err := os.ReadFile(filepath.Join(r.o.Data, takenFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -191,8 +190,8 @@ func (r *Rollout) last() (t taken) {
 	return t
 }
 
-// write puts the shared part into the node's file, and has it read again. If the node cannot run
-// with it, the file is as before. A file that no push has written is kept beside it.
+// writeAndReload replaces the shared part of the node's file and reloads, restoring the file if that fails. A
+// manually edited file is first saved with the suffix ".before".
 func (r *Rollout) write(ctx context.Context, shared scope.Part, last taken, from string) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
@@ -224,12 +223,13 @@ func (r *Rollout) write(ctx context.Context, shared scope.Part, last taken, from
 	return nil
 }
 
-// Differs reports whether the node runs another configuration than the last that was pushed.
+// Differs reports whether the running configuration differs from the latest push.
 func (r *Rollout) Differs() bool {
 	newest := r.o.Node.Map().Newest(item)
 	return newest.Number != 0 && newest.Label != r.running()
 }
 
+// runningDigest returns the digest of the running configuration.
 func (r *Rollout) running() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()

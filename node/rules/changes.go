@@ -5,28 +5,29 @@ import (
 	"time"
 )
 
-// checkEvery is how often files of tables are looked at, at most, before recipients fail.
+// checkInterval is the minimum interval at which Changing checks the table files.
 const checkEvery = 100 * time.Millisecond
 
-// changes are what is known of tables whose files change; safe for concurrent use.
+// tableChanges tracks changes to table files. It is safe for concurrent use.
 type changes struct {
-	// refused has the names of tables that stay as they were, whatever their files have.
+	// refused holds the names of tables whose changed file was rejected.
 	refused sync.Map
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the rest
 	looked time.Time
 	// seen is when a table was last found to be older than its file.
 	seen time.Time
 }
 
+// markChanged records that a table was found to be outdated at now.
 func (c *changes) note(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.seen = now
 }
 
-// Changing reports whether who has asked tables since a time may have missed what their
-// files have by now. A file that is not taken does not count: the old table holds.
+// Changing reports whether lookups made since the given time may have missed a change to a table file.
+// Rejected files do not count, since the old table stays in effect.
 func (d *Directories) Changing(since time.Time) bool {
 	now, c := time.Now(), &d.changes
 	c.mu.Lock()
@@ -45,5 +46,5 @@ func (d *Directories) Changing(since time.Time) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.seen.After(since.Add(-lookEvery)) // the watch may have read it since it saw that
+	return c.seen.After(since.Add(-lookEvery)) // the watcher may have reloaded it since
 }

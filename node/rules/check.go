@@ -7,9 +7,8 @@ import (
 	"quorumta/internal/config"
 )
 
-// Check finds what is wrong in a file with what only the rooms can read: retry
-// steps and errors, templates of reports, users of this machine. The error is a config.Faults where it
-// is the operator's.
+// Check validates the parts of f that only their components can parse: retry rules, DSN templates, transports
+// and filters. Configuration errors are config.Faults.
 func Check(f *config.File) error {
 	var all config.Faults
 	_, retries := Retry(f)

@@ -7,21 +7,21 @@ import (
 	"quorumta/internal/config"
 )
 
-// NameClients reports whether rules use client.name that are applied to a message
-// when its client has gone: those of routers, sites, reports and the like.
+// NameClients reports whether client.name is used by rules that run after the client has disconnected, such as
+// routers, sites and DSN rules.
 func NameClients(f *config.File) bool {
 	later := *f
 	later.Policy, later.Priorities = config.Policy{}, nil
 	return mentions(reflect.ValueOf(later), "client.name")
 }
 
-// mentions reports whether a text is in a string somewhere in a value.
+// containsText reports whether any string within v contains text.
 func mentions(v reflect.Value, text string) (found bool) {
 	eachText(v, func(s string) { found = found || strings.Contains(s, text) })
 	return found
 }
 
-// eachText calls f for the strings in a value.
+// walkStrings calls f for every string within v, skipping unexported fields.
 func eachText(v reflect.Value, f func(string)) {
 	switch v.Kind() {
 	case reflect.String:

@@ -15,16 +15,16 @@ import (
 	"quorumta/internal/config/scope"
 )
 
-// hidden stands for what is not shown.
+// hidden replaces a concealed value.
 const hidden = "(hidden)"
 
-// shownText says of each key how its values are shown.
+// shownText lists the display mode of each configuration key.
 //
 //go:embed shown.txt
 var shownText string
 
-// shownKeys are the keys of shownText, without the marks of lists, and how each is shown. Those
-// that only lead to others are there with "".
+// shownKeys parses shownText into a map from key paths, without list markers, to display modes. Parent keys
+// map to "".
 func shownKeys() map[string]string {
 	all := map[string]string{}
 	for line := range strings.Lines(shownText) {
@@ -43,15 +43,15 @@ func shownKeys() map[string]string {
 	return all
 }
 
-// Conceal is a configuration's text for those who may only look: with the values that are known to
-// be harmless, and no comments.
+// Conceal returns a configuration's text for viewers, without comments and with only the values that are known
+// to be harmless.
 func Conceal(text []byte) ([]byte, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(text, &doc); err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
 	if len(doc.Content) == 0 {
-		return nil, nil // there are comments alone
+		return nil, nil // only comments
 	}
 	root := alias.ToStandard(doc.Content[0], scope.RenamedKeys(text))
 	conceal(shownKeys(), root, "")
@@ -62,10 +62,10 @@ func Conceal(text []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// conceal hides what may be secret below a node, whose key has this path.
+// concealNode hides potential secrets under n, whose key has the given path.
 func conceal(keys map[string]string, n *yaml.Node, path string) {
 	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
-	if path == "policy.connect" || path == "policy.content" { // their rows are alike
+	if path == "policy.connect" || path == "policy.content" { // all stages have the same rule keys
 		path = "policy.rcpt"
 	}
 	switch n.Kind {
@@ -77,7 +77,7 @@ func conceal(keys map[string]string, n *yaml.Node, path string) {
 			if _, known := keys[below]; !known {
 				below = path + ".NAME"
 			}
-			if name.Value == "include" { // names files, in any list
+			if name.Value == "include" { // may name files in any list
 				below = "data"
 			}
 			conceal(keys, n.Content[i+1], below)
@@ -97,6 +97,7 @@ func conceal(keys map[string]string, n *yaml.Node, path string) {
 	}
 }
 
+// setScalar replaces the value of a YAML scalar with a plain string, if it differs.
 func set(n *yaml.Node, text string) {
 	if text != n.Value {
 		n.Value, n.Tag, n.Style = text, "!!str", 0
@@ -104,21 +105,22 @@ func set(n *yaml.Node, text string) {
 }
 
 var (
-	// variable is one of the environment in a text, with what stands for it where it is not set.
+	// envVariable matches an environment variable reference with its optional default.
 	variable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
-	// located is a URL: its scheme, who asks, host and port, path, and the rest.
+	// urlParts matches a URL and captures its scheme, host and port, path and remainder, but not its
+	// credentials.
 	located = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)(?:[^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
-	// literal is a text in an expression.
+	// stringLiteral matches a string in an expression.
 	literal = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
-	// plainWords are words and paths, plainName an address or a domain, plainReply what a client is
-	// told, and plainNumber a number.
+	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
+	// plainNumber a number.
 	plainWords  = regexp.MustCompile(`^[\pL ./_@*:,;<>-]*$`)
 	plainName   = regexp.MustCompile(`^[a-z0-9._*@+-]+\.[a-z]{2,}\.?$`)
 	plainReply  = regexp.MustCompile(`^[245]\d\d `)
 	plainNumber = regexp.MustCompile(`^\d{1,5}[smhdwkKMG]?B?$`)
 )
 
-// shownAs is a value as it is shown.
+// displayValue returns value with the parts hidden that the display mode how does not allow.
 func shownAs(how, path, value string) string {
 	if how != "shown" && how != "expression" && how != "url" && how != "host" && how != "program" {
 		return withheld(value)
@@ -153,8 +155,7 @@ func shownAs(how, path, value string) string {
 	return value
 }
 
-// withheld is what is shown of a value that may be secret: the names of variables, if it has nothing
-// else.
+// hideValue hides a potentially secret value, unless it consists only of environment variable references.
 func withheld(value string) string {
 	if value == "" || variable.ReplaceAllString(value, "") != "" {
 		return hidden
@@ -162,7 +163,7 @@ func withheld(value string) string {
 	return withoutDefaults(value)
 }
 
-// withoutDefaults hides what stands for variables that are not set.
+// hideDefaults hides the defaults in environment variable references.
 func withoutDefaults(value string) string {
 	return variable.ReplaceAllStringFunc(value, func(text string) string {
 		if name, _, has := strings.Cut(text, ":-"); has {
@@ -172,8 +173,8 @@ func withoutDefaults(value string) string {
 	})
 }
 
-// harmless reports whether a text in an expression is no secret: words, an address, a network, a reply
-// or a number.
+// isHarmless reports whether a string literal is clearly no secret: words, an address, a network, a reply or a
+// number.
 func harmless(text string) bool {
 	_, notNet := netip.ParsePrefix(text)
 	_, notIP := netip.ParseAddr(text)

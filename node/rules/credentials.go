@@ -9,8 +9,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Unread tells of lines that are left out of the files that say who gets in, the keys of
-// applications and the passwords of the view: file: line: what.
+// Unread returns warnings about invalid lines in the API key file and the web UI password file.
 func Unread(f *config.File) (out []string) {
 	for _, x := range []struct {
 		path string

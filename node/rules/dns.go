@@ -8,8 +8,7 @@ import (
 	"quorumta/internal/dns"
 )
 
-// DNS reads what a file says of name servers and zones. The error is a
-// config.Faults.
+// DNS compiles the name server and zone settings of f. Errors are config.Faults.
 func DNS(f *config.File) (*dns.Settings, error) {
 	var o dns.Options
 	switch {

@@ -11,8 +11,7 @@ import (
 	"quorumta/mail"
 )
 
-// Reports compiles what a file says of delivery reports. The error is a
-// config.Faults where it is the operator's.
+// Reports compiles the DSN settings of f. Template errors are config.Faults.
 func Reports(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	d := f.DSN
 	b := &dsn.Builder{

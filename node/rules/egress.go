@@ -14,7 +14,7 @@ import (
 	keys "quorumta/internal/config/egress"
 )
 
-// leaving compiles the settings of a transport that speaks SMTP.
+// smtpTransport compiles the settings of an SMTP transport.
 func leaving(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	out := &egress.Settings{
 		Family: egress.Family(s.IP), Pools: pools(f),
@@ -37,6 +37,7 @@ func leaving(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	return site.Transport{Egress: out, SMTP: how}, nil
 }
 
+// compileEgressExpressions compiles a transport's auth, helo, source and pool settings into out.
 func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 	for _, x := range s.Auth {
 		c, err := f.Env().Condition(x.If)
@@ -70,8 +71,8 @@ func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 	return nil
 }
 
-// loginTexts compiles a login that is said by expressions, or has its password in the file;
-// nil for others. An error never has the password in it.
+// loginTemplates compiles relay credentials that use expressions or an inline password, and returns nil for
+// others. Errors never contain the password.
 func loginTexts(f *config.File, l *keys.Login) (*egress.Texts, error) {
 	if l.Password == "" && !strings.Contains(l.User, "${") {
 		return nil, nil
@@ -90,7 +91,7 @@ func loginTexts(f *config.File, l *keys.Login) (*egress.Texts, error) {
 	return &texts, nil
 }
 
-// pools are those of a file, by name.
+// addressPools returns the source address pools of f by name.
 func pools(f *config.File) map[string]egress.Pool {
 	all := map[string]egress.Pool{}
 	for _, p := range f.Pools {
@@ -102,7 +103,7 @@ func pools(f *config.File) map[string]egress.Pool {
 				x.WarmUp = &warmup.Plan{FirstDay: w.FirstDay, Until: w.Until, Growth: w.Growth}
 			}
 			for _, text := range a.Source {
-				if addr, err := netip.ParseAddr(text); err == nil { // the file was checked
+				if addr, err := netip.ParseAddr(text); err == nil { // already validated
 					x.Addrs = append(x.Addrs, addr)
 				}
 			}
@@ -113,12 +114,13 @@ func pools(f *config.File) map[string]egress.Pool {
 	return all
 }
 
-// server is the address of one; the file was checked.
+// parseServer parses an ip:port that has already been validated.
 func server(text string) netip.AddrPort {
 	addr, _ := netip.ParseAddrPort(text)
 	return addr
 }
 
+// smtpTimeouts converts configured timeouts for the SMTP client.
 func timeouts(t *keys.Timeouts) smtpc.Timeouts {
 	return smtpc.Timeouts{
 		Greeting: time.Duration(t.Greeting), Hello: time.Duration(t.Hello), TLS: time.Duration(t.TLS),

@@ -18,11 +18,11 @@ import (
 	"quorumta/internal/policy/filter/spamd"
 )
 
-// usualSpamd is the largest message that SpamAssassin sees where nothing is said, as with
-// spamc: larger ones keep it busy for minutes, and are hardly ever spam.
+// defaultSpamdSize is the default size limit for SpamAssassin, as in spamc. Larger messages take minutes to
+// scan and are rarely spam.
 const usualSpamd = 500_000
 
-// Filters makes the filters that a file names. Nobody is asked yet.
+// Filters builds the configured content filters without connecting to them.
 func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 	var chain filter.Chain
 	for i := range f.Filters {
@@ -56,7 +56,7 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 	return chain, nil
 }
 
-// locate makes host:port of URLs.
+// urlsToAddresses converts the URLs in o.Addresses to host:port, and enables TLS for https.
 func locate(o *filter.ServersOptions) error {
 	urls := o.Addresses
 	o.Addresses = nil

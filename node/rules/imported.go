@@ -8,11 +8,11 @@ import (
 	"quorumta/internal/config"
 )
 
-// notTaken finds what an import writes in the place of a router that it cannot say.
+// placeholderRouter matches what the importer writes for a router that it cannot convert.
 var notTaken = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
-// Imported names what an import has left to the operator: rules and routers that have mail wait, and
-// tables that are not there yet: file:line:column: what.
+// Imported returns warnings about unfinished parts of an imported configuration: placeholder rules and
+// routers, and missing tables.
 func Imported(f *config.File) (out []string) {
 	warn := func(path, format string, args ...any) {
 		out = append(out, f.Fault(path, fmt.Sprintf(format, args...)).Error())

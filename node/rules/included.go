@@ -11,9 +11,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Included reads over what files with aliases include, and finds those without any
-// entry, which a failed export leaves: file:line: what. Aliases tells of the files
-// themselves.
+// Included returns warnings about the :include: files of aliases, and about empty alias files, which a failed
+// export leaves. Aliases checks the alias files themselves.
 func Included(f *config.File) []string {
 	var out []string
 	files := aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {
@@ -46,11 +45,11 @@ func Included(f *config.File) []string {
 	return out
 }
 
-// broken tells of the files that an entry includes, each once, which cannot be read.
+// checkIncludes returns a warning for each unreadable file that e includes and that is not in seen.
 func broken(files *aliases.Files, path string, e aliases.Entry, seen map[string]bool) []string {
 	items, err := aliases.Parse(e.Items)
 	if err != nil {
-		return nil // Aliases tells it
+		return nil // Aliases reports it
 	}
 	var out []string
 	for _, item := range items {

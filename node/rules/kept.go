@@ -10,14 +10,14 @@ import (
 	"quorumta/internal/policy"
 )
 
-// fieldNamed is where an expression names a field of the header, and authorNamed where it reads from.
+// headerReference matches a header name in an expression, and authorReference a use of "from".
 var (
 	fieldNamed  = regexp.MustCompile("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
 	authorNamed = regexp.MustCompile(`\bfrom\b`)
 )
 
-// KeptFields are those of the header that go on record with each message, for smtp.Looks.Kept: the ones that
-// rules, priorities and routers name.
+// KeptFields returns the header fields that content rules, priorities and routers read. They are stored with
+// each message (smtp.Looks.Kept).
 func KeptFields(f *config.File) (names []string) {
 	eachText(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
 		for _, m := range fieldNamed.FindAllStringSubmatch(text, -1) {
@@ -33,7 +33,7 @@ func KeptFields(f *config.File) (names []string) {
 	return slices.Compact(names)
 }
 
-// Discards reports whether a rule or a rate may discard mail, as far as the file shows that.
+// Discards reports whether any rule or rate in f mentions discarding mail.
 func Discards(f *config.File) bool {
 	return mentions(reflect.ValueOf([]any{f.Policy, f.Rates}), "discard")
 }

@@ -18,8 +18,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Later finds what a node starts with, and mail fails by: files that are read, and
-// settings that are understood, when the first message asks for them.
+// Later returns the errors that let a node start but make mail fail, in files and settings that are loaded on
+// first use.
 func Later(f *config.File) config.Faults {
 	var all config.Faults
 	note := func(path string, err error) {
@@ -50,7 +50,7 @@ func Later(f *config.File) config.Faults {
 	return all
 }
 
-// secret reads a password as a login will.
+// checkSecretFile checks that a password or token file, if configured, can be read.
 func secret(path string) error {
 	if path == "" {
 		return nil
@@ -59,8 +59,8 @@ func secret(path string) error {
 	return err
 }
 
-// question finds what is wrong in the words of a lookup that only its server, or
-// its library, would complain of.
+// checkRemoteLookup validates the LDAP base or SQL DSN of a lookup, which would otherwise fail only on first
+// use.
 func question(l *lookups.Lookup) error {
 	if l.Local() {
 		return nil
@@ -79,12 +79,12 @@ func question(l *lookups.Lookup) error {
 	return sqldb.CheckDSN(l.SQL.Driver, dsn)
 }
 
-// Encodings finds lines in text files of a configuration that are not UTF-8:
-// file:line: what. Aliases tells of those of aliases.
+// Encodings returns warnings about lines that are not UTF-8 in DSN templates and password files. Aliases
+// covers alias files.
 func Encodings(f *config.File) []string {
 	var files []string
 	if f.DSN.Templates != "" {
-		files, _ = filepath.Glob(filepath.Join(f.DSN.Templates, "*", "*.txt")) // of a constant pattern
+		files, _ = filepath.Glob(filepath.Join(f.DSN.Templates, "*", "*.txt")) // the pattern is valid
 	}
 	for _, t := range f.Transports {
 		if t.SMTP != nil {

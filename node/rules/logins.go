@@ -23,9 +23,8 @@ import (
 	"quorumta/mail"
 )
 
-// Logins check the passwords of clients as the configuration says; they implement
-// smtp.Logins. They outlive a reload, with what is connected and remembered. Check and
-// MaySend are for all; one goroutine opens.
+// Logins implements smtp.Logins with the configured authentication backends. It survives reloads, with its
+// connections and caches. Check and MaySend are safe for concurrent use; only one goroutine may call Open.
 type Logins struct {
 	*login.Logins
 	client func(context.Context) netip.Addr
@@ -34,15 +33,14 @@ type Logins struct {
 	open   map[string]backEnd
 }
 
-// backEnd is one that is open, with all that it was made of.
+// backEnd is an open authentication backend with the settings that it was built from.
 type backEnd struct {
 	login.BackEnd
 	settings config.Login
 	secret   string
 }
 
-// NewLogins makes logins that know nobody yet. client finds the client's address in the
-// context of Check.
+// NewLogins returns Logins without backends. client extracts the client's address from the context of Check.
 func NewLogins(log *slog.Logger, meter metric.Meter, client func(context.Context) netip.Addr) (*Logins, error) {
 	known, err := login.New(log, meter)
 	return &Logins{Logins: known, client: client, work: login.NewWork(), recent: login.NewRecent(time.Now), open: map[string]backEnd{}}, err
@@ -53,8 +51,8 @@ func (l *Logins) Check(ctx context.Context, names []string, name, password strin
 	return l.Logins.Check(ctx, names, l.client(ctx), name, password)
 }
 
-// OpenedLogins are those that a file names. One of Keep and Drop is called, or both: the
-// first counts. Nil has none.
+// OpenedLogins holds the backends of one configuration until Keep or Drop is called. Only the first of these
+// calls has an effect. A nil value has no backends.
 type OpenedLogins struct {
 	of      *Logins
 	sources []*login.Source
@@ -62,11 +60,11 @@ type OpenedLogins struct {
 	done    bool
 }
 
-// usualLoginTime is how long a question takes at most where nothing is said: Dovecot holds
-// back what it says of wrong passwords for up to 17 s.
+// defaultLoginTimeout is the default timeout of a backend. Dovecot delays its response to a wrong password by
+// up to 17 s.
 const usualLoginTime = 20 * time.Second
 
-// Open makes what a file names, and takes over what is as it was. Nobody is asked yet.
+// Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{of: l, next: map[string]backEnd{}}
 	for i, row := range f.Logins {
@@ -96,13 +94,11 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	return o, nil
 }
 
-// Applications is the login by which those that send by the API are known, where the
-// configuration says what they may send as. Their keys vouch for them, as certificates do for
-// others. No login of a file is called so.
+// Applications is the backend name for API clients, used if api.senders is set. Their keys authenticate them,
+// as certificates do for others. No configured backend can have this name.
 const Applications = "api:"
 
-// Keep has them take the place of those before, which are closed once questions to them
-// must be over.
+// Keep activates the backends. Replaced ones are closed once their queries must have finished.
 func (o *OpenedLogins) Keep() {
 	if o == nil || o.done {
 		return
@@ -117,10 +113,10 @@ func (o *OpenedLogins) Keep() {
 	o.of.open = o.next
 }
 
-// Lend has them used by logins that had none before, until Drop.
+// Lend activates the backends until Drop is called. It is for a Logins that had none.
 func (o *OpenedLogins) Lend() { o.of.Set(o.sources) }
 
-// Drop closes what was not open before: the file is not taken.
+// Drop closes the newly opened backends when a configuration is not applied.
 func (o *OpenedLogins) Drop() {
 	if o == nil || o.done {
 		return
@@ -133,13 +129,13 @@ func (o *OpenedLogins) Drop() {
 	}
 }
 
-// backEnd is the one that is open with these settings, or a new one.
+// openBackEnd returns the open backend with these settings, or a new one.
 func (l *Logins) backEnd(f *config.File, path string, row config.Login) (b backEnd, err error) {
-	if row.Password != "" { // its expression belongs to the file
+	if row.Password != "" { // never reused: the expression is bound to this configuration
 		b.BackEnd, err = l.passwords(f, path, row)
 		return b, err
 	}
-	row.Senders, row.Timeout = "", 0 // these are no matter of the back end
+	row.Senders, row.Timeout = "", 0 // these do not affect the backend
 	b.settings = row
 	if row.LDAP != nil && row.LDAP.PasswordFile != "" {
 		text, err := textfile.Read(row.LDAP.PasswordFile)
@@ -166,7 +162,7 @@ func (l *Logins) backEnd(f *config.File, path string, row config.Login) (b backE
 	return b, err
 }
 
-// passwords makes a back end of an expression that finds hashes.
+// passwordBackEnd returns a backend that looks up password hashes with an expression.
 func (l *Logins) passwords(f *config.File, path string, row config.Login) (login.BackEnd, error) {
 	x, err := f.Env().LoginText(row.Password)
 	if err != nil {
@@ -178,13 +174,14 @@ func (l *Logins) passwords(f *config.File, path string, row config.Login) (login
 	return login.NewPasswords(login.Stored{Name: row.Name, Find: find, Plain: row.Plain, Work: l.work, Recent: l.recent}), nil
 }
 
-// asking has an expression ask tables until ctx ends.
+// lookupFields returns facts whose table lookups end with ctx.
 func asking(ctx context.Context) policy.Fields {
 	deadline, _ := ctx.Deadline()
 	return policy.Fields{Inquiry: policy.NewInquiry(ctx, time.Until(deadline), nil)}
 }
 
-// senders is what a row says of who may use an address; nil where it says nothing.
+// compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
+// none.
 func senders(f *config.File, path string, row config.Login, most time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
 	if row.Senders == "" {
 		return nil, nil
@@ -198,7 +195,7 @@ func senders(f *config.File, path string, row config.Login, most time.Duration) 
 	}, nil
 }
 
-// bound makes a back end of a directory that lets entries in.
+// ldapBackEnd returns a backend that authenticates by LDAP bind.
 func bound(f *config.File, path string, d config.LoginLDAP, secret string) (login.BackEnd, error) {
 	o := config.LoginDirectory(d)
 	source, err := ldapdir.Open(ldapdir.Options{
@@ -214,7 +211,7 @@ func bound(f *config.File, path string, d config.LoginLDAP, secret string) (logi
 	return login.NewLDAP(source, d.DN), nil
 }
 
-// checker makes a back end of a command, which runs as the node's user.
+// commandBackEnd returns a backend that runs a command as the node's user, who must not be root.
 func checker(f *config.File, path string, line []string) (login.BackEnd, error) {
 	who, err := owner.Lookup(f.User)
 	if err != nil {

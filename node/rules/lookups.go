@@ -23,12 +23,11 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Directories are the tables of a file: its lookups, and the sets that it has in files.
-// They outlive a reload that leaves them as they are, with their connections and what
-// they keep. Used by one goroutine, but for Watch.
+// Directories holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
+// connections and caches. Watch and Changing may run concurrently with the one goroutine that opens tables.
 type Directories struct {
 	questions metric.Int64Counter
-	// stale and opens have a value for each table.
+	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
 	stale, opens metric.Int64Gauge
 	open         map[string]directory
 	watched      atomic.Pointer[[]watched]
@@ -37,20 +36,21 @@ type Directories struct {
 
 type directory struct {
 	settings lookups.Lookup
-	// secret is what stands in a file that the settings name.
+	// secret is the content of the credentials file in settings.
 	secret string
 	table  *Table
-	// closer ends it; nil where there is nothing to end.
+	// closer is nil if there is nothing to close.
 	closer io.Closer
 }
 
+// close closes the table, if it needs closing.
 func (x *directory) close() {
 	if x.closer != nil {
 		_ = x.closer.Close()
 	}
 }
 
-// NewDirectories makes a set without tables.
+// NewDirectories returns an empty Directories and registers its metrics.
 func NewDirectories(meter metric.Meter) (*Directories, error) {
 	questions, err := meter.Int64Counter("quorumta_lookup_questions",
 		metric.WithDescription("SQL and LDAP lookups. The result is kept (cache hit), found, none (not found), error or resting (backing off after failures); by lookup, result"))
@@ -61,14 +61,13 @@ func NewDirectories(meter metric.Meter) (*Directories, error) {
 	return &Directories{questions: questions, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
 }
 
-// lastQuestions is how long a table is left open that a reload has replaced:
-// longer than a question takes.
+// closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
 const lastQuestions = time.Minute + 5*time.Second
 
-// Opened are the tables that a file names, some of which were open before. One of
-// Keep and Drop is called, or both: the first counts.
+// Opened holds the tables of one configuration until Keep or Drop is called. Only the first of these calls has
+// an effect.
 type Opened struct {
-	// Tables are the lookups, by name.
+	// Tables holds the lookups by name.
 	Tables map[string]*Table
 
 	nets  map[string]policy.NetSet
@@ -78,8 +77,8 @@ type Opened struct {
 	done  bool
 }
 
-// Open opens what a file names, takes over what is as it was, and binds all to the file's
-// expressions. What is wrong in a table is config.Faults.
+// Open opens the tables of f, reusing unchanged ones, and binds them to its expressions. Table errors are
+// config.Faults.
 func (d *Directories) Open(f *config.File) (*Opened, error) {
 	o := &Opened{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, d: d, next: map[string]directory{}}
 	if err := o.open(f); err != nil {
@@ -96,7 +95,7 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 	return o, nil
 }
 
-// open opens all, and goes on after a table that is broken, so that all are told at once.
+// openAll opens every table, and continues after errors so that all are reported together.
 func (o *Opened) open(f *config.File) error {
 	var all config.Faults
 	one := func(key, path string, l lookups.Lookup, single bool) *Table {
@@ -142,8 +141,7 @@ func (o *Opened) open(f *config.File) error {
 	return nil
 }
 
-// Keep has the tables take the place of those before, which are closed once
-// questions to them must be over.
+// Keep activates the tables. Replaced ones are closed once their queries must have finished.
 func (o *Opened) Keep() {
 	if o.done {
 		return
@@ -164,7 +162,7 @@ func (o *Opened) Keep() {
 	o.d.watched.Store(&list)
 }
 
-// Drop closes what was not open before: the file is not taken.
+// Drop closes the newly opened tables when a configuration is not applied.
 func (o *Opened) Drop() {
 	if o.done {
 		return
@@ -177,8 +175,8 @@ func (o *Opened) Drop() {
 	}
 }
 
-// one is the table that is open with these settings, or a new one. single: each line of
-// its file is an entry.
+// openTable returns the open table with these settings, or a new one. With single, each line of its file is an
+// entry.
 func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory, error) {
 	x := directory{settings: l}
 	old, open := d.open[key]
@@ -222,6 +220,7 @@ func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory,
 	return x, nil
 }
 
+// openRemoteSource opens the SQL or LDAP source of l. secret is the content of its credentials file.
 func source(l lookups.Lookup, secret string) (lookup.Source, error) {
 	if s := l.SQL; s != nil {
 		dsn := s.DSN
@@ -239,7 +238,7 @@ func source(l lookups.Lookup, secret string) (lookup.Source, error) {
 	return ldapdir.Open(o)
 }
 
-// named are the lookups that a redirect asks.
+// redirectLookups returns the named tables in the form that a redirect router uses.
 func named(names []string, tables map[string]*Table) []route.Lookup {
 	var list []route.Lookup
 	for _, name := range names {

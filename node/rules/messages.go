@@ -9,7 +9,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Filter compiles expressions about open messages, like those of "queue list --if".
+// Filter returns a compiler for conditions on queued messages, such as those of "queue list --if".
 func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (func(*state.Message) (bool, error), error) {
 	return func(expr string) (func(*state.Message) (bool, error), error) {
 		c, err := env().MessageCondition(expr)
@@ -20,7 +20,7 @@ func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (fun
 	}
 }
 
-// facts is an open message as conditions see it.
+// messageFacts returns the policy variables of a queued message.
 func facts(m *state.Message, now time.Time) *policy.MessageFacts {
 	f := &policy.MessageFacts{
 		Sender: m.Accepted.Envelope.From, Size: m.Accepted.Size, Age: now.Sub(m.At),

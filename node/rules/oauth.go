@@ -9,8 +9,7 @@ import (
 	keys "quorumta/internal/config/egress"
 )
 
-// OAuthClients are the logins for which the relay gets tokens itself, by the names of their
-// tokens. A witness sends no mail, and has none.
+// OAuthClients returns the OAuth clients of f by token name. A witness sends no mail and has none.
 func OAuthClients(f *config.File) map[string]oauth.Client {
 	all := map[string]oauth.Client{}
 	if !f.Cluster.Witness {
@@ -19,7 +18,7 @@ func OAuthClients(f *config.File) map[string]oauth.Client {
 	return all
 }
 
-// eachOAuth calls visit for each such login, with its place in the file and the name of its token.
+// eachOAuth calls visit for each OAuth client in f, with its configuration path and token name.
 func eachOAuth(f *config.File, visit func(path, name string, c oauth.Client)) {
 	for i, t := range f.Transports {
 		if t.SMTP == nil {
@@ -33,8 +32,8 @@ func eachOAuth(f *config.File, visit func(path, name string, c oauth.Client)) {
 	}
 }
 
-// tokenName is what the token of a transport's login is called: by the transport, and by the
-// login's number if there are several. It is "" for a login without oauth.
+// tokenName returns the token name for a transport's credentials: the transport name, plus a number if it has
+// several. It returns "" if they do not use OAuth.
 func tokenName(t *config.Transport, login int) string {
 	switch {
 	case t.SMTP.Auth[login].OAuth == nil:
@@ -45,6 +44,7 @@ func tokenName(t *config.Transport, login int) string {
 	return fmt.Sprintf("%s/%d", t.Name, login+1)
 }
 
+// oauthClient converts the OAuth settings of l.
 func oauthClient(l *keys.Login) oauth.Client {
 	o := l.OAuth
 	c := oauth.Client{
@@ -57,15 +57,15 @@ func oauthClient(l *keys.Login) oauth.Client {
 	return c
 }
 
-// certificateNotice is how long before its end check warns of a client's certificate.
+// certificateNotice is how long before expiry the check warns about a client certificate.
 const certificateNotice = 30 * 24 * time.Hour
 
-// EndingClients warns of certificates of OAuth clients that expire soon: file:line:column: what.
+// EndingClients returns warnings about OAuth client certificates that expire soon.
 func EndingClients(f *config.File, now time.Time) (lines []string) {
 	eachOAuth(f, func(path, _ string, c oauth.Client) {
 		x, err := c.Load()
 		if err != nil {
-			return // Later has it
+			return // Later reports it
 		}
 		if end := x.CertificateEnd(); end.After(now) && end.Sub(now) < certificateNotice {
 			lines = append(lines, f.Fault(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())
@@ -74,7 +74,7 @@ func EndingClients(f *config.File, now time.Time) (lines []string) {
 	return lines
 }
 
-// usable reads the files of a client as a request for a token will.
+// checkOAuthClient checks that a client's files load and that its certificate has not expired.
 func usable(c oauth.Client, now time.Time) error {
 	x, err := c.Load()
 	if err != nil {

@@ -12,14 +12,14 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// outsiders are addresses that nobody has (RFC 5737, RFC 3849): one of them is in no net that
-// an operator has named.
+// outsiders are documentation addresses (RFC 5737, RFC 3849). At least one should be outside all configured
+// networks.
 var outsiders = []netip.Addr{
 	netip.MustParseAddr("192.0.2.77"), netip.MustParseAddr("198.51.100.77"), netip.MustParseAddr("203.0.113.77"), netip.MustParseAddr("2001:db8::77"),
 }
 
-// Open tells by which rule anybody may send to anybody: such a relay is found by spammers within
-// hours. What the DNS and the routers would say is taken to be in the outsiders' favour.
+// Open returns a warning for each listener that is an open relay, naming the rule. It assumes that DNS,
+// routers and callouts all favor the untrusted client.
 func Open(f *config.File, rcpt []decide.Rule) []string {
 	from := slices.IndexFunc(outsiders, func(a netip.Addr) bool {
 		for name := range f.Nets {
@@ -30,7 +30,7 @@ func Open(f *config.File, rcpt []decide.Rule) []string {
 		return true
 	})
 	if from < 0 {
-		return nil // a net has all addresses, and means it
+		return nil // the networks cover all of them, presumably on purpose
 	}
 	var found []string
 	for _, l := range f.Listeners {

@@ -21,17 +21,15 @@ import (
 	"quorumta/internal/security/mailauth/keyfile"
 )
 
-// Keys are the private keys for signatures; log is told of a file that has
-// changed and cannot be used.
+// Keys returns a cache of private signing keys. It logs changed files that cannot be loaded.
 func Keys(log *slog.Logger) *outgoing.Keys {
 	return keyfile.New(dkim.ParseKey, time.Now, func(path string, err error) {
 		log.Error("failed to reload signing key; still using the previous key", "file", path, "error", err)
 	})
 }
 
-// Outgoing compiles what a file does to messages on their way out; lookup finds
-// the keys of ARC. Keys whose names are constants are read now: what is wrong
-// with them is the operator's fault, a config.Faults.
+// Outgoing compiles the rewrites, return paths, DKIM and ARC rules for outbound mail. lookup fetches ARC
+// public keys. Keys with constant names are loaded now, and their errors are config.Faults.
 func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing.Rules, error) {
 	returns, err := Returns(f)
 	if err != nil {
@@ -72,7 +70,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 			},
 			Servers: append([]string{or(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
 		}
-		if s.Sign == nil { // one relay's seal must outlive what the next one adds
+		if s.Sign == nil { // a seal must survive the headers that the next relay adds
 			s.Sign = append(append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), dkim.DefaultSign()...)
 		}
 		texts := texts{a.If, a.Domain, a.Selector, "", a.Key}
@@ -84,11 +82,11 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 	return r, nil
 }
 
-// texts are the expressions of a signer.
+// signerExpressions holds the source text of a signer's expressions.
 type texts struct{ condition, domain, selector, identity, key string }
 
-// into compiles them for a signer. Only a fault of a constant key is left to be
-// found: it is told with the path of the rule in the file.
+// compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
+// errors.
 func (t texts) into(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
 	s.Keys, s.Folder = keys, filepath.Dir(f.Path())
 	groups := outgoing.Groups()
@@ -113,7 +111,7 @@ func (t texts) into(f *config.File, path string, s *outgoing.Signer, keys *outgo
 	return nil
 }
 
-// Lookup has ARC ask a resolver.
+// Lookup adapts a resolver for ARC key lookups.
 func Lookup(r *dns.Resolver) arc.Lookup {
 	return func(ctx context.Context, name string) ([]string, error) {
 		records, _, err := r.LookupTXT(ctx, name)
@@ -124,7 +122,7 @@ func Lookup(r *dns.Resolver) arc.Lookup {
 	}
 }
 
-// constant is the text that an expression is, where it is one in quotes.
+// stringConstant returns the value of expr if it is a simple quoted string.
 func constant(expr string) (string, bool) {
 	expr = strings.TrimSpace(expr)
 	if len(expr) < 2 || expr[0] != expr[len(expr)-1] || expr[0] != '"' && expr[0] != '\'' {

@@ -12,7 +12,7 @@ import (
 	decide "quorumta/smtp/rules"
 )
 
-// Stage compiles the rules of a stage; groups are what they see, none: everything.
+// Stage compiles the rules of a policy stage. groups limits the variables that they can use; none means all.
 func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule, error) {
 	all := make([]decide.Rule, 0, len(rows))
 	named := decide.NewRestrictions(f.Env(), groups)
@@ -27,15 +27,16 @@ func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule,
 	return all, nil
 }
 
-// AskWhoVouches reports whether a rule asks for what SPF, DKIM or DMARC say.
+// AskWhoVouches reports whether any policy rule reads an SPF, DKIM or DMARC result.
 func AskWhoVouches(f *config.File) bool {
 	return slices.ContainsFunc([]string{"spf.", "dkim.", "dmarc."}, func(name string) bool { return mentions(reflect.ValueOf(f.Policy), name) })
 }
 
-// ofRecipients are what expressions ask for that may differ between the recipients of a
-// message. Variables do as well, which package rules knows.
+// perRecipientNames are the expression names whose values can differ between recipients. Package smtp/rules
+// handles variables itself.
 var ofRecipients = []string{"rcpt", "policy_service", "rates"}
 
+// compileRule compiles one policy rule.
 func rule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err error) {
 	x = decide.Rule{
 		Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
@@ -58,6 +59,7 @@ func rule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err 
 	return x, err
 }
 
+// compileEffects compiles the variables, header changes, redirects and delay of a rule.
 func effects(env *policy.Env, r *config.Rule, groups []string) (e decide.Effects, err error) {
 	e.Remove = r.HeadersRemove
 	for _, name := range r.Names() {

@@ -11,7 +11,7 @@ import (
 	"quorumta/smtp/rates"
 )
 
-// Rates compiles the limits for what comes in.
+// Rates compiles the inbound rate limits of f.
 func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Table, error) {
 	t := &rates.Table{Counters: counters, Open: open}
 	for i := range f.Rates {
@@ -24,6 +24,7 @@ func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Ta
 	return t, nil
 }
 
+// compileRate compiles one rate limit.
 func rate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 	groups := config.RateFacts(r)
 	x = rates.Rate{Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip"}

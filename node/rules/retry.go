@@ -1,6 +1,9 @@
-// Package rules builds routers, transports, retry rules and all else that smtp
-// and delivery work with from the configuration. The node does so when it starts
-// and reloads, and so do the commands that explain a rule.
+// Package rules is the builder that compiles a configuration into the routers, transports, retry rules and
+// policies of smtp and delivery, and finds warnings about it. The node uses it at startup and on reload, as do
+// the commands that explain rules.
+//
+// Directories and Logins hold resources across reloads. Their Open methods change nothing until Keep is
+// called.
 package rules
 
 import (
@@ -12,8 +15,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// Retry compiles the retry rules of a file. The error is a config.Faults where
-// it is the operator's.
+// Retry compiles the retry rules of f. Invalid steps and error patterns are config.Faults.
 func Retry(f *config.File) (*retry.Rules, error) {
 	var rules []retry.Rule
 	var faults config.Faults
@@ -56,8 +58,7 @@ func Retry(f *config.File) (*retry.Rules, error) {
 	})
 }
 
-// Warnings are the ages at which a sender is told of a delay; nil where nothing
-// is said of them.
+// Warnings converts the message ages at which delay warnings are sent. It preserves nil, which means unset.
 func Warnings(ages []config.Duration) retry.Warnings {
 	if ages == nil {
 		return nil

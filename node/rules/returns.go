@@ -14,9 +14,8 @@ import (
 	"quorumta/internal/security/mailauth/srs"
 )
 
-// Returns compiles what a file says of reverse-paths, nil where it says
-// nothing. Its secrets are read: the error is a config.Faults where they cannot
-// be.
+// Returns compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
+// config.Faults.
 func Returns(f *config.File) (*returnpath.Rules, error) {
 	if f.SRS == nil && f.BATV == nil {
 		return nil, nil
@@ -57,6 +56,7 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 	return r, nil
 }
 
+// orDefault returns value, or otherwise if it is zero.
 func or[T comparable](value, otherwise T) T {
 	if value == *new(T) {
 		return otherwise
@@ -64,9 +64,10 @@ func or[T comparable](value, otherwise T) T {
 	return value
 }
 
+// inDays returns d in whole days.
 func inDays(d config.Duration) int { return int(time.Duration(d) / (24 * time.Hour)) }
 
-// lines reads the secrets of a file, one a line. The file is its owner's alone.
+// readSecrets reads one secret per line from a file that only its owner may access.
 func lines(f *config.File, path string) ([][]byte, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(f.Path()), path)

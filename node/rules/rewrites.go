@@ -9,12 +9,12 @@ import (
 	"quorumta/mail"
 )
 
-// Rewrites compiles the rules of a file for addresses.
+// Rewrites compiles the address rewrite rules of f.
 func Rewrites(f *config.File) (rewrite.Rules, error) {
 	var all rewrite.Rules
 	for _, r := range f.Rewrites {
 		rule := rewrite.Rule{Name: r.Name, In: rewrite.ParsePlaces(r.In), Whole: r.Whole, Repeat: r.Repeat, Stop: r.Stop}
-		if len(r.Transports) > 0 { // what comes in is not asked about
+		if len(r.Transports) > 0 { // transport-specific rules do not apply to inbound mail
 			rule.Transports, rule.In = r.Transports, rule.In&^(rewrite.EnvelopeTo|rewrite.SMTP)
 		}
 		var err error
@@ -31,9 +31,8 @@ func Rewrites(f *config.File) (rewrite.Rules, error) {
 	return all, nil
 }
 
-// recipients asks the rules about an address that comes in a recipient's place;
-// nil where none is for such. What a list names may need SMTPUTF8: so may what
-// becomes of it, and the transport sees to that.
+// recipientRewriter returns a function that rewrites the addresses from alias expansion, or nil if no rule
+// applies to recipients. Its results may need SMTPUTF8, which the transport handles.
 func recipients(all rewrite.Rules) func(*policy.Facts, mail.Address) (mail.Address, []string, error) {
 	if !all.In(rewrite.EnvelopeTo) {
 		return nil

@@ -16,8 +16,7 @@ import (
 	"quorumta/internal/security/tlspolicy"
 )
 
-// AliasFiles reads files with aliases for routers, and for those that a reload
-// brings. What is wrong in them is logged.
+// AliasFiles returns a cache of alias files that can be shared across reloads. It logs errors in them.
 func AliasFiles(log *slog.Logger) *aliases.Files {
 	return &aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {
 		for _, fault := range faults {
@@ -26,8 +25,8 @@ func AliasFiles(log *slog.Logger) *aliases.Files {
 	}}
 }
 
-// Routers makes the table of a file's routers; o has the Resolver, and what else
-// is not said in the file, tables its lookups. Without Files it has its own.
+// Routers compiles the routing table of f. o supplies the resolver and other dependencies, and tables the
+// lookups. If o.Files is nil, a new alias cache is used.
 func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slog.Logger) (*route.Table, error) {
 	o.Hostname = f.Hostname
 	if o.Files == nil {
@@ -49,7 +48,7 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 	}
 	const hop = "${vars." + policy.FilterVar + "}"
 	if slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name == policy.FilterVar }) {
-		return route.New(o) // the file says itself how mail goes to filters
+		return route.New(o) // the configuration defines its own filter router
 	}
 	filter, err := router(f, &config.Router{Name: policy.FilterVar, Hosts: config.Hosts{{hop}}}, tables)
 	if err != nil {
@@ -59,13 +58,13 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 	return route.New(o)
 }
 
-// compiler compiles a router's expressions; the first error stays.
+// compiler compiles a router's expressions and accumulates the errors.
 type compiler struct {
 	env *policy.Env
 	err error
 }
 
-// text is nil for "".
+// compileText compiles a string expression. It returns nil for "".
 func (c *compiler) text(expr string) *policy.Text {
 	if expr == "" {
 		return nil
@@ -75,7 +74,8 @@ func (c *compiler) text(expr string) *policy.Text {
 	return t
 }
 
-// hosts compiles those that have expressions.
+// compileHosts compiles the host names of r that contain expressions, and lists the transports that they may
+// select.
 func (c *compiler) hosts(f *config.File, r *config.Router) route.Texts {
 	texts := route.Texts{Hosts: map[string]*policy.Template{}, Transports: map[string]route.Carrier{}}
 	for _, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
@@ -95,6 +95,7 @@ func (c *compiler) hosts(f *config.File, r *config.Router) route.Texts {
 	return texts
 }
 
+// compileRouter compiles one router.
 func router(f *config.File, r *config.Router, tables map[string]*Table) (route.Router, error) {
 	c := compiler{env: f.Env()}
 	condition, err := c.env.Condition(r.If, config.RouterConditions()...)
@@ -133,7 +134,7 @@ func router(f *config.File, r *config.Router, tables map[string]*Table) (route.R
 	return out, c.err
 }
 
-// find is what a router says of finding hosts.
+// hostFinding returns the settings with which r finds its next hops.
 func find(f *config.File, r *config.Router) route.Find {
 	out := route.Find{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, way := range r.WaysOut {
@@ -165,8 +166,8 @@ func find(f *config.File, r *config.Router) route.Find {
 	return out
 }
 
-// Aliases reads the files of redirects over, and tells what is wrong in them, or
-// read in another way elsewhere: file:line: what.
+// Aliases returns warnings about errors in alias files, and about entries that other mail servers interpret
+// differently.
 func Aliases(f *config.File) []string {
 	var out []string
 	files := aliases.Files{Now: time.Now, Told: func(path string, faults []aliases.Fault) {

@@ -13,15 +13,14 @@ import (
 )
 
 var (
-	// withPassword finds a password in where a database or a web server is:
-	// scheme://user:password@host, user:password@tcp(host), password=…, ?token=….
+	// withPassword matches a password in a DSN or URL: scheme://user:password@host, user:password@tcp(host),
+	// password=… or ?token=….
 	withPassword = regexp.MustCompile(`^([a-z][a-z0-9+.-]*://)?[^/@:\s]*:[^/@\s]+@|(?i)\b(password|passwd|pwd|token|api_?key|secret)=[^\s&]`)
-	// secretName finds names of header fields and variables that carry a secret.
+	// secretName matches names of headers and variables that carry a secret.
 	secretName = regexp.MustCompile(`(?i)authorization|cookie|password|passwd|secret|token|api[-_]?key`)
 )
 
-// Secrets names the secrets in a configuration that others than its owner and group may
-// read: file:line:column: what.
+// Secrets returns warnings about secrets in world-readable configuration files.
 func Secrets(f *config.File) []string {
 	s := secrets{f: f, open: map[string]fs.FileMode{}}
 	for _, name := range f.Files() {
@@ -55,18 +54,21 @@ func Secrets(f *config.File) []string {
 	return s.out
 }
 
+// hasPassword reports whether a DSN or URL contains a literal password.
 func hasPassword(text string) bool { return !fromVariables(text) && withPassword.MatchString(text) }
 
-// fromVariables reports whether a variable of the environment has what is secret in a text.
+// usesEnvVariable reports whether text refers to an environment variable.
 func fromVariables(text string) bool { return strings.Contains(text, "${env.") }
 
+// secretScanner collects the warnings of Secrets.
 type secrets struct {
 	f *config.File
-	// open are the files that everybody may read, with their modes.
+	// open maps the world-readable files to their modes.
 	open map[string]fs.FileMode
 	out  []string
 }
 
+// warn adds a warning about the secret at path if its file is world-readable.
 func (s *secrets) found(path, what, beside string) {
 	mode, open := s.open[s.f.Holder(path)]
 	if !open {
@@ -75,7 +77,7 @@ func (s *secrets) found(path, what, beside string) {
 	s.out = append(s.out, s.f.Fault(path, fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640%s", what, mode, beside)).Error())
 }
 
-// logins finds passwords that stand there as they are.
+// scanLogins warns about literal relay passwords.
 func (s *secrets) logins(path string, all keys.Logins) {
 	for i, l := range all {
 		if l.Password != "" && !strings.Contains(l.Password, "${") {
@@ -84,6 +86,7 @@ func (s *secrets) logins(path string, all keys.Logins) {
 	}
 }
 
+// scanMap warns about literal values whose names suggest a secret.
 func (s *secrets) among(path string, values map[string]string) {
 	var names []string
 	for name, value := range values {

@@ -7,8 +7,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// Shut says why a relay with this file would take mail from nobody, or deliver it to nobody; ""
-// for all others.
+// Shut returns why f would accept no mail or deliver none, or "" if that is not the case.
 func Shut(f *config.File) string {
 	if len(f.Routers) == 0 {
 		return "no routers are defined, so all mail would bounce"

@@ -11,8 +11,8 @@ import (
 	"quorumta/internal/policy"
 )
 
-// Sites compiles what a file allows sites; nil where it says nothing. A rule
-// whose condition fails at run time holds: it is a limit, and told in the log.
+// Sites compiles the per-destination limits of f, or returns nil if there are none. A rule whose condition
+// fails at run time is applied, since it is a limit, and the error is logged.
 func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 	type site struct {
 		condition *policy.SiteCondition
@@ -56,7 +56,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 	}, nil
 }
 
-// patterns compiles what a rule says of replies, which was checked.
+// replyPatterns compiles the reply patterns of a site rule, which must already be validated.
 func patterns(list []config.SiteReply) []limit.Pattern {
 	var all []limit.Pattern
 	for _, r := range list {

@@ -10,13 +10,13 @@ import (
 	"quorumta/internal/config"
 )
 
-// inside are addresses that no mail host on the internet has, and why a message
-// must not be led there by those who write its recipient's DNS.
+// internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
+// be able to direct mail there.
 var inside = []struct {
 	what    string
 	samples []netip.Addr
-	// chosen: companies have mail hosts there that their own DNS names, so that
-	// who ignores something has chosen to leave them out.
+	// optional marks ranges that companies use for their own mail hosts. Any ignore_target_hosts setting is
+	// taken as a deliberate choice about them.
 	chosen bool
 }{
 	{"loopback", []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("::1")}, false},
@@ -26,31 +26,30 @@ var inside = []struct {
 	}, true},
 }
 
-// ofDomains is a condition that picks recipients' domains: whoever wrote it
-// knows where they lead.
+// domainCondition matches a condition that selects specific recipient domains, whose hosts the operator knows.
 var ofDomains = regexp.MustCompile(`\brcpt\.domain\s*(==|in\b)`)
 
 var (
-	// byTable is what a host's template asks tables: their texts are the operator's.
+	// tableLookup matches a table lookup in a host template. Its result is trusted.
 	byTable = regexp.MustCompile("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
-	// byStranger is what it takes from the message and its client.
+	// untrustedInput matches variables that come from the message or its client.
 	byStranger = regexp.MustCompile(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
 )
 
-// led reports whether strangers choose a router's hosts: by the MX records of their domains,
-// or by names that stand in its hosts.
+// hasUntrustedHosts reports whether outsiders can choose a router's hosts, through MX records or variables in
+// its host templates.
 func led(r *config.Router) bool {
 	return r.MX != nil || slices.ContainsFunc(slices.Concat(append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)...), func(host string) bool {
 		return config.HasExpression(host) && byStranger.MatchString(byTable.ReplaceAllString(host, ""))
 	})
 }
 
-// Exposed names what others reach who should not: where strangers lead mail, and secrets
-// that every user of the machine may read; file:line:column: what, hint.
+// Exposed returns security warnings: routers that can be directed to internal addresses, and world-readable
+// secrets.
 func Exposed(f *config.File) []string { return append(ledInside(f), Secrets(f)...) }
 
-// ledInside names the routers that take what strangers write into their DNS for a
-// mail host where it is an address inside: file:line:column: what, hint.
+// internalRouteWarnings returns a warning for each router that untrusted DNS records can direct to internal
+// addresses.
 func ledInside(f *config.File) []string {
 	var out []string
 	for i := range f.Routers {

@@ -22,20 +22,18 @@ import (
 	"quorumta/mail"
 )
 
-// Table is a lookup that is open. Expressions ask it as a policy.Table, redirects by
-// Items.
+// Table is an open lookup. Expressions use it as a policy.Table, and redirects through Items.
 type Table struct {
 	policy.Table
 	Items interface {
 		Find(ctx context.Context, keys ...string) (values []string, key string, err error)
 	}
-	// Here is the table where it is in a file, a folder or pairs; nil for a directory
-	// outside.
+	// Here is the underlying local table (file, directory or pairs). It is nil for SQL and LDAP.
 	Here table.Table
 }
 
-// outside answers expressions from a directory outside: of the key alone, unless forms name
-// what else it stands for.
+// remoteTable adapts an SQL or LDAP lookup to policy.Table. forms lists the key variants that Find tries; nil
+// means only the key.
 type outside struct {
 	*lookup.Table
 	forms []string
@@ -62,7 +60,7 @@ func (o outside) Get(ctx context.Context, key string) (text string, found bool, 
 // Waits implements policy.Table.
 func (outside) Waits() bool { return true }
 
-// here answers expressions from files.
+// localTable adapts a local table to policy.Table.
 type here struct{ table.Table }
 
 // Find implements policy.Table.
@@ -77,11 +75,10 @@ func (h here) Get(_ context.Context, key string) (string, bool, error) {
 	return a.Text, found, err
 }
 
-// items answers redirects from files: virtual(5) and virtusertable.
+// redirectTable adapts a local table in virtual(5) or virtusertable format for redirects.
 type items struct{ table.Table }
 
-// Find returns what is said of the first key of which something is: of an address also
-// without its +detail.
+// Find returns the value of the first key that has one. It also tries each address without its +detail.
 func (i items) Find(_ context.Context, keys ...string) (values []string, key string, err error) {
 	for _, key := range keys {
 		tried := []string{key}
@@ -103,8 +100,8 @@ func (i items) Find(_ context.Context, keys ...string) (values []string, key str
 	return nil, "", nil
 }
 
-// asItems is a text of a virtusertable as a list of aliases(5): "%1@corp.example" is the
-// same local-part there, "error:5.1.1:550 text" a refusal.
+// toAliasSyntax converts a virtusertable value to aliases(5) syntax. "%1@corp.example" keeps the local part,
+// and "error:5.1.1:550 text" rejects.
 func asItems(text string) string {
 	if domain, ok := strings.CutPrefix(text, "%1@"); ok && !strings.ContainsAny(domain, "%, \t") {
 		return "@" + domain
@@ -119,8 +116,8 @@ func asItems(text string) string {
 	return fmt.Sprintf("%s %d %s %s", what, reply.Code, reply.Enhanced, reply.Text)
 }
 
-// openHere opens a table that is in a file, a folder or pairs. single: each line of the
-// file is an entry.
+// openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
+// an entry.
 func openHere(l *lookups.Lookup, single bool) (table.Table, error) {
 	o := table.Options{Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single}
 	switch l.Form {
@@ -142,8 +139,8 @@ func openHere(l *lookups.Lookup, single bool) (table.Table, error) {
 	return table.Pairs(*l.Pairs, o)
 }
 
-// inTable are the faults of a table, in its files or, where it has none, at its place in
-// the configuration.
+// tableFaults converts a table error to config.Faults, located in the table's files or else at path in the
+// configuration.
 func inTable(f *config.File, path string, err error) error {
 	var all config.Faults
 	for _, x := range table.FaultsOf(err) {
@@ -160,15 +157,15 @@ func inTable(f *config.File, path string, err error) error {
 	return all
 }
 
-// skipping is a table that works without the lines that it cannot read.
+// lineSkipper is a table that skips invalid lines.
 type skipping interface{ Skipped() table.Faults }
 
-// Dead tells of lines in tables that cannot be read, or never count: file:line: what.
+// Dead returns warnings about invalid or unreachable table lines, and about empty tables.
 func Dead(f *config.File) []string {
 	var out []string
 	note := func(t table.Table, err error) {
 		if err != nil {
-			return // it is told elsewhere
+			return // reported elsewhere
 		}
 		if s, ok := t.(skipping); ok {
 			for _, x := range s.Skipped() {
@@ -204,17 +201,17 @@ func Dead(f *config.File) []string {
 	return out
 }
 
-// lookEvery is how often is looked whether files have changed.
+// pollInterval is how often Watch checks the table files.
 const lookEvery = 500 * time.Millisecond
 
-// watched is a table with the name that the log has.
+// namedTable is a table with the name used in logs and metrics.
 type watched struct {
 	name  string
 	table table.Table
 }
 
-// Watch reads tables again that change, until ctx ends. One that cannot be what is meant
-// is told, and stays as it was until a reload.
+// Watch reloads changed table files until ctx ends. A file that fails validation is logged, and the old table
+// stays until it is fixed or a reload forces it.
 func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -236,19 +233,20 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 	}
 }
 
-// lastSeen is what was told of a table.
+// tableStatus is the last reported status of a table.
 type lastSeen struct {
-	// stale: its file has changed, and is not taken.
+	// stale is set while its changed file is rejected.
 	stale   bool
 	skipped table.Faults
 }
 
+// pollTable reloads one table if its file has changed, and logs and records changes in its status.
 func (d *Directories) look(ctx context.Context, w watched, last *lastSeen, log *slog.Logger) {
 	name := metric.WithAttributes(attribute.String("table", w.name))
 	defer d.tellSkipped(ctx, w, last, log)
 	if !last.stale && !w.table.Fresh() {
 		d.changes.note(time.Now())
-		defer func() { d.changes.note(time.Now()) }() // reading takes a while
+		defer func() { d.changes.note(time.Now()) }() // loading takes time
 	}
 	if err := w.table.Look(); err != nil {
 		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed or SIGHUP forces a reload", "table", w.name, "error", err)
@@ -263,8 +261,8 @@ func (d *Directories) look(ctx context.Context, w watched, last *lastSeen, log *
 	}
 }
 
-// tellSkipped tells once of the lines of a table that cannot be read. Those that refuse or
-// exclude somebody raise an alarm: whom they name gets in.
+// reportSkippedLines logs a table's invalid lines whenever they change. Invalid reject or exclusion entries
+// raise an alert, since mail that they should block gets through.
 func (d *Directories) tellSkipped(ctx context.Context, w watched, last *lastSeen, log *slog.Logger) {
 	s, ok := w.table.(skipping)
 	if !ok {

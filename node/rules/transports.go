@@ -25,8 +25,7 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Transports are the ways in which mail goes that a file names. The error is a
-// config.Faults where it is the operator's.
+// Transports builds the transports of f by name. Configuration errors are config.Faults.
 func Transports(f *config.File) (map[string]site.Transport, error) {
 	list := map[string]site.Transport{}
 	var faults config.Faults
@@ -62,7 +61,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 	return list, nil
 }
 
-// opener makes a transport without hosts, of which path is the place in the file.
+// localTransport builds a transport that has no next hop. path is its position in the configuration.
 func opener(f *config.File, path string, t *config.Transport) (transport.Opener, error) {
 	switch {
 	case t.LMTP != nil:
@@ -79,12 +78,11 @@ func opener(f *config.File, path string, t *config.Transport) (transport.Opener,
 	return discard.Transport{}, nil
 }
 
-// ActsForOthers reports whether a transport needs the rights of another user than the
-// one that the node runs as.
+// ActsForOthers reports whether any transport runs as a user other than node.
 func ActsForOthers(f *config.File, node owner.Owner) bool {
 	for _, t := range f.Transports {
 		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
-			return true // each recipient has an owner of its own
+			return true // the user depends on the recipient
 		}
 		if name := userOf(t); name != "" {
 			if who, err := owner.Lookup(name); err == nil && !who.Is(node) {
@@ -95,8 +93,8 @@ func ActsForOthers(f *config.File, node owner.Owner) bool {
 	return false
 }
 
-// Foreign are the users whose rights transports need and that this process may not have,
-// each told with its place in the file.
+// Foreign returns a fault for each transport whose user this process cannot act as. describe supplies the
+// text.
 func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
 	var all config.Faults
 	for i, t := range f.Transports {
@@ -121,7 +119,7 @@ func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
 	return all
 }
 
-// userOf is whose rights a transport needs; "" for the node's.
+// transportUser returns the user that a transport runs as, or "" for the node's.
 func userOf(t config.Transport) string {
 	switch {
 	case t.Maildir != nil:
@@ -134,8 +132,7 @@ func userOf(t config.Transport) string {
 	return ""
 }
 
-// RootsMailboxes are the transports that have no user to write mailboxes as, where the
-// node runs as root: their mail waits.
+// RootsMailboxes returns the Maildir transports that have no user while the node runs as root.
 func RootsMailboxes(f *config.File) (names []string) {
 	for _, t := range f.Transports {
 		if t.Maildir != nil && t.Maildir.User == "" && f.User == "" && os.Geteuid() == 0 {
@@ -145,7 +142,7 @@ func RootsMailboxes(f *config.File) (names []string) {
 	return names
 }
 
-// boxes makes a transport into Maildirs.
+// maildirTransport builds a Maildir transport.
 func boxes(f *config.File, path string, m *config.Maildir) (transport.Opener, error) {
 	o := maildir.Options{
 		Hostname: f.Hostname,
@@ -163,7 +160,7 @@ func boxes(f *config.File, path string, m *config.Maildir) (transport.Opener, er
 	return maildir.New(o), nil
 }
 
-// spools makes a transport into mailboxes of one file.
+// mboxTransport builds an mbox transport.
 func spools(f *config.File, path string, m *config.Mbox) (transport.Opener, error) {
 	o := mbox.Options{Spool: filepath.Join(f.Data, "spool")}
 	var err error
@@ -183,15 +180,14 @@ func spools(f *config.File, path string, m *config.Mbox) (transport.Opener, erro
 	return mbox.New(o), nil
 }
 
-// command makes a transport to a command.
+// pipeTransport builds a transport that runs a command.
 func command(f *config.File, path string, p *config.Pipe) (transport.Opener, error) {
 	o := pipe.Options{
 		Timeout: time.Duration(p.Timeout), Output: int(p.Output),
 		Temporary: p.Temporary, Processes: p.Processes, Environment: map[string]*policy.Template{},
 		Spool:  filepath.Join(f.Data, "spool"),
 		Dashes: p.AllowDash, Gain: p.AllowSetUID,
-		// As other servers have it: what an alias names may be vacation(1), which
-		// cannot do without that line.
+		// As in other servers, commands from aliases get a From line, which vacation(1) requires.
 		FromLine: len(p.Command) == 0,
 	}
 	if p.FromLine != nil {
@@ -231,12 +227,12 @@ func command(f *config.File, path string, p *config.Pipe) (transport.Opener, err
 	return pipe.New(o), nil
 }
 
-// hook makes a transport to a web server.
+// webhookTransport builds an HTTP transport.
 func hook(f *config.File, path string, h *config.HTTP) (transport.Opener, error) {
 	o := webhook.Options{Timeout: time.Duration(h.Timeout), Headers: map[string]*policy.Template{}}
 	_, rest, _ := strings.Cut(h.URL, "://")
 	o.Host, _, _ = strings.Cut(rest, "/")
-	if strings.Contains(o.Host, "$") { // another one for each recipient
+	if strings.Contains(o.Host, "$") { // the host depends on the recipient
 		o.Host = ""
 	}
 	var err error
@@ -260,7 +256,7 @@ func hook(f *config.File, path string, h *config.HTTP) (transport.Opener, error)
 	return webhook.New(o), nil
 }
 
-// template reads a text with ${expressions}.
+// compileTemplate compiles text with ${expressions}. An error is located at path.
 func template(f *config.File, path, text string) (*policy.Template, error) {
 	x, err := f.Env().Template(text, config.RouterFacts()...)
 	if err != nil {
@@ -269,11 +265,11 @@ func template(f *config.File, path, text string) (*policy.Template, error) {
 	return x, nil
 }
 
-// Sessions is how a node speaks to servers.
+// Sessions returns the base options of the node's SMTP client.
 func Sessions(f *config.File) smtpc.Options { return smtpc.Options{Hostname: f.Hostname} }
 
-// DefaultPort is that of hosts without one: 24 for LMTP, which must not use that
-// of SMTP (RFC 2033, section 5).
+// DefaultPort returns the default port of a transport: 25, or 24 for LMTP, which must not use the SMTP port
+// (RFC 2033, section 5).
 func DefaultPort(f *config.File, transport string) uint16 {
 	for _, t := range f.Transports {
 		if t.Name == transport && t.LMTP != nil {

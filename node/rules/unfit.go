@@ -11,14 +11,14 @@ import (
 	"quorumta/internal/security/login/hash"
 )
 
-// stored is an expression that takes hashes from a table as they are.
+// directHashLookup matches an expression that returns a table's value for the login unchanged.
 var stored = regexp.MustCompile("^\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\(\\s*login\\s*\\)\\s*$")
 
-// mostUnfit is how many lines of a table are told one by one.
+// maxHashWarnings limits the individual warnings per table.
 const mostUnfit = 20
 
-// Unfit tells of what tables in files have in the place of hashes, so that no password
-// lets anybody in: file:line: what. Accounts that are locked are none of these.
+// Unfit returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
+// reported.
 func Unfit(f *config.File) []string {
 	var out []string
 	for _, row := range f.Logins {
@@ -40,6 +40,7 @@ func Unfit(f *config.File) []string {
 	return out
 }
 
+// unusableHashes returns the warnings of Unfit for one table.
 func unfit(file *table.File, row config.Login) (out []string) {
 	more := 0
 	file.Texts(func(line int, text string) bool {

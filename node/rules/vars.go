@@ -6,8 +6,8 @@ import (
 	"quorumta/internal/config"
 )
 
-// LookAtVars tells by which transports mail goes apart that differs in the variables of
-// rules alone: an expression looks at them when it leaves.
+// LookAtVars returns a function that reports whether outbound expressions for a transport read rule variables.
+// If so, recipients with different variables need separate transactions.
 func LookAtVars(f *config.File) func(transport string) bool {
 	looks := func(v any) bool { return mentions(reflect.ValueOf(v), "vars") }
 	if looks(f.DKIM) || looks(f.ARC) || looks(f.Rewrites) {

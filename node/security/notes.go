@@ -16,7 +16,7 @@ import (
 	"quorumta/queue"
 )
 
-// pack makes a note's value of something.
+// encodeValue encodes v as gzipped JSON for a shared key-value entry.
 func pack(v any) (string, error) {
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
@@ -29,10 +29,10 @@ func pack(v any) (string, error) {
 	return out.String(), nil
 }
 
-// largest is how much a note may unpack to.
+// maxDecodedBytes limits the decompressed size of a value.
 const largest = 1 << 20
 
-// unpack reads what pack has made.
+// decodeValue reverses encodeValue.
 func unpack(value string, v any) error {
 	z, err := gzip.NewReader(strings.NewReader(value))
 	if err != nil {
@@ -41,7 +41,7 @@ func unpack(value string, v any) error {
 	return json.NewDecoder(io.LimitReader(z, largest)).Decode(v)
 }
 
-// policies keeps those of MTA-STS as notes: "mta-sts/DOMAIN".
+// stsCache stores MTA-STS policies in shared key-value entries named "mta-sts/DOMAIN".
 type policies struct{ queue *queue.Queue }
 
 // Load implements mtasts.Cache.
@@ -53,8 +53,7 @@ func (p policies) Load(_ context.Context, domain string) (r mtasts.Remembered, o
 	return r, true
 }
 
-// Store implements mtasts.Cache. A note that cannot be recorded now is by and
-// by, or never: this node remembers in any case.
+// Store implements mtasts.Cache. It ignores errors, since this node has its own cache.
 func (p policies) Store(ctx context.Context, domain string, r mtasts.Remembered) {
 	if value, err := pack(r); err == nil {
 		_ = p.queue.Note(ctx, "mta-sts/"+domain, value, r.Until)
@@ -62,25 +61,26 @@ func (p policies) Store(ctx context.Context, domain string, r mtasts.Remembered)
 }
 
 const (
-	// keepCounts is how long counts outlive their day, and who reports them.
+	// keepCounts is how long counts and the reporter's name are retained after their day.
 	keepCounts = 48 * time.Hour
-	// mostCounted is how many domains a day has in the ledger: notes are for few
-	// and small things.
+	// maxEntriesPerDay limits the ledger, since the shared store is meant for few, small entries.
 	mostCounted = 2000
 )
 
-// ledger keeps counts as notes "tls-rpt/DAY/DOMAIN/NODE.BOOT", and who reports
-// a day as "tls-rpt-by/DAY".
+// ledger stores TLS report counts in shared entries named "tls-rpt/DAY/DOMAIN/NODE.BOOT", and a day's reporter
+// in "tls-rpt-by/DAY".
 type ledger struct {
 	queue *queue.Queue
-	self  string // this run of this node
+	self  string // identifies this run of this node
 }
 
+// newLedger returns the ledger for this run of the node.
 func newLedger(q *queue.Queue) ledger {
 	p := q.Process()
 	return ledger{q, p.Node + "." + strconv.FormatUint(p.Boot, 36)}
 }
 
+// dayPrefix returns the key prefix of a day's counts.
 func prefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/", day) }
 
 // Publish implements tlsrpt.Ledger.
@@ -94,10 +94,9 @@ func (l ledger) Publish(ctx context.Context, day tlsrpt.Day, domain string, coun
 	}
 }
 
-// Collect implements tlsrpt.Ledger. The node that comes first writes its name
-// down and reports the day. Nodes come at random times within hours; should two
-// come within the same moment, both report the same under the same id. A node
-// that cannot write it down reports what it knows, as its own.
+// Collect implements tlsrpt.Ledger. The first node to record its name reports the day. Nodes try at random
+// times within hours; if two coincide, both send the same report with the same ID. A node that cannot record
+// its name reports only its own counts.
 func (l ledger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]tlsrpt.Counts, all bool) {
 	key := fmt.Sprintf("tls-rpt-by/%d", day)
 	if by, ok := l.queue.Noted(key); ok && by.Value != l.self {

@@ -1,6 +1,5 @@
-// Package security wires what decides about TLS with mail hosts: DNS, the
-// policies of MTA-STS and the reports of RFC 8460, with the notes of the queue
-// as the memory of all nodes.
+// Package security wires up outbound TLS policy: DNS, MTA-STS and TLS reporting (RFC 8460). Nodes share
+// policies and counts through the queue's key-value entries.
 package security
 
 import (
@@ -23,7 +22,7 @@ import (
 	"quorumta/queue"
 )
 
-// Security is what a node knows of TLS with others; safe for concurrent use.
+// Security holds a node's outbound TLS policies and reports. It is safe for concurrent use.
 type Security struct {
 	queue    *queue.Queue
 	log      *slog.Logger
@@ -33,7 +32,7 @@ type Security struct {
 	sessions metric.Int64Counter
 }
 
-// New makes it; Set comes before anything else.
+// New returns a Security. Set must be called before any other method.
 func New(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*Security, error) {
 	s := &Security{queue: q, log: log, reports: tlsrpt.NewReporter()}
 	var err error
@@ -45,7 +44,7 @@ func New(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*Security, error
 	return s, nil
 }
 
-// Set takes over what a file says.
+// Set applies the resolver and the TLS report settings of f.
 func (s *Security) Set(f *config.File, resolver *dns.Resolver) {
 	s.resolver.Store(resolver)
 	if f.TLSReports.From == (config.Address{}) {
@@ -63,12 +62,12 @@ func (s *Security) Set(f *config.File, resolver *dns.Resolver) {
 	})
 }
 
-// Checker asks by the resolver that was set last.
+// Checker returns a TLS policy checker that uses resolver and the shared MTA-STS cache.
 func (s *Security) Checker(resolver *dns.Resolver) *tlspolicy.Checker {
 	return &tlspolicy.Checker{Resolver: resolver, STS: s.sts, Count: s.count}
 }
 
-// count counts a session, for reports and for who runs the relay.
+// countSession records an outbound session in the metrics and TLS reports.
 func (s *Security) count(x tlsrpt.Session) {
 	result := "ok"
 	if x.Failed != nil {
@@ -79,7 +78,7 @@ func (s *Security) count(x tlsrpt.Session) {
 	s.reports.Count(x)
 }
 
-// Run keeps policies fresh and sends reports until ctx ends.
+// Run refreshes policies and sends reports until ctx ends.
 func (s *Security) Run(ctx context.Context) error {
 	refreshed := make(chan error, 1)
 	go func() { refreshed <- s.sts.Run(ctx) }()
@@ -90,6 +89,7 @@ func (s *Security) Run(ctx context.Context) error {
 	return err
 }
 
+// lookupTXT returns the TXT records of name. A missing name or record is not an error.
 func (s *Security) texts(ctx context.Context, name string) ([]string, error) {
 	texts, _, err := s.resolver.Load().LookupTXT(ctx, name)
 	if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
@@ -98,13 +98,12 @@ func (s *Security) texts(ctx context.Context, name string) ([]string, error) {
 	return texts, err
 }
 
-// dial connects to a web server whose addresses come from the resolver that
-// mail is routed by.
+// dial connects to a web server, using the resolver that routes mail.
 func (s *Security) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return s.resolver.Load().DialContext(ctx, network, address)
 }
 
-// submit puts a report into our own queue.
+// submitReport queues a TLS report for delivery.
 func (s *Security) submit(ctx context.Context, from, to string, content []byte) error {
 	sender, err := mail.ParseAddress(from)
 	if err != nil {

@@ -1,5 +1,4 @@
-// Package sockets opens what listeners for mail listen on: ports, Unix sockets, and what
-// systemd has opened for them.
+// Package sockets opens listening sockets: TCP ports, Unix sockets, and sockets passed by systemd.
 package sockets
 
 import (
@@ -18,7 +17,7 @@ import (
 	"quorumta/internal/config"
 )
 
-// Opener opens the addresses of a file's listeners.
+// Opener returns a function that opens a listener address, with the socket modes configured in f.
 func Opener(f *config.File) func(address string) (net.Listener, error) {
 	modes := map[string]fs.FileMode{}
 	for _, l := range f.Listeners {
@@ -39,10 +38,10 @@ func Opener(f *config.File) func(address string) (net.Listener, error) {
 	}
 }
 
-// Inside is the address of a listener that only this process connects to.
+// Inside is the address of a listener that accepts only in-process connections.
 const Inside = "inside:"
 
-// inside is a listener to which nobody comes by a socket.
+// inProcessListener is a placeholder listener whose Accept blocks until it is closed.
 type inside struct {
 	open  context.Context
 	close func()
@@ -63,7 +62,7 @@ func (l inside) Close() error {
 // Addr implements net.Listener.
 func (inside) Addr() net.Addr { return &net.UnixAddr{Name: Inside, Net: "unix"} }
 
-// local makes a Unix socket, in place of one that a dead process has left.
+// listenUnix creates a Unix socket, replacing a stale one.
 func local(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("create socket directory: %w", err)
@@ -81,10 +80,10 @@ func local(path string, mode fs.FileMode) (net.Listener, error) {
 	return l, nil
 }
 
-// firstFD is that of the first socket that systemd hands over (sd_listen_fds(3)).
+// firstFD is the first file descriptor that systemd passes (sd_listen_fds(3)).
 const firstFD = 3
 
-// inherited is the socket that systemd has opened by a unit with FileDescriptorName=name.
+// systemdListener returns the socket that systemd passed with FileDescriptorName=name.
 func inherited(name string) (net.Listener, error) {
 	count, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
 	if err != nil || os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
@@ -93,7 +92,7 @@ func inherited(name string) (net.Listener, error) {
 	names := strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
 	found := 0
 	for i := range min(count, len(names)) {
-		syscall.CloseOnExec(firstFD + i) // commands of transports have no business with it
+		syscall.CloseOnExec(firstFD + i) // do not leak it to transport commands
 		switch {
 		case names[i] != name:
 		case found != 0:

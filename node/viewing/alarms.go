@@ -12,10 +12,11 @@ import (
 	"quorumta/queue/call"
 )
 
-// callAlarms asks a member for its own alarms.
+// callAlarms is the RPC that returns a member's own alerts.
 const callAlarms = "alarms"
 
-// alarms watches a node, and lets the admin API tell the alarms of all.
+// newAlertWatcher returns the node's alert watcher, and makes the alerts of all nodes available in the admin
+// API.
 func alarms(o Options) *alert.Watcher {
 	c, away := o.Cluster, missing{}
 	w := alert.New(alert.Options{
@@ -33,14 +34,14 @@ func alarms(o Options) *alert.Watcher {
 	return w
 }
 
-// planned is for how long a node may be away that has said that it stops, or that has not answered yet,
-// before somebody has to know: it is restarted, or on its way.
+// restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
+// probably restarting or starting.
 const planned = 5 * time.Minute
 
-// missing knows since when members are away. The alarms' watcher alone uses it.
+// downSince records when each member went down. Only the alert watcher uses it.
 type missing map[string]time.Time
 
-// alarms are about members that do not answer, and say what that means for the others.
+// alarms returns an alert for each unresponsive member, with the consequences for quorum.
 func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Alarm) {
 	var dead, alive []string
 	expected, leaving := map[string]bool{}, map[string]bool{}
@@ -77,7 +78,7 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 	return all
 }
 
-// and joins names.
+// joinNames joins names as "a, b and c".
 func and(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")

@@ -1,4 +1,5 @@
-// Package viewing puts the view together for a node.
+// Package viewing wires the web server for the web UI, and the alert watcher, into a node. It also provides
+// the RPCs through which each node's UI shows the whole cluster.
 package viewing
 
 import (
@@ -36,36 +37,36 @@ import (
 	"quorumta/queue/call"
 )
 
-// Options are the parts of a node that the view needs. All fields are.
+// Options holds the dependencies of the web UI. All fields are required.
 type Options struct {
 	File    *config.File
 	Cluster *cluster.Node
 	Admin   *admin.Server
-	// Shown is what the listener shows; nil where there is no certificate.
+	// Shown is the listener's TLS configuration, or nil if there is no certificate.
 	Shown *tls.Config
-	// Logins know the passwords of the configuration's logins.
+	// Logins holds the configured authentication backends.
 	Logins *login.Logins
-	// Guesses are the wrong passwords, and Bars say who may not log in anywhere.
+	// Guesses tracks failed logins, and Bars returns the lockout shared with SMTP.
 	Guesses *lockout.Table
 	Bars    func() access.Bars
-	// Ports is what this port has in common with others.
+	// Ports is the overload protection shared with other listeners.
 	Ports clientlimit.Guard
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
-	// Applications are those that send mail by HTTP; nil where there is no port for them.
+	// Applications returns the API applications, or nil if the node has no API port.
 	Applications func() []api.Application
-	// Unsuppress has an address get mail of an application again.
+	// Unsuppress removes an address from an application's suppression list.
 	Unsuppress func(ctx context.Context, application, address, by string) error
 	Log        *slog.Logger
 }
 
-// Rooms are what runs for people: alarms, and the view where the configuration has one.
+// Rooms holds the alert watcher and, if configured, the web UI server.
 type Rooms struct {
 	alarms *alert.Watcher
 	view   *webui.Server
 }
 
-// Run runs them until ctx ends.
+// Run runs both until ctx ends.
 func (r *Rooms) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.alarms.Run(ctx) })
@@ -75,7 +76,7 @@ func (r *Rooms) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// New makes them, before the node's cluster runs.
+// New creates the components and registers their RPCs. The cluster must not be running yet.
 func New(o Options) (*Rooms, error) {
 	o.Cluster.Handle(callSites, call.HandlerOf(here(o)))
 	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
@@ -88,8 +89,7 @@ func New(o Options) (*Rooms, error) {
 	return r, err
 }
 
-// The calls between nodes: where their views are, and what signs their sessions, which sites they know, how far acts
-// are, which applications they know.
+// RPCs for a node's web UI URL, session keys, destinations, operation progress and applications.
 const (
 	callWhere = "view.where"
 	callKeys  = "view.keys"
@@ -98,12 +98,12 @@ const (
 	callApps  = "view.applications"
 )
 
-// open makes the view.
+// newWebServer creates the web UI server and registers the RPCs that only it needs.
 func open(o Options) (*webui.Server, error) {
 	f := &o.File.View
 	keys := access.NewKeys(func(ctx context.Context, ours []access.Key) []access.Key {
 		ours = owned(ours, o.Cluster.Name())
-		all := ours // a member that does not answer keeps its keys
+		all := ours // keep the keys of unresponsive members
 		for node, theirs := range others[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, ours) {
 			all = append(all, owned(theirs, node)...)
 		}
@@ -155,7 +155,7 @@ func open(o Options) (*webui.Server, error) {
 	return server, err
 }
 
-// owned names the node of keys that have none yet: they are of the one that tells them.
+// withOwner returns a copy of keys in which those without a node belong to node.
 func owned(keys []access.Key, node string) []access.Key {
 	keys = slices.Clone(keys)
 	for i := range keys {
@@ -164,15 +164,15 @@ func owned(keys []access.Key, node string) []access.Key {
 	return keys
 }
 
-// ofMembers leaves out the keys of nodes that were removed from the cluster.
+// dropRemovedMembers removes the keys of nodes that have left the cluster.
 func ofMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.Key {
 	return slices.DeleteFunc(keys, func(k access.Key) bool {
 		return !slices.ContainsFunc(nodes, func(n cluster.NodeStatus) bool { return n.Name == k.Node })
 	})
 }
 
-// applications are those that any node knows: not each needs the port and the file of keys. nil: none
-// has a port.
+// clusterApplications merges the applications of all nodes, since not every node has the API port and key
+// file. It returns nil if none has.
 func applications(ctx context.Context, o Options) (all []api.Application) {
 	theirs := others[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
 	theirs[o.Cluster.Name()] = o.Applications()
@@ -190,19 +190,19 @@ func applications(ctx context.Context, o Options) (all []api.Application) {
 	return all
 }
 
-// here answers what this node knows of sites.
+// localSitesHandler returns a function that queries this node's destinations.
 func here(o Options) func(context.Context, string) (*api.Sites, error) {
 	return func(ctx context.Context, name string) (*api.Sites, error) {
 		return o.Admin.As("the view", cluster.Look).Sites(ctx, name)
 	}
 }
 
-// URL is where browsers find the view of a node.
+// URL returns the base URL of a node's web UI.
 func URL(f *config.File) string {
 	if f.View.URL != "" {
 		return strings.TrimSuffix(f.View.URL, "/")
 	}
-	host, port, _ := net.SplitHostPort(f.View.Listen) // it was checked
+	host, port, _ := net.SplitHostPort(f.View.Listen) // already validated
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
 		host = f.Hostname
 	}
@@ -213,7 +213,8 @@ func URL(f *config.File) string {
 	return scheme + "://" + net.JoinHostPort(host, port)
 }
 
-// secured asks browsers for a certificate, and takes none that the cluster's CA has not signed.
+// webTLSConfig returns the web UI's TLS configuration, or nil if TLS is off. Client certificates are optional
+// but must come from the cluster CA.
 func secured(o Options) (*tls.Config, error) {
 	switch {
 	case o.File.View.TLS == "off":
@@ -221,7 +222,7 @@ func secured(o Options) (*tls.Config, error) {
 	case o.Shown == nil:
 		return nil, o.File.Fault("web", "the web UI has no TLS certificate")
 	}
-	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // until the cluster has exchanged it
+	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
 	if err != nil {
 		return nil, fmt.Errorf("load cluster CA for the web UI: %w", err)
 	}
@@ -234,12 +235,14 @@ func secured(o Options) (*tls.Config, error) {
 		if pool := o.Cluster.AuthorityPool(); pool != nil {
 			c.ClientCAs = pool
 		}
-		c.SessionTicketsDisabled = true // who has lost a right must not come back by an old session
+		c.SessionTicketsDisabled = true // a revoked certificate must not resume an old session
 		return c, nil
 	}
 	return config, nil
 }
 
+// newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
+// provider.
 func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 	f := &o.File.View
 	door := access.Options{
@@ -268,7 +271,7 @@ func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 	return access.New(door), nil
 }
 
-// openID is the provider that a file names.
+// newOpenIDProvider returns the configured OpenID provider.
 func openID(f *config.View) (*access.OpenID, error) {
 	p := &access.OpenID{Issuer: f.OpenID.Issuer, ClientID: f.OpenID.ClientID, URL: f.URL, NameClaim: f.OpenID.Name, GroupClaim: f.OpenID.Groups}
 	if f.OpenID.SecretFile != "" {
@@ -290,7 +293,7 @@ func openID(f *config.View) (*access.OpenID, error) {
 	return p, nil
 }
 
-// addresses are where the views of the other nodes are.
+// peerURLs caches the web UI URLs of the other nodes.
 type addresses struct {
 	cluster *cluster.Node
 
@@ -299,7 +302,8 @@ type addresses struct {
 	asked time.Time
 }
 
-// now returns what is known, and asks anew from time to time: a page does not wait for it.
+// current returns the cached URLs. It refreshes them in the background at most every 30 s, so pages never
+// wait.
 func (a *addresses) now() map[string]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -313,7 +317,7 @@ func (a *addresses) now() map[string]string {
 			defer a.mu.Unlock()
 			next := map[string]string{}
 			for name, at := range a.known {
-				next[name] = at // one that does not answer may come back
+				next[name] = at // an unresponsive node may return
 			}
 			for name, at := range found {
 				next[name] = cmp.Or(at, next[name])
@@ -324,7 +328,7 @@ func (a *addresses) now() map[string]string {
 	return a.known
 }
 
-// others asks all other members that live, beside each other. Who does not answer is left out.
+// callOthers calls all other live members concurrently and returns the successful responses by name.
 func others[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) map[string]A {
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -347,8 +351,8 @@ func others[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) ma
 	return answers
 }
 
-// entitled reports whether an administrator, as the admin port names who asks, has had rights there
-// since a time. Who came by the socket has none there, and needs none.
+// hasAccessSince reports whether the administrator by, as the admin port names callers, has had access
+// continuously since the given time. Callers on the local socket need no grant.
 func entitled(m control.Map, by string, since time.Time) bool {
 	kind, name, named := strings.Cut(by, " ")
 	if _, member := m.Member(name); !named || member || kind != "certificate" && kind != "token" {

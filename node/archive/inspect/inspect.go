@@ -1,5 +1,5 @@
-// Package inspect looks into a backup where it lies: its messages, their history and what they say.
-// It answers as the admin API of a node does, as of when the backup was made.
+// Package inspect reads the messages, history and content in a backup file without restoring it. It returns
+// what the admin API would have returned at the time of the backup.
 package inspect
 
 import (
@@ -27,7 +27,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Backup is one that is looked into. It is used by one goroutine.
+// Backup is an open backup file. It is not safe for concurrent use.
 type Backup struct {
 	Head   backup.Header
 	Shards []*stream.Index
@@ -37,7 +37,7 @@ type Backup struct {
 	digests content.Digests
 }
 
-// Open opens a backup. Its errors and those of the methods are backup.ErrBad where it is damaged.
+// Open opens a backup file. It and the methods return backup.ErrBad if the file is damaged.
 func Open(path string) (*Backup, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -66,7 +66,7 @@ func Open(path string) (*Backup, error) {
 // Close closes the file.
 func (b *Backup) Close() { _ = b.file.Close() }
 
-// List lists open messages, as the admin API does.
+// List lists queued messages, as the admin API does.
 func (b *Backup) List(ctx context.Context, q api.ListRequest) (*api.List, error) {
 	page, err := b.asker.List(ctx, query.Selection(q.Selection), q.Cursor, q.Limit)
 	if err != nil {
@@ -79,7 +79,7 @@ func (b *Backup) List(ctx context.Context, q api.ListRequest) (*api.List, error)
 	return out, nil
 }
 
-// Count counts open messages, as the admin API does.
+// Count counts queued messages, as the admin API does.
 func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, error) {
 	c, err := b.asker.CountChosen(ctx, query.Selection(q.Selection), q.By)
 	if err != nil {
@@ -88,7 +88,7 @@ func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, er
 	return admin.Chosen(&c, q.By, q.Limit), nil
 }
 
-// Show has a message and its history. It fails with queue.ErrNotFound.
+// Show returns a message and its history, or queue.ErrNotFound.
 func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error) {
 	m, history, err := b.message(ctx, q.ID)
 	if err != nil {
@@ -106,6 +106,7 @@ func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error)
 	return out, nil
 }
 
+// findMessage returns a message and its history. The message is nil if it was already completed.
 func (b *Backup) message(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
 	if !slices.Contains(leader{b}.Shards(), id.Shard()) {
 		return nil, nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
@@ -117,7 +118,7 @@ func (b *Backup) message(ctx context.Context, id mail.MessageID) (*state.Message
 	return m, history, err
 }
 
-// Text writes what an open message says, as it would go out.
+// Text writes the content of a queued message, with its header edits applied.
 func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) error {
 	m, _, err := b.message(ctx, id)
 	if err != nil {
@@ -143,7 +144,7 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 	return errors.Join(err, in.Close())
 }
 
-// alone is a cluster without other nodes.
+// noMembers implements query.Options.Members for a cluster without other nodes.
 type alone struct{}
 
 func (alone) Others() []string  { return nil }
@@ -152,9 +153,10 @@ func (alone) Call(context.Context, string, string, []byte) ([]byte, error) {
 	return nil, errors.New("this operation needs a running cluster and is not available for a backup file")
 }
 
-// leader says that all shards of the backup are led here.
+// localLeader implements query.Options.Leaders by treating every shard in the backup as led locally.
 type leader struct{ *Backup }
 
+// Shards returns the sorted IDs of the shards in the backup.
 func (l leader) Shards() (ids []uint16) {
 	for _, x := range l.Backup.Shards {
 		ids = append(ids, x.Shard)
@@ -167,10 +169,10 @@ func (leader) Leader(uint16) string       { return "" }
 func (leader) Led(uint16) bool            { return true }
 func (leader) Term(uint16) (uint64, bool) { return 0, false }
 
-// replicas are the shards of the backup.
+// replicas implements query.Options.Replicas with the shards in the backup.
 type replicas struct{ *Backup }
 
-// View calls f with a shard. What is damaged, or of a newer program, is an error.
+// View calls f with a shard's state. It converts panics from damaged or newer data to errors.
 func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 	i := slices.IndexFunc(r.Shards, func(x *stream.Index) bool { return x.Shard == shard })
 	if i < 0 {
@@ -193,25 +195,27 @@ func (r replicas) View(shard uint16, f func(state.Reader)) (err error) {
 	return nil
 }
 
+// Glance is the same as View.
 func (r replicas) Glance(shard uint16, f func(state.Reader)) error { return r.View(shard, f) }
 
+// Follow returns nil, since a backup has no new events.
 func (replicas) Follow(uint16) *feed.Follower[state.Record] { return nil }
 
-// Summary is what a whole backup has.
+// Summary describes a whole backup.
 type Summary struct {
 	File    string   `json:"file"`
 	Cluster string   `json:"cluster"`
 	Made    api.Time `json:"made"`
 	Bytes   int64    `json:"bytes"`
 	Shards  []Shard  `json:"shards"`
-	// Open are the open messages of all shards, Ended those whose history is there.
+	// Open counts the queued messages, and Ended the completed ones with a retained history.
 	Open  *api.Totals `json:"open"`
 	Ended uint64      `json:"ended"`
-	// Kept names what the cluster kept beside its mail, and how many there are of each.
+	// Kept counts the cluster items by name.
 	Kept map[string]int `json:"kept,omitempty"`
 }
 
-// Shard is what a backup has of a shard.
+// Shard describes one shard in a backup.
 type Shard struct {
 	ID       uint16 `json:"id"`
 	Applied  uint64 `json:"applied"`
@@ -221,7 +225,7 @@ type Shard struct {
 	Ended    uint64 `json:"ended"`
 }
 
-// Summary reads all of the backup over, and says what it has.
+// Summary verifies the whole backup and describes its contents.
 func (b *Backup) Summary(ctx context.Context) (*Summary, error) {
 	whole := io.NewSectionReader(b.file, 0, 1<<62)
 	_, sections, err := backup.Verify(whole)

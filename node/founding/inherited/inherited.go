@@ -1,9 +1,8 @@
-// Package inherited takes what a cluster keeps for its members to the one that takes its place
-// after a restore or a recovery: pushed configurations, certificates that a CA signed, and the key
-// of the account there.
+// Package inherited handles the carryover of cluster items (pushed configurations, ACME certificates and the
+// ACME account key) to the new cluster after a restore or recovery.
 //
-// It is in the backup, and lies in a file of the data directory until the new cluster has a
-// leader. That one has the cluster keep it again. Whoever works with it waits until then.
+// The items come from the backup and wait in a file in the data directory until the new control group leader
+// stores them again. Components that use them wait through Taker.Then.
 package inherited
 
 import (
@@ -23,22 +22,22 @@ import (
 )
 
 const (
-	// file is what waits in the data directory.
+	// file holds the pending items in the data directory.
 	file = "inherited.json"
-	// marker is the item that says that all is kept again.
+	// marker is the item that marks the carryover as complete.
 	marker = "inherited"
-	// pause is how long a leader is waited for before the next look.
+	// pause is the polling interval while the carryover is incomplete.
 	pause = time.Second
 )
 
-// piece is an item with what it holds.
+// savedItem is an item with its content.
 type piece struct {
 	Item    cluster.Item `json:"item"`
 	Content []byte       `json:"content"`
 }
 
-// Encode is what a cluster keeps, as a backup has it; "" where it keeps nothing. content reads
-// what an item holds.
+// Encode serializes the cluster's items for a backup, or returns "" if there are none. content reads an item's
+// content.
 func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, error) {
 	var all []piece
 	for _, x := range m.Items {
@@ -58,7 +57,7 @@ func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, 
 	return string(text), err
 }
 
-// Names says what there is in what Encode has made, and how many of each.
+// Names returns how many items of each name the output of Encode contains.
 func Names(text string) (map[string]int, error) {
 	if text == "" {
 		return nil, nil
@@ -74,8 +73,8 @@ func Names(text string) (map[string]int, error) {
 	return names, nil
 }
 
-// Leave puts it into a data directory for the first start. Whose the directory is alone can read
-// it: there are keys in it.
+// Leave saves the output of Encode in a data directory for the first start. Only the owner can read the file,
+// which contains keys.
 func Leave(dir, text string) error {
 	if text == "" {
 		return nil
@@ -86,7 +85,7 @@ func Leave(dir, text string) error {
 	return nil
 }
 
-// Taker has the new cluster keep what is in a node's data directory.
+// Taker stores the items from a node's data directory in the new cluster.
 type Taker struct {
 	node *cluster.Node
 	path string
@@ -94,12 +93,12 @@ type Taker struct {
 	done chan struct{}
 }
 
-// New makes the taker of a node.
+// New returns the Taker for a node and its data directory.
 func New(node *cluster.Node, data string, log *slog.Logger) *Taker {
 	return &Taker{node: node, path: filepath.Join(data, file), log: log, done: make(chan struct{})}
 }
 
-// Then is a service that begins when nothing is left to take.
+// Then wraps run so that it starts only after the carryover is complete.
 func (t *Taker) Then(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
@@ -111,7 +110,7 @@ func (t *Taker) Then(run func(context.Context) error) func(context.Context) erro
 	}
 }
 
-// Run takes it, and ends when all of the cluster has it, or ctx ends.
+// Run performs the carryover. It returns when the cluster has all items or ctx ends.
 func (t *Taker) Run(ctx context.Context) error {
 	text, err := os.ReadFile(t.path)
 	var all []piece
@@ -158,8 +157,8 @@ func (t *Taker) Run(ctx context.Context) error {
 	return nil
 }
 
-// next is what is to be kept next, in the place of the one of that number, of so many. Names under
-// which the cluster has something else by now are left as they are. The marker comes last.
+// nextItem returns the next item to store, the number of the item that it replaces, and how many to retain. It
+// skips names under which the cluster has since stored something else. The marker comes last.
 func next(m control.Map, all []piece) (x cluster.Item, content []byte, before uint64, most int) {
 	has := map[string][]cluster.Item{}
 	for _, y := range m.Items {

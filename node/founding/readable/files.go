@@ -20,9 +20,8 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// closedFiles are lines about files and folders that a configuration names and who may not read,
-// each with what mends it. Those below the folders of skipped are left out. file reports whether
-// one of them is no folder.
+// unreadablePaths returns a message, with the commands that fix it, for each configured path that who cannot
+// read. It ignores paths under skipped. file reports whether any is not a directory.
 func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string, file bool) {
 	for _, path := range named(f) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(path, dir+"/") }) {
@@ -38,8 +37,8 @@ func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string
 	return lines, file
 }
 
-// named are the files and folders that are there and that the node reads: the configuration's own,
-// and all values that are the path of one.
+// configuredPaths returns the configuration's own files, and every value in it that is the path of an existing
+// file or directory.
 func named(f *config.File) []string {
 	paths := f.Files()
 	var look func(v reflect.Value)
@@ -50,7 +49,7 @@ func named(f *config.File) []string {
 				look(v.Elem())
 			}
 		case reflect.Struct:
-			if v.Type() == reflect.TypeFor[value.Pipe]() { // commands run as users of their own
+			if v.Type() == reflect.TypeFor[value.Pipe]() { // commands run as their own users
 				return
 			}
 			for i := range v.NumField() {
@@ -79,8 +78,8 @@ func named(f *config.File) []string {
 	return slices.Compact(paths)
 }
 
-// mend are the commands by which a user may read a file or folder; none where it may already. Root
-// calls it. Each folder on the way is tried by itself, since one that is closed hides the others.
+// fixCommands returns the shell commands that let who read path, or none if it already can. It requires root.
+// It tests each parent separately, since an inaccessible one hides the rest.
 func mend(path string, who owner.Owner, name string) (commands []string) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
@@ -105,7 +104,7 @@ func mend(path string, who owner.Owner, name string) (commands []string) {
 	return commands
 }
 
-// closed reports whether the user is denied what try does with a file.
+// isDenied reports whether try, run as who on a descriptor for path, fails with a permission error.
 func closed(path string, who owner.Owner, try func(fd int) error) bool {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -115,7 +114,8 @@ func closed(path string, who owner.Owner, try func(fd int) error) bool {
 	return errors.Is(who.Do(func() error { return try(fd) }), fs.ErrPermission)
 }
 
-// openFolder lets a user through a folder: as a member of the group that may pass it, or as anybody.
+// grantTraverseCommand returns a command that lets the user traverse dir, through its group if possible and
+// otherwise for everyone.
 func openFolder(dir, name string) string {
 	if info, err := os.Stat(dir); err == nil && info.Mode().Perm()&0o010 != 0 {
 		if of, err := owner.Of(dir); err == nil && of.GID() != 0 {
@@ -127,6 +127,7 @@ func openFolder(dir, name string) string {
 	return "chmod o+x " + quoted(dir)
 }
 
+// primaryGroup returns the name of a user's primary group, or the user name if it is unknown.
 func groupOf(name string) string {
 	if u, err := user.Lookup(name); err == nil {
 		if g, err := user.LookupGroupId(u.Gid); err == nil {
@@ -138,7 +139,7 @@ func groupOf(name string) string {
 
 var plain = regexp.MustCompile(`^[A-Za-z0-9/._+=:,@%-]+$`)
 
-// quoted is a path as a shell takes it.
+// shellQuote quotes path for a shell if necessary.
 func quoted(path string) string {
 	if plain.MatchString(path) {
 		return path

@@ -1,6 +1,6 @@
-// Package readable tells root what the node's user cannot read. Root can read all files, and
-// who only looks at their modes misses folders, groups and access lists: so the configuration
-// is read over once more, by that user.
+// Package readable is the permission check that shows root which files the node's user cannot read. Inspecting
+// file modes would miss parent directories, groups and ACLs, so it validates the configuration again as that
+// user.
 package readable
 
 import (
@@ -22,12 +22,12 @@ import (
 	"quorumta/node/founding/setup"
 )
 
-// patience is how long reading it over may take: tables can be large.
+// checkTimeout limits the validation. Tables can be large.
 const patience = 5 * time.Minute
 
-// Closed are lines about what the node's user finds closed, with the commands that mend it; with
-// fatal the node would not start. Before the first start, which gives the user what init has written,
-// they are about other files alone. There are none where the node runs as root.
+// Closed returns messages about files that the node's user cannot read, with the commands that fix them. fatal
+// means that the node would not start. Before the first start it ignores the files that init wrote, which that
+// start gives to the user. It returns nothing if the node runs as root.
 func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
 	who, name, ok := runs(f)
 	if !ok {
@@ -54,8 +54,8 @@ func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
 	return closed, err != nil && len(closed) > 0
 }
 
-// notStarted reports whether the first start as the user is still to come. The file that marks it
-// moves into the data directory and stays there, so there it counts only until the user has that.
+// notStarted reports whether the node has yet to start as who. The first-start file stays in the data
+// directory, so there it counts only until who owns that directory.
 func notStarted(folder, data string, who owner.Owner) bool {
 	if _, err := os.Stat(filepath.Join(folder, setup.FirstStartFile)); err == nil {
 		return true
@@ -67,14 +67,14 @@ func notStarted(folder, data string, who owner.Owner) bool {
 	return err == nil && of.UID() != who.UID()
 }
 
-// runs is as whom the node runs: the user of the configuration or, for systemd may begin it as
-// somebody, whose data directory it is. ok is false where that is root, or where root does not ask.
+// nodeUser returns the node's user: the configured one, or else the owner of the data directory, since systemd
+// may start the node as that user. ok is false if that is root, or if the caller is not root.
 func runs(f *config.File) (who owner.Owner, name string, ok bool) {
 	name, _, _ = strings.Cut(f.User, ":")
 	if name == "" {
 		of, err := owner.Of(f.Data)
 		if errors.Is(err, fs.ErrNotExist) {
-			of, err = owner.Of(filepath.Dir(f.Data)) // who makes it
+			of, err = owner.Of(filepath.Dir(f.Data)) // the user who will create it
 		}
 		if err != nil {
 			return who, "", false
@@ -83,7 +83,7 @@ func runs(f *config.File) (who owner.Owner, name string, ok bool) {
 	}
 	who, err := owner.Lookup(cmp.Or(f.User, name))
 	if err != nil || who.UID() == 0 || os.Geteuid() != 0 {
-		return who, "", false // rules.Check tells of users that are not there
+		return who, "", false // rules.Check reports unknown users
 	}
 	if u, err := user.LookupId(strconv.Itoa(who.UID())); err == nil {
 		name = u.Username
@@ -91,8 +91,7 @@ func runs(f *config.File) (who owner.Owner, name string, ok bool) {
 	return who, name, true
 }
 
-// checked has this program check the configuration as the user, and returns what it complains
-// of.
+// runCheckAs runs this binary's check command as who and returns its standard error.
 func checked(ctx context.Context, f *config.File, who owner.Owner) (said string, err error) {
 	program, err := os.Executable()
 	if err != nil {

@@ -14,21 +14,19 @@ import (
 	"quorumta/cluster/store"
 )
 
-// copied is the folder of a data directory that its stores are copied to, to be
-// read: already opening a store writes, and folding the end of a log changes a
-// state.
+// copyDir is the subdirectory for a working copy of the stores. Opening a store writes to it, and replaying
+// its log changes the state.
 const copied = "copied"
 
-// likeness is a copy of the stores of a node that does not run. The node cannot
-// start while it lasts.
+// workingCopy is a copy of a stopped node's stores. It locks the originals, so the node cannot start.
 type likeness struct {
 	*store.Store
 	dir   string
 	locks []io.Closer
 }
 
-// liken copies the stores of a data directory. Tables, most of the bytes, are
-// never changed in place: the copy shares them where the file system lets it.
+// openWorkingCopy locks, copies and opens the stores of a data directory. Immutable files, which are most of
+// the data, are hard-linked if possible.
 func liken(data string) (_ *likeness, err error) {
 	l := &likeness{dir: filepath.Join(data, copied)}
 	defer func() {
@@ -58,9 +56,9 @@ func liken(data string) (_ *likeness, err error) {
 	return l, err
 }
 
-// forget removes the copy; the node still cannot start.
+// remove deletes the copy but keeps the locks.
 func (l *likeness) forget() error {
-	if len(l.locks) == 0 { // what is there is somebody else's
+	if len(l.locks) == 0 { // the directory belongs to another process
 		return nil
 	}
 	var err error
@@ -71,7 +69,7 @@ func (l *likeness) forget() error {
 	return errors.Join(err, os.RemoveAll(l.dir))
 }
 
-// end removes the copy and lets the node start.
+// removeAndUnlock deletes the copy and lets the node start again.
 func (l *likeness) end() error {
 	err := l.forget()
 	for _, lock := range l.locks {
@@ -81,7 +79,7 @@ func (l *likeness) end() error {
 	return err
 }
 
-// copyTree copies a folder, if it is there.
+// copyTree copies a directory tree, if it exists.
 func copyTree(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && path == from {
@@ -98,7 +96,7 @@ func copyTree(from, to string) error {
 		switch {
 		case e.IsDir():
 			return os.MkdirAll(name, 0o700)
-		case e.Name() == "LOCK": // to close it again would let go of it
+		case e.Name() == "LOCK": // closing it would release our lock
 			return nil
 		case immutable(name) && os.Link(path, name) == nil:
 			return nil
@@ -107,12 +105,13 @@ func copyTree(from, to string) error {
 	})
 }
 
-// immutable reports whether a file of the store is one that is written once.
+// isImmutable reports whether a store file is never modified after it is written.
 func immutable(name string) bool {
 	ext := filepath.Ext(name)
 	return ext == ".sst" || ext == ".blob" || ext == ".bulk"
 }
 
+// copyFile copies a file to a new path, which must not exist.
 func copyFile(from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {

@@ -1,13 +1,11 @@
-// Package salvage makes a new cluster of what is left of an old one, while
-// nothing runs: from a backup, on each founder (Restore), or from the data of a
-// survivor (Recover).
+// Package salvage implements offline disaster recovery. It bootstraps a new cluster from a backup on each
+// initial member (Restore), or from the data of one surviving node (Recover).
 //
-// Both build a new data directory inside the old one, in a folder of its own
-// (renewal), and put it in place as the last step (settle). Until that step a
-// node is as it was before, whatever interrupts them: a recovery folds the end
-// of the log in a copy (likeness). In that step the node does not start, and the
-// same command goes on where it was cut off; what it was to say is kept in a
-// file (report). Shards begin behind a snapshot, under a lineage of their own
-// (PROTOCOL 4), and what they hold waits until an operator lets it go: it may
-// have been delivered.
+// Both build a new data directory in a subdirectory of the old one (dataBuilder) and swap it in as the last
+// step (installData). An interruption before that step leaves the node unchanged, since a recovery replays the
+// log in a copy (workingCopy). During that step the node refuses to start, and rerunning the command resumes
+// it, with the result saved in a file (report).
+//
+// Shards start from a snapshot with a new lineage (PROTOCOL 4). Their mail stays suspended until an operator
+// releases it, since it may already have been delivered.
 package salvage

@@ -12,23 +12,23 @@ import (
 	"quorumta/queue/state"
 )
 
-// By whom what waits is on record.
+// Actor names recorded on the suspension of recovered mail.
 const (
 	ByRecover = "recover"
 	byRestore = "restore"
 )
 
-// beginning is how a shard of the new cluster begins.
+// shardSeed describes how a shard of the new cluster starts.
 type beginning struct {
 	shard   control.Shard
 	lineage [16]byte
-	// hold has what the shard holds wait, as of a backup of the time made.
+	// hold suspends the shard's mail, as of the backup time made.
 	hold bool
 	made time.Time
 	by   string
 }
 
-// found begins a shard with the state of a stream.
+// bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
 func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
 	err := r.store.Found(b.shard.ID, storeFounding(cluster, b), stream)
 	if err != nil {
@@ -45,8 +45,8 @@ func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
 	index, term := st.Applied()
 	u := st.Update()
 	defer u.Discard()
-	// A backup of what was itself restored, and not let go yet, begins its wait
-	// anew, with what was accepted since.
+	// The source may itself be restored and still suspended. Resume first, so that the new suspension covers
+	// the mail accepted since.
 	at := b.made.UTC().Truncate(time.Millisecond)
 	results := state.Fold(u, u, index, term, event.Entry{Term: term, Groups: []event.Group{
 		{At: at, Events: []event.Event{&event.Resumed{By: b.by}}},
@@ -59,7 +59,7 @@ func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
 	return r.store.FlushState()
 }
 
-// servers are the voters of a shard's first configuration.
+// initialRaftConfig returns the first Raft configuration of a shard.
 func servers(s control.Shard) raft.Configuration {
 	var c raft.Configuration
 	for _, id := range s.Founders {
@@ -68,9 +68,8 @@ func servers(s control.Shard) raft.Configuration {
 	return c
 }
 
-// chart is the first map of a cluster with these shards, the same on every
-// founder. All that this program writes may be written: no older one is a
-// member.
+// initialClusterMap returns the first cluster map for the given shards, identical on every initial member. It
+// allows the newest format version, since no older binary is a member.
 func chart(members []control.Member, replication int, shards []uint16) control.Map {
 	m := control.Found(members, replication, len(shards))
 	m.WantShards, m.Level, m.Next = 0, event.Newest, 1

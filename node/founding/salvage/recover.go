@@ -24,48 +24,44 @@ import (
 	"quorumta/queue/state"
 )
 
-// errWitness: there is nothing to make a queue of.
+// errWitness is returned on a witness, which has no queue to recover.
 var errWitness = errors.New("this node is a witness and holds no queue; run the recovery on a full node")
 
-// Recovered says what a survivor has, and what may be missing.
+// Recovered describes the data of a surviving node and what may be missing.
 type Recovered struct {
 	Node string `json:"node"`
-	// Was and Cluster are the ids of the old and the new cluster.
+	// Was and Cluster are the IDs of the old and the new cluster.
 	Was     string `json:"was"`
 	Cluster string `json:"cluster"`
-	// Old is the folder with the old data.
+	// Old is the directory that holds the old data.
 	Old    string  `json:"old"`
 	Shards []Shard `json:"shards"`
-	// Absent are the shards of the old cluster of which this node had no
-	// replica: what they hold is on other nodes, or lost.
+	// Absent lists the old shards without a replica on this node. Their mail is on other nodes or lost.
 	Absent []uint16 `json:"absent"`
-	// Lost are the other members of the old cluster.
+	// Lost lists the other members of the old cluster.
 	Lost []string `json:"lost"`
 }
 
-// Shard is what a survivor has of a shard.
+// Shard describes a surviving replica.
 type Shard struct {
 	ID uint16 `json:"id"`
-	// Index and Term are of the last entry of its log, Last the newest time on
-	// record. What a majority without this node acknowledged behind them is
-	// missing here.
+	// Index and Term identify its last log entry, and Last is its newest timestamp. Later entries committed
+	// without this node are missing.
 	Index uint64    `json:"index"`
 	Term  uint64    `json:"term"`
 	Last  time.Time `json:"last"`
-	// Unconfirmed counts the entries behind the last that the state had: they
-	// were taken over, though it is not known here that a majority had them.
+	// Unconfirmed counts the log entries beyond the applied state. They are included although they may not
+	// have been committed.
 	Unconfirmed uint64 `json:"unconfirmed"`
 	Messages    uint64 `json:"messages"`
-	// InDoubt are the messages that somebody was delivering.
+	// InDoubt lists the messages that were being delivered.
 	InDoubt []string `json:"in_doubt"`
-	// Cut is set where the log ends before what was synced once.
+	// Cut explains the damage if the log lacks entries that had been synced.
 	Cut string `json:"cut,omitempty"`
 }
 
-// Recover makes the node of a configuration, which does not run, a new cluster
-// of its own, with what it has of the old one. deliver lets it go on at once;
-// else all waits that was in the queue. The old data are read from a copy, and
-// stay as they are.
+// Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
+// suspended unless deliver is set. The old data is read from a copy and preserved.
 func Recover(f *config.File, version string, deliver bool, told func(string)) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
@@ -127,7 +123,7 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 	return out, settle(f)
 }
 
-// goOn puts in its place what an earlier recovery has built.
+// resumeRecovery installs the data that an interrupted recovery has built.
 func goOn(f *config.File, r report, err error, told func(string)) (*Recovered, error) {
 	if err != nil {
 		return nil, err
@@ -139,9 +135,8 @@ func goOn(f *config.File, r report, err error, told func(string)) (*Recovered, e
 	return r.Recovered, settle(f)
 }
 
-// Look says what the node of a configuration, which does not run, has: of
-// several survivors the one whose logs end last is recovered. Nothing is
-// changed.
+// Look describes the data of a stopped node without changing it. Use it to choose the survivor with the newest
+// logs.
 func Look(f *config.File) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
@@ -170,15 +165,14 @@ func Look(f *config.File) (*Recovered, error) {
 		}
 		shard, err := o.inspect(&before)
 		if err != nil {
-			shard.Cut = err.Error() // the other shards are to be seen all the same
+			shard.Cut = err.Error() // still report the other shards
 		}
 		out.Shards = append(out.Shards, *shard)
 	}
 	return out, nil
 }
 
-// inspect folds what the log has beyond the state, and says what is in the shard then. With
-// an error it says what the state had.
+// inspect replays the rest of the log and describes the shard. On error it describes the state reached.
 func (o *remains) inspect(before *control.Map) (*Shard, error) {
 	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.cut}
 	var err error
@@ -196,12 +190,12 @@ func (o *remains) inspect(before *control.Map) (*Shard, error) {
 	return out, err
 }
 
-// held are the shards of which a node has a replica.
+// heldShards returns the mail shards of which the node has a replica.
 func held(p *identity.Identity) []uint16 {
 	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || p.Stage(shard) != identity.Held })
 }
 
-// survey reads the old map, and notes what is not here.
+// readOldMap returns the old cluster map, and fills in out.Absent and out.Lost.
 func (out *Recovered) survey(old *identity.Identity) (m control.Map, err error) {
 	text, err := old.Map()
 	if err != nil || text == nil {
@@ -223,7 +217,7 @@ func (out *Recovered) survey(old *identity.Identity) (m control.Map, err error) 
 	return m, nil
 }
 
-// takeOver folds what the old log still holds and founds the shard with it.
+// recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
 func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
 	o, err := openShard(from, id, cluster)
 	if err != nil {
@@ -238,7 +232,7 @@ func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id 
 	shard, _ := m.Shard(id)
 	b := beginning{shard: shard, lineage: newLineage(), hold: hold, made: out.Last, by: ByRecover}
 	if b.made.IsZero() {
-		b.hold = false // nothing was ever in it
+		b.hold = false // the shard has always been empty
 	}
 	in, w := io.Pipe()
 	go func() {
@@ -250,7 +244,8 @@ func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id 
 	return out, err
 }
 
-// keptBy is what the old cluster kept for its members, as a backup has it.
+// exportItems returns the old cluster's stored items, such as configurations and certificates, in backup
+// format.
 func keptBy(from *store.Store, old *identity.Identity, before *control.Map) (string, error) {
 	if len(before.Items) == 0 {
 		return "", nil
@@ -275,7 +270,7 @@ func keptBy(from *store.Store, old *identity.Identity, before *control.Map) (str
 	})
 }
 
-// messages counts what is open in the shards that were founded.
+// countMessages returns the number of queued messages in the new shards.
 func (r *renewal) messages() (uint64, error) {
 	var total uint64
 	for _, id := range r.shards {
@@ -290,13 +285,14 @@ func (r *renewal) messages() (uint64, error) {
 	return total, nil
 }
 
-// newCluster draws a cluster's id.
+// newClusterID returns a random cluster ID.
 func newCluster() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
 	return hex.EncodeToString(b[:])
 }
 
+// newLineage returns a random shard lineage.
 func newLineage() (l [16]byte) {
 	_, _ = rand.Read(l[:])
 	return l

@@ -22,21 +22,21 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// storeMemory is what a store may use that copies, bytes.
+// storeMemory is the memory limit of each store, in bytes.
 const storeMemory = 64 << 20
 
-// renewal builds a data directory in a folder of the one that it will be.
+// dataBuilder builds a new data directory in a subdirectory of the one that it will replace.
 type renewal struct {
 	data, dir string
 	owner     identity.Owner
 	store     *store.Store
-	shards    []uint16 // that it has replicas of
+	shards    []uint16 // replicas created so far
 }
 
-// unfinished is the folder in which a data directory is built.
+// buildDir is the subdirectory in which the new data is built.
 const unfinished = "unfinished"
 
-// renew begins a data directory. What an earlier try left is removed.
+// newDataBuilder creates an empty build directory and store, removing any left by an earlier attempt.
 func renew(f *config.File, cluster, incarnation string) (*renewal, error) {
 	if _, err := userOf(f); err != nil {
 		return nil, err
@@ -54,8 +54,7 @@ func renew(f *config.File, cluster, incarnation string) (*renewal, error) {
 	return r, err
 }
 
-// openStore opens the store in a data directory. It fails where a node runs on
-// it.
+// openStore opens the store in a data directory. It fails if a node is using it.
 func openStore(dir string) (*store.Store, error) {
 	s, err := store.Open(store.Options{
 		Dir: dir, FS: vfs.Default, MemoryBytes: storeMemory, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
@@ -66,11 +65,11 @@ func openStore(dir string) (*store.Store, error) {
 	return s, nil
 }
 
-// aside is the folder that gets the old data.
+// oldDataDir is the subdirectory that receives the old data.
 const aside = "before-recover"
 
-// finish writes what the old cluster kept, what was done, the map of the cluster, and the
-// identity of a node that has what was built. From then on settle is the only way.
+// finish closes the store and writes the inherited items, the report, the cluster map and the identity. After
+// it, the only way forward is installData.
 func (r *renewal) finish(m control.Map, kept string, done report) error {
 	err := r.store.Close()
 	r.store = nil
@@ -86,12 +85,11 @@ func (r *renewal) finish(m control.Map, kept string, done report) error {
 	return r.sign(m)
 }
 
-// emptied is the file in the folder of what was built that says that the old
-// data has gone aside.
+// oldDataMovedFile, in buildDir, records that the old data has been moved aside.
 const emptied = "emptied"
 
-// takeUnsettled takes along which messages clients were told 451 about. What the new cluster has of
-// them must be withdrawn, or be on record as in doubt.
+// copyUnsettled copies the list of messages whose clients got 451 with an unknown commit outcome. The new
+// cluster must withdraw them or record them as in doubt.
 func (r *renewal) takeUnsettled() error {
 	text, err := os.ReadFile(filepath.Join(r.data, unsettled.File))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -103,10 +101,9 @@ func (r *renewal) takeUnsettled() error {
 	return durable.Create(filepath.Join(r.dir, unsettled.File), text)
 }
 
-// settle puts what was there aside, and what was built in its place. It goes on
-// where an earlier call was cut off. The file "id" goes first and comes last,
-// so that no node starts in between.
-// All of it is given to the user as whom the node runs before any of it is in its place.
+// installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
+// file leaves first and arrives last, so no node can start in between. The node's user owns all new files
+// before any is in place.
 func settle(f *config.File) error {
 	data, built, old := f.Data, filepath.Join(f.Data, unfinished), filepath.Join(f.Data, aside)
 	user, err := userOf(f)
@@ -142,7 +139,7 @@ func settle(f *config.File) error {
 	return os.RemoveAll(built)
 }
 
-// inside are the names in a folder but for some, "id" the last.
+// listEntries returns the names in dir except those in but, with "id" last.
 func inside(dir string, but ...string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -164,7 +161,7 @@ func inside(dir string, but ...string) ([]string, error) {
 	return names, nil
 }
 
-// move moves files and folders, in order, each durably.
+// moveDurably moves the named entries in order, syncing both directories after each.
 func move(from, to string, names []string) error {
 	for _, name := range names {
 		if err := os.MkdirAll(to, 0o700); err != nil {
@@ -180,16 +177,15 @@ func move(from, to string, names []string) error {
 	return nil
 }
 
-// settled reports whether nothing waits for settle.
+// nothingToInstall reports whether no finished build is waiting for installData.
 func settled(data string) bool {
 	_, err := os.Lstat(filepath.Join(data, unfinished, "id"))
 	return err != nil
 }
 
-// sign writes the identity and the map.
+// writeIdentity writes the node's identity and the cluster map.
 func (r *renewal) sign(m control.Map) error {
-	// An identity is refused where there is data without one; here it is on
-	// purpose, so they are written beside it.
+	// identity.Open rejects data without an identity, so create the files in an empty directory and move them.
 	aside := filepath.Join(r.dir, "papers")
 	if err := os.Mkdir(aside, 0o700); err != nil {
 		return err
@@ -219,7 +215,7 @@ func (r *renewal) sign(m control.Map) error {
 	return errors.Join(os.Remove(aside), durable.Names(r.dir))
 }
 
-// abandon removes what was built. It does nothing after finish.
+// abandon removes the build directory. It does nothing after finish.
 func (r *renewal) abandon() {
 	if r.store == nil {
 		return

@@ -14,16 +14,16 @@ import (
 	"quorumta/queue/state"
 )
 
-// remains are what is left of a shard of the old cluster.
+// oldShard is a replica from the old cluster.
 type remains struct {
 	id    uint16
 	log   *store.Log
 	state *store.State
 	snaps *store.Snapshots
-	cut   string // what says that the log has lost its end
+	cut   string // why the log appears truncated, if it does
 }
 
-// open opens the shard's stores.
+// open opens the shard's log, state and snapshots.
 func (o *remains) open(s *store.Store, cluster string) (err error) {
 	if o.log, err = s.Log(o.id); err != nil {
 		return err
@@ -35,8 +35,8 @@ func (o *remains) open(s *store.Store, cluster string) (err error) {
 	return err
 }
 
-// openShard opens a shard of the old cluster. A snapshot that was received and
-// not restored is restored.
+// openShard opens a shard of the old cluster, installs any pending snapshot, and checks the log against its
+// high-water mark.
 func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
 	o := &remains{id: id}
 	if err := o.open(s, cluster); err != nil {
@@ -57,6 +57,7 @@ func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
 	return o, nil
 }
 
+// restoreReceived installs a snapshot that was received but not yet restored.
 func (o *remains) restoreReceived() error {
 	id, _, _, ok := o.snaps.Received()
 	if !ok {
@@ -75,7 +76,7 @@ func (o *remains) restoreReceived() error {
 	return o.snaps.Restored(id)
 }
 
-// last is the newest entry that is here, in the log or in the state.
+// lastEntry returns the newest entry in the log or the state.
 func (o *remains) last() (index, term uint64) {
 	index, term = o.log.Tail()
 	if applied, appliedTerm := o.state.Applied(); applied > index {
@@ -84,12 +85,11 @@ func (o *remains) last() (index, term uint64) {
 	return index, term
 }
 
-// replayBatch is how large a batch of effects gets, bytes.
+// replayBatch is the size in bytes at which a batch of updates is committed.
 const replayBatch = 4 << 20
 
-// replay folds what the log has beyond the state, all of it: whether a majority
-// had it is not known any more, and what nobody acknowledged is better kept
-// than lost. It returns how many entries that were.
+// replay applies all log entries beyond the state and returns their number. Whether they were committed is
+// unknown, but keeping unacknowledged mail is better than losing it.
 func (o *remains) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
 	if label, _ := o.snaps.Label(); applied < label {
@@ -120,7 +120,7 @@ func (o *remains) replay(m *control.Map) (count uint64, err error) {
 	return count, nil
 }
 
-// fold folds one entry, as the shard's machine does.
+// applyEntry applies one log entry as the shard's state machine would, and converts a panic to an error.
 func fold(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error) {
 	defer func() {
 		if r := recover(); r != nil {

@@ -11,17 +11,17 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// reportFile says, in a data directory that was built, what it was built of. It
-// is written first and stays: who was cut off reads it then.
+// reportFile records how a data directory was built. It is written before the swap and kept, so that a resumed
+// command can report the result.
 const reportFile = "salvage.json"
 
-// report is one of both.
+// report holds the result of either a recovery or a restore.
 type report struct {
 	Recovered *Recovered `json:"recovered,omitempty"`
 	Restored  *Restored  `json:"restored,omitempty"`
 }
 
-// command is what has written the report.
+// command returns the command that wrote the report.
 func (r report) command() string {
 	if r.Restored != nil {
 		return "quorumta cluster restore"
@@ -29,7 +29,7 @@ func (r report) command() string {
 	return "quorumta recover"
 }
 
-// write writes the report into a folder, durably.
+// write writes the report durably to dir.
 func (r report) write(dir string) error {
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
@@ -41,13 +41,13 @@ func (r report) write(dir string) error {
 	return nil
 }
 
-// pending is the report of what was built and has not taken its place yet; ok is
-// false where nothing was.
+// pendingReport returns the report of a finished build that has not been installed. ok is false if there is
+// none.
 func pending(data string) (r report, ok bool, err error) {
 	if settled(data) {
 		return r, false, nil
 	}
-	// The file goes before the file "id".
+	// The report is moved before "id", so it may already be in place.
 	text, err := os.ReadFile(filepath.Join(data, unfinished, reportFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		text, err = os.ReadFile(filepath.Join(data, reportFile))
@@ -61,8 +61,7 @@ func pending(data string) (r report, ok bool, err error) {
 	return r, true, nil
 }
 
-// Check refuses data of which a part has gone aside for others to take its
-// place.
+// Check returns an error if an interrupted recovery or restore has left the data directory half replaced.
 func Check(data string) error {
 	r, ok, err := pending(data)
 	if err != nil || !ok {
@@ -72,8 +71,7 @@ func Check(data string) error {
 		r.command(), data, r.command())
 }
 
-// Tidy removes what a recovery or a restore left that came to nothing. The
-// caller's node runs on the data.
+// Tidy removes the leftovers of a failed recovery or restore. The caller must have the node's store open.
 func Tidy(data string) error {
 	return errors.Join(os.RemoveAll(filepath.Join(data, unfinished)), os.RemoveAll(filepath.Join(data, copied)))
 }

@@ -21,24 +21,23 @@ import (
 	"quorumta/queue/event"
 )
 
-// Restored says what a node was given.
+// Restored describes the result of a restore on one node.
 type Restored struct {
 	Node    string `json:"node"`
 	Cluster string `json:"cluster"`
-	// From is the id of the cluster that the backup is of, Made when.
+	// From is the ID of the backed-up cluster, and Made the time of the backup.
 	From string    `json:"from"`
 	Made time.Time `json:"made"`
-	// Shards are those of the backup; Here are those of which this node has a
-	// replica.
+	// Shards lists the shards in the backup, and Here those with a replica on this node.
 	Shards []uint16 `json:"shards"`
 	Here   []uint16 `json:"here"`
-	// Messages counts the open ones of the shards that are here; they wait.
+	// Messages counts the queued messages in the local shards. They are suspended.
 	Messages uint64 `json:"messages"`
 }
 
-// Restore gives a founder of a new cluster, before its first start, its part of
-// a backup. The same file must be restored on all founders. After it was cut off
-// it begins anew or, where all was built, goes on.
+// Restore restores its share of a backup onto an initial member of a new cluster, before its first start. All
+// initial members must restore the same file. After an interruption it starts over, or resumes if the build
+// was complete.
 func Restore(f *config.File, file, version string, told func(string)) (*Restored, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
@@ -77,7 +76,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		out.Shards = append(out.Shards, s.Shard)
 	}
 	slices.Sort(out.Shards)
-	if len(first.Incarnations) == 1 { // no other member needs to know it, so no two restores share it
+	if len(first.Incarnations) == 1 { // no peer needs to know it, so make it unique to this restore
 		first.Incarnations[f.Node] = setup.NewIncarnation()
 	}
 	m := chart(founders(f, first, version), f.Cluster.Replicas, out.Shards)
@@ -103,8 +102,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 	return out, place(f)
 }
 
-// putInPlace puts in its place what an earlier restore of the same backup has
-// built.
+// resumeRestore installs the data that an interrupted restore of the same backup has built.
 func putInPlace(f *config.File, r report, head backup.Header, told func(string)) (*Restored, error) {
 	switch out := r.Restored; {
 	case out == nil:
@@ -117,8 +115,8 @@ func putInPlace(f *config.File, r report, head backup.Header, told func(string))
 	return r.Restored, place(f)
 }
 
-// place puts what was built in its place, and with it the file of the first
-// start: it is beside the configuration until nothing but this can follow.
+// installRestored moves the first-start file into the built data and installs that. Until this point the file
+// stays with the configuration.
 func place(f *config.File) error {
 	if err := setup.KeepFirstStart(filepath.Dir(f.Path()), filepath.Join(f.Data, unfinished)); err != nil {
 		return err
@@ -126,14 +124,14 @@ func place(f *config.File) error {
 	return settle(f)
 }
 
-// blank checks that the node is a founder before its first start.
+// requireFreshNode checks that the node is an initial member without data, and returns its first-start file.
 func blank(f *config.File) (setup.FirstStart, error) {
 	dir := filepath.Dir(f.Path())
 	first, err := setup.ReadFirstStart(dir, f.Node)
 	switch {
 	case err != nil:
 		return first, err
-	case first.Cluster == "" && alone(f): // it needs nobody who remembers its name
+	case first.Cluster == "" && alone(f): // no peer has to recognize it
 		first = setup.FirstStart{Cluster: rand.Text(), Node: f.Node, Incarnations: map[string]string{f.Node: setup.NewIncarnation()}}
 	case first.Cluster == "":
 		return first, fmt.Errorf("%s is missing: a backup can be restored only into a new cluster, on every node before its first start. "+
@@ -149,16 +147,15 @@ func blank(f *config.File) (setup.FirstStart, error) {
 	return first, nil
 }
 
-// alone reports whether a node is a cluster of its own. It comes back with its old configuration
-// and keys.
+// isSingleNode reports whether the node is its cluster's only member. It can be restored with its old
+// configuration and keys.
 func alone(f *config.File) bool {
 	_, itself := f.Cluster.Members[f.Node]
 	return itself && len(f.Cluster.Members) == 1
 }
 
-// derive is the id of the cluster that the founders of a cluster become by
-// restoring a backup: a founder that did not, or that took another file, is not
-// among them.
+// restoredClusterID derives the new cluster's ID from the backup, so that a member that restored another file,
+// or none, cannot join.
 func derive(cluster string, head backup.Header, sections []backup.Section) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "quorumta restored %s from %s of %d", cluster, head.Cluster, head.Made.UnixNano())
@@ -169,7 +166,7 @@ func derive(cluster string, head backup.Header, sections []backup.Section) strin
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
-// founders are the new cluster's members, as all founders have them.
+// initialMembers returns the new cluster's members, identically on each of them.
 func founders(f *config.File, first setup.FirstStart, version string) []control.Member {
 	var all []control.Member
 	for _, name := range slices.Sorted(maps.Keys(first.Incarnations)) {
@@ -181,7 +178,7 @@ func founders(f *config.File, first setup.FirstStart, version string) []control.
 	return all
 }
 
-// restore founds the shards that the map gives to this node.
+// restoreShards bootstraps from the backup the shards that m assigns to this node.
 func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Section, made time.Time, told func(string)) error {
 	in, err := backup.NewReader(file)
 	if err != nil {
@@ -209,7 +206,7 @@ func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Secti
 	return nil
 }
 
-// storeFounding is a beginning as the store has it.
+// storeFounding converts a shardSeed for the store.
 func storeFounding(cluster string, b beginning) store.Founding {
 	return store.Founding{Cluster: cluster, Configuration: servers(b.shard), Lineage: b.lineage}
 }

@@ -11,12 +11,12 @@ import (
 	"quorumta/internal/config"
 )
 
-// userOf is as whom the node runs, to whom all must belong that root writes for it: the
-// user of its configuration or, for systemd may begin it as somebody, whose data directory
-// it is. One that is missing is made, as the folder's that it is in.
+// dataOwner returns the user who must own the files that root writes for the node: the configured user, or
+// else the owner of the data directory, since systemd may start the node as that user. A missing data
+// directory is created, by default for the owner of its parent.
 func userOf(f *config.File) (user owner.Owner, err error) {
 	if os.Geteuid() != 0 {
-		return owner.Lookup("") // who can give nothing away
+		return owner.Lookup("") // only root can change ownership
 	}
 	at := f.Data
 	_, err = os.Stat(f.Data)

@@ -19,19 +19,18 @@ import (
 // directory. The first start moves it into that directory.
 const FirstStartFile = "first-start.json"
 
-// FirstStart is what FirstStartFile holds.
+// FirstStart is the content of FirstStartFile.
 type FirstStart struct {
-	// Cluster is the cluster's random id.
+	// Cluster is the cluster's random ID.
 	Cluster string `json:"cluster"`
-	// Node is whose file it is.
+	// Node is the node that the file belongs to.
 	Node string `json:"node"`
 	// Incarnations maps the initial members, or only the joining node, to the incarnations
 	// that their certificates name. A node generates its real incarnation at its first start.
 	Incarnations map[string]string `json:"incarnations"`
-	// Joining: the cluster runs already, and this node founds nothing.
+	// Joining is set if the node joins a running cluster instead of bootstrapping one.
 	Joining bool `json:"joining,omitempty"`
-	// Members are name and address of the members that were there when the
-	// node joined.
+	// Members maps the members at the time of joining to their addresses.
 	Members map[string]string `json:"members,omitempty"`
 	// Absent names the initial members that the cluster bootstraps without.
 	Absent []string `json:"absent,omitempty"`
@@ -40,8 +39,7 @@ type FirstStart struct {
 // NewIncarnation returns a random ID that distinguishes a node from earlier nodes with the same name.
 func NewIncarnation() string { return random(8) }
 
-// Write writes the file into the folder of a configuration. It overwrites
-// nothing.
+// Write creates the first-start file in dir. It fails if one exists.
 func (s FirstStart) Write(dir string) error {
 	text, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
@@ -53,8 +51,7 @@ func (s FirstStart) Write(dir string) error {
 	return nil
 }
 
-// ReadFirstStart reads the node's file from the folder of its configuration;
-// the zero value where there is none, as after the first start.
+// ReadFirstStart reads the node's first-start file from dir. It returns the zero value if there is none.
 func ReadFirstStart(dir, node string) (FirstStart, error) {
 	var first FirstStart
 	path := filepath.Join(dir, FirstStartFile)
@@ -103,10 +100,9 @@ func LoadFirstStart(f *config.File, dir string) (FirstStart, error) {
 	return first, nil
 }
 
-// Founding is the id of the cluster that a node founds or joins at its first
-// start; "" after it. Founders whose files differ in what the cluster is founded
-// with are of different clusters, and do not let each other in: their Raft groups
-// would begin with different members, and each side could have a majority.
+// Founding returns the ID of the cluster that a node bootstraps or joins at its first start, and "" afterward.
+// Initial members with different shard or replica counts get different IDs and reject each other. Otherwise
+// their Raft groups would start with different members, and each side could have a quorum.
 func Founding(s FirstStart, f *config.File) string {
 	usual := f.Cluster.Replicas == config.DefaultReplicas && f.Cluster.Shards == 0
 	if s.Cluster == "" || s.Joining || usual {
@@ -116,16 +112,15 @@ func Founding(s FirstStart, f *config.File) string {
 	return hex.EncodeToString(h[:16])
 }
 
-// KeepFirstStart moves the file from the folder of the configuration into the
-// data directory: from now on the identity there is the truth, and a lost data
-// directory is not mistaken for a new one.
+// KeepFirstStart moves the first-start file from dir into the data directory. From then on the identity there
+// is authoritative, and a lost data directory is not mistaken for a new one.
 func KeepFirstStart(dir, data string) error {
 	from, to := filepath.Join(dir, FirstStartFile), filepath.Join(data, FirstStartFile)
 	err := os.Rename(from, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err != nil { // another file system: copying is as good, as long as the first goes
+	if err != nil { // probably another file system: copy and remove
 		if err = copyAway(from, to); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
@@ -136,6 +131,7 @@ func KeepFirstStart(dir, data string) error {
 	return nil
 }
 
+// copyAndRemove moves a file across file systems.
 func copyAway(from, to string) error {
 	text, err := os.ReadFile(from)
 	if err != nil {
@@ -147,7 +143,7 @@ func copyAway(from, to string) error {
 	return os.Remove(from)
 }
 
-// random is n random bytes in hexadecimal digits.
+// randomHex returns n random bytes in hexadecimal.
 func random(n int) string {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails (crypto/rand since Go 1.24)

@@ -20,31 +20,31 @@ import (
 	"quorumta/node/keys/enroll"
 )
 
-// Newcomer is a node that a running cluster is asked to admit.
+// Newcomer describes a node that wants to join a running cluster.
 type Newcomer struct {
-	// Cluster is host:port of a member, Token what its operator drew.
+	// Cluster is the host:port of a member, and Token the join token.
 	Cluster string
 	Token   token.Token
-	// Dir gets the folder of the node.
+	// Dir is the parent of the node's directory.
 	Dir string
-	// Name is "" where the cluster is to choose one, Host is "" for the address
-	// by which this machine reaches the cluster.
+	// If Name is "", the cluster chooses one. If Host is "", the local address that reaches the cluster is
+	// used.
 	Name, Host string
 	Port       int
-	// Zone is where it is, "" where that is not said.
+	// Zone is optional.
 	Zone string
-	// Witness: it votes and has no mail.
+	// Witness makes the node a witness, which votes but holds no queue.
 	Witness bool
-	// Home is where the node's data and sockets are on a machine with the package; the zero
-	// Home has them beside the configuration.
+	// Home holds the directories of a packaged installation. If it is zero, data and sockets go next to the
+	// configuration.
 	Home Home
-	// Version and Level are the program's.
+	// Version and Level are the binary's version and format version.
 	Version string
 	Level   int
 	Now     time.Time
 }
 
-// Join has the cluster admit the newcomer and writes its folder.
+// Join asks the cluster to admit the node, and writes the node's directory.
 func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 	if n.Name != "" {
 		if err := Vacant(filepath.Join(n.Dir, n.Name)); err != nil {
@@ -80,7 +80,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 	}, nil
 }
 
-// Admission is what became of a request to join.
+// Admission is the result of a successful join.
 type Admission struct {
 	Node        string `json:"node"`
 	Incarnation string `json:"incarnation"`
@@ -93,9 +93,9 @@ type Admission struct {
 // joined is a node that a running cluster has admitted.
 type joined struct {
 	Home Home
-	// Dir gets the folder of the node.
+	// Dir is the parent of the node's directory.
 	Dir string
-	// Address is host:port between nodes.
+	// Address is the host:port of the cluster port.
 	Address     string
 	Zone        string
 	Witness     bool
@@ -105,8 +105,8 @@ type joined struct {
 	Now         time.Time
 }
 
-// write writes the node's folder and returns the path of its configuration. Where a folder has the
-// name that the cluster has chosen, the node's gets a number behind it.
+// write creates the node's directory and returns the path of its configuration. If the directory name is
+// taken, a number is appended.
 func (j joined) write() (config string, err error) {
 	dir := filepath.Join(j.Dir, j.Answer.Name)
 	for i := 2; Vacant(dir) != nil; i++ {
@@ -119,7 +119,7 @@ func (j joined) write() (config string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// Nobody else looks in before the configuration, which may hold secrets, has its mode.
+	// Keep the directory private until the configuration, which may hold secrets, has its final mode.
 	if err := errors.Join(os.MkdirAll(j.Dir, 0o755), os.Mkdir(dir, 0o700)); err != nil {
 		return "", fmt.Errorf("create the node's directory: %w", err)
 	}
@@ -149,7 +149,7 @@ func (j joined) write() (config string, err error) {
 	return config, first.Write(dir)
 }
 
-// writable makes a folder where it is missing, and fails where nothing can be written into it.
+// ensureWritableDir creates dir if necessary and checks that it is writable.
 func writable(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -161,7 +161,7 @@ func writable(dir string) error {
 	return os.Remove(made)
 }
 
-// restrict takes the right to read a file from those who have none in the mode.
+// restrictMode clears the group and other permission bits of a file that are not in mode.
 func restrict(path string, mode fs.FileMode) error {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -170,7 +170,7 @@ func restrict(path string, mode fs.FileMode) error {
 	return os.Chmod(path, info.Mode().Perm()&(mode|0o600))
 }
 
-// Vacant fails with ErrExists where a node's folder exists.
+// Vacant returns ErrExists if dir exists.
 func Vacant(dir string) error {
 	if _, err := os.Stat(dir); err == nil {
 		return fmt.Errorf("%s %w", dir, ErrExists)
@@ -178,8 +178,8 @@ func Vacant(dir string) error {
 	return nil
 }
 
-// node has the ports of a node with the address: as OnOneHost on loopback, as
-// OnHosts elsewhere.
+// planNode derives the node's ports from its address: as OnOneHost does on loopback, and as OnHosts does
+// elsewhere.
 func (j joined) node() (Node, error) {
 	host, text, err := net.SplitHostPort(j.Address)
 	if err != nil {
@@ -196,6 +196,7 @@ func (j joined) node() (Node, error) {
 	return n, nil
 }
 
+// writeConfig renders the node's configuration from the pattern that the cluster sent.
 func (j joined) writeConfig(n Node, hostname, path string) error {
 	p := j.Answer.Pattern
 	page := head{
@@ -218,12 +219,11 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "Shared": p.Shared})
 }
 
-// listen is where the node has the i-th listener that another node has at the
-// address.
+// listenerAddress adapts the address of another member's listener i for this node.
 func (n Node) listen(address string, i int) string {
 	host, port, err := net.SplitHostPort(address)
 	switch {
-	case strings.HasPrefix(address, "/") && loopback(n.Host): // where others have theirs
+	case strings.HasPrefix(address, "/") && loopback(n.Host): // other nodes on this host use the same path
 		return address + "." + n.Name
 	case strings.HasPrefix(address, "/"):
 		return address

@@ -10,22 +10,22 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// Machine is one whose package has made a user and folders for a node. The node takes the
-// mail of the machine's programs, and is a cluster of its own until others join.
+// Machine plans the node of a packaged installation, whose user and directories exist. The node accepts mail
+// from local programs and is a single-node cluster until others join.
 type Machine struct {
-	// Plan is for one node, whose folder is Dir itself.
+	// Plan has one node, whose directory is Dir itself.
 	Plan
-	// Hostname is the machine's, with its domain.
+	// Hostname is the fully qualified host name.
 	Hostname string
 	Home
 	// User runs the node.
 	User string
 }
 
-// Home is what the package has made for a node: State, a folder for its data and for mailboxes,
-// and Run, that for its sockets.
+// Home holds the directories that the package creates: State for data and mailboxes, and Run for sockets.
 type Home struct{ State, Run string }
 
+// setPaths sets the data and socket paths in page, unless h is zero.
 func (h Home) furnish(page *head) {
 	if h.State != "" {
 		page.Data = filepath.Join(h.State, "data")
@@ -33,16 +33,16 @@ func (h Home) furnish(page *head) {
 	}
 }
 
-// MachineNode plans the node of a machine: on the ports that nodes of several hosts have.
+// MachineNode plans a single node with the ports that OnHosts uses.
 func MachineNode(host string, port int) []Node {
 	return OnHosts(map[string]string{"n1": host}, []string{"n1"}, port)
 }
 
-// Hostnames is the machine's.
+// Hostnames returns the machine's host name.
 func (m Machine) Hostnames() []string { return []string{m.Hostname} }
 
-// Write writes the node's configuration with all that it names, and an administrator's
-// certificate beside it. The configuration comes last: whoever finds it finds the rest.
+// Write writes the node's configuration, the files that it refers to and an administrator certificate. The
+// configuration is written last, so its presence implies the rest.
 func (m Machine) Write() (config string, err error) {
 	config = filepath.Join(m.Dir, configFile)
 	for _, name := range []string{configFile, "ca.key", "admin"} {

@@ -12,13 +12,11 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// OwnerFile holds, in a data directory, the SHA-256 of the certificate of the
-// CA of the cluster that the data is of. A node's name and its certificate do
-// not tell a disk that was taken from another cluster.
+// OwnerFile, in a data directory, holds the SHA-256 of its cluster's CA certificate. A node's name and
+// certificate alone cannot reveal a disk from another cluster.
 const OwnerFile = "ca.sha256"
 
-// CheckOwner fails if the data directory is known to be of a cluster with
-// another CA.
+// CheckOwner fails if the data directory is known to belong to a cluster with another CA.
 func CheckOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
 	text, err := os.ReadFile(path)
@@ -35,7 +33,7 @@ func CheckOwner(data string, ca [32]byte) error {
 		"If you replaced the CA on purpose, remove %s", data, path)
 }
 
-// KeepOwner notes whose data it is, once.
+// KeepOwner records the CA of a data directory unless one is already recorded.
 func KeepOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
 	if _, err := os.Stat(path); err == nil {
@@ -44,7 +42,7 @@ func KeepOwner(data string, ca [32]byte) error {
 	return ChangeOwner(data, ca)
 }
 
-// ChangeOwner notes whose data it is once the cluster has another CA.
+// ChangeOwner overwrites the recorded CA of a data directory.
 func ChangeOwner(data string, ca [32]byte) error {
 	path := filepath.Join(data, OwnerFile)
 	if err := durable.Replace(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {

@@ -18,10 +18,9 @@ import (
 	"quorumta/node/keys/enroll"
 )
 
-// Rejoin has the cluster take a node back that has its certificate and lost its
-// data: as a new incarnation, which begins empty and catches up. The members of
-// the configuration are asked in turn. One that was taken back and has not started since is
-// told the same again: the command before may have been cut off at its end.
+// Rejoin readmits a node that has its certificate but lost its data, as a new incarnation that starts empty
+// and catches up. It tries each configured member. If the node has been readmitted but not started, it returns
+// the same result, so an interrupted command can be repeated.
 func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Admission, error) {
 	dir := filepath.Dir(f.Path())
 	if before, err := ReadFirstStart(dir, f.Node); err == nil && before.Joining && dataOf(f) == "" {
@@ -66,9 +65,8 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 	}, nil
 }
 
-// renewing asks for a certificate of the new incarnation, so that the one of the lost life
-// opens nothing any more. Where this machine cannot replace the file, or no member signs, the
-// node goes on with the one that it has.
+// applyWithRenewal applies to rejoin and requests a certificate for the new incarnation, which invalidates the
+// old one. The node keeps the old certificate if the file cannot be replaced or no member can sign.
 func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.Answer, error) {
 	path, err := filepath.EvalSymlinks(f.Cluster.TLS.Cert)
 	if err != nil {
@@ -96,7 +94,7 @@ func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.
 	return answer, nil
 }
 
-// empty checks that the node has no data, and no other first start before it.
+// requireEmptyNode fails if the node has data or a pending first-start file.
 func empty(f *config.File, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil {
 		return fmt.Errorf("%s exists: run quorumta serve, and the node joins its cluster by itself. "+
@@ -109,7 +107,7 @@ func empty(f *config.File, dir string) error {
 	return nil
 }
 
-// dataOf names something of the data that the node has, "" if it has none.
+// existingData returns the name of one store entry in the data directory, or "" if there is no data.
 func dataOf(f *config.File) string {
 	for _, name := range []string{"id", "log", "state"} {
 		if _, err := os.Stat(filepath.Join(f.Data, name)); err == nil {
@@ -119,7 +117,7 @@ func dataOf(f *config.File) string {
 	return ""
 }
 
-// applyToAny asks the members by name until one lets the applicant in.
+// applyToAny tries the other members in name order until one admits the applicant.
 func applyToAny(ctx context.Context, a enroll.Applicant, members map[string]string) (*enroll.Answer, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(members)) {

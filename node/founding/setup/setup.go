@@ -1,5 +1,5 @@
-// Package setup writes a new cluster: certificates, identities and one
-// configuration per node, with no other program's help.
+// Package setup writes the certificates, identities and configuration files that bootstrap a cluster or join a
+// node to one. It needs no external program.
 package setup
 
 import (
@@ -21,29 +21,28 @@ import (
 //go:embed *.tmpl
 var templates embed.FS
 
-// configFile is a node's configuration in its folder.
+// configFile is the name of a node's configuration file.
 const configFile = "quorumta.yaml"
 
-// Plan is a cluster to be written.
+// Plan describes a cluster for Write to create.
 type Plan struct {
-	// Dir gets a folder for each node, one for the administrator, and the CA.
+	// Dir receives the CA and one directory for each node and for the administrator.
 	Dir   string
 	Nodes []Node
-	// Domain completes the host names of nodes.
+	// Domain is appended to node names to form host names.
 	Domain string
-	// Smarthost takes all mail, host:port; "" means MX lookups.
+	// Smarthost is the host:port that receives all mail; "" means MX delivery.
 	Smarthost string
-	// Postmaster gets the mail of the machines' accounts. Without one a Machine keeps that mail in
-	// mailboxes, and other nodes route it as all mail.
+	// Postmaster receives mail for local accounts. Without it, a Machine delivers that mail to mailboxes and
+	// other nodes route it normally.
 	Postmaster string
-	// Mailboxes has a single node without a Postmaster keep that mail as a Machine does.
+	// Mailboxes makes a single node without a Postmaster use mailboxes, as a Machine does.
 	Mailboxes bool
-	// Aliases is the alias file of a Machine, or for Mailboxes; "" where there is none.
+	// Aliases is the alias file for a Machine or for Mailboxes, or "".
 	Aliases string
-	// Trust are the networks that may relay, beside loopback where the nodes
-	// are on loopback.
+	// Trust lists the networks that may relay. Loopback is added if the nodes run on loopback.
 	Trust []netip.Prefix
-	// Signed has Let's Encrypt sign the certificate that clients see.
+	// Signed obtains the SMTP certificate from Let's Encrypt.
 	Signed bool
 	// Now dates the certificates.
 	Now time.Time
@@ -53,19 +52,18 @@ type Plan struct {
 type Node struct {
 	Name    string
 	Host    string
-	Zone    string // "" where that is not said
-	Cluster int    // port between nodes
+	Zone    string // optional
+	Cluster int    // cluster port
 	SMTP    int
 	Admin   int
 	Metrics int
 }
 
-// ErrExists is wrapped by Write when something stands where it would write.
+// ErrExists is wrapped by Write if a path that it would create exists.
 var ErrExists = errors.New("already exists: choose another --dir or remove it")
 
-// OnOneHost plans n nodes n1, n2, … on one host with the ports that the
-// command line promises: port+i between nodes, port+100+i for SMTP, port+200+i
-// for administration, port+300+i for metrics.
+// OnOneHost plans the nodes n1, n2, … on one host. Node i uses the documented ports: port+i for the cluster,
+// port+100+i for SMTP, port+200+i for administration and port+300+i for metrics.
 func OnOneHost(n int, host string, port int) []Node {
 	var nodes []Node
 	for i := 1; i <= n; i++ {
@@ -77,8 +75,7 @@ func OnOneHost(n int, host string, port int) []Node {
 	return nodes
 }
 
-// OnHosts plans one node per host, all with the same ports. hosts are
-// name=address.
+// OnHosts plans one node per host, all with the same ports. hosts maps node names to addresses.
 func OnHosts(hosts map[string]string, names []string, port int) []Node {
 	var nodes []Node
 	for _, name := range names {
@@ -90,8 +87,7 @@ func OnHosts(hosts map[string]string, names []string, port int) []Node {
 	return nodes
 }
 
-// Write writes the plan. It writes nothing where a node's folder exists, or anything
-// else that it would write.
+// Write creates the files of the planned cluster. It writes nothing if any of its top-level paths exists.
 func Write(p Plan) error {
 	names := []string{"ca.pem", "ca.key", "admin"}
 	for _, n := range p.Nodes {
@@ -125,8 +121,7 @@ func Write(p Plan) error {
 	return p.writeAdmin(ca)
 }
 
-// writeNode writes one node's folder. The CA's key goes with it: any node can
-// then sign for one that joins.
+// writeNode writes one node's directory. It includes the CA key, so that any node can admit new ones.
 func (p Plan) writeNode(n Node, ca *authority.Authority, first FirstStart) error {
 	dir := filepath.Join(p.Dir, n.Name)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -147,9 +142,8 @@ func (p Plan) writeNode(n Node, ca *authority.Authority, first FirstStart) error
 	return p.writeConfig(n, filepath.Join(dir, configFile))
 }
 
-// writeMailCertificate writes mx.pem and mx.key. What the world may ask for
-// must open no door inside: this certificate has an issuer of its own, which
-// signs nothing else.
+// writeMailCertificate writes mx.pem and mx.key. They have their own single-use issuer, so that the
+// public-facing key grants no access to the cluster.
 func writeMailCertificate(dir, hostname, host string, now time.Time) error {
 	outside, err := authority.New(now)
 	if err != nil {
@@ -158,7 +152,7 @@ func writeMailCertificate(dir, hostname, host string, now time.Time) error {
 	return outside.Issue(dir, control.Certificate{Name: "mx"}, []string{hostname, host}, now)
 }
 
-// writeAdmin writes the folder with the administrator's client certificate.
+// writeAdmin writes the directory with the administrator's client certificate.
 func (p Plan) writeAdmin(ca *authority.Authority) error {
 	dir := filepath.Join(p.Dir, "admin")
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -170,12 +164,14 @@ func (p Plan) writeAdmin(ca *authority.Authority) error {
 	return ca.Issue(dir, control.Certificate{Name: authority.Administrator}, []string{authority.Administrator}, p.Now)
 }
 
+// writeConfig renders the configuration of node n to path.
 func (p Plan) writeConfig(n Node, path string) error {
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
 		"Head": p.head(n), "Plan": p, "Loopback": loopback(n.Host), "SMTP": p.smtpAddress(n),
 	})
 }
 
+// nodeSettings returns the template data that is specific to node n.
 func (p Plan) head(n Node) head {
 	page := head{
 		Name: n.Name, Hostname: p.hostname(n), Listen: n.Address(), Zone: n.Zone,
@@ -191,10 +187,11 @@ func (p Plan) head(n Node) head {
 	return page
 }
 
-// usualReplicas is what a configuration that says nothing means.
+// defaultReplicas is the replica count of a configuration that sets none.
 const usualReplicas = 3
 
-// replicas are as many as nodes can make use of: with five, a shard outlives two of them.
+// replicas returns the replica count for the plan: 5 with at least five nodes, which survives two failures,
+// and 3 otherwise.
 func (p Plan) replicas() int {
 	if len(p.Nodes) < 5 {
 		return usualReplicas
@@ -202,10 +199,10 @@ func (p Plan) replicas() int {
 	return 5
 }
 
-// Bears is how many nodes may be lost, whichever they are, while mail goes on.
+// Bears returns how many arbitrary node failures the cluster tolerates.
 func (p Plan) Bears() int { return (min(len(p.Nodes), p.replicas()) - 1) / 2 }
 
-// Hostnames are those of all nodes.
+// Hostnames returns the host names of all nodes.
 func (p Plan) Hostnames() (all []string) {
 	for _, n := range p.Nodes {
 		all = append(all, p.hostname(n))
@@ -213,11 +210,11 @@ func (p Plan) Hostnames() (all []string) {
 	return all
 }
 
-// head is what differs from node to node at the beginning of a configuration.
+// nodeSettings is the template data for the node-specific start of a configuration.
 type head struct {
 	Name, Hostname string
-	Listen         string // host:port between nodes
-	Zone           string // "" where that is not said
+	Listen         string // host:port of the cluster port
+	Zone           string // optional
 	Acknowledge    string // "" for the default
 	Heartbeat      string // "" for the default
 	LogKeep        string // "" for the default
@@ -225,27 +222,27 @@ type head struct {
 	Admin          string // host:port
 	Metrics        int    // port on loopback
 	Replicas       int    // 0 for the default
-	ACME           bool   // the node answers a CA
+	ACME           bool   // the node serves ACME challenges
 	role
-	User string // "" for who starts the node
+	User string // "" for the user who starts the node
 	paths
 }
 
-// paths are outside of the configuration's folder.
+// paths holds locations outside the configuration directory.
 type paths struct {
-	Data          string // "" for a folder beside the file
-	Socket, Queue string // "" for a socket beside the file, and for none
+	Data          string // "" for a directory next to the file
+	Socket, Queue string // "" for a socket next to the file, and for none
 }
 
-// role is what a node is in the cluster.
+// role describes a node's role in the cluster.
 type role struct {
-	Guest   bool // the CA's key is not here
+	Guest   bool // the node lacks the CA key
 	Witness bool
 }
 
 type member struct{ Name, Address string }
 
-// render writes a new file from a template.
+// render creates a file from the named template. It fails if the file exists.
 func render(path, name string, data any) error {
 	tmpl, err := template.ParseFS(templates, "*.tmpl")
 	if err != nil {
@@ -258,8 +255,7 @@ func render(path, name string, data any) error {
 	return errors.Join(tmpl.ExecuteTemplate(f, name, data), f.Close())
 }
 
-// smtpAddress is where a node takes mail: everywhere, but for a cluster on
-// loopback.
+// smtpAddress returns a node's SMTP address: all interfaces, unless the cluster runs on loopback.
 func (p Plan) smtpAddress(n Node) string {
 	if loopback(n.Host) {
 		return net.JoinHostPort(n.Host, strconv.Itoa(n.SMTP))
@@ -267,11 +263,13 @@ func (p Plan) smtpAddress(n Node) string {
 	return ":" + strconv.Itoa(n.SMTP)
 }
 
+// hostname returns the fully qualified name of node n.
 func (p Plan) hostname(n Node) string { return n.Name + "." + p.Domain }
 
-// Address is a node's address between nodes.
+// Address returns the host:port of the node's cluster port.
 func (n Node) Address() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Cluster)) }
 
+// isLoopback reports whether host is localhost or a loopback address.
 func loopback(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return host == "localhost" || (err == nil && a.IsLoopback())

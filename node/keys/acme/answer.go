@@ -22,16 +22,16 @@ import (
 )
 
 const (
-	// challengeLife is how long a challenge is answered, mostChallenges how many are at once.
+	// challengeLife is how long a challenge is served, and maxChallenges how many are kept.
 	challengeLife  = time.Hour
 	mostChallenges = 1000
-	// mostCallers is how many connections a port for challenges has at once, and callerBound
-	// how long each may take: anybody may come there.
+	// maxConnections limits the connections to a challenge port, and connectionTimeout their duration. The
+	// ports are public.
 	mostCallers = 100
 	callerBound = 10 * time.Second
 )
 
-// challenge is what a CA wants to see: a text at a path, or a certificate for a name.
+// challenge is the response that the CA expects: text at an HTTP path, or a certificate for a name.
 type challenge struct {
 	Path     string `json:"path,omitempty"`
 	Response string `json:"response,omitempty"`
@@ -44,13 +44,13 @@ type challenge struct {
 	until time.Time
 }
 
-// answers are the challenges that a node answers. Their methods are safe for concurrent use.
+// responder serves the pending challenges. It is safe for concurrent use.
 type answers struct {
 	mu  sync.Mutex // guards all
 	all []challenge
 }
 
-// add answers a challenge for some time.
+// add serves a challenge for challengeLife.
 func (a *answers) add(c challenge, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -59,7 +59,7 @@ func (a *answers) add(c challenge, now time.Time) {
 	a.all = a.all[max(0, len(a.all)-mostChallenges):]
 }
 
-// find is the newest challenge for which f holds.
+// find returns the newest challenge that matches f.
 func (a *answers) find(f func(*challenge) bool) (c challenge, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -71,7 +71,7 @@ func (a *answers) find(f func(*challenge) bool) (c challenge, ok bool) {
 	return c, false
 }
 
-// ServeHTTP answers http-01 (RFC 8555, section 8.3).
+// ServeHTTP serves http-01 challenges (RFC 8555, section 8.3).
 func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c, ok := a.find(func(c *challenge) bool { return c.Path != "" && c.Path == r.URL.Path })
 	if !ok {
@@ -79,10 +79,10 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	_, _ = io.WriteString(w, c.Response) // who has gone asks again
+	_, _ = io.WriteString(w, c.Response) // a disconnected client retries
 }
 
-// certificate answers tls-alpn-01 (RFC 8737).
+// certificate returns the certificate for a tls-alpn-01 challenge (RFC 8737).
 func (a *answers) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c, ok := a.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
 	if !ok {
@@ -92,8 +92,8 @@ func (a *answers) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 	return &tls.Certificate{Certificate: [][]byte{c.Certificate}, PrivateKey: key}, err
 }
 
-// serve answers at the node's ports until ctx ends. A port that cannot be opened is logged: mail
-// needs none.
+// serve serves the challenge ports until ctx ends. A port that cannot be opened is only logged, since mail
+// does not depend on it.
 func (a *answers) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
 	server := &http.Server{
 		Handler: a, ReadTimeout: callerBound, WriteTimeout: callerBound, IdleTimeout: callerBound, MaxHeaderBytes: 8 << 10,
@@ -101,7 +101,7 @@ func (a *answers) serve(ctx context.Context, at value.Challenges, log *slog.Logg
 	}
 	var serving sync.WaitGroup
 	if l := listen(at.HTTP, log); l != nil {
-		serving.Go(func() { _ = server.Serve(l) }) // it ends with Close
+		serving.Go(func() { _ = server.Serve(l) }) // ends with Close
 	}
 	l := listen(at.TLS, log)
 	if l != nil {
@@ -116,6 +116,7 @@ func (a *answers) serve(ctx context.Context, at value.Challenges, log *slog.Logg
 	serving.Wait()
 }
 
+// listen opens a challenge port. It returns nil if address is empty, or logs the error and returns nil.
 func listen(address string, log *slog.Logger) net.Listener {
 	if address == "" {
 		return nil
@@ -128,7 +129,8 @@ func listen(address string, log *slog.Logger) net.Listener {
 	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: mostCallers, Guard: clientlimit.Guard{Log: log}})
 }
 
-// shake does the handshake with all who come, which is all that they want.
+// serveHandshakes completes a TLS handshake with each connection and closes it, which is all that tls-alpn-01
+// needs.
 func shake(l net.Listener) {
 	var shaking sync.WaitGroup
 	defer shaking.Wait()
@@ -138,12 +140,12 @@ func shake(l net.Listener) {
 			return
 		}
 		if err != nil {
-			time.Sleep(100 * time.Millisecond) // too many open files, or the like
+			time.Sleep(100 * time.Millisecond) // for example, out of file descriptors
 			continue
 		}
 		shaking.Go(func() {
 			_ = c.SetDeadline(time.Now().Add(callerBound))
-			_ = c.(*tls.Conn).Handshake() // strangers may fail
+			_ = c.(*tls.Conn).Handshake() // failures of arbitrary clients are expected
 			_ = c.Close()
 		})
 	}

@@ -1,9 +1,9 @@
-// Package acme has a CA sign certificates for the listeners (RFC 8555), one for all nodes.
+// Package acme obtains listener certificates from an ACME CA (RFC 8555) and shares them among all nodes.
 //
-// The leader of the control group orders and renews them. Every node answers the CA's
-// challenges, so that it does not matter to which of them a name leads. What the CA signs is
-// kept with its key by the cluster, as an item of its map, and each node has a copy on its disk.
-// Until there is a certificate, or when its renewal fails, mail goes on with what there is.
+// The leader of the control group orders and renews them. Every node serves the challenges, so a name may
+// point to any of them. Certificates and keys are stored as items of the cluster map, with a copy on each
+// node's disk. Until one is issued, or if renewal fails, mail continues with the existing or a self-signed
+// certificate.
 package acme
 
 import (
@@ -37,61 +37,59 @@ import (
 )
 
 const (
-	// What the cluster keeps: the key of the account, and certificates by their names.
+	// Item names of the account key and, as a prefix, of the certificates.
 	accountItem     = "acme/account"
 	certificateItem = "acme/certificate/"
-	// methodAnswer has a member answer a challenge.
+	// methodAnswer is the RPC that gives a member a challenge to serve.
 	methodAnswer = "acme.answer"
-	// lookEvery is how often certificates are looked at. After a failure an order is repeated
-	// after firstPause, and each time after twice as long, up to longestPause: CAs refuse who
-	// asks too often.
+	// checkInterval is how often certificates are checked. Failed orders back off exponentially from
+	// firstPause to longestPause, because CAs enforce rate limits.
 	lookEvery    = time.Minute
 	firstPause   = 2 * time.Minute
 	longestPause = 12 * time.Hour
-	// tellBound is how long a member may take to learn of a challenge.
+	// publishTimeout limits sending a challenge to the members.
 	tellBound = 5 * time.Second
 )
 
-// Options say what a keeper works with; every field is needed.
+// Options configures a Keeper. All fields are required.
 type Options struct {
 	Node *cluster.Node
 	// Data is the data directory.
 	Data string
-	// Listen is where this node answers the CA.
+	// Listen holds this node's challenge ports.
 	Listen value.Challenges
 	Log    *slog.Logger
 	// Orders counts orders, by result.
 	Orders metric.Int64Counter
 }
 
-// Keeper has the certificates. Its methods are safe for concurrent use.
+// Keeper manages the ACME certificates. It is safe for concurrent use.
 type Keeper struct {
 	o       Options
 	answers answers
-	stir    chan struct{} // sent to when there is something to look at
+	stir    chan struct{} // wakes Run after a configuration change
 
 	mu     sync.Mutex // guards the rest
 	wanted *config.ACME
 	held   map[string]*held // by name
-	early  error            // why nothing can be ordered yet
+	early  error            // why the cluster cannot store certificates yet
 }
 
-// held is a certificate, or what is shown until it is there.
+// certState holds a certificate, or its temporary substitute, and the state of its orders.
 type held struct {
 	pair *tls.Certificate
-	// number is that of the item that it is from, and names are those it was ordered for.
+	// number is the item that it came from, and names the names that it was ordered for.
 	number uint64
 	names  string
-	// failed is why the last order failed here, tries how many have, and next when another may
-	// be placed. Before barred the CA at this address wants to hear nothing of it, also if the
-	// configuration changes.
+	// failed is the last order error on this node, tries the number of failures, and next the earliest retry.
+	// The CA at barredBy forbids retries before barred, even after a configuration change.
 	failed       error
 	tries        int
 	next, barred time.Time
 	barredBy     string
 }
 
-// New makes a keeper of what a configuration wants; nil: nothing.
+// New returns a Keeper for the certificates in wanted, which may be nil.
 func New(o Options, wanted *config.ACME) (*Keeper, error) {
 	k := &Keeper{o: o, stir: make(chan struct{}, 1), held: map[string]*held{}}
 	o.Node.Handle(methodAnswer, jsoncall.Handler(func(_ context.Context, c challenge) (struct{}, error) {
@@ -101,7 +99,7 @@ func New(o Options, wanted *config.ACME) (*Keeper, error) {
 	return k, k.Want(wanted)
 }
 
-// Want changes what certificates there are to be.
+// Want replaces the set of certificates to maintain.
 func (k *Keeper) Want(wanted *config.ACME) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -130,7 +128,7 @@ func (k *Keeper) Want(wanted *config.ACME) error {
 	return nil
 }
 
-// begin is what is shown at first: the copy on disk, or a certificate that nobody has signed.
+// initialState returns the copy on disk, or else a self-signed certificate.
 func (k *Keeper) begin(x value.Issued) (*held, error) {
 	text, err := os.ReadFile(k.copyOf(x.Name))
 	if err == nil {
@@ -146,12 +144,12 @@ func (k *Keeper) begin(x value.Issued) (*held, error) {
 	return &held{pair: pair}, err
 }
 
-// copyOf is the file on disk with a certificate and its key.
+// localPath returns the path of the local copy of a certificate and its key.
 func (k *Keeper) copyOf(name string) string {
 	return filepath.Join(k.o.Data, "acme", fmt.Sprintf("%x.pem", name))
 }
 
-// unsigned is a certificate that nobody has signed. Most mail servers take any.
+// selfSigned returns a temporary self-signed certificate. Most mail servers accept one.
 func unsigned(names []string, now time.Time) (*tls.Certificate, error) {
 	key, err := authority.NewKey()
 	if err != nil {
@@ -160,7 +158,7 @@ func unsigned(names []string, now time.Time) (*tls.Certificate, error) {
 	return authority.Unsigned(key, names, now)
 }
 
-// Get is the certificate of a name, nil where none is wanted.
+// Get returns the certificate with the given configured name, or nil.
 func (k *Keeper) Get(name string) *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -170,7 +168,7 @@ func (k *Keeper) Get(name string) *tls.Certificate {
 	return nil
 }
 
-// For is the first certificate for a host; nil where there is none.
+// For returns the first certificate that is valid for host, or nil.
 func (k *Keeper) For(host string) *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -185,7 +183,7 @@ func (k *Keeper) For(host string) *tls.Certificate {
 	return nil
 }
 
-// List tells how long the certificates last, and what is wrong.
+// List returns the expiry time and any error of each certificate.
 func (k *Keeper) List() (all []api.Certificate) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -208,8 +206,8 @@ func (k *Keeper) List() (all []api.Certificate) {
 	return all
 }
 
-// Run answers the CA, learns of certificates, and orders them while this node leads the control
-// group, until ctx ends.
+// Run serves challenges and fetches new certificates until ctx ends. While this node leads the control group,
+// it also places orders.
 func (k *Keeper) Run(ctx context.Context) error {
 	var answering sync.WaitGroup
 	answering.Go(func() { k.answers.serve(ctx, k.o.Listen, k.o.Log) })
@@ -234,8 +232,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// look takes over what others have ordered, and orders what is due. Nothing is while the cluster
-// cannot keep it: the map changes when it can.
+// reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
+// while the cluster cannot store them; the map changes once it can.
 func (k *Keeper) look(ctx context.Context, wanted *config.ACME) {
 	if !k.mayOrder(k.o.Node.Map()) {
 		return
@@ -251,8 +249,8 @@ func (k *Keeper) look(ctx context.Context, wanted *config.ACME) {
 	}
 }
 
-// mayOrder reports whether the cluster can keep what the CA signs. That it cannot yet is no failure
-// of an order, which would make the first one late.
+// mayOrder reports whether the cluster can store certificates yet. If not, that must not count as a failed
+// order, whose backoff would delay the first one.
 func (k *Keeper) mayOrder(m control.Map) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -260,7 +258,7 @@ func (k *Keeper) mayOrder(m control.Map) bool {
 	return k.early == nil
 }
 
-// learn takes a certificate from the cluster, if it has another than this node.
+// fetchFromCluster installs the cluster's certificate and saves a local copy, if it differs from this node's.
 func (k *Keeper) learn(ctx context.Context, name string) error {
 	x := k.o.Node.Map().Newest(certificateItem + name)
 	k.mu.Lock()
@@ -286,8 +284,8 @@ func (k *Keeper) learn(ctx context.Context, name string) error {
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.Replace(path, text))
 }
 
-// due reports whether a certificate is to be ordered: there is none, it is for other names, or
-// it has a third of its life left, as CAs advise.
+// orderDue reports whether a certificate is missing, has other names, or has less than a third of its lifetime
+// left, as CAs advise. It is false during a backoff.
 func (k *Keeper) due(x value.Issued, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -299,12 +297,12 @@ func (k *Keeper) due(x value.Issued, now time.Time) bool {
 	return h.number == 0 || h.names != label(x) || leaf.NotAfter.Sub(now) < leaf.NotAfter.Sub(leaf.NotBefore)/3
 }
 
-// label are the names of a certificate, in order.
+// namesLabel returns the sorted names of a certificate, as its item label.
 func label(x value.Issued) string {
 	return strings.Join(slices.Sorted(slices.Values(x.Names)), " ")
 }
 
-// order has the CA sign, and the cluster keep what it has signed.
+// order runs one order, and schedules a retry if it fails.
 func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued) {
 	k.mu.Lock()
 	tries := k.held[x.Name].tries
@@ -321,7 +319,7 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	}
 	k.o.Orders.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 	if err == nil {
-		return // learn takes it
+		return // fetchFromCluster installs it
 	}
 	now := time.Now()
 	k.mu.Lock()
@@ -334,8 +332,8 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", x.Name, "after", pause.String(), "error", err)
 }
 
-// pauseOf is how long nothing is ordered after so many failures: not before the CA wants to be asked,
-// and otherwise often enough for a certificate that has so long to live.
+// retryPause returns the backoff after tries failures. It is shortened for a certificate that expires in left,
+// but never below the CA's requested delay, later.
 func pauseOf(tries int, left, later time.Duration) time.Duration {
 	pause := min(firstPause<<min(tries, 10), longestPause)
 	if left > 0 {
@@ -344,6 +342,8 @@ func pauseOf(tries int, left, later time.Duration) time.Duration {
 	return max(pause, later)
 }
 
+// tryOrder obtains a certificate and stores it in the cluster. It alternates between the available challenge
+// types on retries.
 func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issued, tries int) error {
 	key, err := k.account(ctx)
 	if err != nil {
@@ -373,7 +373,7 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 	return k.o.Node.Keep(ctx, item, text, k.o.Node.Map().Newest(name).Number, 1)
 }
 
-// publish has all members that answer know a challenge.
+// publishChallenge makes all live members serve a challenge.
 func (k *Keeper) publish(ctx context.Context, c challenge) error {
 	ctx, cancel := context.WithTimeout(ctx, tellBound)
 	defer cancel()
@@ -392,7 +392,7 @@ func (k *Keeper) publish(ctx context.Context, c challenge) error {
 	return ctx.Err()
 }
 
-// account is the key of the cluster's account at the CA; the first order draws one.
+// accountKey returns the cluster's ACME account key, generating and storing it on first use.
 func (k *Keeper) account(ctx context.Context) (*ecdsa.PrivateKey, error) {
 	x := k.o.Node.Map().Newest(accountItem)
 	if x.Number == 0 {

@@ -12,21 +12,20 @@ import (
 )
 
 const (
-	// worthWaiting is the longest that an order waits because the CA says so (RFC 8555, section
-	// 6.6): if it is to come again later than that it has failed, and is repeated then.
+	// maxInlineWait is the longest Retry-After (RFC 8555, section 6.6) that an order waits for. With a longer
+	// one it fails and is retried then.
 	worthWaiting = 30 * time.Second
-	// mostAnswers is how many failures in a row an order takes from a CA that does not say when
-	// to come again.
+	// maxFailures is the number of consecutive failed requests that an order retries.
 	mostAnswers = 4
-	// mostNonces is how often in a row a request is repeated, after noncePause, because the CA does not
-	// take its nonce (RFC 8555, section 6.5). That is no failure of the CA, and any request may meet it.
+	// maxNonceRetries limits the retries, after noncePause, of a request with a rejected nonce (RFC 8555,
+	// section 6.5). That can happen to any request and is not a CA failure.
 	mostNonces = 20
 	noncePause = 100 * time.Millisecond
-	// mostLater bounds what a CA may ask for: its limits last a week at most.
+	// maxRetryAfter caps Retry-After. CA rate limits last at most a week.
 	mostLater = 7 * 24 * time.Hour
 )
 
-// laterError says that an order goes on too late to wait for it.
+// retryLaterError means that the CA requested a delay longer than maxInlineWait.
 type laterError struct{ after time.Duration }
 
 // Error implements error.
@@ -34,7 +33,7 @@ func (e laterError) Error() string {
 	return "the ACME server asked to retry after " + e.after.Round(time.Second).String()
 }
 
-// retryAfter is when a CA says to come again; 0 where it does not.
+// retryAfter returns the delay in a Retry-After header, or 0.
 func retryAfter(h http.Header, now time.Time) time.Duration {
 	text := strings.TrimSpace(h.Get("Retry-After"))
 	after := time.Duration(0)
@@ -46,12 +45,12 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	return min(max(after, 0), mostLater)
 }
 
-// backoff is acme.Client.RetryBackoff: how long an order waits after the n-th failure in a row, and
-// 0 where it ends.
+// backoff implements acme.Client.RetryBackoff. It returns the delay after the nth consecutive failure, or 0 to
+// give up.
 func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	after := retryAfter(r.Header, time.Now())
 	switch {
-	case r.StatusCode == http.StatusBadRequest && n <= mostNonces: // the client repeats no other request that gets 400
+	case r.StatusCode == http.StatusBadRequest && n <= mostNonces: // the client retries a 400 only for a bad nonce
 		return noncePause
 	case after > worthWaiting || n > mostAnswers || r.StatusCode == http.StatusTooManyRequests && after == 0:
 		return 0
@@ -61,8 +60,8 @@ func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	return time.Second << min(n-1, 3)
 }
 
-// impatient is a transport on which no answer has an order sleep for hours: the client would wait
-// as long as the CA says for an authorization, or for a certificate.
+// boundedWaitTransport turns a successful response with a long Retry-After into an error. The client would
+// otherwise sleep for as long as the CA says while it polls.
 type impatient struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
@@ -78,7 +77,7 @@ func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
 	return answer, nil
 }
 
-// later is how long a CA says to wait before the next order, after one that has failed.
+// requestedDelay returns the delay that the CA requested in a failed order's error, or 0.
 func later(err error, now time.Time) time.Duration {
 	var pending laterError
 	var refused *acme.Error
@@ -91,7 +90,7 @@ func later(err error, now time.Time) time.Duration {
 	return 0
 }
 
-// withRetryTime adds to an error when the CA wants to be asked again.
+// withRetryTime adds the CA's requested delay to err.
 func withRetryTime(err error, now time.Time) error {
 	if after := later(err, now); after > 0 && !errors.As(err, new(laterError)) {
 		return fmt.Errorf("%w; %w", err, laterError{after})

@@ -22,28 +22,28 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// The kinds of challenge that are answered.
+// Supported challenge types.
 const (
 	http01 = "http-01"
 	alpn01 = "tls-alpn-01"
 )
 
-// orderBound is how long one order may take, askBound one answer of the CA.
+// orderTimeout limits one order, and requestTimeout one request to the CA.
 const (
 	orderBound = 5 * time.Minute
 	askBound   = 30 * time.Second
 )
 
-// order is one for a certificate.
+// order is one ACME order.
 type order struct {
 	client *acme.Client
-	// kind is the challenge that is asked for.
+	// kind is the challenge type to use.
 	kind string
-	// show has all nodes answer a challenge.
+	// publish makes all nodes serve a challenge.
 	show func(context.Context, challenge) error
 }
 
-// newClient makes a client of the CA, whose account has the key.
+// newClient returns an ACME client for the account with the given key.
 func newClient(a *config.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if a.CA != "" {
@@ -59,7 +59,7 @@ func newClient(a *config.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
 	}, nil
 }
 
-// register makes the account, unless the CA has it.
+// register creates the ACME account unless it exists.
 func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 	account := &acme.Account{}
 	if a.Contact != "" {
@@ -83,7 +83,8 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 	return nil
 }
 
-// certificate has the CA sign one for the names, with a new key; PEM, the key first.
+// obtainCertificate orders a certificate for names with a new key. It returns the key and then the chain, in
+// PEM.
 func (o *order) certificate(ctx context.Context, names []string) ([]byte, error) {
 	placed, err := o.client.AuthorizeOrder(ctx, acme.DomainIDs(names...))
 	if err != nil {
@@ -117,7 +118,7 @@ func (o *order) certificate(ctx context.Context, names []string) ([]byte, error)
 	return text, err
 }
 
-// prove shows the CA that a name leads here.
+// authorize completes the challenge of the authorization at url, unless it is already valid.
 func (o *order) prove(ctx context.Context, url string) error {
 	z, err := o.client.GetAuthorization(ctx, url)
 	if err != nil {
@@ -147,7 +148,7 @@ func (o *order) prove(ctx context.Context, url string) error {
 	return nil
 }
 
-// challengeFor is what the CA wants to see of a name.
+// challengeFor returns the challenge response for a name and token.
 func (o *order) challengeFor(name, token string) (c challenge, err error) {
 	if o.kind == http01 {
 		c.Path = o.client.HTTP01ChallengePath(token)

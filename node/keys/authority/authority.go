@@ -1,5 +1,5 @@
-// Package authority is the cluster's certificate authority: it signs the
-// certificates by which nodes and administrators know each other.
+// Package authority is the cluster's certificate authority. It signs the certificates that authenticate nodes
+// and administrators. An Authority is immutable.
 package authority
 
 import (
@@ -24,24 +24,22 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// How long certificates live. The CA outlives what it signs; a node's expiry
-// is a metric and a warning 30 days ahead.
+// Certificate lifetimes. A node's expiry is exported as a metric and causes a warning 30 days ahead.
 const (
 	authorityLife   = 20 * 365 * 24 * time.Hour
 	certificateLife = 5 * 365 * 24 * time.Hour
 )
 
-// Administrator is the name in the certificate that init writes for the admin port.
-// No node may have it.
+// Administrator is the name in the admin certificate that init writes. No node may use it.
 const Administrator = control.FirstAdministrator
 
-// Authority can sign.
+// Authority is a CA certificate with its private key.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
 }
 
-// New draws a new authority, valid from an hour before now.
+// New generates a CA that is valid from an hour before now.
 func New(now time.Time) (*Authority, error) {
 	key, err := NewKey()
 	if err != nil {
@@ -50,7 +48,7 @@ func New(now time.Time) (*Authority, error) {
 	t := &x509.Certificate{
 		SerialNumber:          serial(),
 		Subject:               pkix.Name{CommonName: "quorumta cluster CA"},
-		NotBefore:             now.Add(-control.Backdating), // the other nodes' clocks may be behind
+		NotBefore:             now.Add(-control.Backdating), // other nodes' clocks may be behind
 		NotAfter:              now.Add(authorityLife),
 		IsCA:                  true,
 		MaxPathLenZero:        true,
@@ -68,7 +66,7 @@ func New(now time.Time) (*Authority, error) {
 	return &Authority{cert: cert, key: key}, nil
 }
 
-// Load reads the authority's certificate and key.
+// Load reads a CA certificate and key from files.
 func Load(certFile, keyFile string) (*Authority, error) {
 	pair, err := textfile.KeyPair(certFile, keyFile)
 	if err != nil {
@@ -81,7 +79,7 @@ func Load(certFile, keyFile string) (*Authority, error) {
 	return a, nil
 }
 
-// Parse reads the authority's certificate and key from PEM.
+// Parse parses a CA certificate and key in PEM.
 func Parse(cert, key []byte) (*Authority, error) {
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
@@ -90,6 +88,7 @@ func Parse(cert, key []byte) (*Authority, error) {
 	return of(pair)
 }
 
+// fromKeyPair returns the Authority for pair, which must be a CA certificate.
 func of(pair tls.Certificate) (*Authority, error) {
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
@@ -98,19 +97,19 @@ func of(pair tls.Certificate) (*Authority, error) {
 	return &Authority{cert: pair.Leaf, key: key}, nil
 }
 
-// PEM is the authority's certificate.
+// PEM returns the CA certificate in PEM.
 func (a *Authority) PEM() []byte { return encode("CERTIFICATE", a.cert.Raw) }
 
-// DER is the authority's certificate.
+// DER returns the CA certificate in DER.
 func (a *Authority) DER() []byte { return a.cert.Raw }
 
-// KeyPEM is the authority's key: whoever has it can make members.
+// KeyPEM returns the CA key in PEM. Anyone who has it can create members.
 func (a *Authority) KeyPEM() ([]byte, error) { return KeyPEM(a.key) }
 
-// Fingerprint is the SHA-256 of the authority's certificate.
+// Fingerprint returns the SHA-256 of the CA certificate.
 func (a *Authority) Fingerprint() [32]byte { return sha256.Sum256(a.cert.Raw) }
 
-// ReadCertificate is the first certificate in a PEM file, DER.
+// ReadCertificate returns the first certificate in a PEM file, as DER.
 func ReadCertificate(certFile string) ([]byte, error) {
 	text, err := textfile.ReadPEM(certFile)
 	if err != nil {
@@ -123,8 +122,7 @@ func ReadCertificate(certFile string) ([]byte, error) {
 	return block.Bytes, nil
 }
 
-// Sign makes a certificate, in PEM, of the public key: as server and as
-// client, valid for the hosts (names or addresses).
+// Sign issues a server and client certificate for key, valid for hosts (names or addresses), in PEM.
 func (a *Authority) Sign(key crypto.PublicKey, who control.Certificate, hosts []string, now time.Time) ([]byte, error) {
 	t := &x509.Certificate{
 		SerialNumber: serial(),
@@ -144,8 +142,7 @@ func (a *Authority) Sign(key crypto.PublicKey, who control.Certificate, hosts []
 	return a.sign(t, key)
 }
 
-// SignPerson makes a certificate, in PEM, by which an administrator comes in until it
-// expires. It is nobody's as a server.
+// SignPerson issues a client-only certificate for an administrator, in PEM.
 func (a *Authority) SignPerson(key crypto.PublicKey, name string, now, expires time.Time) ([]byte, error) {
 	return a.sign(&x509.Certificate{
 		SerialNumber: serial(),
@@ -157,6 +154,7 @@ func (a *Authority) SignPerson(key crypto.PublicKey, name string, now, expires t
 	}, key)
 }
 
+// sign issues a certificate from the template t, in PEM.
 func (a *Authority) sign(t *x509.Certificate, key crypto.PublicKey) ([]byte, error) {
 	der, err := x509.CreateCertificate(rand.Reader, t, a.cert, key, a.key)
 	if err != nil {
@@ -165,7 +163,7 @@ func (a *Authority) sign(t *x509.Certificate, key crypto.PublicKey) ([]byte, err
 	return encode("CERTIFICATE", der), nil
 }
 
-// Issue draws a key and writes NAME.pem and NAME.key into the folder.
+// Issue generates a key and certificate, and writes them to dir as NAME.key and NAME.pem.
 func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, now time.Time) error {
 	name := who.Name
 	key, err := NewKey()
@@ -182,8 +180,7 @@ func (a *Authority) Issue(dir string, who control.Certificate, hosts []string, n
 	return WriteKey(filepath.Join(dir, name+".key"), key)
 }
 
-// Save writes ca.pem and ca.key into the folder. Whoever has the key can make
-// members.
+// Save writes ca.pem and ca.key to dir. Anyone who has the key can create members.
 func (a *Authority) Save(dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, "ca.pem"), a.PEM(), 0o644); err != nil {
 		return fmt.Errorf("write the CA: %w", err)
@@ -191,7 +188,7 @@ func (a *Authority) Save(dir string) error {
 	return WriteKey(filepath.Join(dir, "ca.key"), a.key)
 }
 
-// NewKey draws a key.
+// NewKey generates an ECDSA P-256 key.
 func NewKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -200,8 +197,7 @@ func NewKey() (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-// WriteKey writes a private key that its owner alone may read. It overwrites
-// nothing.
+// WriteKey writes a private key with mode 0600. It fails if the file exists.
 func WriteKey(path string, key crypto.Signer) error {
 	text, err := KeyPEM(key)
 	if err != nil {
@@ -215,7 +211,7 @@ func WriteKey(path string, key crypto.Signer) error {
 	return errors.Join(err, f.Close())
 }
 
-// KeyPEM is a private key in PEM.
+// KeyPEM encodes a private key as PKCS #8 in PEM.
 func KeyPEM(key crypto.Signer) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -224,11 +220,12 @@ func KeyPEM(key crypto.Signer) ([]byte, error) {
 	return encode("PRIVATE KEY", der), nil
 }
 
+// encodePEM returns der as a PEM block of the given kind.
 func encode(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-// serial is 127 random bits.
+// randomSerial returns a random 127-bit serial number.
 func serial() *big.Int {
 	b := make([]byte, 16)
 	_, _ = rand.Read(b) // never fails (crypto/rand since Go 1.24)
@@ -236,8 +233,8 @@ func serial() *big.Int {
 	return new(big.Int).SetBytes(b)
 }
 
-// Unsigned is a certificate for names that nobody but its own key has signed, good for 90 days:
-// for listeners that wait for a better one.
+// Unsigned returns a self-signed certificate for names, valid for 90 days. Listeners use it until a CA has
+// issued one.
 func Unsigned(key *ecdsa.PrivateKey, names []string, now time.Time) (*tls.Certificate, error) {
 	t := &x509.Certificate{
 		SerialNumber: serial(), Subject: pkix.Name{CommonName: names[0]}, DNSNames: names,

@@ -1,5 +1,5 @@
-// Package certificate has what a node shows: the certificate by which the others know it, and
-// those that mail clients see.
+// Package certificate loads the certificates that a node presents to other nodes and to mail clients, and
+// reloads them when their files change. Its types are safe for concurrent use once set up.
 package certificate
 
 import (
@@ -13,14 +13,13 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// Certificate is a key pair that is read again when its files have changed: a
-// renewed certificate needs no restart.
+// Certificate is a key pair that is reloaded when its files change, so renewal needs no restart.
 type Certificate struct {
 	certFile, keyFile string
 	log               *slog.Logger
-	// Instead says what counts in the place of the files' pair; nil: that itself.
+	// Instead, if not nil, may substitute another pair for the one in the files.
 	Instead func(*tls.Certificate) *tls.Certificate
-	// issued is the pair of a certificate that has no files; nil: it has some.
+	// issued supplies the pair of a certificate that has no files.
 	issued func() *tls.Certificate
 
 	mu      sync.Mutex // guards all below
@@ -29,10 +28,10 @@ type Certificate struct {
 	checked time.Time
 }
 
-// recheck is how often the files are looked at.
+// recheck is the minimum interval between checks of the files.
 const recheck = 10 * time.Second
 
-// New reads a certificate and its key.
+// New loads a certificate and its key.
 func New(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log}
 	stamp, err := c.stat()
@@ -42,7 +41,7 @@ func New(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	return c, c.loadLocked(stamp)
 }
 
-// Get returns the pair that counts.
+// Get returns the current key pair.
 func (c *Certificate) Get() *tls.Certificate {
 	if c.issued != nil {
 		return c.issued()
@@ -53,7 +52,7 @@ func (c *Certificate) Get() *tls.Certificate {
 	return c.read()
 }
 
-// Fresh is Get by the files as they are at this moment.
+// Fresh is like Get, but checks the files immediately.
 func (c *Certificate) Fresh() *tls.Certificate {
 	c.mu.Lock()
 	c.checked = time.Time{}
@@ -61,7 +60,7 @@ func (c *Certificate) Fresh() *tls.Certificate {
 	return c.Get()
 }
 
-// read returns the pair as the files have it, or the last good one.
+// loadIfChanged returns the pair from the files, or the last good one if reloading fails.
 func (c *Certificate) read() *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -83,6 +82,7 @@ func (c *Certificate) read() *tls.Certificate {
 	return c.pair
 }
 
+// modTimes returns the modification times of the certificate and key files.
 func (c *Certificate) stat() (stamp [2]time.Time, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
 		info, err := os.Stat(name)
@@ -94,6 +94,7 @@ func (c *Certificate) stat() (stamp [2]time.Time, err error) {
 	return stamp, nil
 }
 
+// loadLocked loads the pair and records stamp as its modification times.
 func (c *Certificate) loadLocked(stamp [2]time.Time) error {
 	pair, err := textfile.KeyPair(c.certFile, c.keyFile)
 	if err != nil {
@@ -103,10 +104,10 @@ func (c *Certificate) loadLocked(stamp [2]time.Time) error {
 	return nil
 }
 
-// Expires is when the certificate ends.
+// Expires returns the expiry time of the current certificate.
 func (c *Certificate) Expires() time.Time { return c.Get().Leaf.NotAfter }
 
-// server serves the certificate to whoever asks.
+// serverConfig returns a TLS server configuration that presents the current certificate.
 func (c *Certificate) server() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -116,8 +117,8 @@ func (c *Certificate) server() *tls.Config {
 	}
 }
 
-// Mutual is for both sides of a connection inside the cluster: each shows a
-// certificate of the cluster's CA.
+// Mutual returns the TLS configuration for both sides of a cluster connection. Each side must present a
+// certificate from the CA in caFile.
 func (c *Certificate) Mutual(caFile string) (*tls.Config, error) {
 	pool, err := textfile.Roots(caFile)
 	if err != nil {

@@ -12,20 +12,18 @@ import (
 	"quorumta/node/keys/acme"
 )
 
-// Listeners are all that the listeners may show.
+// Listeners holds all certificates that listeners may present.
 type Listeners struct {
 	all []*Certificate
-	// issued are those that a CA on the internet signs; nil: none are.
+	// issued manages the ACME certificates. It may be nil.
 	issued *acme.Keeper
-	// named are those of the configuration's certificates; "" is that of tls.
+	// named maps configured names to certificates. "" is the one in the tls section.
 	named map[string]*Certificate
-	// clients have signed the certificates that make clients known; nil: none is asked
-	// for.
+	// clients holds the CAs for client certificates. If it is nil, none are requested.
 	clients *signers
 }
 
-// ForListeners reads those of a configuration; issued has the ones that a CA on the internet signs,
-// nil: none.
+// ForListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
 func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c Listeners, err error) {
 	c.named = map[string]*Certificate{}
 	list := f.Certificates
@@ -51,8 +49,8 @@ func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c List
 	return c, err
 }
 
-// Listener is what one shows and accepts. Clients are asked for a certificate, and none is
-// turned away for what it shows.
+// Listener returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
+// requested, but never causes a rejection.
 func (c Listeners) Listener(l *config.Listener) *tls.Config {
 	shown := c.Server(l.Certificate)
 	if shown == nil {
@@ -66,7 +64,7 @@ func (c Listeners) Listener(l *config.Listener) *tls.Config {
 	return shown
 }
 
-// Clients are those who vouch for clients' certificates at this moment; nil: nobody is asked for one.
+// Clients returns the current CAs for client certificates, or nil if none are configured.
 func (c Listeners) Clients() *x509.CertPool {
 	if c.clients == nil {
 		return nil
@@ -74,10 +72,9 @@ func (c Listeners) Clients() *x509.CertPool {
 	return c.clients.now()
 }
 
-// Server is what a listener shows: its own certificate, but to who asks for a
-// name that this one has not, the first that has (SNI). Mail servers ask for
-// the name in an MX record; most verify nothing, and many ask for nothing. It is
-// nil where there is no certificate.
+// Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
+// requests a name (SNI) that this certificate lacks, it gets the first one that has it. Mail servers request
+// the MX host name, if any, and most verify nothing.
 func (c Listeners) Server(name string) *tls.Config {
 	own := c.named[name]
 	if own == nil {
@@ -104,7 +101,7 @@ func (c Listeners) Server(name string) *tls.Config {
 	return config
 }
 
-// List tells how long they last, by their files or names.
+// List returns the expiry time of each certificate, by file or configured name.
 func (c Listeners) List() (all []api.Certificate) {
 	for _, one := range c.all {
 		all = append(all, api.Certificate{Name: filepath.Base(one.certFile), Expires: api.Time{Time: one.Expires()}})

@@ -10,8 +10,8 @@ import (
 	"quorumta/internal/system/textfile"
 )
 
-// signers are the certificates of those who sign clients'. Their file is read again when it has
-// changed, so that whoever is taken out vouches for nobody any more.
+// clientCAs holds the CAs for client certificates. The file is reloaded when it changes, so removing a CA
+// takes effect without a restart.
 type signers struct {
 	file string
 	log  *slog.Logger
@@ -22,6 +22,7 @@ type signers struct {
 	checked time.Time
 }
 
+// newClientCAs loads the CAs in file.
 func newSigners(file string, log *slog.Logger) (*signers, error) {
 	s := &signers{file: file, log: log, checked: time.Now()}
 	if info, err := os.Stat(file); err == nil {
@@ -32,7 +33,7 @@ func newSigners(file string, log *slog.Logger) (*signers, error) {
 	return s, err
 }
 
-// now are those that count.
+// current returns the CA pool, reloading the file if it has changed.
 func (s *signers) now() *x509.CertPool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package durable writes small files that outlive a loss of power as soon as the
-// call has returned.
+// Package durable performs atomic file replacement and creation for small files, which survive a power loss
+// once the call has returned. Callers must serialize writes to the same path.
 package durable
 
 import (
@@ -8,14 +8,12 @@ import (
 	"path/filepath"
 )
 
-// Create writes a new file that its owner alone may read; fs.ErrExist where one
-// is there.
+// Create writes a new file with mode 0600. It fails with fs.ErrExist if the file exists.
 func Create(path string, text []byte) error {
 	return write(path, os.O_EXCL, text)
 }
 
-// Replace writes a file that its owner alone may read. What was there before is
-// there until all of the new one is.
+// Replace atomically replaces or creates a file, with mode 0600.
 func Replace(path string, text []byte) error {
 	if err := write(path+".new", os.O_TRUNC, text); err != nil {
 		return err
@@ -26,8 +24,7 @@ func Replace(path string, text []byte) error {
 	return Names(filepath.Dir(path))
 }
 
-// Names makes the names in a folder durable: those that files were given, and
-// those that went.
+// Names syncs a directory, which makes creations, renames and removals in it durable.
 func Names(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -36,6 +33,7 @@ func Names(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// writeSynced writes a file, opened with the additional flag, and syncs it and its directory.
 func write(path string, flag int, text []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {

@@ -12,27 +12,27 @@ import (
 	"quorumta/cluster/wire"
 )
 
-// Applicant is the newcomer's side.
+// Applicant is the joining node's side of the protocol.
 type Applicant struct {
-	// Member is who wants to join; without a host, Address gets the one by
-	// which this machine reaches the cluster.
+	// Member describes the joining node. If its Address has no host, the local address that reaches the
+	// cluster is used.
 	Member Member
-	// Key is the newcomer's own.
+	// Key is the node's private key.
 	Key crypto.Signer
-	// CA is the SHA-256 of the certificate of the cluster's CA.
+	// CA is the SHA-256 of the cluster's CA certificate.
 	CA [sha256.Size]byte
-	// Secret is a token's, Certificate (DER) that of an earlier life: one of
-	// them is there.
+	// Secret comes from a join token, and Certificate (DER) from an earlier incarnation. One of them must be
+	// set.
 	Secret      []byte
 	Certificate []byte
-	// Renew asks for a certificate of this life in the place of that one.
+	// Renew requests a certificate for the new incarnation.
 	Renew bool
 }
 
-// network is how the applicant reaches the cluster.
+// network is the dial-only wire.Network of an applicant.
 type network struct{ net.Dialer }
 
-// Listen implements wire.Network: an applicant does not.
+// Listen implements wire.Network. It always fails.
 func (network) Listen(string) (net.Listener, error) { return nil, errors.ErrUnsupported }
 
 // Dial implements wire.Network.
@@ -40,8 +40,8 @@ func (n network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return n.DialContext(ctx, "tcp", address)
 }
 
-// Apply asks the member at host:port to let the applicant in. What the cluster
-// refuses is a *wire.JoinError, whose text says what to do.
+// Apply asks the member at address to admit the applicant. A rejection is a *wire.JoinError, whose text says
+// what to do.
 func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) {
 	if err := a.locate(ctx, address); err != nil {
 		return nil, err
@@ -65,14 +65,15 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 	return &answer, nil
 }
 
-// locate completes the applicant's address.
+// completeAddress fills in a missing host in the applicant's address, and rejects an address equal to the
+// member's.
 func (a *Applicant) locate(ctx context.Context, cluster string) error {
 	host, port, err := net.SplitHostPort(a.Member.Address)
 	if err != nil {
 		return fmt.Errorf("this node's address: %w", err)
 	}
 	if host == "" {
-		// Sends nothing: the kernel only looks up its way to there.
+		// Dialing UDP sends nothing; it only selects the local address.
 		way, err := new(net.Dialer).DialContext(ctx, "udp", cluster)
 		if err != nil {
 			return fmt.Errorf("find the cluster at %s: %w", cluster, err)

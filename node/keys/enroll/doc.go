@@ -1,10 +1,8 @@
-// Package enroll makes a machine a member of a running cluster.
+// Package enroll implements the protocol by which a node joins a running cluster.
 //
-// The newcomer draws a key and an incarnation and sends one Request to the
-// cluster port of any member, which answers with one Answer (package
-// cluster/wire carries both). What proves the newcomer is either a token, good
-// once, that an operator drew on a member, or the certificate that it had in an
-// earlier life. The member is known by the cluster's CA: from the token, which
-// holds the SHA-256 of the CA's certificate, or from the newcomer's own files.
-// Nothing is said before the member has shown a certificate of that CA.
+// The joining node generates a key and an incarnation, and sends one Request to the cluster port of any
+// member, which returns one Answer (package cluster/wire carries both). The node authenticates with a
+// single-use token or with the certificate of an earlier incarnation. It authenticates the member by the
+// cluster CA, whose SHA-256 comes from the token or from its own files, and sends nothing before the member
+// has presented a certificate from that CA.
 package enroll

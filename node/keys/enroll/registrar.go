@@ -23,57 +23,55 @@ import (
 	"quorumta/node/keys/keyring"
 )
 
-// Roster is the cluster, which admits members. Its methods are called from
-// several goroutines.
+// Roster is the cluster's membership. It must be safe for concurrent use.
 type Roster interface {
-	// ClusterID is the cluster's id.
+	// ClusterID returns the cluster's ID.
 	ClusterID() string
-	// Members are name and address of all.
+	// Members maps the members' names to their addresses.
 	Members() map[string]string
-	// Redeem spends a token's secret and admits the member, durably, or does
-	// neither.
+	// Redeem atomically and durably consumes a token and admits the member.
 	Redeem(ctx context.Context, secret []byte, m Member) error
-	// Join admits a member that has proven itself. A name whose present
-	// incarnation is alive is refused.
+	// Join admits an authenticated member. It fails if the name's current incarnation is alive.
 	Join(ctx context.Context, m Member) error
 }
 
-// Registrar answers newcomers at one member.
+// Registrar handles join requests on one member.
 type Registrar struct {
 	Roster Roster
-	// Signer is the cluster's CA; keyring.ErrNoKey where this member does not sign.
+	// Signer returns the cluster CA, or keyring.ErrNoKey if this member cannot sign.
 	Signer func() (*authority.Authority, error)
 	// Signers returns the responsive members that hold the CA key. It may be nil.
 	Signers func(context.Context) []string
-	// Roots are the CAs whose certificates count.
+	// Roots returns the trusted CAs.
 	Roots func() *x509.CertPool
-	// Admits reports whether a certificate with a member's name is that member's.
+	// Admits reports whether a certificate belongs to the current member of that name.
 	Admits func(control.Certificate) bool
-	// Pattern is how this member is configured.
+	// Pattern returns the configuration template for new nodes.
 	Pattern func() (*Pattern, error)
 	Log     *slog.Logger
-	// Now is the time, for certificates.
+	// Now is the clock for certificates.
 	Now func() time.Time
 }
 
-// refusal is an error whose text the newcomer may read: it says what to do and
-// nothing of the cluster's inside.
+// refusal is an error that may be shown to the joining node. It says what to do and reveals no internal
+// details.
 type refusal struct{ text string }
 
 // Error implements error.
 func (e refusal) Error() string { return e.text }
 
+// refuse returns a refusal with a formatted message.
 func refuse(format string, args ...any) error { return refusal{fmt.Sprintf(format, args...)} }
 
-// NoKey begins the refusal of a member that cannot sign; another may.
+// NoKey starts the refusal of a member that cannot sign. Other versions match this text, so it must not
+// change.
 const NoKey = "this member has no cluster.tls.ca_key to sign with"
 
-// sharedLimit bounds the part of the configuration that goes with an answer,
-// bytes: the cluster port carries answers of 64 KiB.
+// sharedLimit is the size limit of the shared configuration in an Answer, in bytes. The cluster port carries
+// at most 64 KiB.
 const sharedLimit = 40 << 10
 
-// Handle answers one request. An error is the refusal, for the newcomer to
-// read.
+// Handle handles one join request. An error is safe to send to the joining node.
 func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
 	answer, err := d.respond(ctx, body)
 	if err == nil {
@@ -87,6 +85,7 @@ func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
 	return nil, errors.New("this member cannot admit a node at the moment; see its log. Try again, or join at another member")
 }
 
+// processRequest authenticates a join request, admits the node and returns the answer.
 func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 	var r Request
 	if err := json.Unmarshal(body, &r); err != nil || r.Version != requestVersion {
@@ -114,8 +113,8 @@ func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 	return answer, nil
 }
 
-// identify checks what the newcomer says of itself, and gives it a name where
-// it has none.
+// validateApplicant checks the joining node's address, name and credentials, and assigns a name if it has
+// none.
 func (d *Registrar) identify(r *Request, key crypto.PublicKey) error {
 	m := &r.Member
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
@@ -140,8 +139,8 @@ func (d *Registrar) identify(r *Request, key crypto.PublicKey) error {
 	return nil
 }
 
-// named is the member, or the administrator, whose name a host has, but for the newcomer's
-// own: a certificate for it would speak for somebody else.
+// conflictingName returns the member other than own, or the administrator, whose name equals host. A
+// certificate for that host could impersonate it.
 func (d *Registrar) named(host, own string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))
 	for _, name := range append(slices.Sorted(maps.Keys(d.Roster.Members())), authority.Administrator) {
@@ -152,7 +151,8 @@ func (d *Registrar) named(host, own string) string {
 	return ""
 }
 
-// recognise takes the newcomer's name from its certificate.
+// verifyCertificate checks that the request's certificate is trusted, matches key and belongs to the named
+// member.
 func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
 	cert, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
@@ -181,8 +181,8 @@ func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
 	return nil
 }
 
-// admit spends the token and signs a certificate. Whatever can fail here does
-// so before the token is spent.
+// signAndAdmit issues a certificate and admits the node. Everything that can fail happens before the token is
+// consumed.
 func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, answer *Answer) error {
 	ca, err := d.Signer()
 	if errors.Is(err, keyring.ErrNoKey) {
@@ -200,7 +200,7 @@ func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, 
 	}
 	if len(r.Certificate) == 0 {
 		r.Member.Certified, r.Member.Issued = says.Incarnation, now.Unix()
-	} // else the one that was shown counts until the node runs with its new one: the answer may get lost
+	} // otherwise the old certificate stays valid until the new one is used, since the answer may be lost
 	if answer.Pattern, err = d.Pattern(); err != nil {
 		return err
 	}
@@ -227,8 +227,8 @@ func (d *Registrar) redirect(ctx context.Context) error {
 		"and join with a new token at the member where you ran that command", NoKey)
 }
 
-// explained passes on what the cluster says to who has proven itself, or only
-// learns that its token is no good.
+// asRefusal passes a cluster error on to the joining node, which either is authenticated or learns only that
+// its token is invalid.
 func explained(err error) error {
 	if err == nil {
 		return nil
@@ -236,7 +236,7 @@ func explained(err error) error {
 	return refusal{err.Error()}
 }
 
-// free is the first of n1, n2, … that no member has.
+// firstFreeName returns the first of n1, n2, … that no member uses.
 func free(members map[string]string) string {
 	for i := 1; ; i++ {
 		name := "n" + strconv.Itoa(i)

@@ -9,98 +9,93 @@ import (
 	"fmt"
 )
 
-// requestVersion is that of Request and Answer together.
+// requestVersion is the version of both Request and Answer.
 const requestVersion = 1
 
-// Member is who wants to join.
+// Member describes a joining node.
 type Member struct {
-	// Name is "" where the cluster is to choose one.
+	// Name is "" if the cluster should choose one.
 	Name        string `json:"name,omitempty"`
 	Incarnation string `json:"incarnation"`
 	// Address is host:port of its cluster port.
 	Address string `json:"address"`
-	// Version is the program's, Level the newest event level that it knows.
+	// Version is the binary's version, and Level the newest format version that it supports.
 	Version string `json:"version"`
 	Level   int    `json:"level"`
-	// Zone is where it is; "" is not said.
+	// Zone is optional.
 	Zone string `json:"zone,omitempty"`
-	// Witness: it will have no mail.
+	// Witness requests admission as a witness.
 	Witness bool `json:"witness,omitempty"`
 
-	// Certified and Issued are of the certificate with which it comes: the incarnation
-	// that this names, and when it was issued, Unix seconds. The answering member knows
-	// them.
+	// Certified and Issued are the incarnation and issue time (Unix seconds) of the node's certificate. The
+	// admitting member sets them.
 	Certified string `json:"-"`
 	Issued    int64  `json:"-"`
 }
 
-// Request is what a newcomer says. It has a token or a certificate.
+// Request is a join request. It carries a token or a certificate.
 type Request struct {
 	Version int    `json:"v"`
 	Member  Member `json:"member"`
-	// Secret is the token's.
+	// Secret is the token's secret.
 	Secret []byte `json:"secret,omitempty"`
-	// Certificate is the newcomer's own of an earlier life, DER.
+	// Certificate is the node's certificate from an earlier incarnation, in DER.
 	Certificate []byte `json:"certificate,omitempty"`
-	// Renew: the newcomer wants one of this life in its place. Older programs do not
-	// know that, and answer without one.
+	// Renew requests a certificate for the new incarnation. Older versions ignore it.
 	Renew bool `json:"renew,omitempty"`
-	// Proof is a certificate request, DER, signed with the newcomer's key. Its
-	// subject has the incarnation as serial number.
+	// Proof is a certificate request in DER, signed with the node's key, with the incarnation as its subject's
+	// serial number.
 	Proof []byte `json:"proof"`
 }
 
-// Answer is what the member says.
+// Answer is the response to a successful Request.
 type Answer struct {
-	// Cluster is the cluster's id.
+	// Cluster is the cluster's ID.
 	Cluster string `json:"cluster,omitempty"`
-	// Name is the newcomer's.
+	// Name is the new node's name.
 	Name string `json:"name,omitempty"`
-	// Witness: it was admitted as one. Older programs do not know what that is, and admit a node
-	// that has mail.
+	// Witness confirms admission as a witness. Older versions ignore that request and admit a full node.
 	Witness bool `json:"witness,omitempty"`
-	// CA and Certificate are PEM. There is no certificate for who had one and did not
-	// ask to renew it.
+	// CA and Certificate are PEM. They are empty if the node had a certificate and did not request renewal.
 	CA          string `json:"ca,omitempty"`
 	Certificate string `json:"certificate,omitempty"`
-	// Members are name and address of all members, the newcomer included.
+	// Members maps all members, including the new one, to their addresses.
 	Members map[string]string `json:"members,omitempty"`
-	// Pattern is how the members are configured.
+	// Pattern is the template for the node's configuration.
 	Pattern *Pattern `json:"pattern,omitempty"`
 }
 
-// Pattern is what a new node's configuration has in common with the others'.
+// Pattern holds the settings that a new node copies from an existing member.
 type Pattern struct {
-	// Domain completes the node's host name.
+	// Domain is appended to the node's name to form its host name.
 	Domain string `json:"domain"`
-	// Heartbeat is as the file has it; "" for the default.
+	// Heartbeat is the configured value, or "" for the default.
 	Heartbeat string `json:"heartbeat,omitempty"`
-	// LogKeep is as the file has it; "" for the default.
+	// LogKeep is the configured value, or "" for the default.
 	LogKeep string `json:"log_keep,omitempty"`
-	// Acknowledge is as the file has it; "" for the default.
+	// Acknowledge is the configured value, or "" for the default.
 	Acknowledge string     `json:"acknowledge,omitempty"`
 	Listeners   []Listener `json:"listeners"`
-	// Shared are the keys that are the same everywhere, YAML; "" where they are
-	// too long to be sent.
+	// Shared is the cluster-wide configuration in YAML, or "" if it is too large to send.
 	Shared string `json:"shared"`
-	// Mode is who may read the member's file, and may read the new one; 0, of older
-	// programs: its owner alone.
+	// Mode holds the permissions for the new file, from the member's. Older versions send 0, which means owner
+	// only.
 	Mode uint32 `json:"mode,omitempty"`
 }
 
-// Listener is a port for mail of the answering member.
+// Listener describes an SMTP listener of the admitting member.
 type Listener struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	TLS     string `json:"tls,omitempty"`
 	Proxy   string `json:"proxy,omitempty"`
-	// Extensions say whose clients are offered an extension.
+	// Extensions restricts extensions to networks.
 	Extensions map[string]string `json:"extensions,omitempty"`
-	// More are other keys as the configuration has them, with their values in JSON.
+	// More holds further configuration keys with JSON values.
 	More map[string]string `json:"more,omitempty"`
 }
 
-// prove signs that the owner of the key is in this incarnation.
+// signProof returns a certificate request that binds key to the incarnation.
 func prove(key crypto.Signer, incarnation string) ([]byte, error) {
 	proof, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 		Subject: pkix.Name{Organization: []string{"quorumta"}, SerialNumber: incarnation},
@@ -111,7 +106,7 @@ func prove(key crypto.Signer, incarnation string) ([]byte, error) {
 	return proof, nil
 }
 
-// proven is the public key of who signed the request's proof.
+// verifyProof checks the request's proof and returns the public key that signed it.
 func (r Request) proven() (crypto.PublicKey, error) {
 	csr, err := x509.ParseCertificateRequest(r.Proof)
 	if err == nil {

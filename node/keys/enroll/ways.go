@@ -9,8 +9,7 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// Ways are the keys that say how a listener treats its clients, beside those that Listener
-// has itself. Their values are in JSON, which YAML reads.
+// Ways returns the settings of l for Listener.More. The values are JSON, which is valid YAML.
 func Ways(l *config.Listener) map[string]string {
 	more := map[string]string{}
 	put := func(key string, value any, is bool) {
@@ -53,9 +52,10 @@ func Ways(l *config.Listener) map[string]string {
 	return more
 }
 
+// formatSeconds formats d as whole seconds, such as "90s".
 func seconds(d value.Duration) string { return fmt.Sprintf("%ds", time.Duration(d)/time.Second) }
 
-// completed is a listener's section submission, without the folder, which is the host's.
+// submissionSection returns a listener's submission settings without the host-specific drop directory.
 func completed(s *value.Submission) map[string]any {
 	section := map[string]any{}
 	if s.From != "" {

@@ -1,10 +1,10 @@
-// Package exchange has all members of a running cluster change to a new CA, and signs for
-// administrators.
+// Package exchange performs CA rotation in a running cluster, renews node certificates and signs administrator
+// certificates.
 //
-// First every member trusts the old CA and a new one. Then each gets a certificate of the
-// new one, by which it is known at once. Last the old one is trusted no more, and what still
-// stands by it ends. At every moment each member trusts what any other shows. An exchange
-// that was cut off leaves both trusted, and is begun anew.
+// In a rotation, every member first trusts both the old and the new CA. Each then switches to a certificate
+// from the new CA. Finally the old CA is distrusted, which revokes everything that it signed. At every moment
+// each member trusts every other member's certificate. An interrupted rotation leaves both CAs trusted and
+// must be started again.
 package exchange
 
 import (
@@ -28,8 +28,7 @@ import (
 	"quorumta/node/keys/keyring"
 )
 
-// Calls between the nodes. A name and its JSON may change only with the version of the
-// cluster.
+// RPC methods. Their names and JSON may change only with the cluster's format version.
 const (
 	methodBegin  = "authority.begin"
 	methodAdopt  = "authority.adopt"
@@ -37,27 +36,27 @@ const (
 	methodHasKey = "authority.has_key"
 )
 
-// mapBound is how long a change of the map may take to come to every member.
+// mapTimeout is how long a cluster map change may take to reach a member.
 const mapBound = 15 * time.Second
 
-// Exchange is a node's part.
+// Exchange is one node's part in rotations and renewals.
 type Exchange struct {
 	Node *cluster.Node
 	Ring *keyring.Ring
-	// Shown is the certificate that the node shows now, by its files as they are now, Configured the CA's of its
-	// configuration, DER.
+	// Shown returns the node's current certificate, after rechecking its files. Configured is the configured
+	// CA certificate in DER.
 	Shown      func() *x509.Certificate
 	Configured []byte
-	// Hosts are the names and addresses at which others look for the node.
+	// Hosts are the names and addresses at which other nodes reach this one.
 	Hosts []string
 
-	running sync.Mutex // held while this node exchanges
+	running sync.Mutex // held while this node runs a rotation
 	Renewals
 }
 
 type (
 	begin struct {
-		// Trusting: the member begins once it trusts this CA, DER.
+		// Trusting is the new CA in DER. The member must already trust it.
 		Trusting []byte `json:"trusting"`
 	}
 	begun struct {
@@ -81,13 +80,12 @@ type (
 	}
 )
 
-// Handle gives the node its part in the exchanges that others begin. It is called before
-// the node runs.
+// Handle registers the RPC handlers. It must be called before the node runs.
 func (e *Exchange) Handle() {
 	e.Node.Handle(methodBegin, jsoncall.Handler(e.begin))
 	e.Node.Handle(methodAdopt, jsoncall.Handler(func(_ context.Context, a adopt) (struct{}, error) {
-		// What is adopted counts for as long as the configuration has the certificate that it has
-		// now, which a renewal may have changed a moment ago: the ring has to know that one.
+		// Adopted credentials are tied to the configured certificate, which a renewal may just have changed.
+		// Make the ring see the current one.
 		e.Shown()
 		return struct{}{}, e.Ring.Adopt(a.Certificate, a.CA, a.CAKey)
 	}))
@@ -100,6 +98,7 @@ func (e *Exchange) Handle() {
 	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s sign) (signed, error) { return e.signHere(s) }))
 }
 
+// handleBegin generates this node's key for a rotation, once it trusts the new CA.
 func (e *Exchange) begin(_ context.Context, b begin) (begun, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
 		return begun{}, errors.New("this node has not yet received the cluster map that trusts the new CA")
@@ -108,11 +107,10 @@ func (e *Exchange) begin(_ context.Context, b begin) (begun, error) {
 	return begun{Key: key, Hosts: e.hosts(), Signs: e.Ring.Signs()}, err
 }
 
-// hosts are the names and addresses for the node's next certificate: those of the present one, and
-// where it has moved to.
+// nextHosts returns the hosts for the node's next certificate: those of the current one plus any new ones.
 func (e *Exchange) hosts() []string { return append(hosts(e.Shown()), e.lacking()...) }
 
-// lacking are those of its hosts for which the present certificate does not count.
+// missingHosts returns the node's hosts that its current certificate does not cover.
 func (e *Exchange) lacking() (some []string) {
 	m, known := e.Node.Map(), hosts(e.Shown())
 	for _, host := range e.Hosts {
@@ -126,7 +124,7 @@ func (e *Exchange) lacking() (some []string) {
 	return some
 }
 
-// hosts are the names and addresses that a certificate is for.
+// certificateHosts returns the DNS names and IP addresses in a certificate.
 func hosts(of *x509.Certificate) []string {
 	all := slices.Clone(of.DNSNames)
 	for _, ip := range of.IPAddresses {
@@ -135,7 +133,7 @@ func hosts(of *x509.Certificate) []string {
 	return all
 }
 
-// Run has all members change to a new CA.
+// Run rotates the CA on all members. Every member must be alive.
 func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if !e.running.TryLock() {
 		return nil, errors.New("this node is already rotating the CA")
@@ -150,8 +148,8 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if len(old) == 0 {
 		old = [][]byte{e.Configured}
 	}
-	// Dates of rights and of a CA are whole seconds. The CA gets a new one, so that the list of
-	// rights shows every certificate from before the exchange as cut off.
+	// Access grants and CAs are dated in whole seconds. Start a new second, so that the access list shows
+	// every earlier certificate as revoked.
 	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	ca, err := authority.New(time.Now())
 	if err != nil {
@@ -159,7 +157,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	}
 	both := append(slices.Clone(old), ca.DER())
 	if len(both) > 3 {
-		both = both[len(both)-3:] // left by exchanges that were cut off: the newest are in use
+		both = both[len(both)-3:] // left by interrupted rotations; the newest are in use
 	}
 	if err := e.Node.Trust(ctx, before.Authorities, both); err != nil {
 		return nil, fmt.Errorf("trust a new CA: %w", err)
@@ -177,7 +175,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	return out, nil
 }
 
-// ready are the members, if all can take part.
+// requireAllAlive returns the members, or an error if any is unresponsive.
 func (e *Exchange) ready(m control.Map) ([]control.Member, error) {
 	var absent []string
 	for _, n := range e.Node.Nodes() {
@@ -192,7 +190,7 @@ func (e *Exchange) ready(m control.Map) ([]control.Member, error) {
 	return m.Members, nil
 }
 
-// renew gives every member a certificate of the new CA, and its key to those that sign.
+// reissueAll gives every member a certificate from the new CA, and the CA key to those that sign.
 func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members []control.Member) (*api.Exchanged, error) {
 	hash := ca.Fingerprint()
 	out := &api.Exchanged{CA: string(ca.PEM()), SHA256: hex.EncodeToString(hash[:]), Members: []string{}, Signers: []string{}}
@@ -209,7 +207,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 			out.Signers = append(out.Signers, x.Name)
 		}
 	}
-	if len(out.Signers) == 0 { // the key was kept elsewhere; somebody must have the new one
+	if len(out.Signers) == 0 { // the old key was kept offline, but some node must hold the new one
 		out.Signers = []string{e.Node.Name()}
 	}
 	for i, x := range members {
@@ -233,8 +231,8 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 	return out, nil
 }
 
-// joinedMeanwhile fails where a member has come since the exchange began: its certificate may
-// be of the old CA. From now on all members sign with the new one.
+// checkNoNewMembers fails if a member joined during the rotation, since its certificate may be from the old
+// CA. From now on all members sign with the new one.
 func (e *Exchange) joinedMeanwhile(members []control.Member) error {
 	for _, x := range e.Node.Map().Members {
 		if !slices.ContainsFunc(members, func(y control.Member) bool { return x.RaftID() == y.RaftID() }) {
@@ -244,7 +242,7 @@ func (e *Exchange) joinedMeanwhile(members []control.Member) error {
 	return nil
 }
 
-// askToBegin asks until the member has the map that trusts the new CA.
+// beginOnMember calls methodBegin until the member has the map that trusts the new CA, or mapTimeout passes.
 func (e *Exchange) askToBegin(ctx context.Context, name string, ca []byte) (b begun, err error) {
 	ctx, cancel := context.WithTimeout(ctx, mapBound)
 	defer cancel()
@@ -260,11 +258,12 @@ func (e *Exchange) askToBegin(ctx context.Context, name string, ca []byte) (b be
 	}
 }
 
+// call makes a JSON RPC to a member.
 func (e *Exchange) call(ctx context.Context, node, method string, request, answer any) error {
 	return jsoncall.Call(e.Node.Call).Do(ctx, node, method, request, answer)
 }
 
-// CA is the newest CA that the members trust, PEM.
+// CA returns the newest trusted CA certificate in PEM.
 func (e *Exchange) CA() string {
 	der := e.Configured
 	if all := e.Node.Authorities(); len(all) > 0 {
@@ -273,8 +272,7 @@ func (e *Exchange) CA() string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// Sign makes a certificate for an administrator, here or at a member that has the CA's
-// key.
+// Sign issues an administrator certificate, locally or on a member that has the CA key.
 func (e *Exchange) Sign(ctx context.Context, name string, key []byte, expires time.Time) (cert, ca string, err error) {
 	s := sign{name, key, expires}
 	out, err := e.signHere(s)
@@ -309,8 +307,8 @@ func (e *Exchange) Signers(ctx context.Context) (names []string) {
 
 var errNoSigner = errors.New("no reachable member has the cluster's CA key (cluster.tls.ca_key): copy it to one of them, or run quorumta cluster certificate rotate")
 
-// signer is the CA that there is now, with its key; keyring.ErrNoKey where this node does not
-// sign, or would with a CA that was exchanged.
+// signer returns the current CA with its key. It returns keyring.ErrNoKey if this node has no key, or only
+// that of a replaced CA.
 func (e *Exchange) signer() (*authority.Authority, error) {
 	ca, err := e.Ring.Signer()
 	if err != nil {
@@ -322,7 +320,7 @@ func (e *Exchange) signer() (*authority.Authority, error) {
 	return ca, nil
 }
 
-// signHere signs here; the answer is empty where the CA's key is not.
+// signLocally issues an administrator certificate. The result is empty if this node lacks the CA key.
 func (e *Exchange) signHere(s sign) (out signed, err error) {
 	public, err := x509.ParsePKIXPublicKey(s.Key)
 	if err != nil {

@@ -21,29 +21,27 @@ import (
 	"quorumta/node/keys/keyring"
 )
 
-// More calls between the nodes.
+// RPC methods for renewals.
 const (
 	methodRenew   = "authority.renew"
 	methodCertify = "authority.certify"
 )
 
 const (
-	// ahead is how long before its end a certificate is renewed, if that is not more than a
-	// third of its life.
+	// renewBefore is how long before expiry a certificate is renewed, but at most a third of its lifetime.
 	ahead = 30 * 24 * time.Hour
-	// lookEvery is how often a node looks at its own. After a failure it tries again after
-	// firstPause, and each time after twice as long, up to lookEvery.
+	// checkInterval is how often a node checks its certificate. Failures back off exponentially from
+	// firstPause to checkInterval.
 	lookEvery  = 6 * time.Hour
 	firstPause = 5 * time.Second
 )
 
-// Renewals are how the renewals of a node's certificate go.
+// Renewals holds the settings and status of a node's certificate renewals.
 type Renewals struct {
 	Log *slog.Logger
-	// CertFile and KeyFile are the configuration's; they get the new certificate as well,
-	// where the node may write them.
+	// CertFile and KeyFile are the configured files. They are updated too if they are writable.
 	CertFile, KeyFile string
-	// Count counts them, by result.
+	// Count counts renewals by result.
 	Count metric.Int64Counter
 
 	renewing sync.Mutex // held while this node renews its certificate
@@ -53,23 +51,23 @@ type Renewals struct {
 }
 
 type (
-	// certify asks for a certificate of the caller's new key.
+	// certifyRequest asks for a certificate for the caller's new key.
 	certify struct {
 		Key   []byte   `json:"key"`
 		Hosts []string `json:"hosts"`
 	}
-	// Lasting says how long a member's certificate lasts.
+	// Lasting reports when a member's certificate expires.
 	Lasting struct {
 		Expires time.Time `json:"expires"`
 	}
 )
 
-// Due reports whether a certificate is to be renewed.
+// Due reports whether a certificate should be renewed.
 func Due(c *x509.Certificate, now time.Time) bool {
 	return c.NotAfter.Sub(now) < min(ahead, c.NotAfter.Sub(c.NotBefore)/3)
 }
 
-// Failed is why the last renewal of this node's certificate failed; "" if it did not.
+// Failed returns the error of this node's last renewal, or "".
 func (r *Renewals) Failed() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -79,10 +77,9 @@ func (r *Renewals) Failed() string {
 	return r.failed.Error()
 }
 
-// Keep renews this node's certificate in time, and where the node has another address than it is for,
-// until ctx ends.
+// Keep renews this node's certificate when it is due or lacks one of the node's hosts, until ctx ends.
 func (e *Exchange) Keep(ctx context.Context) error {
-	wait, pause := firstPause, firstPause // a node that starts finds the others first
+	wait, pause := firstPause, firstPause // give a starting node time to find the others
 	for {
 		select {
 		case <-time.After(wait):
@@ -102,8 +99,8 @@ func (e *Exchange) Keep(ctx context.Context) error {
 	}
 }
 
-// renewHere gives this node a certificate that lasts anew. Connections that there are go on,
-// and new ones are made with it.
+// renewLocally renews this node's certificate and records the result. Existing connections continue, and new
+// ones use the new certificate.
 func (e *Exchange) renewHere(ctx context.Context) (Lasting, error) {
 	e.renewing.Lock()
 	defer e.renewing.Unlock()
@@ -127,6 +124,7 @@ func (e *Exchange) renewHere(ctx context.Context) (Lasting, error) {
 	return Lasting{end}, nil
 }
 
+// replaceCertificate generates a key, has it certified and stores the result in the keyring.
 func (e *Exchange) renewOwn(ctx context.Context) error {
 	old := e.Shown()
 	key, err := authority.NewKey()
@@ -144,7 +142,7 @@ func (e *Exchange) renewOwn(ctx context.Context) error {
 	return e.Ring.Renew(old, key, s.Certificate, s.CA)
 }
 
-// certified asks the members, this one first, for a certificate.
+// requestCertificate asks each live member for a certificate, starting with this node, until one signs.
 func (e *Exchange) certified(ctx context.Context, c certify) (signed, error) {
 	names := []string{e.Node.Name()}
 	for _, x := range e.Node.Nodes() {
@@ -166,8 +164,8 @@ func (e *Exchange) certified(ctx context.Context, c certify) (signed, error) {
 	return signed{}, errors.Join(append(errs, errNoSigner)...)
 }
 
-// certify signs for the member that asks, and for nobody else. The answer is empty where the
-// CA's key is not.
+// handleCertify issues a certificate for the calling member only. The response is empty if this node lacks the
+// CA key.
 func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte, error) {
 	var c certify
 	if err := json.Unmarshal(body, &c); err != nil {
@@ -197,8 +195,7 @@ func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte,
 	return json.Marshal(signed{string(cert), string(ca.PEM())})
 }
 
-// speaksForOther reports whether a host has the name of another member, or of the
-// administrator.
+// impersonatesOther reports whether host is the name of a member other than own, or of the administrator.
 func speaksForOther(m control.Map, own, host string) bool {
 	named := func(name string) bool {
 		return name != own && strings.EqualFold(strings.TrimRight(host, "."), name)
@@ -206,8 +203,8 @@ func speaksForOther(m control.Map, own, host string) bool {
 	return named(authority.Administrator) || slices.ContainsFunc(m.Members, func(x control.Member) bool { return named(x.Name) })
 }
 
-// Renew has a member renew its certificate, or with "" all of them. Who could not is told in
-// the answer.
+// Renew renews the certificate of one member, or of all if node is "". Failures are reported per member in the
+// result.
 func (e *Exchange) Renew(ctx context.Context, node string) (*api.Renewed, error) {
 	out := &api.Renewed{Members: []api.Certificate{}}
 	for _, x := range e.Node.Nodes() {

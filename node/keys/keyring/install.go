@@ -8,12 +8,12 @@ import (
 	"path/filepath"
 )
 
-// ErrNothing: the cluster gave the node nothing that its configuration has not.
+// ErrNothing is returned by Install if the cluster has issued no credentials to the node.
 var ErrNothing = errors.New("nothing to install: the files named in the configuration already contain the current certificate")
 
-// Install writes what the cluster gave the node into the files of its configuration, so that
-// it is there when the data directory is lost. Called again after an interruption it does the rest;
-// a node that runs does not mind. It returns the files that it has written.
+// Install writes the cluster-issued credentials to the configured files, so that they survive the loss of the
+// data directory. It returns the files written. It can be repeated after an interruption, and is safe while
+// the node runs.
 func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	if r.given == nil {
 		return nil, ErrNothing
@@ -30,11 +30,11 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	if g.CAKey != "" && r.keyFile != "" {
 		files = append(files, file{r.keyFile, g.CAKey, 0o600})
 	}
-	// Where one of them cannot be replaced, as in a Secret of Kubernetes, the others stay as well.
+	// Stage all files first. If one is read-only, as in a Kubernetes Secret, none is changed.
 	var ready []string
 	defer func() {
 		for _, path := range ready[len(written):] {
-			_ = os.Remove(path + ".new") // the next call does it, too
+			_ = os.Remove(path + ".new") // the next call also removes it
 		}
 	}()
 	for _, f := range files {
@@ -53,13 +53,13 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 	return written, nil
 }
 
-// Finish goes on with an Install that was cut off: the files have a certificate and the key of
-// another one then, and the node could not start. It reports whether it was that.
+// Finish completes an interrupted Install, which leaves a mismatched certificate and key that prevent startup.
+// It reports whether it did.
 func (r *Ring) Finish(certFile, keyFile string) bool {
 	if r.given == nil {
 		return false
 	}
-	cert, _ := os.ReadFile(certFile) // what cannot be read is not what was given
+	cert, _ := os.ReadFile(certFile) // an unreadable file simply does not match
 	key, _ := os.ReadFile(keyFile)
 	if string(cert) != r.given.Certificate && string(key) != r.given.Key {
 		return false
@@ -68,8 +68,8 @@ func (r *Ring) Finish(certFile, keyFile string) bool {
 	return err == nil
 }
 
-// prepare writes what is to take the place of a file, or of what a link leads to, beside it, and
-// returns where that is. The owner is the same.
+// stageFile writes text to path + ".new" with the owner of path, after following symlinks. It returns the
+// resolved path.
 func prepare(path, text string, mode fs.FileMode) (string, error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real

@@ -1,7 +1,7 @@
-// Package keyring has the certificate by which a node is known in its cluster, and the
-// key of the CA where the node signs. Both are the configuration's until the cluster
-// exchanges its CA: what the node was given then lies in its data directory, and counts
-// until the configuration has another certificate than at that time.
+// Package keyring holds a node's cluster certificate and, on a node that signs, the CA key.
+//
+// Both come from the configuration until a renewal or CA rotation. The new credentials are then stored in the
+// data directory, and apply until the configured certificate changes.
 package keyring
 
 import (
@@ -21,42 +21,41 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// File is where, in the data directory, the node keeps what it was given.
+// File holds the cluster-issued credentials in the data directory.
 const File = "credentials.json"
 
-// Ring is one node's. Its methods are safe for concurrent use.
+// Ring holds one node's credentials. It is safe for concurrent use.
 type Ring struct {
 	path string
-	// caFile and keyFile are the CA and its key as the configuration has them; keyFile is
-	// "" where the node does not sign.
+	// caFile and keyFile are the configured CA and its key. keyFile is "" if the node does not sign.
 	caFile, keyFile string
 
 	keeping sync.Mutex // held while File is written
 
 	mu      sync.Mutex // guards the rest
-	given   *given     // nil: nothing
+	given   *given     // nil if the cluster has issued nothing
 	next    *ecdsa.PrivateKey
-	current [sha256.Size]byte // of the configuration's certificate
+	current [sha256.Size]byte // hash of the configured certificate
 }
 
-// given is what File holds; all but Replaces is PEM.
+// issuedCredentials is the content of File. All fields except Replaces are PEM.
 type given struct {
-	// Replaces is the SHA-256 of the configuration's certificate at the time.
+	// Replaces is the SHA-256 of the certificate that was configured at the time.
 	Replaces    []byte `json:"replaces"`
 	Certificate string `json:"certificate"`
 	Key         string `json:"key"`
-	// CA is "" where it is the configuration's, and with it the key.
+	// CA is "" if the configured CA and CA key still apply.
 	CA string `json:"ca"`
-	// CAKey is "" where the node does not sign.
+	// CAKey is "" if the node does not sign.
 	CAKey string `json:"ca_key,omitempty"`
 
 	pair *tls.Certificate
 }
 
-// ErrDamaged: what the node was given cannot be read. The Ring goes on without it.
+// ErrDamaged means that File cannot be parsed. The Ring works without it.
 var ErrDamaged = errors.New("the file is damaged")
 
-// Open reads what the node was given, if anything. With ErrDamaged there is a Ring all the same.
+// Open loads the cluster-issued credentials, if any. It returns a usable Ring even with ErrDamaged.
 func Open(data, caFile, keyFile string) (*Ring, error) {
 	r := &Ring{path: filepath.Join(data, File), caFile: caFile, keyFile: keyFile}
 	text, err := os.ReadFile(r.path)
@@ -74,6 +73,7 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 	return r, nil
 }
 
+// parseCredentials parses the content of File.
 func read(text []byte) (*given, error) {
 	g := new(given)
 	if err := json.Unmarshal(text, g); err != nil {
@@ -82,13 +82,15 @@ func read(text []byte) (*given, error) {
 	return g, g.load()
 }
 
+// parseKeyPair sets g.pair from the PEM fields.
 func (g *given) load() error {
 	pair, err := tls.X509KeyPair([]byte(g.Certificate), []byte(g.Key))
 	g.pair = &pair
 	return err
 }
 
-// InPlaceOf is the certificate that counts where the configuration has this one.
+// InPlaceOf returns the certificate to use given the configured one: its cluster-issued replacement, or
+// configured itself.
 func (r *Ring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +101,8 @@ func (r *Ring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 	return configured
 }
 
-// countsLocked is what was given, where it counts.
+// activeLocked returns the issued credentials if they replace the currently configured certificate, and
+// otherwise nil.
 func (r *Ring) countsLocked() *given {
 	if r.given != nil && string(r.given.Replaces) == string(r.current[:]) {
 		return r.given
@@ -107,7 +110,7 @@ func (r *Ring) countsLocked() *given {
 	return nil
 }
 
-// Signs reports whether the node has a key of the CA.
+// Signs reports whether the node has the CA key.
 func (r *Ring) Signs() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -117,10 +120,10 @@ func (r *Ring) Signs() bool {
 	return r.keyFile != ""
 }
 
-// ErrNoKey: the node does not sign.
+// ErrNoKey means that the node does not have the CA key.
 var ErrNoKey = errors.New("this member does not have the cluster's CA key (cluster.tls.ca_key)")
 
-// Signer is the CA with its key.
+// Signer returns the CA with its key, or ErrNoKey.
 func (r *Ring) Signer() (*authority.Authority, error) {
 	r.mu.Lock()
 	g := r.countsLocked()
@@ -135,8 +138,7 @@ func (r *Ring) Signer() (*authority.Authority, error) {
 	return authority.Load(r.caFile, r.keyFile)
 }
 
-// Begin draws a key for the node's next certificate and returns the public one, PKIX in
-// DER.
+// Begin generates the key for the node's next certificate and returns its public key in PKIX DER.
 func (r *Ring) Begin() ([]byte, error) {
 	key, err := authority.NewKey()
 	if err != nil {
@@ -148,8 +150,8 @@ func (r *Ring) Begin() ([]byte, error) {
 	return x509.MarshalPKIXPublicKey(&key.PublicKey)
 }
 
-// Adopt takes a certificate of the key that Begin drew, with its CA, and that one's key
-// where the node is to sign; all PEM. They count, durably, when it returns nil.
+// Adopt activates a certificate for the key from Begin, with its CA and, if the node is to sign, the CA key,
+// all in PEM. They are durable when it returns nil.
 func (r *Ring) Adopt(cert, ca, caKey string) error {
 	r.keeping.Lock()
 	defer r.keeping.Unlock()
@@ -169,7 +171,7 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 	return nil
 }
 
-// keep completes what was given by the certificate's key, and writes it to disk.
+// save adds the private key to g and writes g durably to File.
 func (r *Ring) keep(g *given, of *ecdsa.PrivateKey) error {
 	key, err := authority.KeyPEM(of)
 	if err != nil {

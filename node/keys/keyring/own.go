@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// Lend gives a file of the data directory that directory's owner: the node may run as
-// another user than who changes its data.
+// Lend gives a file in the data directory the owner of that directory, since the node may run as another user
+// than the caller.
 func Lend(data, name string) error {
 	like, err := os.Stat(data)
 	if err != nil {
@@ -22,7 +22,7 @@ func Lend(data, name string) error {
 	return errors.Join(own(f, like), f.Close())
 }
 
-// own gives a file the owner and the group of another.
+// chownLike gives f the owner and group of like.
 func own(f *os.File, like fs.FileInfo) error {
 	s, ok := like.Sys().(*syscall.Stat_t)
 	if !ok {

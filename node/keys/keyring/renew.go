@@ -11,12 +11,11 @@ import (
 	"quorumta/node/keys/authority"
 )
 
-// ErrChanged: the node has another certificate or CA than when its renewal began. Begin anew.
+// ErrChanged means that the node's certificate or CA changed during a renewal, which must be restarted.
 var ErrChanged = errors.New("the node's certificate changed during the renewal")
 
-// Renew takes a certificate (PEM) of the key in the place of old, which has to be the one that
-// counts. It is of the same CA (PEM), whose key stays where it is. It counts, durably, when
-// Renew returns nil.
+// Renew replaces old, which must be the active certificate, with cert (PEM) for key. ca (PEM) must be the
+// current CA, whose key is kept. The change is durable when Renew returns nil.
 func (r *Ring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca string) error {
 	r.keeping.Lock()
 	defer r.keeping.Unlock()
@@ -45,8 +44,8 @@ func (r *Ring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca stri
 	return nil
 }
 
-// InstallRenewed is Install after a renewal. It does nothing where the files have another CA
-// than the cluster: that is for an operator to change.
+// InstallRenewed is Install after a renewal. It does nothing after a CA rotation, whose installation is left
+// to an operator.
 func (r *Ring) InstallRenewed(certFile, keyFile string) error {
 	r.keeping.Lock()
 	defer r.keeping.Unlock()
@@ -57,7 +56,7 @@ func (r *Ring) InstallRenewed(certFile, keyFile string) error {
 	return err
 }
 
-// same reports whether ca is the CA that was given, or the configuration's where none was.
+// isCurrentCA reports whether ca equals given, or the configured CA if given is empty.
 func (r *Ring) same(given, ca string) (bool, error) {
 	block, _ := pem.Decode([]byte(ca))
 	if block == nil {

@@ -17,36 +17,35 @@ import (
 )
 
 const (
-	// lookEvery is how often a client's files are read at least. glance is how soon a look is repeated
-	// that waits for another node, or has failed; and the least time between two tokens.
+	// checkInterval is the longest interval between reads of a client's files. pollInterval is the retry
+	// interval while waiting for another node or after an error, and the minimum time between two tokens.
 	lookEvery = 10 * time.Second
 	glance    = time.Second
-	// turnTime is for how long a turn is respected. Its request begins within turnStart, or never.
+	// A turn is respected for turnTime. Its request starts within turnStart or not at all.
 	turnStart = 10 * time.Second
 	turnTime  = turnStart + oauth.Timeout + 5*time.Second
-	// After a failed request nobody makes another for firstPause, and each time for twice as long, up
-	// to longestPause. Towards the end of the token it is shorter again, down to lastPause.
+	// After a failed request all nodes back off exponentially from firstPause to longestPause. As the token
+	// nears expiry the pause shrinks again, down to lastPause.
 	firstPause   = time.Second
 	lastPause    = 5 * time.Second
 	longestPause = time.Minute
-	// stopGrace is how long a node that stops goes on with a request and its result.
+	// stopGrace is how long a stopping node may take to finish a request and save its result.
 	stopGrace = 5 * time.Second
 )
 
-// status is what other goroutines see of a client.
+// status is the part of a client's state that other goroutines can read.
 type status struct {
-	// record is that of the store with this name.
+	// record comes from the store with this name.
 	record
 	store string
-	// unreadable is what is wrong with its files, trouble what with the cluster.
+	// unreadable is the error from the client's files, and trouble the error from the cluster.
 	unreadable, trouble error
-	// rejected is the Serial of a token that a host has rejected at this node; retry ends the
-	// pause after a failure.
+	// rejected is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
 	rejected uint64
 	retry    bool
 }
 
-// problem is why the token is not renewed; "" where nothing is wrong.
+// problem returns why the token cannot be renewed, or "".
 func (s *status) problem() string {
 	if err := cmp.Or(s.unreadable, s.trouble); err != nil {
 		return err.Error()
@@ -54,29 +53,30 @@ func (s *status) problem() string {
 	return s.Error
 }
 
-// client keeps the token of one login fresh.
+// client keeps one OAuth token fresh.
 type client struct {
 	*Keeper
 	name     string
 	settings oauth.Client
 	wake     chan struct{}
 
-	// These belong to run. store is nil until the files were read. turn is the last one that was
-	// asked for, at turnAt, and has not been used.
+	// store, turn and turnAt belong to run. store is nil until the files have been read. turn is the unused
+	// turn last requested, at turnAt.
 	store  *store
 	turn   turn
 	turnAt time.Time
 
 	statusMu sync.Mutex // guards the rest
 	status   status
-	updated  chan struct{} // closed and made anew with each update
+	updated  chan struct{} // closed and replaced on each update
 }
 
+// newClient returns a client for one token. It does nothing until run is called.
 func newClient(k *Keeper, name string, settings oauth.Client) *client {
 	return &client{Keeper: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{})}
 }
 
-// run looks after the token until ctx ends.
+// run renews the token as needed until ctx ends.
 func (c *client) run(ctx context.Context) {
 	work, giveUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer giveUp()
@@ -104,8 +104,8 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// look does the next step, and says how soon there may be another. A request and its result go
-// on until work ends, all else until ctx does.
+// step performs the next step of renewal and returns the time until the next one. A token request and the
+// saving of its result use work; everything else uses ctx.
 func (c *client) look(ctx, work context.Context) (wait time.Duration, err error) {
 	credentials, unreadable := c.settings.Load()
 	if unreadable == nil && (c.store == nil || c.store.name != credentials.Name()) {
@@ -140,8 +140,8 @@ func (c *client) look(ctx, work context.Context) (wait time.Duration, err error)
 	return glance, c.takeTurn(ctx, r)
 }
 
-// publish shows other goroutines the newest record. The cluster's may be older for a moment after
-// this node has saved one.
+// publish copies the newest record to the status. The cluster's record may lag briefly after this node has
+// saved one.
 func (c *client) publish() {
 	r, name := c.store.newest(), c.store.name
 	c.update(func(s *status) {
@@ -152,13 +152,13 @@ func (c *client) publish() {
 	})
 }
 
-// untilDue is how long this node waits before it asks for a turn; 0 or less: it does now.
+// untilDue returns how long this node should wait before requesting a turn. Zero or less means now.
 func (c *client) untilDue(r *record, retry bool) time.Duration {
 	age, now := time.Since(c.store.seen), c.o.Now()
 	switch {
 	case r.Turn != turn{}:
-		// A node that seems dead may only be slow, and a refresh token may be good for one use. So
-		// its turn is cut short only where mail would wait otherwise.
+		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
+		// early only if mail would otherwise be delayed.
 		urgent := r.Rejected || r.Expires.Sub(now) < 2*turnTime
 		restarted := r.Turn.Node == c.o.Name && r.Turn.Process != c.process
 		if restarted || r.Turn == c.turn || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
@@ -168,7 +168,7 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 	case r.Error != "" && retry:
 		return 0
 	case r.Error != "" && r.FailedAt == c.o.Name:
-		return r.Pause + r.Pause/4 - age // others go first: the fault may be this node's
+		return r.Pause + r.Pause/4 - age // let others go first, in case the problem is local
 	case r.Error != "":
 		return r.Pause - age
 	case r.Rejected || r.Access == "":
@@ -178,12 +178,12 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 	return max(half.Sub(now), glance-age)
 }
 
-// takeTurn writes this node into the record. The next look finds whether it has won.
+// takeTurn tries to write this node's turn into the record. The next step sees whether it won.
 func (c *client) takeTurn(ctx context.Context, r record) error {
 	if err := c.o.Cluster.Map().MayKeep(); err != nil {
 		return err
 	}
-	// The cluster may have the turn already that was asked for last: the map comes a moment later.
+	// The last requested turn may be committed but not yet visible in the map.
 	if c.turn == (turn{}) || c.turn == r.Turn || time.Since(c.turnAt) >= turnStart {
 		c.turn, c.turnAt = turn{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
 	}
@@ -192,7 +192,7 @@ func (c *client) takeTurn(ctx context.Context, r record) error {
 	return c.store.write(ctx, r)
 }
 
-// request asks the token server, and returns the record that follows.
+// requestToken requests a token and returns the resulting record, with a backoff if it failed.
 func (c *client) request(ctx context.Context, credentials *oauth.Credentials) record {
 	if c.o.Transport != nil {
 		credentials.Transport = c.o.Transport
@@ -224,7 +224,7 @@ func (c *client) request(ctx context.Context, credentials *oauth.Credentials) re
 	return r
 }
 
-// update changes the status.
+// updateStatus changes the status and wakes the goroutines that wait for it.
 func (c *client) update(change func(*status)) {
 	c.statusMu.Lock()
 	defer c.statusMu.Unlock()
@@ -233,14 +233,14 @@ func (c *client) update(change func(*status)) {
 	c.updated = make(chan struct{})
 }
 
-// read returns the status, and what is closed with its next update.
+// currentStatus returns the status and a channel that is closed on its next update.
 func (c *client) read() (status, <-chan struct{}) {
 	c.statusMu.Lock()
 	defer c.statusMu.Unlock()
 	return c.status, c.updated
 }
 
-// await returns the status when it is done, after mostWait, or when ctx ends.
+// awaitStatus returns the status once done reports true, after maxWait, or when ctx ends.
 func (c *client) await(ctx context.Context, done func(*status) bool) status {
 	ctx, cancel := context.WithTimeout(ctx, mostWait)
 	defer cancel()

@@ -21,42 +21,42 @@ import (
 )
 
 const (
-	// mostWait is how long a connection waits for a token that is on its way.
+	// maxWait is how long a connection waits for a pending token.
 	mostWait = 15 * time.Second
-	// replaceGap is how long a token that has replaced a rejected one is not replaced for the same
-	// reason: it is the login that is wrong then.
+	// replaceGap is how long the replacement of a rejected token is kept despite further rejections, which
+	// then point to wrong credentials.
 	replaceGap = 5 * time.Minute
 )
 
-// Options say what a keeper works with.
+// Options configures a Keeper.
 type Options struct {
 	Cluster *cluster.Node
-	// Name is this node's; Alive reports whether another one answers.
+	// Name is this node's name. Alive reports whether another node is responsive.
 	Name  string
 	Alive func(node string) bool
-	// Dir has refresh tokens until the cluster has them.
+	// Dir holds refresh tokens until the cluster has stored them.
 	Dir string
-	// Now is the time as the cluster agrees on it.
+	// Now returns the cluster's time.
 	Now func() time.Time
-	// Transport makes the requests; nil means the network.
+	// Transport, if not nil, overrides the HTTP transport.
 	Transport http.RoundTripper
 	Log       *slog.Logger
 	Meter     metric.Meter
 }
 
-// Keeper has the tokens of a node. Its methods are safe for concurrent use.
+// Keeper manages a node's OAuth tokens. It is safe for concurrent use.
 type Keeper struct {
 	o Options
-	// process tells this run of the node from earlier ones.
+	// process distinguishes this run of the node from earlier ones.
 	process  string
 	requests metric.Int64Counter
-	changed  chan struct{} // sent to when clients has changed
+	changed  chan struct{} // signaled when clients changes
 
 	mu      sync.Mutex // guards clients
 	clients map[string]*client
 }
 
-// New makes a keeper without clients.
+// New returns a Keeper without clients and registers its metrics.
 func New(o Options) (*Keeper, error) {
 	k := &Keeper{o: o, process: rand.Text(), changed: make(chan struct{}, 1)}
 	var errs [4]error
@@ -78,8 +78,8 @@ func New(o Options) (*Keeper, error) {
 	return k, errors.Join(errs[:]...)
 }
 
-// Want changes for which clients there are to be tokens, by name. Those whose last request has
-// failed try again at once: the operator may have mended something.
+// Want replaces the set of clients, by token name. Failing clients retry immediately, since the operator may
+// have fixed something.
 func (k *Keeper) Want(wanted map[string]oauth.Client) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -89,7 +89,7 @@ func (k *Keeper) Want(wanted map[string]oauth.Client) {
 		if c == nil || c.settings != settings {
 			c = newClient(k, name, settings)
 		}
-		if k.clients != nil { // a start is no reason: a node that restarts again and again would never pause
+		if k.clients != nil { // not at startup, or a crash loop would bypass the backoff
 			c.update(func(s *status) { s.retry = true })
 			signal(c.wake)
 		}
@@ -99,7 +99,7 @@ func (k *Keeper) Want(wanted map[string]oauth.Client) {
 	signal(k.changed)
 }
 
-// Run keeps the tokens fresh until ctx ends. The cluster must run until it returns.
+// Run keeps the tokens fresh until ctx ends. The cluster must keep running until it returns.
 func (k *Keeper) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -127,14 +127,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	}
 }
 
-// Token implements site.Tokens.
+// Token implements site.Tokens. It returns the named access token, waiting briefly if a renewal is pending.
 func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	c := k.all()[name]
 	if c == nil {
 		return "", errors.New("the OAuth credentials have been removed from the configuration")
 	}
 	s := c.await(ctx, func(s *status) bool {
-		// Close to its end a token may be over by another clock, and the next one is on its way.
+		// A nearly expired token may be expired by the server's clock, and its successor is pending.
 		margin := min(time.Minute, s.Expires.Sub(s.Requested)/4)
 		return k.o.Now().Add(margin).Before(s.Expires) || s.Error != "" || s.unreadable != nil
 	})
@@ -147,7 +147,7 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	return "", fmt.Errorf("no token was obtained within %v", mostWait)
 }
 
-// Replace implements site.Tokens.
+// Replace implements site.Tokens. It reports a rejected token and waits briefly for a different one.
 func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bool) {
 	c := k.all()[name]
 	if c == nil {
@@ -165,7 +165,7 @@ func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bo
 	return s.Access, s.Access != "" && s.Access != rejected
 }
 
-// List tells of each token how long it lasts, and why it is not renewed.
+// List returns the expiry time and any renewal error of each token.
 func (k *Keeper) List() (list []api.OAuthToken) {
 	clients := k.all()
 	for _, name := range slices.Sorted(maps.Keys(clients)) {
@@ -175,14 +175,14 @@ func (k *Keeper) List() (list []api.OAuthToken) {
 	return list
 }
 
-// all are the clients; the map is not changed.
+// currentClients returns the clients by name. The map must not be modified.
 func (k *Keeper) all() map[string]*client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.clients
 }
 
-// signal sends to a channel unless it is full.
+// signal sends to c without blocking.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -14,27 +14,27 @@ import (
 	"quorumta/node/keys/durable"
 )
 
-// itemPrefix begins the name of a record among the cluster's items.
+// itemPrefix is the prefix of the cluster items that hold records.
 const itemPrefix = "oauth/"
 
-// record is what the cluster keeps of a client, as JSON. Keys may be added, and never change.
+// record is a client's replicated state, stored as JSON. Keys may be added but never changed.
 type record struct {
-	// Serial counts the responses that have brought a token.
+	// Serial counts the responses that contained a token.
 	Serial    uint64    `json:"serial"`
 	Access    string    `json:"access,omitempty"`
 	Refresh   string    `json:"refresh,omitempty"`
 	Requested time.Time `json:"requested,omitzero"`
 	Expires   time.Time `json:"expires,omitzero"`
-	// Rejected: a host has rejected Access. Replacement: that is why Access was requested.
+	// Rejected means that a next hop rejected Access. Replacement means that Access replaced a rejected token.
 	Rejected    bool `json:"rejected,omitempty"`
 	Replacement bool `json:"replacement,omitempty"`
-	// Error is why the last request has failed, at the node FailedAt, after Failures in a row.
-	// Nobody makes another for Pause, which each node counts from when it hears of it.
+	// Error is the last request's error, on node FailedAt, and Failures counts consecutive ones. No node
+	// retries for Pause, measured from when it first sees the record.
 	Error    string        `json:"error,omitempty"`
 	FailedAt string        `json:"failed_at,omitempty"`
 	Failures int           `json:"failures,omitempty"`
 	Pause    time.Duration `json:"pause,omitempty"`
-	// Turn is who is making a request.
+	// Turn identifies the request in progress.
 	Turn turn `json:"turn,omitzero"`
 }
 
@@ -45,22 +45,21 @@ type turn struct {
 	ID      string `json:"id"`
 }
 
-// store is where the record of a client is kept: in the cluster, and on this node's disk on its
-// way there. One goroutine uses it.
+// store reads and writes a client's record in the cluster, with a local file for results not yet replicated.
+// One goroutine uses it.
 type store struct {
 	o    *Options
 	name string
-	// kept is the cluster's record, that of the item with this number; seen is when this node
-	// has first read it.
+	// committed is the cluster's record, from the item with this number. seen is when this node first read it.
 	kept   record
 	number uint64
 	seen   time.Time
-	// unsaved is the result of this node's request, made in the turn unsavedIn, until the cluster has it.
+	// unsaved is the result of this node's request in the turn unsavedIn, until the cluster has stored it.
 	unsaved   *record
 	unsavedIn turn
 }
 
-// openStore finds a result that an earlier run has left on the disk.
+// openStore returns a store, with any unsaved result that an earlier run left on disk.
 func openStore(o *Options, name string) *store {
 	s := &store{o: o, name: name}
 	text, err := os.ReadFile(s.path())
@@ -76,9 +75,10 @@ func openStore(o *Options, name string) *store {
 	return s
 }
 
+// path returns the local file for an unsaved result.
 func (s *store) path() string { return filepath.Join(s.o.Dir, s.name+".json") }
 
-// newest is the record with the newest tokens.
+// newest returns the record with the newest tokens.
 func (s *store) newest() record {
 	if s.unsaved != nil && s.unsaved.Serial > s.kept.Serial {
 		return *s.unsaved
@@ -86,7 +86,7 @@ func (s *store) newest() record {
 	return s.kept
 }
 
-// read takes the record from the cluster, if that has another than this node.
+// read fetches the cluster's record if it has changed.
 func (s *store) read(ctx context.Context) error {
 	item := s.o.Cluster.Map().Newest(itemPrefix + s.name)
 	if item.Number == s.number {
@@ -104,8 +104,8 @@ func (s *store) read(ctx context.Context) error {
 	return nil
 }
 
-// write has the cluster keep a record in the place of the one that was read. It fails with
-// cluster.ErrOvertaken.
+// write replaces the record that was last read. It fails with cluster.ErrOvertaken if another node wrote
+// first.
 func (s *store) write(ctx context.Context, r record) error {
 	text, err := json.Marshal(r)
 	if err == nil {
@@ -117,8 +117,8 @@ func (s *store) write(ctx context.Context, r record) error {
 	return nil
 }
 
-// hold notes the result of a request in the turn that is on record, for save. A new refresh token goes to the
-// disk at once.
+// stageResult keeps the result of a request in the committed turn for save. A new refresh token is written to
+// disk immediately.
 func (s *store) hold(r record) {
 	s.unsaved, s.unsavedIn = &r, s.kept.Turn
 	if r.Refresh == s.kept.Refresh {
@@ -133,8 +133,8 @@ func (s *store) hold(r record) {
 	}
 }
 
-// save has the cluster keep what is held. New tokens replace older ones, whoever has the turn by
-// now: the refresh token may be the only one that works. A failure counts only in its own turn.
+// save stores the staged result in the cluster. New tokens replace older ones regardless of whose turn it is,
+// since the refresh token may be the only valid one. A failure is stored only during its own turn.
 func (s *store) save(ctx context.Context) error {
 	if s.unsaved.Serial > s.kept.Serial || s.unsavedIn != (turn{}) && s.unsavedIn == s.kept.Turn {
 		if err := s.write(ctx, *s.unsaved); err != nil {

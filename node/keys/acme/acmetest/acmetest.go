@@ -1,5 +1,5 @@
-// Package acmetest runs a CA for tests: Let's Encrypt's pebble, with a name server that leads
-// names to loopback.
+// Package acmetest runs an ACME CA for tests: Let's Encrypt's pebble, with a name server that resolves names
+// to loopback.
 package acmetest
 
 import (
@@ -22,15 +22,15 @@ import (
 
 // CA is a CA that runs until the test ends.
 type CA struct {
-	// Directory is where it is asked, and Roots the file with who has signed its server.
+	// Directory is its directory URL, and Roots the CA file for its HTTPS server.
 	Directory, Roots string
-	// HTTP and TLS are the ports at which it looks at challenges.
+	// HTTP and TLS are the ports at which it validates challenges.
 	HTTP, TLS int
 
-	names string // where the name server is told of names
+	names string // management URL of the name server
 }
 
-// Start runs a CA. Names lead to 127.0.0.1, unless Lead says otherwise.
+// Start runs a CA. Names resolve to 127.0.0.1 unless Lead overrides them.
 func Start(t *testing.T) *CA {
 	t.Helper()
 	program := testenv.Program(t, "pebble", "pebble")
@@ -70,7 +70,7 @@ func Start(t *testing.T) *CA {
 	return c
 }
 
-// Lead has a name lead to an address.
+// Lead makes name resolve to address.
 func (c *CA) Lead(t *testing.T, name, address string) {
 	t.Helper()
 	text, err := json.Marshal(map[string]any{"host": name + ".", "addresses": []string{address}})
@@ -82,13 +82,14 @@ func (c *CA) Lead(t *testing.T, name, address string) {
 		t.Fatal(err)
 	}
 	if _ = answer.Body.Close(); answer.StatusCode != http.StatusOK {
-		t.Fatalf("the name server answers %s", answer.Status)
+		t.Fatalf("POST /add-a = %s, want 200 OK", answer.Status)
 	}
 }
 
+// loopbackAddress returns 127.0.0.1:port.
 func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// ports are free now.
+// freePorts returns count ports that are currently unused.
 func ports(t *testing.T, count int) (all []int) {
 	t.Helper()
 	for range count {
@@ -102,6 +103,7 @@ func ports(t *testing.T, count int) (all []int) {
 	return all
 }
 
+// startProgram runs a program until the test ends, and logs its output if the test fails.
 func run(t *testing.T, program string, args ...string) {
 	t.Helper()
 	var log bytes.Buffer
@@ -121,7 +123,7 @@ func run(t *testing.T, program string, args ...string) {
 	})
 }
 
-// wait returns when somebody listens at an address.
+// awaitListener waits up to a minute for address to accept connections.
 func wait(t *testing.T, address string) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
@@ -130,5 +132,5 @@ func wait(t *testing.T, address string) {
 			return
 		}
 	}
-	t.Fatalf("nobody listens at %s", address)
+	t.Fatalf("timed out waiting for a listener at %s", address)
 }
