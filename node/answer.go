@@ -7,14 +7,14 @@ import (
 )
 
 // serveAdmin serves the admin API until ctx ends, and the public queue listing socket if one is configured.
-func (n *node) serveAdministrators(ctx context.Context) error {
+func (n *node) serveAdmin(ctx context.Context) error {
 	path := n.file.Admin.Queue
-	n.adminTo.Guard = n.ports()
+	n.adminOptions.Guard = n.connectionGuard()
 	if path == "" {
-		return n.admin.Serve(ctx, n.adminTo)
+		return n.admin.Serve(ctx, n.adminOptions)
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return n.admin.Serve(ctx, n.adminTo) })
-	g.Go(func() error { return n.admin.ServeEverybody(ctx, path, n.ports()) })
+	g.Go(func() error { return n.admin.Serve(ctx, n.adminOptions) })
+	g.Go(func() error { return n.admin.ServeEverybody(ctx, path, n.connectionGuard()) })
 	return g.Wait()
 }

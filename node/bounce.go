@@ -17,12 +17,12 @@ const callBounce = "delivery.bounce"
 // bounceRequest and bounceResponse are the messages of callBounce. Refused is the reason for a refusal, and
 // NotFound means that the message is not queued.
 type (
-	bouncing struct {
+	bounceRequest struct {
 		ID  mail.MessageID
 		By  string
 		Why string
 	}
-	bounced struct {
+	bounceResponse struct {
 		Refused  string
 		NotFound bool
 	}
@@ -30,15 +30,15 @@ type (
 
 // wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
 func (n *node) wireBounce() {
-	n.cluster.Handle(callBounce, call.HandlerOf(func(ctx context.Context, b bouncing) (bounced, error) {
+	n.cluster.Handle(callBounce, call.HandlerOf(func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
 		err := n.delivery.Bounce(ctx, b.ID, b.By, b.Why)
 		switch {
 		case errors.Is(err, queue.ErrNotFound):
-			return bounced{NotFound: true}, nil
+			return bounceResponse{NotFound: true}, nil
 		case errors.Is(err, queue.ErrRefused):
-			return bounced{Refused: err.Error()}, nil
+			return bounceResponse{Refused: err.Error()}, nil
 		}
-		return bounced{}, err
+		return bounceResponse{}, err
 	}))
 	n.admin.Bounce(n.bounce)
 }
@@ -53,23 +53,23 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, by, why string) er
 	if leader == "" || leader == n.file.Node {
 		return fmt.Errorf("%w: shard %d currently has no leader that can deliver", queue.ErrUnavailable, id.Shard())
 	}
-	a, err := call.Do[bouncing, bounced](ctx, n.cluster.Call, leader, callBounce, bouncing{id, by, why})
+	a, err := call.Do[bounceRequest, bounceResponse](ctx, n.cluster.Call, leader, callBounce, bounceRequest{id, by, why})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: forward request to %s: %w", queue.ErrUnavailable, leader, err)
 	case a.NotFound:
 		return fmt.Errorf("%w in the queue: %s", queue.ErrNotFound, id)
 	case a.Refused != "":
-		return &refusedThere{a.Refused}
+		return &remoteRefusal{a.Refused}
 	}
 	return nil
 }
 
 // remoteRefusal is a queue.ErrRefused with the text from another node.
-type refusedThere struct{ text string }
+type remoteRefusal struct{ text string }
 
 // Error implements error.
-func (e *refusedThere) Error() string { return e.text }
+func (e *remoteRefusal) Error() string { return e.text }
 
 // Is reports whether target is queue.ErrRefused.
-func (e *refusedThere) Is(target error) bool { return target == queue.ErrRefused }
+func (e *remoteRefusal) Is(target error) bool { return target == queue.ErrRefused }

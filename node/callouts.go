@@ -22,7 +22,7 @@ type callouts struct {
 
 // newMXRoutes returns a table that routes any domain to its MX hosts, for verifying senders that no router
 // handles. MX records are untrusted, so it ignores internal addresses.
-func exchangers(f *config.File, o route.Options) (*route.Table, error) {
+func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
 	outside := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
 	o.Hostname, o.Routers = f.Hostname, []route.Router{{
 		Name: "exchangers", MX: true, Find: route.Find{Ignore: func(a netip.Addr) bool { return !outside(a) }},
@@ -32,7 +32,7 @@ func exchangers(f *config.File, o route.Options) (*route.Table, error) {
 
 // addSources makes the callouts available to expressions through s. accepted rewrites the recipient in the
 // facts as acceptance would.
-func (c *callouts) into(s *policy.Sources, accepted func(*policy.Facts) (*policy.Facts, error)) {
+func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Facts) (*policy.Facts, error)) {
 	s.Verified = func(ctx context.Context, facts *policy.Facts) (bool, error) {
 		f, err := accepted(facts)
 		if err != nil {
@@ -47,17 +47,17 @@ func (c *callouts) into(s *policy.Sources, accepted func(*policy.Facts) (*policy
 }
 
 // newStandaloneCallouts returns callouts that work without a running node.
-func (m *makers) calloutsAlone(f *config.File, x *made) (*callouts, error) {
+func (m *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
 	sites := site.New(site.Options{SMTP: rules.Sessions(f)})
 	sites.SetTransports(x.Transports)
-	return m.calloutsOf(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
+	return m.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
 
 // newCallouts returns callouts that use the given delivery state. own identifies the member that listens at an
 // address.
-func (m *makers) calloutsOf(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
+func (m *ruleBuilder) newCallouts(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error
-	if hops.Exchangers, err = exchangers(f, route.Options{Resolver: m.resolver, Own: own}); err != nil {
+	if hops.Exchangers, err = newMXRoutes(f, route.Options{Resolver: m.resolver, Own: own}); err != nil {
 		return nil, err
 	}
 	return &callouts{hops: verify.NewHops(hops), services: policyservice.New()}, nil

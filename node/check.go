@@ -33,16 +33,16 @@ func Load(path, name string) (*config.File, error) {
 func Check(ctx context.Context, path, name string, force bool, w io.Writer) error {
 	f, err := Load(path, name)
 	if err != nil {
-		return printed(w, err)
+		return printFaults(w, err)
 	}
-	found := tryOut(f)
+	found := dryRun(f)
 	for _, text := range slices.Concat(f.Warnings(), found.empty, found.open, rules.Encodings(f), rules.Exposed(f), rules.Aliases(f), rules.Included(f), rules.Dead(f), rules.Unfit(f), rules.Unread(f), rules.Imported(f)) {
 		fmt.Fprintln(w, text)
 	}
 	if os.Geteuid() == 0 {
-		found.fatal = append(found.fatal, rules.Foreign(f, denied)...)
+		found.fatal = append(found.fatal, rules.Foreign(f, permissionDeniedText)...)
 	} else {
-		for _, text := range rules.Foreign(f, unseen) {
+		for _, text := range rules.Foreign(f, permissionUncheckedText) {
 			fmt.Fprintln(w, text)
 		}
 	}
@@ -56,7 +56,7 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 		fmt.Fprintln(w, text)
 	}
 	if len(found.fatal)+len(found.later) > 0 {
-		return printed(w, slices.Compact(append(found.fatal, found.later...).Sorted())) // two checks may report the same error
+		return printFaults(w, slices.Compact(append(found.fatal, found.later...).Sorted())) // two checks may report the same error
 	}
 	closed, fatal := readable.Closed(ctx, f)
 	for _, line := range closed {
@@ -65,14 +65,14 @@ func Check(ctx context.Context, path, name string, force bool, w io.Writer) erro
 	if fatal {
 		return ErrPrinted
 	}
-	if f.Even() && !force && founds(f) {
+	if f.Even() && !force && willBootstrap(f) {
 		return fmt.Errorf("%s: a cluster of %d members tolerates no more failures than one of %d; use an odd number of members, or pass --force", path, len(f.Cluster.Members), len(f.Cluster.Members)-1)
 	}
 	return nil
 }
 
 // printFaults writes the config.Faults in err to w and returns ErrPrinted. It returns other errors unchanged.
-func printed(w io.Writer, err error) error {
+func printFaults(w io.Writer, err error) error {
 	var faults config.Faults
 	if !errors.As(err, &faults) {
 		return err
@@ -85,7 +85,7 @@ func printed(w io.Writer, err error) error {
 
 // willBootstrap reports whether the node would bootstrap a cluster from cluster.members. A node that is
 // joining or has already started uses that list only to find the others.
-func founds(f *config.File) bool {
+func willBootstrap(f *config.File) bool {
 	if _, err := os.Stat(filepath.Join(f.Data, setup.FirstStartFile)); err == nil {
 		return false
 	}

@@ -17,8 +17,8 @@ func (n *node) wireCounters() (err error) {
 
 // installLoginGuard wraps the node's logins in the failed-login limits of t, and shares the guard with the web
 // UI.
-func (n *node) guarded(t *rates.Table) smtp.Logins {
-	g := counting.Guarded(n.logins, t, &n.guesses, n.resolver.LookupAddr, n.log)
-	n.bars.Store(g)
+func (n *node) installLoginGuard(t *rates.Table) smtp.Logins {
+	g := counting.Guarded(n.logins, t, &n.lockouts, n.resolver.LookupAddr, n.log)
+	n.loginGuard.Store(g)
 	return g
 }

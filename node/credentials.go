@@ -21,7 +21,7 @@ import (
 )
 
 // clusterTLS holds the keyring and TLS settings that a starting node has loaded.
-type opened struct {
+type clusterTLS struct {
 	ring *keyring.Ring
 	// mutual is used on both sides of a connection. ca is the configured CA certificate in DER.
 	mutual *tls.Config
@@ -30,7 +30,7 @@ type opened struct {
 
 // openCredentials loads the node's certificate, key and CA, and checks that the data directory belongs to that
 // CA.
-func (n *node) openCredentials() (c opened, err error) {
+func (n *node) openCredentials() (c clusterTLS, err error) {
 	f := n.file
 	if c.ring, err = keyring.Open(f.Data, f.Cluster.TLS.CA, f.Cluster.TLS.CAKey); errors.Is(err, keyring.ErrDamaged) {
 		n.log.Error("stored cluster credentials are damaged; using the certificate from cluster.tls (issue a new one if other nodes reject it)", "error", err)
@@ -38,30 +38,30 @@ func (n *node) openCredentials() (c opened, err error) {
 		return c, err
 	}
 	own := f.Cluster.TLS
-	n.inside, err = certificate.New(own.Cert, own.Key, n.log)
+	n.clusterCert, err = certificate.New(own.Cert, own.Key, n.log)
 	if err != nil && c.ring.Finish(own.Cert, own.Key) {
-		n.inside, err = certificate.New(own.Cert, own.Key, n.log)
+		n.clusterCert, err = certificate.New(own.Cert, own.Key, n.log)
 	}
 	if err != nil {
 		return c, err
 	}
-	n.inside.Instead = c.ring.InPlaceOf
-	if err := n.countExpiry(); err != nil {
+	n.clusterCert.Instead = c.ring.InPlaceOf
+	if err := n.registerNodeExpiryMetric(); err != nil {
 		return c, err
 	}
-	if c.mutual, err = n.inside.Mutual(f.Cluster.TLS.CA); err != nil {
+	if c.mutual, err = n.clusterCert.Mutual(f.Cluster.TLS.CA); err != nil {
 		return c, err
 	}
 	if c.ca, err = authority.ReadCertificate(f.Cluster.TLS.CA); err != nil {
 		return c, err
 	}
 	n.ca = sha256.Sum256(c.ca)
-	n.adminTo = admin.Options{Socket: f.Admin.Socket, Listen: f.Admin.Listen, TLS: c.mutual, Log: n.log}
+	n.adminOptions = admin.Options{Socket: f.Admin.Socket, Listen: f.Admin.Listen, TLS: c.mutual, Log: n.log}
 	return c, setup.CheckOwner(f.Data, n.ca)
 }
 
 // newRegistrar returns the handler for join requests.
-func (n *node) newRegistrar(c opened) *enroll.Registrar {
+func (n *node) newRegistrar(c clusterTLS) *enroll.Registrar {
 	return &enroll.Registrar{
 		Roster: roster{n}, Signer: c.ring.Signer,
 		Signers: func(ctx context.Context) []string { return n.authority.Signers(ctx) },
@@ -72,19 +72,19 @@ func (n *node) newRegistrar(c opened) *enroll.Registrar {
 			}
 			return c.mutual.ClientCAs
 		},
-		Pattern: func() (*enroll.Pattern, error) { return pattern(n.file) }, Log: n.log, Now: time.Now,
+		Pattern: func() (*enroll.Pattern, error) { return joinPattern(n.file) }, Log: n.log, Now: time.Now,
 	}
 }
 
 // wireAuthority sets up certificate renewal, CA rotation and the signing of administrator certificates.
-func (n *node) offerAuthority(c opened) error {
-	e := &exchange.Exchange{Node: n.cluster, Ring: c.ring, Shown: func() *x509.Certificate { return n.inside.Fresh().Leaf }, Configured: c.ca, Hosts: hostsOf(n.file)}
+func (n *node) wireAuthority(c clusterTLS) error {
+	e := &exchange.Exchange{Node: n.cluster, Ring: c.ring, Shown: func() *x509.Certificate { return n.clusterCert.Fresh().Leaf }, Configured: c.ca, Hosts: advertisedHosts(n.file)}
 	e.Log, e.CertFile, e.KeyFile = n.log, n.file.Cluster.TLS.Cert, n.file.Cluster.TLS.Key
 	var err error
 	e.Count, err = n.telemetry.Meter("raft").Int64Counter("quorumta_raft_certificate_renewals",
 		metric.WithDescription("Attempts to renew this node's cluster certificate; by result"))
 	e.Handle()
 	n.authority = e
-	n.adminTo.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Exchange: e.Run, Renew: e.Renew}
+	n.adminOptions.Authority = admin.Authority{Sign: e.Sign, CA: e.CA, Exchange: e.Run, Renew: e.Renew}
 	return err
 }

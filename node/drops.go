@@ -17,32 +17,32 @@ import (
 
 // runInbound runs the SMTP server until ctx ends. It also forwards the mail that the sendmail command left in
 // drop directories while no node was accepting it.
-func (n *node) receive(ctx context.Context) error {
-	n.findLeaders(ctx)
+func (n *node) runInbound(ctx context.Context) error {
+	n.awaitLeaders(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	var dropped sync.WaitGroup
 	defer dropped.Wait()
 	defer cancel()
 	var folders []*drop.Forwarder
 	seen := map[string]bool{"": true}
-	for _, l := range slices.Concat(n.file.Listeners, n.programs) {
+	for _, l := range slices.Concat(n.file.Listeners, n.localListeners) {
 		folder := l.DropFolder()
 		if seen[folder] {
 			continue
 		}
 		seen[folder] = true
-		f := &drop.Forwarder{Folder: drop.Folder(folder), Sender: n.insider(l.Name), Log: n.log.With("listener", l.Name)}
+		f := &drop.Forwarder{Folder: drop.Folder(folder), Sender: n.localSubmitter(l.Name), Log: n.log.With("listener", l.Name)}
 		folders = append(folders, f)
 		dropped.Go(func() { f.Run(ctx) })
 	}
-	if err := countWaiting(n.telemetry.Meter("smtp"), folders); err != nil {
+	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), folders); err != nil {
 		return err
 	}
 	return n.smtp.Run(ctx)
 }
 
 // registerDropWaitMetric exports how long mail has been waiting in each drop directory.
-func countWaiting(m metric.Meter, folders []*drop.Forwarder) error {
+func registerDropWaitMetric(m metric.Meter, folders []*drop.Forwarder) error {
 	_, err := m.Float64ObservableGauge("quorumta_smtp_folder_waiting", metric.WithUnit("s"),
 		metric.WithDescription("How long mail left by the sendmail command has been waiting in a drop directory; by folder"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -56,7 +56,7 @@ func countWaiting(m metric.Meter, folders []*drop.Forwarder) error {
 
 // localSubmitter returns a function that makes an in-process sender to a listener, authenticated as the given
 // UID.
-func (n *node) insider(listener string) func(uid uint32) *submit.Sender {
+func (n *node) localSubmitter(listener string) func(uid uint32) *submit.Sender {
 	return func(uid uint32) *submit.Sender {
 		return &submit.Sender{Host: n.file.Hostname, Nodes: []submit.Node{{
 			Name: "this node",

@@ -13,8 +13,8 @@ import (
 
 // registerCAExpiryMetric exports the time until the cluster CA expires: the newest trusted CA, or the one at
 // path before any rotation.
-func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) error {
-	first := authorityOf(path)
+func registerCAExpiryMetric(m metric.Meter, exchanged func() [][]byte, path string) error {
+	first := lastCertificate(path)
 	_, err := m.Int64ObservableGauge("quorumta_raft_authority_expiry", metric.WithUnit("s"),
 		metric.WithDescription("Time until the cluster CA certificate expires"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
@@ -32,7 +32,7 @@ func watchAuthority(m metric.Meter, exchanged func() [][]byte, path string) erro
 
 // lastCertificate returns the last valid certificate in a PEM file, or nil. Read errors are reported
 // elsewhere.
-func authorityOf(path string) (ca *x509.Certificate) {
+func lastCertificate(path string) (ca *x509.Certificate) {
 	text, _ := textfile.ReadPEM(path)
 	for {
 		var b *pem.Block

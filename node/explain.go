@@ -31,13 +31,13 @@ func (n *node) wireExplain() {
 	n.admin.Explain(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explained {
 		out := map[uint32]admin.Explained{}
 		explained := func(context.Context, mail.MessageID) ([]explain.Waiting, bool) { return n.delivery.Explain(id) }
-		for _, w := range fromLeader(ctx, n, id, 2*time.Second, callExplain, explained) {
-			out[w.Recipient] = admin.Explained{Waits: waits(w)}
+		for _, w := range queryShardLeader(ctx, n, id, 2*time.Second, callExplain, explained) {
+			out[w.Recipient] = admin.Explained{Waits: toAPIWaits(w)}
 		}
 		if !routes {
 			return out
 		}
-		for _, t := range fromLeader(ctx, n, id, 30*time.Second, callTrace, n.delivery.Trace) {
+		for _, t := range queryShardLeader(ctx, n, id, 30*time.Second, callTrace, n.delivery.Trace) {
 			x := out[t.Recipient]
 			x.Route, _ = json.Marshal(t.Trace) // only strings and numbers; cannot fail
 			out[t.Recipient] = x
@@ -48,7 +48,7 @@ func (n *node) wireExplain() {
 
 // queryShardLeader calls here, and falls back to the RPC name on the shard's leader if that is another node.
 // It returns nil if no leader responds in time.
-func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within time.Duration, name string, here func(context.Context, mail.MessageID) ([]T, bool)) []T {
+func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, within time.Duration, name string, here func(context.Context, mail.MessageID) ([]T, bool)) []T {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	all, ok := here(ctx, id)
@@ -62,7 +62,7 @@ func fromLeader[T any](ctx context.Context, n *node, id mail.MessageID, within t
 }
 
 // toAPIWaits converts a wait reason to its API form.
-func waits(w explain.Waiting) *api.Waits {
+func toAPIWaits(w explain.Waiting) *api.Waits {
 	out := &api.Waits{For: w.For, Why: w.Why, Rule: w.Rule, Step: w.Step}
 	if !w.Until.IsZero() {
 		out.Until = &api.Time{Time: w.Until}

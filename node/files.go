@@ -9,11 +9,11 @@ import (
 )
 
 // baseDescriptors is roughly how many file descriptors a node uses without clients.
-const ownFiles = 500
+const baseDescriptors = 500
 
 // descriptorLimitWarnings warns if the file descriptor limit is too low for the configured number of
 // connections.
-func tooFewFiles(f *config.File, most int64) (warnings []string) {
+func descriptorLimitWarnings(f *config.File, most int64) (warnings []string) {
 	clients := int64(f.Limits.Connections)
 	if f.API.Listen != "" {
 		clients *= 2
@@ -21,9 +21,9 @@ func tooFewFiles(f *config.File, most int64) (warnings []string) {
 	if f.View.Listen != "" {
 		clients += webui.MostConnections
 	}
-	if room := pressure.ForClients(most) - ownFiles; room < clients {
+	if room := pressure.ForClients(most) - baseDescriptors; room < clients {
 		warnings = append(warnings, fmt.Sprintf("the limit of %d file descriptors allows only about %d of the configured %d concurrent connections, and further clients will be refused; set LimitNOFILE=%d in the systemd unit or raise ulimit -Hn",
-			most, max(room, 0), clients, pressure.FilesFor(clients+ownFiles)))
+			most, max(room, 0), clients, pressure.FilesFor(clients+baseDescriptors)))
 	}
 	return warnings
 }

@@ -25,9 +25,9 @@ import (
 // Timeouts of the drain steps. With the default drain_grace they fit in the 90 s that systemd allows for
 // stopping, since sessions and deliveries finish concurrently.
 const (
-	leadsBound    = 15 * time.Second // transferring leadership
-	sessionsBound = 30 * time.Second // finishing open transactions
-	goodbyeBound  = 5 * time.Second  // exporting traces and metrics
+	transferTimeout       = 15 * time.Second // transferring leadership
+	sessionDrainTimeout   = 30 * time.Second // finishing open transactions
+	telemetryFlushTimeout = 5 * time.Second  // exporting traces and metrics
 )
 
 // removalLinger is how long a removed node keeps its admin API open, so that a "cluster remove"
@@ -35,26 +35,26 @@ const (
 const removalLinger = 2 * time.Second
 
 // leaderWaitTimeout is how long a starting node delays its first clients while it waits for a leader.
-const greetingBound = 3 * time.Second
+const leaderWaitTimeout = 3 * time.Second
 
 // runNode runs a node until ctx ends or a drain is requested, then drains it and returns nil. Each value from
 // reload reloads the configuration. It fails if the node cannot start or a component fails.
 func runNode(ctx context.Context, f *config.File, version string, reload <-chan os.Signal) error {
 	n := &node{file: f, version: version}
-	n.programs, n.drain = programsOf(f), make(chan struct{}, 1)
-	n.loudness.Set(logLevel(f.Log.Level))
+	n.localListeners, n.drain = implicitLocalListener(f), make(chan struct{}, 1)
+	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
-	n.book, err = openLog(ctx, logOptions{
-		File: f, Version: version, Level: &n.loudness, Past: func(id mail.MessageID) []state.Record { return n.queue.Past(id) },
+	n.logOutput, err = openLog(ctx, logOptions{
+		File: f, Version: version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.Past(id) },
 	})
 	if err != nil {
 		return err
 	}
-	t := n.book.Telemetry
+	t := n.logOutput.Telemetry
 	n.telemetry, n.log = t, t.Log()
 	t.Install()
 	defer func() {
-		bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbyeBound)
+		bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), telemetryFlushTimeout)
 		defer cancel()
 		if err := t.Shutdown(bye); err != nil {
 			t.Log().Warn("failed to export some telemetry before shutdown", "error", err)
@@ -65,7 +65,7 @@ func runNode(ctx context.Context, f *config.File, version string, reload <-chan 
 	}
 	err = n.wire()
 	if err == nil {
-		err = n.watch()
+		err = n.registerMetrics()
 	}
 	if err != nil {
 		if n.cluster != nil {
@@ -73,14 +73,14 @@ func runNode(ctx context.Context, f *config.File, version string, reload <-chan 
 		}
 		return err
 	}
-	n.cluster.OnLeaving(n.quieten)
+	n.cluster.OnLeaving(n.stopAcceptingMail)
 	err = n.run(ctx, reload)
 	n.archive.Close()
 	return errors.Join(err, n.cluster.Close())
 }
 
 // component is a part of the node that runs in its own goroutine until it is stopped.
-type room struct {
+type component struct {
 	cancel context.CancelFunc
 	ended  chan struct{}
 	err    error // valid once ended is closed
@@ -88,9 +88,9 @@ type room struct {
 
 // startComponent runs f in a goroutine. If f fails before it is stopped, the error is sent to broken, which
 // stops the node.
-func start(ctx context.Context, broken chan<- error, name string, f func(context.Context) error) *room {
+func startComponent(ctx context.Context, broken chan<- error, name string, f func(context.Context) error) *component {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	r := &room{cancel: cancel, ended: make(chan struct{})}
+	r := &component{cancel: cancel, ended: make(chan struct{})}
 	go func() {
 		defer close(r.ended)
 		r.err = f(ctx)
@@ -105,7 +105,7 @@ func start(ctx context.Context, broken chan<- error, name string, f func(context
 }
 
 // stop cancels the component and waits for it to return.
-func (r *room) stop() {
+func (r *component) stop() {
 	r.cancel()
 	<-r.ended
 }
@@ -118,27 +118,27 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	if err != nil {
 		return err
 	}
-	write := start(ctx, broken, "log", n.book.Run)
-	cluster := start(ctx, broken, "cluster", n.cluster.Run)
-	queue := start(ctx, broken, "queue", n.queue.Run)
+	write := startComponent(ctx, broken, "log", n.logOutput.Run)
+	cluster := startComponent(ctx, broken, "cluster", n.cluster.Run)
+	queue := startComponent(ctx, broken, "queue", n.queue.Run)
 	n.awaitMembership(ctx)
-	stats := start(ctx, broken, "stats", n.records.Stats.Run)
-	refusals := start(ctx, broken, "refusals", n.records.Refusals.Run)
-	count := start(ctx, broken, "counters", n.counters.Run)
-	deliver := start(ctx, broken, "delivery", n.delivery.Run)
-	secure := start(ctx, broken, "tls policies", n.security.Run)
-	tables := start(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
+	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
+	refusals := startComponent(ctx, broken, "refusals", n.records.Refusals.Run)
+	count := startComponent(ctx, broken, "counters", n.counters.Run)
+	deliver := startComponent(ctx, broken, "delivery", n.delivery.Run)
+	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
+	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
 	inherit := inherited.New(n.cluster, n.file.Data, n.log)
-	take := start(ctx, broken, "inherited", inherit.Run)
-	issue := start(ctx, broken, "acme", inherit.Then(n.issued.Run))
-	tokens := start(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
-	push := start(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
-	renew := start(ctx, broken, "certificates", n.authority.Keep)
-	steer := start(ctx, broken, "admin", n.serveAdministrators)
-	people := start(ctx, broken, "view", n.people.Run)
-	receive := start(ctx, broken, "smtp", n.receive) // after admin and view, so that both are up once SMTP greets
-	serve := start(ctx, broken, "api", n.applications.Run)
-	watch := start(ctx, broken, "metrics", func(ctx context.Context) error {
+	take := startComponent(ctx, broken, "inherited", inherit.Run)
+	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
+	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
+	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
+	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
+	steer := startComponent(ctx, broken, "admin", n.serveAdmin)
+	people := startComponent(ctx, broken, "view", n.webUI.Run)
+	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
+	serve := startComponent(ctx, broken, "api", n.applications.Run)
+	watch := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
 			<-ctx.Done()
 			return nil
@@ -149,11 +149,11 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 	for _, w := range hostWarnings(n.file) {
 		n.log.Warn(w)
 	}
-	n.notify("READY=1")
-	alive := start(ctx, broken, "watchdog", n.watchdog)
-	err = n.wait(ctx, broken, reload)
+	n.notifySystemd("READY=1")
+	alive := startComponent(ctx, broken, "watchdog", n.runWatchdog)
+	err = n.waitForShutdown(ctx, broken, reload)
 	if err == nil {
-		n.bow(ctx, deliver)
+		n.shutDownGracefully(ctx, deliver)
 	}
 	serve.stop()
 	receive.stop()
@@ -182,8 +182,8 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 
 // awaitLeaders waits up to leaderWaitTimeout for the queue to become ready. A new node knows no leader yet,
 // and a late greeting is better than a rejection.
-func (n *node) findLeaders(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, greetingBound)
+func (n *node) awaitLeaders(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaderWaitTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -197,7 +197,7 @@ func (n *node) findLeaders(ctx context.Context) {
 }
 
 // waitForShutdown handles reloads until the node must stop. It returns nil for a drain, or the fatal error.
-func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.Signal) error {
+func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload <-chan os.Signal) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -205,7 +205,7 @@ func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.S
 		case <-n.drain:
 			return nil
 		case err := <-broken:
-			if errors.Is(err, cluster.ErrRemoved) && n.quieted.Load() {
+			if errors.Is(err, cluster.ErrRemoved) && n.inboundStopped.Load() {
 				n.log.Info("this node has been removed from the cluster; shutting down", "reason", err)
 				time.Sleep(removalLinger)
 				return nil
@@ -213,20 +213,20 @@ func (n *node) wait(ctx context.Context, broken <-chan error, reload <-chan os.S
 			n.log.Error("fatal error; shutting down", "error", err)
 			return err
 		case <-reload:
-			n.book.Reopen()
-			_ = n.reloadCounted() // already logged
-		case done := <-n.pushes.again:
-			done <- n.reloadCounted()
+			n.logOutput.Reopen()
+			_ = n.reloadAndRecord() // already logged
+		case done := <-n.pushes.reloadRequests:
+			done <- n.reloadAndRecord()
 		}
 	}
 }
 
 // stopAcceptingMail fails the readiness check, waits for the grace period so that load balancers react, and
 // drains the SMTP sessions. Only a restart undoes it.
-func (n *node) quieten(ctx context.Context) error {
-	n.quieting.Lock()
-	defer n.quieting.Unlock()
-	if n.quieted.Load() {
+func (n *node) stopAcceptingMail(ctx context.Context) error {
+	n.stoppingInbound.Lock()
+	defer n.stoppingInbound.Unlock()
+	if n.inboundStopped.Load() {
 		return nil
 	}
 	n.draining.Store(true)
@@ -234,43 +234,43 @@ func (n *node) quieten(ctx context.Context) error {
 	defer grace.Stop()
 	<-grace.C
 
-	sessions, cancel := context.WithTimeout(ctx, sessionsBound)
+	sessions, cancel := context.WithTimeout(ctx, sessionDrainTimeout)
 	defer cancel()
 	err := n.smtp.Drain(sessions)
-	n.quieted.Store(true)
+	n.inboundStopped.Store(true)
 	return err
 }
 
 // shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
 // that killing the node later causes no failover.
-func (n *node) bow(ctx context.Context, deliver *room) {
+func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
 	ctx = context.WithoutCancel(ctx)
-	n.notify("STOPPING=1")
+	n.notifySystemd("STOPPING=1")
 	n.log.Info("draining", "grace", time.Duration(n.grace.Load()).String())
 	n.draining.Store(true)
-	n.handOver(ctx)
+	n.transferLeadership(ctx)
 	var delivering sync.WaitGroup
-	if !n.leads() {
+	if !n.leadsAnyShard() {
 		delivering.Go(deliver.stop)
 	}
-	if err := n.quieten(ctx); err != nil {
+	if err := n.stopAcceptingMail(ctx); err != nil {
 		n.log.Warn("closed SMTP sessions that did not finish before shutdown", "error", err)
 	}
 	delivering.Wait()
 	deliver.stop()
-	n.handOver(ctx) // shards that no other node could take earlier
+	n.transferLeadership(ctx) // shards that no other node could take earlier
 }
 
 // leadsAnyShard reports whether this node leads any shard.
-func (n *node) leads() bool {
+func (n *node) leadsAnyShard() bool {
 	return slices.ContainsFunc(n.cluster.Nodes(), func(x cluster.NodeStatus) bool {
 		return x.Name == n.cluster.Name() && len(x.Leads) > 0
 	})
 }
 
 // transferLeadership transfers every shard that another node can lead, and logs failures.
-func (n *node) handOver(ctx context.Context) {
-	leads, cancel := context.WithTimeout(ctx, leadsBound)
+func (n *node) transferLeadership(ctx context.Context) {
+	leads, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	if err := n.cluster.Drain(leads); err != nil {
 		n.log.Warn("failed to transfer leadership of some shards; the remaining nodes will elect new leaders", "error", err)
@@ -298,7 +298,7 @@ func (n *node) ready() error {
 
 // exitOnStorageFailure exits the process after a disk failure, since nothing may be acknowledged any more. It
 // closes the listeners first, because a process with a thread stuck in the kernel keeps them open.
-func (n *node) fatal(err error) {
+func (n *node) exitOnStorageFailure(err error) {
 	n.log.Error("storage failure; stopping the node", "error", err)
 	gone, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -330,7 +330,7 @@ func (n *node) listenMetrics() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for /metrics: %w", err)
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.ports()}), nil
+	return clientlimit.Listen(l, clientlimit.Options{Name: "metrics", Most: 200, Each: 50, Guard: n.connectionGuard()}), nil
 }
 
 // logLevel converts a configured level name. The default is info.

@@ -10,7 +10,7 @@ import (
 
 // notifySystemd sends a state to systemd if NOTIFY_SOCKET is set (sd_notify(3)). Before READY=1, systemd sends
 // no signals and starts no dependent units.
-func (n *node) notify(state string) {
+func (n *node) notifySystemd(state string) {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
 		return
@@ -27,7 +27,7 @@ func (n *node) notify(state string) {
 
 // runWatchdog pings the systemd watchdog (WatchdogSec=) until ctx ends, so that a deadlocked node is
 // restarted.
-func (n *node) watchdog(ctx context.Context) error {
+func (n *node) runWatchdog(ctx context.Context) error {
 	every, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
 	if err != nil || every < 3 {
 		return nil // no watchdog is configured
@@ -38,7 +38,7 @@ func (n *node) watchdog(ctx context.Context) error {
 		select {
 		case <-tick.C:
 			_ = n.ready() // only checks that the call returns
-			n.notify("WATCHDOG=1")
+			n.notifySystemd("WATCHDOG=1")
 		case <-ctx.Done():
 			return nil
 		}

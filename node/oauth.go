@@ -27,7 +27,7 @@ func (n *node) wireTokens() (err error) {
 }
 
 // statusTimeout limits how long Check waits for the running node.
-const statusBound = 5 * time.Second
+const statusTimeout = 5 * time.Second
 
 // tokenWarnings returns warnings about expiring OAuth client certificates, and about tokens that the running
 // node cannot renew. It never contacts a token server, which could consume a refresh token.
@@ -36,7 +36,7 @@ func tokenWarnings(ctx context.Context, f *config.File) (lines []string) {
 		return nil
 	}
 	lines = rules.EndingClients(f, time.Now())
-	ctx, cancel := context.WithTimeout(ctx, statusBound)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	client := api.DialSocket(f.Admin.Socket)
 	defer client.Close()

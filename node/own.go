@@ -8,10 +8,10 @@ import (
 )
 
 // localStatus returns this node's certificates, tokens and configuration state for the cluster status.
-func (n *node) own() api.Own {
-	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.inside.Expires()}, Error: n.authority.Failed()}
+func (n *node) localStatus() api.Own {
+	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
 	out := api.Own{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.pushes.Own()}
-	out.Certificates = append(out.Certificates, n.shown.List()...)
+	out.Certificates = append(out.Certificates, n.listenerCerts.List()...)
 	return out
 }
 
@@ -22,6 +22,6 @@ func (n *node) wireACME() error {
 	if err != nil {
 		return err
 	}
-	n.issued, err = acme.New(acme.Options{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders}, n.file.ACME)
+	n.acmeCerts, err = acme.New(acme.Options{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders}, n.file.ACME)
 	return err
 }

@@ -41,32 +41,32 @@ type node struct {
 	version string
 	cluster *cluster.Node
 	queue   *queue.Queue
-	reception
-	sending
+	inbound
+	outbound
 	administration
 	credentials
 	settings
 	reporting
-	shortages
-	ending
+	resourceGauges
+	shutdownState
 }
 
 // inbound holds the components that accept mail.
-type reception struct {
+type inbound struct {
 	smtp *smtp.Server
 	// localListeners holds the listener that the node adds for local programs, if any.
-	programs []config.Listener
+	localListeners []config.Listener
 	// listenerCerts are the certificates presented to mail clients. acmeCerts manages those issued through
 	// ACME.
-	shown  certificate.Listeners
-	issued *acme.Keeper
+	listenerCerts certificate.Listeners
+	acmeCerts     *acme.Keeper
 	// applications is the HTTP API port, or nil.
 	applications *applications.Port
 	// counters are the cluster-wide rate limit counters.
 	counters counting.Shared
 	// lockouts tracks failed logins, and loginGuard applies the failed-login rate limits.
-	guesses lockout.Table
-	bars    atomic.Pointer[counting.Guard]
+	lockouts   lockout.Table
+	loginGuard atomic.Pointer[counting.Guard]
 	// filters holds the filter metrics.
 	filters *filter.Meters
 	// routers and callouts verify recipients before they are accepted.
@@ -75,11 +75,11 @@ type reception struct {
 }
 
 // outbound holds the components that deliver mail.
-type sending struct {
+type outbound struct {
 	delivery *delivery.Deliverer
-	makers
+	ruleBuilder
 	// loopGuard recognizes the addresses of the cluster's own listeners.
-	places *loopguard.Guard
+	loopGuard *loopguard.Guard
 	// security provides the outbound TLS policies.
 	security *security.Security
 	// tokens holds the OAuth tokens for next hops.
@@ -88,10 +88,10 @@ type sending struct {
 
 // administration holds the components that serve operators.
 type administration struct {
-	admin   *admin.Server
-	adminTo admin.Options
-	people  *viewing.Rooms
-	records admin.Records
+	admin        *admin.Server
+	adminOptions admin.Options
+	webUI        *viewing.Rooms
+	records      admin.Records
 	// archive serves backups.
 	archive *archive.Archive
 }
@@ -100,16 +100,16 @@ type administration struct {
 type credentials struct {
 	// clusterCert is the node's certificate, which authority renews. ca is the hash of the configured CA
 	// certificate.
-	inside    *certificate.Certificate
-	ca        [sha256.Size]byte
-	authority *exchange.Exchange
+	clusterCert *certificate.Certificate
+	ca          [sha256.Size]byte
+	authority   *exchange.Exchange
 }
 
 // settings holds the state that a reload replaces or compares against.
 type settings struct {
 	// loaded is the most recently applied configuration. The goroutine that wires and reloads owns it.
 	loaded  *config.File
-	reloads reloads
+	reloads reloadMetrics
 	// pushes handles cluster-wide configuration pushes.
 	pushes pushes
 	// env holds the networks and lists for expressions. grace is how long /readyz fails before the listeners
@@ -117,28 +117,28 @@ type settings struct {
 	env   atomic.Pointer[policy.Env]
 	grace atomic.Int64
 	// minLogLevel is the lowest level that is logged.
-	loudness slog.LevelVar
+	minLogLevel slog.LevelVar
 }
 
 // reporting holds the node's log and telemetry.
 type reporting struct {
-	book      *nodeLog
+	logOutput *nodeLog
 	telemetry *telemetry.Telemetry
 	log       *slog.Logger
 }
 
 // resourceGauges report memory and file descriptor pressure.
-type shortages struct {
+type resourceGauges struct {
 	memory *pressure.Gauge
 	files  *pressure.Files
 }
 
 // shutdownState tracks the progress of a drain.
-type ending struct {
+type shutdownState struct {
 	// drain receives drain requests. draining makes /readyz fail. inboundStopped is set once the node accepts
 	// no more mail and may leave the cluster.
-	drain    chan struct{}
-	draining atomic.Bool
-	quieted  atomic.Bool
-	quieting sync.Mutex // held while the listeners close
+	drain           chan struct{}
+	draining        atomic.Bool
+	inboundStopped  atomic.Bool
+	stoppingInbound sync.Mutex // held while the listeners close
 }

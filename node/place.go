@@ -46,7 +46,7 @@ func (n *node) wireCluster() error {
 		Quiet:         len(f.Listeners) == 0 && f.API == (value.API{}),
 		Witness:       f.Cluster.Witness,
 		Listen:        f.Cluster.Listen,
-		Members:       seeds(f.Cluster.Members, first.Members, f.Node),
+		Members:       seedAddresses(f.Cluster.Members, first.Members, f.Node),
 		FirstStart:    firstStartOptions(first),
 		ClusterID:     setup.Founding(first, f),
 		Shards:        f.Cluster.Shards,
@@ -59,17 +59,17 @@ func (n *node) wireCluster() error {
 		Heartbeat:     time.Duration(f.Cluster.Heartbeat),
 		FreeDisk:      uint64(f.Keep.FreeDisk),
 		TrailingBytes: int64(f.Cluster.LogKeep),
-		MemoryBytes:   memoryOf(f),
+		MemoryBytes:   storeMemoryLimit(f),
 		Version:       n.version,
 		Log:           n.log,
 		Tracer:        n.telemetry.Tracer("raft"),
 		Meter:         n.telemetry.Meter("raft"),
-		Fatal:         n.fatal,
+		Fatal:         n.exitOnStorageFailure,
 	})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(n.offerAuthority(own), salvage.Tidy(f.Data), setup.KeepOwner(f.Data, n.ca)); err != nil {
+	if err := errors.Join(n.wireAuthority(own), salvage.Tidy(f.Data), setup.KeepOwner(f.Data, n.ca)); err != nil {
 		return err
 	}
 	if first.Cluster == "" {
@@ -115,7 +115,7 @@ func (n *node) awaitMembership(ctx context.Context) {
 
 // seedAddresses merges the configured member addresses with those learned when the node joined. The node's own
 // address always comes from the configuration.
-func seeds(configured, joined map[string]string, self string) map[string]string {
+func seedAddresses(configured, joined map[string]string, self string) map[string]string {
 	all := maps.Clone(configured)
 	for name, address := range joined {
 		if name != self {
@@ -126,11 +126,11 @@ func seeds(configured, joined map[string]string, self string) map[string]string 
 }
 
 // formatVersion returns the newest event format version that the cluster may write.
-func (n *node) level() int { return max(1, n.cluster.Map().Level) }
+func (n *node) formatVersion() int { return max(1, n.cluster.Map().Level) }
 
 // bootstrapWait is how long a join request waits for a cluster that is still bootstrapping. The response is
 // due within five seconds.
-const foundingWait = 3 * time.Second
+const bootstrapWait = 3 * time.Second
 
 // roster adapts the node's cluster to enroll.Roster. The cluster must be open when its methods are called.
 type roster struct{ *node }
@@ -149,21 +149,21 @@ func (r roster) Members() map[string]string {
 
 // Redeem implements enroll.Roster.
 func (r roster) Redeem(ctx context.Context, secret []byte, m enroll.Member) error {
-	if err := r.founded(ctx, func(now control.Map) error { return admissible(now, asMember(m)) }); err != nil {
+	if err := r.retryWhileBootstrapping(ctx, func(now control.Map) error { return checkWitnessSupport(now, toControlMember(m)) }); err != nil {
 		return err
 	}
-	return r.cluster.RedeemToken(ctx, secret, asMember(m))
+	return r.cluster.RedeemToken(ctx, secret, toControlMember(m))
 }
 
 // Join implements enroll.Roster.
 func (r roster) Join(ctx context.Context, m enroll.Member) error {
-	return r.cluster.Join(ctx, asMember(m))
+	return r.cluster.Join(ctx, toControlMember(m))
 }
 
 // retryWhileBootstrapping calls decide with the cluster map, and retries for up to bootstrapWait while it
 // returns control.ErrFounding.
-func (r roster) founded(ctx context.Context, decide func(control.Map) error) error {
-	ctx, cancel := context.WithTimeout(ctx, foundingWait)
+func (r roster) retryWhileBootstrapping(ctx context.Context, decide func(control.Map) error) error {
+	ctx, cancel := context.WithTimeout(ctx, bootstrapWait)
 	defer cancel()
 	for {
 		changed := r.cluster.MapChanged()
@@ -181,7 +181,7 @@ func (r roster) founded(ctx context.Context, decide func(control.Map) error) err
 
 // checkWitnessSupport rejects a witness while some members may not support witnesses. Such a member could
 // admit it as a full node.
-func admissible(m control.Map, x control.Member) error {
+func checkWitnessSupport(m control.Map, x control.Member) error {
 	if !x.Witness || m.Level >= control.CertifiedLevel {
 		return nil
 	}
@@ -190,13 +190,13 @@ func admissible(m control.Map, x control.Member) error {
 }
 
 // toControlMember converts a joining member to its cluster map entry.
-func asMember(m enroll.Member) control.Member {
+func toControlMember(m enroll.Member) control.Member {
 	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, Level: m.Level, Certified: m.Certified, Issued: m.Issued, Zone: m.Zone, Witness: m.Witness}
 }
 
 // storeMemoryLimit returns the memory limit of the node's stores. A witness needs less, since it reads nothing
 // back.
-func memoryOf(f *config.File) int64 {
+func storeMemoryLimit(f *config.File) int64 {
 	if f.Cluster.Witness {
 		return storeMemory / 6
 	}
@@ -204,7 +204,7 @@ func memoryOf(f *config.File) int64 {
 }
 
 // joinPattern returns the configuration template for a node that joins through this one.
-func pattern(f *config.File) (*enroll.Pattern, error) {
+func joinPattern(f *config.File) (*enroll.Pattern, error) {
 	shared, err := f.Shared()
 	if err != nil {
 		return nil, err

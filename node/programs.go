@@ -20,7 +20,7 @@ const (
 	// programsSocket is where the sendmail command connects to the node.
 	programsSocket = "/run/quorumta/sendmail"
 	// defaultConfigDir holds the configuration of the host's primary node.
-	usualFolder = "/etc/quorumta"
+	defaultConfigDir = "/etc/quorumta"
 	// withoutListener is the warning for a configuration without a listener for local programs.
 	withoutListener = "no listener is configured for mail from local programs (cron, PHP, sendmail), so the node accepts all such mail at " + programsSocket + ". " +
 		"To apply policy to it, add listeners: [{name: local, address: " + programsSocket + `, submission: {}}] and a policy.rcpt rule such as {name: programs, if: client.login != "", do: accept}`
@@ -28,8 +28,8 @@ const (
 
 // implicitLocalListener returns the listener that a node adds for local programs. It returns nil if the
 // configuration has one, or if this is a witness or not the host's primary node.
-func programsOf(f *config.File) []config.Listener {
-	if f.Cluster.Witness || !hostsOwn(f) {
+func implicitLocalListener(f *config.File) []config.Listener {
+	if f.Cluster.Witness || !isPrimaryNodeOfHost(f) {
 		return nil
 	}
 	l := config.Listener{Name: "programs", Address: programsSocket, Submission: &config.Submission{}}
@@ -46,12 +46,12 @@ func programsOf(f *config.File) []config.Listener {
 
 // isPrimaryNodeOfHost reports whether f is in the default directory, or its user owns the drop directory.
 // Other nodes on the machine, such as test nodes, must leave local mail alone.
-func hostsOwn(f *config.File) bool {
+func isPrimaryNodeOfHost(f *config.File) bool {
 	info, err := os.Stat(value.DropFolder)
 	if err != nil {
 		return false // the sendmail command is not installed
 	}
-	if path, err := filepath.Abs(f.Path()); err == nil && filepath.Dir(path) == usualFolder {
+	if path, err := filepath.Abs(f.Path()); err == nil && filepath.Dir(path) == defaultConfigDir {
 		return true
 	}
 	who, err := owner.Lookup(f.User)
@@ -61,29 +61,29 @@ func hostsOwn(f *config.File) bool {
 // hostWarnings returns the warnings that depend on this host: privileges, file descriptor limits, addresses
 // and local mail.
 func hostWarnings(f *config.File) []string {
-	warnings := slices.Concat(rightsWarnings(f), tooFewFiles(f, pressure.MostFiles()), unreached(f))
-	if len(programsOf(f)) > 0 {
+	warnings := slices.Concat(privilegeWarnings(f), descriptorLimitWarnings(f, pressure.MostFiles()), listenAddressWarnings(f))
+	if len(implicitLocalListener(f)) > 0 {
 		warnings = append(warnings, withoutListener)
 	}
 	return warnings
 }
 
 // acceptListenerStage accepts all recipients on one listener and delegates the rest to rules.
-type accepting struct {
+type acceptListenerStage struct {
 	listener string
 	rules    smtp.Stage
 }
 
 // acceptLocalPrograms wraps stage so that it accepts all mail on the implicit local listener, if there is one.
-func (n *node) acceptPrograms(stage smtp.Stage) smtp.Stage {
-	for _, l := range n.programs {
-		stage = accepting{l.Name, stage}
+func (n *node) acceptLocalPrograms(stage smtp.Stage) smtp.Stage {
+	for _, l := range n.localListeners {
+		stage = acceptListenerStage{l.Name, stage}
 	}
 	return stage
 }
 
 // Decide implements smtp.Stage.
-func (a accepting) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
+func (a acceptListenerStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
 	if m.Facts.Listener == a.listener {
 		d.Do, d.Rule = policy.Accept, a.listener
 		return d, nil
@@ -93,13 +93,13 @@ func (a accepting) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, e
 
 // listenerOpener returns the function that opens the node's listeners. If the implicit local socket cannot be
 // opened, it falls back to an in-process listener fed by the drop directory.
-func (n *node) listen() func(address string) (net.Listener, error) {
+func (n *node) listenerOpener() func(address string) (net.Listener, error) {
 	f := *n.file
-	f.Listeners = slices.Concat(f.Listeners, n.programs)
+	f.Listeners = slices.Concat(f.Listeners, n.localListeners)
 	open := sockets.Opener(&f)
 	return func(address string) (net.Listener, error) {
 		l, err := open(address)
-		if err == nil || len(n.programs) == 0 || address != n.programs[0].Address {
+		if err == nil || len(n.localListeners) == 0 || address != n.localListeners[0].Address {
 			return l, err
 		}
 		n.log.Warn("cannot open the local submission socket; mail from local programs will go through the drop directory, with a delay of a few seconds",

@@ -20,20 +20,20 @@ import (
 type pushes struct {
 	*rollout.Rollout
 	// reloadRequests asks the main goroutine to reload. Each request carries a channel for the result.
-	again chan chan error
+	reloadRequests chan chan error
 	// forecasting is held during an operator's impact preview.
 	forecasting sync.Mutex
 }
 
 // wirePushes sets up sending and receiving configuration pushes.
-func (n *node) offerPushes() error {
-	n.pushes.again = make(chan chan error)
+func (n *node) wirePushes() error {
+	n.pushes.reloadRequests = make(chan chan error)
 	n.pushes.Rollout = rollout.New(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.readOver, Reload: n.reloadNow, Log: n.log,
-		Now: n.queue.Time, Foretell: n.foretell, TakenBack: n.takenBack,
+		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Check: n.checkPushedFile, Reload: n.reloadNow, Log: n.log,
+		Now: n.queue.Time, Foretell: n.previewBeforePush, TakenBack: n.auditRollback,
 	}, n.file.Digest())
 	n.admin.OfferConfigurations(admin.Configurations{
-		Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List, Forecast: n.forecast, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
+		Push: n.pushes.Push, Show: n.pushes.Show, List: n.pushes.List, Forecast: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 	})
 	_, err := n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
 		metric.WithDescription("1 if the node's configuration differs from the most recently pushed one"),
@@ -49,27 +49,27 @@ func (n *node) offerPushes() error {
 }
 
 // auditRollback records an automatic configuration rollback in the audit log.
-func (n *node) takenBack(ctx context.Context, number uint64, why string) {
+func (n *node) auditRollback(ctx context.Context, number uint64, why string) {
 	n.admin.Audit(ctx, audit.Act{By: "quorumta", What: "cluster config back", Why: why, Touched: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
 // checkPushedFile validates a file as the check command does, and reports whether it would stop all mail.
-func (n *node) readOver(ctx context.Context, path string) rollout.Findings {
+func (n *node) checkPushedFile(ctx context.Context, path string) rollout.Findings {
 	var out bytes.Buffer
 	err := Check(ctx, path, n.file.Node, true, &out)
 	if err != nil && !errors.Is(err, ErrPrinted) {
 		fmt.Fprintln(&out, err)
 	}
 	found := rollout.Findings{Said: out.String(), Wrong: err != nil}
-	if err == nil && shut(n.file.Path(), n.file.Node) == "" {
-		found.Stops = shut(path, n.file.Node)
+	if err == nil && whyNoMailAccepted(n.file.Path(), n.file.Node) == "" {
+		found.Stops = whyNoMailAccepted(path, n.file.Node)
 	}
 	return found
 }
 
 // whyNoMailAccepted returns why the configuration at path would accept no mail. It returns "" if it accepts
 // some or cannot be loaded.
-func shut(path, node string) string {
+func whyNoMailAccepted(path, node string) string {
 	f, err := config.Load(path, node)
 	if err != nil {
 		return ""
@@ -81,7 +81,7 @@ func shut(path, node string) string {
 func (n *node) reloadNow(ctx context.Context) error {
 	done := make(chan error, 1)
 	select {
-	case n.pushes.again <- done:
+	case n.pushes.reloadRequests <- done:
 		return <-done
 	case <-ctx.Done():
 		return ctx.Err()

@@ -12,7 +12,7 @@ import (
 )
 
 // advertisedHosts returns the names and addresses at which the node's cluster and admin ports are reached.
-func hostsOf(f *config.File) (hosts []string) {
+func advertisedHosts(f *config.File) (hosts []string) {
 	for _, address := range []string{f.Cluster.Members[f.Node], f.Cluster.Listen, f.Admin.Listen} {
 		host, _, err := net.SplitHostPort(address)
 		if ip, unnamed := netip.ParseAddr(host); err == nil && host != "" && !(unnamed == nil && ip.IsUnspecified()) {
@@ -23,15 +23,15 @@ func hostsOf(f *config.File) (hosts []string) {
 }
 
 // resolveTimeout limits the lookups in hostsOverlap.
-const nameTime = 2 * time.Second
+const resolveTimeout = 2 * time.Second
 
 // listenAddressWarnings warns if cluster.listen differs from the address that other nodes connect to.
 // Unresolvable names are assumed to match.
-func unreached(f *config.File) []string {
+func listenAddressWarnings(f *config.File) []string {
 	listen, told := f.Cluster.Listen, f.Cluster.Members[f.Node]
 	host, port, err := net.SplitHostPort(listen)
 	other, second, wrong := net.SplitHostPort(told)
-	if err != nil || wrong != nil || port == second && meet(host, other) {
+	if err != nil || wrong != nil || port == second && hostsOverlap(host, other) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
@@ -39,11 +39,11 @@ func unreached(f *config.File) []string {
 }
 
 // hostsOverlap reports whether a socket bound to listen may be reachable at the host other.
-func meet(listen, other string) bool {
+func hostsOverlap(listen, other string) bool {
 	if ip, err := netip.ParseAddr(listen); listen == "" || listen == other || err == nil && ip.IsUnspecified() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), nameTime)
+	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	here, err := net.DefaultResolver.LookupNetIP(ctx, "ip", listen)
 	there, unknown := net.DefaultResolver.LookupNetIP(ctx, "ip", other)

@@ -26,7 +26,7 @@ func TestANodeThatOthersDoNotFindIsTold(t *testing.T) {
 		{"10.0.0.1:7900", "localhost:7900", true},
 	} {
 		f := &config.File{Node: "n1", Cluster: value.Cluster{Listen: x.listen, Members: map[string]string{"n1": x.told, "n2": "10.0.0.2:7900"}}}
-		said := strings.Join(unreached(f), "")
+		said := strings.Join(listenAddressWarnings(f), "")
 		if x.differ != (said != "") || x.differ && !(strings.Contains(said, x.listen) && strings.Contains(said, x.told)) {
 			t.Errorf("%s and %s: %q", x.listen, x.told, said)
 		}

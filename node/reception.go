@@ -19,7 +19,7 @@ import (
 )
 
 // listenerOptions returns the per-listener settings of l.
-func ownOf(f *config.File, l *config.Listener) smtp.ListenerOptions {
+func listenerOptions(f *config.File, l *config.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
 		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Once,
 		Message: int64(l.Limits.Message), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
@@ -27,10 +27,10 @@ func ownOf(f *config.File, l *config.Listener) smtp.ListenerOptions {
 }
 
 // toSMTPListener converts a configured listener, without its certificates.
-func listenerOf(f *config.File, l *config.Listener) smtp.Listener {
+func toSMTPListener(f *config.File, l *config.Listener) smtp.Listener {
 	x := smtp.Listener{
-		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Proxy: l.Proxy, Logins: l.Logins, Own: ownOf(f, l),
-		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionOf(f, l.Submission),
+		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.Security()), Proxy: l.Proxy, Logins: l.Logins, Own: listenerOptions(f, l),
+		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionSettings(f, l.Submission),
 	}
 	if r := l.FutureRelease; r != nil {
 		x.Hold, x.HoldFrom = time.Duration(r.Max), r.From
@@ -43,27 +43,27 @@ func listenerOf(f *config.File, l *config.Listener) smtp.Listener {
 
 // buildInboundPolicy compiles the complete SMTP policy of f and connects it to the node's counters, resolver
 // and routers.
-func (n *node) receptionOf(f *config.File) (smtp.Policy, error) {
-	p, err := policyOf(f)
+func (n *node) buildInboundPolicy(f *config.File) (smtp.Policy, error) {
+	p, err := compilePolicy(f)
 	if err != nil {
 		return p, err
 	}
 	if err = counting.Bound(&p, f, n.counters); err != nil {
 		return p, err
 	}
-	p.Rcpt = n.acceptPrograms(p.Rcpt)
-	if p.Looks, err = looksOf(f, n.resolver, n.log); err != nil {
+	p.Rcpt = n.acceptLocalPrograms(p.Rcpt)
+	if p.Looks, err = buildInspection(f, n.resolver, n.log); err != nil {
 		return p, err
 	}
 	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
-	p.ClientNames, p.Sources = rules.NameClients(f), sourcesOf(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
+	p.ClientNames, p.Sources = rules.NameClients(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
 	p.Sources.Used, p.Sources.Changing = p.Rates.Used, n.directories.Changing
 	return p, nil
 }
 
 // buildInspection builds the filters, recorded headers and sender authentication of f. Sender authentication
 // is enabled only if the configuration uses it.
-func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.Looks, err error) {
+func buildInspection(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.Looks, err error) {
 	if l.Filters, err = rules.Filters(f, log); err != nil {
 		return l, err
 	}
@@ -83,7 +83,7 @@ func looksOf(f *config.File, resolver *dns.Resolver, log *slog.Logger) (l smtp.L
 
 // newPolicySources returns the lookups available to rules: DNS, the current routers and callouts. A recipient
 // is rewritten before it is verified, as it would be on acceptance.
-func sourcesOf(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, asked *callouts, log *slog.Logger) policy.Sources {
+func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *route.Table, asked *callouts, log *slog.Logger) policy.Sources {
 	lists := &dns.Lists{Resolver: resolver, Log: log}
 	accepted := func(facts *policy.Facts) (*policy.Facts, error) {
 		f := *facts
@@ -109,6 +109,6 @@ func sourcesOf(resolver *dns.Resolver, rewrites rewrite.Rules, routers func() *r
 			return verify.Refusal(ctx, routers(), f)
 		},
 	}
-	asked.into(&s, accepted)
+	asked.addSources(&s, accepted)
 	return s
 }

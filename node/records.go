@@ -21,11 +21,11 @@ func (n *node) wireRecords() {
 	n.records = admin.Records{
 		Stats: stats.New(stats.Options{
 			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
-			Others: n.othersAlive, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Others: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Refusals: rejectlog.New(rejectlog.Options{
 			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Keep: time.Duration(f.Keep.Refused),
-			Written: func() { n.records.Stats.SaveRefused() }, Others: n.others, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Written: func() { n.records.Stats.SaveRefused() }, Others: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
 		}),
 		Audit: audit.New(f.Node, n.queue, n.queue.Time, n.log),
 	}
@@ -38,7 +38,7 @@ func (n *node) wireRecords() {
 }
 
 // peerLiveness maps each other member to whether it is alive.
-func (n *node) others() map[string]bool {
+func (n *node) peerLiveness() map[string]bool {
 	all := map[string]bool{}
 	for _, m := range n.cluster.Nodes() {
 		if m.Name != n.file.Node {
@@ -49,14 +49,14 @@ func (n *node) others() map[string]bool {
 }
 
 // livePeers returns the names of the other members that are alive.
-func (n *node) othersAlive() []string {
-	all := n.others()
+func (n *node) livePeers() []string {
+	all := n.peerLiveness()
 	maps.DeleteFunc(all, func(_ string, alive bool) bool { return !alive })
 	return slices.Collect(maps.Keys(all))
 }
 
 // recordRefusal adds a rejection to the rejection log and the statistics.
-func (n *node) refused(r smtp.Refusal) {
+func (n *node) recordRefusal(r smtp.Refusal) {
 	c := &r.Client
 	if r.Inputs != "" || r.Stage == "auth" {
 		n.pushes.Refused()

@@ -11,10 +11,10 @@ import (
 )
 
 // reloadableKeys are the configuration keys that a reload applies.
-var reloaded = []string{"acme", "nets", "lists", "limits", "filters", "policy", "rates", "priorities", "pools", "lookups", "logins", "transports", "routers", "sites", "known_sites", "retry", "retry_limits", "dsn", "freeze", "rewrites", "dkim", "arc", "srs", "batv", "dns", "tls_reports", "log.level", "drain_grace"}
+var reloadableKeys = []string{"acme", "nets", "lists", "limits", "filters", "policy", "rates", "priorities", "pools", "lookups", "logins", "transports", "routers", "sites", "known_sites", "retry", "retry_limits", "dsn", "freeze", "rewrites", "dkim", "arc", "srs", "batv", "dns", "tls_reports", "log.level", "drain_grace"}
 
 // bootstrapOnlyKeys are read only at the first start.
-var onceRead = []string{"cluster.members", "cluster.shards", "cluster.replicas"}
+var bootstrapOnlyKeys = []string{"cluster.members", "cluster.shards", "cluster.replicas"}
 
 // reload loads the configuration again and applies the reloadable keys without interrupting sessions or
 // deliveries. An invalid file changes nothing. Changed keys that need a restart are logged.
@@ -22,17 +22,17 @@ func (n *node) reload() error {
 	var taken, fixed []string
 	f, err := config.Load(n.file.Path(), n.file.Node)
 	if err == nil {
-		taken, _ = sorted(changes(n.loaded, f))
-		_, fixed = sorted(changes(n.file, f)) // since the start, not since the last reload
-		err = n.exchange(f)
+		taken, _ = splitReloadable(changedKeys(n.loaded, f))
+		_, fixed = splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
+		err = n.applyConfig(f)
 	}
 	if err != nil {
 		n.log.Error("configuration reload failed; keeping the previous configuration", "error", err)
 		return err
 	}
 	level := logLevel(f.Log.Level)
-	n.loudness.Set(min(level, n.loudness.Level())) // so that this reload is still logged
-	defer n.loudness.Set(level)
+	n.minLogLevel.Set(min(level, n.minLogLevel.Level())) // so that this reload is still logged
+	defer n.minLogLevel.Set(level)
 	for _, w := range append(f.Warnings(), hostWarnings(f)...) {
 		n.log.Warn(w)
 	}
@@ -45,30 +45,30 @@ func (n *node) reload() error {
 }
 
 // applyConfig applies the reloadable settings of f, or returns an error.
-func (n *node) exchange(f *config.File) error {
+func (n *node) applyConfig(f *config.File) error {
 	for i, l := range n.file.Listeners {
 		if l.Proxy != "" && f.Nets[l.Proxy] == nil {
 			return fmt.Errorf("listener %d (%s) is running with proxy: %s, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
 	}
-	if faults := rules.Foreign(f, denied); len(faults) > 0 {
+	if faults := rules.Foreign(f, permissionDeniedText); len(faults) > 0 {
 		return faults
 	}
-	accept, err := n.receptionOf(f)
+	accept, err := n.buildInboundPolicy(f)
 	if err != nil {
 		return err
 	}
-	deliver, err := n.rulesOf(f)
+	deliver, err := n.installDeliveryRules(f)
 	if err != nil {
 		return err
 	}
-	if err := n.issued.Want(f.ACME); err != nil {
+	if err := n.acmeCerts.Want(f.ACME); err != nil {
 		return err
 	}
-	accept.Logins = n.guarded(accept.Rates)
+	accept.Logins = n.installLoginGuard(accept.Rates)
 	n.filters.Watch(accept.Looks.Filters)
 	n.smtp.SetPolicy(accept)
-	n.smtp.SetLimits(limitsOf(f))
+	n.smtp.SetLimits(smtpLimits(f))
 	n.applications.SetLimits(f)
 	n.delivery.SetRules(deliver)
 	n.env.Store(f.Env())
@@ -77,13 +77,13 @@ func (n *node) exchange(f *config.File) error {
 }
 
 // changedKeys returns the keys in which two configurations differ, such as "nets" or "keep.history".
-func changes(a, b *config.File) []string {
-	return differ(reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem(), "")
+func changedKeys(a, b *config.File) []string {
+	return diffFields(reflect.ValueOf(a).Elem(), reflect.ValueOf(b).Elem(), "")
 }
 
 // diffFields returns the YAML keys of the fields that differ between two structs, prefixed with above. It
 // descends one level into sections that are not reloadable as a whole.
-func differ(a, b reflect.Value, above string) []string {
+func diffFields(a, b reflect.Value, above string) []string {
 	var keys []string
 	for field, value := range a.Fields() {
 		tag, other := field.Tag.Get("yaml"), b.FieldByIndex(field.Index)
@@ -91,8 +91,8 @@ func differ(a, b reflect.Value, above string) []string {
 			continue
 		}
 		key := above + tag
-		if value.Kind() == reflect.Struct && above == "" && !slices.Contains(reloaded, key) {
-			keys = append(keys, differ(value, other, key+".")...)
+		if value.Kind() == reflect.Struct && above == "" && !slices.Contains(reloadableKeys, key) {
+			keys = append(keys, diffFields(value, other, key+".")...)
 			continue
 		}
 		keys = append(keys, key)
@@ -102,12 +102,12 @@ func differ(a, b reflect.Value, above string) []string {
 
 // splitReloadable separates the keys that a reload applies from those that need a restart. It drops
 // bootstrap-only keys.
-func sorted(keys []string) (taken, fixed []string) {
+func splitReloadable(keys []string) (taken, fixed []string) {
 	for _, key := range keys {
 		switch {
-		case slices.Contains(reloaded, key):
+		case slices.Contains(reloadableKeys, key):
 			taken = append(taken, key)
-		case !slices.Contains(onceRead, key):
+		case !slices.Contains(bootstrapOnlyKeys, key):
 			fixed = append(fixed, key)
 		}
 	}

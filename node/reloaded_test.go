@@ -17,7 +17,7 @@ func TestReloadedKeysAreDocumented(t *testing.T) {
 	}
 	_, list, _ := strings.Cut(string(page), "\n## Reloading\n")
 	list = regexp.MustCompile("(?m)^`.*$").FindString(list)
-	if told := strings.Split(strings.Trim(list, "`"), "`, `"); !slices.Equal(told, reloaded) {
-		t.Errorf("the manual has %v, and the program %v", told, reloaded)
+	if told := strings.Split(strings.Trim(list, "`"), "`, `"); !slices.Equal(told, reloadableKeys) {
+		t.Errorf("the manual has %v, and the program %v", told, reloadableKeys)
 	}
 }

@@ -24,7 +24,7 @@ import (
 
 // ruleBuilder compiles delivery rules and holds the resources that survive a reload: the resolver, signing
 // keys, lookup tables, alias files and authentication backends. The zero value is ready to use.
-type makers struct {
+type ruleBuilder struct {
 	resolver    *dns.Resolver
 	keys        *outgoing.Keys
 	directories *rules.Directories
@@ -33,7 +33,7 @@ type makers struct {
 }
 
 // builtRules are compiled delivery rules whose resources await commit or discard.
-type made struct {
+type builtRules struct {
 	delivery.Rules
 	names  *dns.Settings
 	opened *rules.Opened
@@ -41,20 +41,20 @@ type made struct {
 }
 
 // commit makes the newly opened tables and backends replace the previous ones.
-func (x made) keep() { x.opened.Keep(); x.logins.Keep() }
+func (x builtRules) commit() { x.opened.Keep(); x.logins.Keep() }
 
 // discard closes the newly opened tables and backends.
-func (x made) drop() { x.opened.Drop(); x.logins.Drop() }
+func (x builtRules) discard() { x.opened.Drop(); x.logins.Drop() }
 
 // buildEnv provides a ruleBuilder with logging, metrics, and the member that listens at an address.
-type surroundings struct {
+type buildEnv struct {
 	whose func(netip.AddrPort) (string, bool)
 	log   *slog.Logger
 	meter func(string) metric.Meter
 }
 
 // build compiles the delivery rules of f. The caller must commit or discard the result.
-func (m *makers) of(f *config.File, around surroundings) (x made, err error) {
+func (m *ruleBuilder) build(f *config.File, around buildEnv) (x builtRules, err error) {
 	if x.names, err = rules.DNS(f); err != nil {
 		return x, err
 	}
@@ -71,15 +71,15 @@ func (m *makers) of(f *config.File, around surroundings) (x made, err error) {
 	if x.opened, err = m.directories.Open(f); err != nil {
 		return x, err
 	}
-	if err = m.fill(&x, f, around); err != nil {
-		x.drop()
+	if err = m.compileInto(&x, f, around); err != nil {
+		x.discard()
 	}
 	return x, err
 }
 
 // compileInto adds the authentication backends, routers, transports and remaining delivery rules to x. x's
 // lookup tables must be open.
-func (m *makers) fill(x *made, f *config.File, around surroundings) (err error) {
+func (m *ruleBuilder) compileInto(x *builtRules, f *config.File, around buildEnv) (err error) {
 	if m.aliases == nil {
 		m.aliases = rules.AliasFiles(around.log)
 	}
@@ -110,20 +110,20 @@ func (m *makers) fill(x *made, f *config.File, around surroundings) (err error) 
 	if x.Outgoing, err = rules.Outgoing(f, m.keys, rules.Lookup(m.resolver)); err != nil {
 		return err
 	}
-	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freeze(f)
+	x.Warnings, x.Freeze = rules.Warnings(f.DSN.WarnAfter), freezeSettings(f)
 	x.DSN, err = rules.Reports(f, around.log)
 	return err
 }
 
 // installDeliveryRules compiles the delivery rules of f, switches the node's resolver, tables and routers to
 // them, and returns them.
-func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
-	x, err := n.makers.of(f, surroundings{n.places.Whose, n.log, n.telemetry.Meter})
+func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
+	x, err := n.ruleBuilder.build(f, buildEnv{n.loopGuard.Whose, n.log, n.telemetry.Meter})
 	if err != nil {
 		return delivery.Rules{}, err
 	}
 	if x.Tried, err = counting.Outcomes(f, n.counters); err != nil {
-		x.drop()
+		x.discard()
 		return delivery.Rules{}, err
 	}
 	x.DSN.Hostname, x.DSN.Postmaster = n.file.Hostname, mail.Address(n.file.Postmaster) // changing these needs a restart
@@ -131,7 +131,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 	n.security.Set(f, n.resolver)
 	n.tokens.Want(rules.OAuthClients(f))
 	n.resolver.Apply(x.names)
-	x.keep()
+	x.commit()
 	n.routers.Store(x.Router)
 	n.loaded = f
 	for _, r := range f.Routers {
@@ -148,7 +148,7 @@ func (n *node) rulesOf(f *config.File) (delivery.Rules, error) {
 }
 
 // freezeSettings returns the settings of f for frozen messages.
-func freeze(f *config.File) thaw.Freeze {
+func freezeSettings(f *config.File) thaw.Freeze {
 	return thaw.Freeze{
 		Reports: f.DSN.DoubleBounce == "freeze", IgnoreAfter: time.Duration(f.Freeze.IgnoreBounceErrorsAfter),
 		ThawAfter: time.Duration(f.Freeze.AutoThaw), EndAfter: time.Duration(f.Freeze.TimeoutFrozenAfter),
@@ -156,7 +156,7 @@ func freeze(f *config.File) thaw.Freeze {
 }
 
 // smtpLimits returns the SMTP limits of f.
-func limitsOf(f *config.File) smtp.Limits {
+func smtpLimits(f *config.File) smtp.Limits {
 	l := f.Limits
 	return smtp.Limits{
 		Message: int64(l.Message), Recipients: l.Recipients,
@@ -165,8 +165,8 @@ func limitsOf(f *config.File) smtp.Limits {
 }
 
 // compilePolicy compiles the policy stages, priorities, rewrites and return paths of f.
-func policyOf(f *config.File) (smtp.Policy, error) {
-	p := smtp.Policy{Env: f.Env(), Trusted: trusted(f)}
+func compilePolicy(f *config.File) (smtp.Policy, error) {
+	p := smtp.Policy{Env: f.Env(), Trusted: trustedNetwork(f)}
 	var err error
 	if p.Returns, err = rules.Returns(f); err != nil {
 		return p, err
@@ -202,7 +202,7 @@ func policyOf(f *config.File) (smtp.Policy, error) {
 
 // trustedNetwork returns the network whose trace contexts are trusted: "trusted" if defined, otherwise
 // "loopback" if defined, otherwise "".
-func trusted(f *config.File) string {
+func trustedNetwork(f *config.File) string {
 	for _, name := range []string{"trusted", "loopback"} {
 		if f.Nets[name] != nil {
 			return name

@@ -35,15 +35,15 @@ type Session struct {
 // Play runs the commands from in, and writes the replies and the result of each rule to out.
 func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
 	f := s.File
-	var m makers
-	around := surroundings{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
-	made, err := m.of(f, around)
+	var m ruleBuilder
+	around := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
+	made, err := m.build(f, around)
 	if err != nil {
 		return err
 	}
 	defer made.opened.Drop()
 	defer m.resolver.Close()
-	p, err := policyOf(f)
+	p, err := compilePolicy(f)
 	if err != nil {
 		return err
 	}
@@ -54,33 +54,33 @@ func (s *Session) Play(ctx context.Context, in *bufio.Reader, out io.Writer) err
 	if err := counting.Bound(&p, f, counters); err != nil {
 		return err
 	}
-	if p.Looks, err = looksOf(f, m.resolver, around.log); err != nil {
+	if p.Looks, err = buildInspection(f, m.resolver, around.log); err != nil {
 		return err
 	}
 	p.Looks.Routers = func() smtp.Routers { return made.Router }
 	say := func(format string, a ...any) { _, _ = fmt.Fprintf(out, "  "+format+"\n", a...) }
-	p.Explain = func(stage string, s rules.Step) { say("%s: %s", stage, explained(s)) }
-	callouts, err := m.calloutsAlone(f, &made)
+	p.Explain = func(stage string, s rules.Step) { say("%s: %s", stage, describeStep(s)) }
+	callouts, err := m.newStandaloneCallouts(f, &made)
 	if err != nil {
 		return err
 	}
 	defer callouts.services.Close()
-	p.Sources = traceSources(sourcesOf(m.resolver, p.Rewrites, func() *route.Table { return made.Router }, callouts, nil), say)
+	p.Sources = traceSources(newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return made.Router }, callouts, nil), say)
 	p.Sources.Used = p.Rates.Used
 	o := smtp.Options{
-		Hostname: f.Hostname, Limits: limitsOf(f), Policy: p, Log: around.log, Reverse: m.resolver.LookupAddr,
+		Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Log: around.log, Reverse: m.resolver.LookupAddr,
 		Postmaster: mail.Address(f.Postmaster),
 	}
 	if s.Name != "" {
 		o.Reverse = func(context.Context, netip.Addr) (string, error) { return strings.ToLower(s.Name), nil }
 	}
 	l := s.Listener
-	o.Listeners = []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Extensions: l.Extensions, PriorityFrom: l.Priority, Submission: submissionOf(f, l.Submission)}}
+	o.Listeners = []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Extensions: l.Extensions, PriorityFrom: l.Priority, Submission: submissionSettings(f, l.Submission)}}
 	return dialogue.Play(ctx, o, s.Client, in, out)
 }
 
 // describeStep formats the result of a rule for the operator.
-func explained(s rules.Step) string {
+func describeStep(s rules.Step) string {
 	rule := s.Rule
 	if !s.Rcpt.IsNull() {
 		rule += " for " + s.Rcpt.String()

@@ -12,7 +12,7 @@ import (
 )
 
 // wireSites registers the admin API handlers for destinations.
-func (n *node) offerSites() {
+func (n *node) wireSites() {
 	n.admin.OfferSites(admin.Sites{
 		Key: func(subject, name string) (string, bool) {
 			key := suspension.Key(suspension.Subject(subject), name)
@@ -31,12 +31,12 @@ func (n *node) offerSites() {
 		},
 		Orders: suspension.Suspensions, Lessons: suspension.Lessons,
 		Reroutes: suspension.Reroutes, CheckHost: route.CheckHost,
-		All: n.sites, WarmUps: n.warmUps, Retry: n.delivery.Retry,
+		All: n.listSites, WarmUps: n.listWarmUps, Retry: n.delivery.Retry,
 	})
 }
 
 // listSites returns the status of this node's destinations in API form, sorted by key.
-func (n *node) sites() []api.Site {
+func (n *node) listSites() []api.Site {
 	list := []api.Site{}
 	all, waiting, suspensions := n.delivery.Sites()
 	for _, one := range all {
@@ -67,7 +67,7 @@ func (n *node) sites() []api.Site {
 }
 
 // listWarmUps returns the progress of IP warm-ups in API form.
-func (n *node) warmUps() (list []api.WarmUp) {
+func (n *node) listWarmUps() (list []api.WarmUp) {
 	for _, s := range n.delivery.WarmUps() {
 		list = append(list, api.WarmUp{
 			Address: s.Address, Provider: s.Provider, Date: s.Date, State: s.State(),

@@ -18,17 +18,17 @@ import (
 func Serve(ctx context.Context, path, name, version string, reload <-chan os.Signal, w io.Writer) error {
 	f, err := Load(path, name)
 	if err != nil {
-		return printed(w, err)
+		return printFaults(w, err)
 	}
-	if err := become(f); err != nil {
+	if err := switchUser(f); err != nil {
 		return err
 	}
-	found := tryOut(f)
-	found.fatal = append(found.fatal, rules.Foreign(f, denied)...)
+	found := dryRun(f)
+	found.fatal = append(found.fatal, rules.Foreign(f, permissionDeniedText)...)
 	if len(found.fatal) > 0 {
-		return printed(w, found.fatal.Sorted())
+		return printFaults(w, found.fatal.Sorted())
 	}
-	boundMemory()
+	tuneMemory()
 	err = runNode(ctx, f, version, reload)
 	if errors.Is(err, fs.ErrPermission) && os.Geteuid() != 0 {
 		return fmt.Errorf("%w; the node runs as UID %d, which must own the configuration directory, the key files and the data directory (use chown -R)", err, os.Geteuid())
@@ -41,17 +41,17 @@ const (
 	// memtables.
 	memoryGoal = 450 << 20
 	// gcPercent is the GOGC value. The default of 100 costs 3 to 4% more CPU time per message.
-	garbage = 200
+	gcPercent = 200
 )
 
 // tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
 // set.
-func boundMemory() {
+func tuneMemory() {
 	_ = launch.Heap(memoryGoal) // a kernel without huge pages is merely slower
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(memoryGoal)
 	}
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(garbage)
+		debug.SetGCPercent(gcPercent)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // submissionSettings converts a listener's submission section. It returns nil if there is none.
-func submissionOf(f *config.File, s *config.Submission) *smtp.Submission {
+func submissionSettings(f *config.File, s *config.Submission) *smtp.Submission {
 	if s == nil {
 		return nil
 	}

@@ -33,33 +33,33 @@ type findings struct {
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
 // and contacts no server.
-func tryOut(f *config.File) findings {
+func dryRun(f *config.File) findings {
 	x := findings{}
-	x.build(f)
-	x.cluster(f)
-	x.pair(f, "tls", f.TLS.Cert, f.TLS.Key)
+	x.checkRules(f)
+	x.checkClusterTLS(f)
+	x.checkKeyPair(f, "tls", f.TLS.Cert, f.TLS.Key)
 	for i, c := range f.Certificates {
-		x.pair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
+		x.checkKeyPair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
 	}
 	x.later = append(x.later, rules.Later(f)...)
 	return x
 }
 
 // checkRules compiles the delivery rules and the policy, and checks for an open relay.
-func (x *findings) build(f *config.File) {
-	var m makers
-	around := surroundings{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
-	made, err := m.of(f, around)
+func (x *findings) checkRules(f *config.File) {
+	var m ruleBuilder
+	around := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
+	made, err := m.build(f, around)
 	if err == nil {
-		defer made.drop()
+		defer made.discard()
 		var p smtp.Policy
-		if p, err = policyOf(f); err == nil {
+		if p, err = compilePolicy(f); err == nil {
 			all, _ := p.Rcpt.(smtp.Rules)
 			x.open = rules.Open(f, all)
 		}
 	}
 	if err != nil {
-		x.fatal = append(x.fatal, placed(f, err)...)
+		x.fatal = append(x.fatal, locateError(f, err)...)
 	}
 	if m.resolver != nil {
 		m.resolver.Close()
@@ -68,7 +68,7 @@ func (x *findings) build(f *config.File) {
 
 // locateError converts err to faults with a position in the file. An error without one is located by the
 // router or lookup that it names.
-func placed(f *config.File, err error) config.Faults {
+func locateError(f *config.File, err error) config.Faults {
 	var faults config.Faults
 	if errors.As(err, &faults) {
 		return faults
@@ -92,23 +92,23 @@ func placed(f *config.File, err error) config.Faults {
 
 // checkKeyPair loads a certificate and key and records any problem. Empty files are only a warning, since a
 // configuration may be checked before its certificates exist.
-func (x *findings) pair(f *config.File, path, cert, key string) (pair tls.Certificate, ok bool) {
-	if cert == "" || x.without(cert) || x.without(key) {
+func (x *findings) checkKeyPair(f *config.File, path, cert, key string) (pair tls.Certificate, ok bool) {
+	if cert == "" || x.warnIfEmpty(cert) || x.warnIfEmpty(key) {
 		return pair, false
 	}
 	pair, err := textfile.KeyPair(cert, key)
 	if err != nil {
-		x.fatal = append(x.fatal, placed(f, f.Fault(path+".cert", err.Error()))...)
+		x.fatal = append(x.fatal, locateError(f, f.Fault(path+".cert", err.Error()))...)
 		return pair, false
 	}
 	if end := pair.Leaf.NotAfter; time.Now().After(end) {
-		x.later = append(x.later, placed(f, f.Fault(path+".cert", cert+": the certificate expired on "+end.Format(time.DateOnly)))...)
+		x.later = append(x.later, locateError(f, f.Fault(path+".cert", cert+": the certificate expired on "+end.Format(time.DateOnly)))...)
 	}
 	return pair, true
 }
 
 // warnIfEmpty reports whether a file is empty, and records a warning once per file.
-func (x *findings) without(path string) bool {
+func (x *findings) warnIfEmpty(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil || info.Size() > 0 {
 		return false
@@ -124,10 +124,10 @@ func (x *findings) without(path string) bool {
 }
 
 // checkClusterTLS checks the node's cluster certificate, the CA and the CA key.
-func (x *findings) cluster(f *config.File) {
+func (x *findings) checkClusterTLS(f *config.File) {
 	t := f.Cluster.TLS
-	pair, ok := x.pair(f, "cluster.tls", t.Cert, t.Key)
-	if x.without(t.CA) {
+	pair, ok := x.checkKeyPair(f, "cluster.tls", t.Cert, t.Key)
+	if x.warnIfEmpty(t.CA) {
 		return
 	}
 	roots, err := textfile.Roots(t.CA)
@@ -135,18 +135,18 @@ func (x *findings) cluster(f *config.File) {
 		_, err = authority.ReadCertificate(t.CA)
 	}
 	if err != nil {
-		x.fatal = append(x.fatal, placed(f, f.Fault("cluster.tls.ca", err.Error()))...)
+		x.fatal = append(x.fatal, locateError(f, f.Fault("cluster.tls.ca", err.Error()))...)
 		return
 	}
 	if ok {
 		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 		if err != nil {
-			x.later = append(x.later, placed(f, f.Fault("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
+			x.later = append(x.later, locateError(f, f.Fault("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
 		}
 	}
-	if t.CAKey != "" && !x.without(t.CAKey) {
+	if t.CAKey != "" && !x.warnIfEmpty(t.CAKey) {
 		if _, err := authority.Load(t.CA, t.CAKey); err != nil {
-			x.later = append(x.later, placed(f, f.Fault("cluster.tls.ca_key", err.Error()))...)
+			x.later = append(x.later, locateError(f, f.Fault("cluster.tls.ca_key", err.Error()))...)
 		}
 	}
 }

@@ -20,21 +20,21 @@ import (
 )
 
 // runsAsRootWarning applies if root starts a node with no user configured.
-const staysRoot = "user is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
+const runsAsRootWarning = "user is not set, so a node started by root keeps root privileges; create an unprivileged account (useradd --system NAME) and set user: NAME"
 
 // noNewPrivsWarning applies if allow_setuid is set but the process cannot gain privileges. A node with a
 // configured user sets no_new_privs at startup unless a command needs setuid.
-const gainsNothing = "allow_setuid has no effect because this process cannot gain privileges; restart the node and, under systemd, set NoNewPrivileges=no"
+const noNewPrivsWarning = "allow_setuid has no effect because this process cannot gain privileges; restart the node and, under systemd, set NoNewPrivileges=no"
 
 // privilegeWarnings returns the warnings about running as root and about an ineffective allow_setuid.
-func rightsWarnings(f *config.File) (warnings []string) {
-	if given, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && given == 1 && gains(f) {
-		warnings = append(warnings, gainsNothing)
+func privilegeWarnings(f *config.File) (warnings []string) {
+	if given, err := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0); err == nil && given == 1 && allowsSetUID(f) {
+		warnings = append(warnings, noNewPrivsWarning)
 	}
 	if f.User != "" || os.Geteuid() != 0 {
 		return warnings
 	}
-	warnings = append(warnings, staysRoot)
+	warnings = append(warnings, runsAsRootWarning)
 	if names := rules.RootsMailboxes(f); len(names) > 0 {
 		warnings = append(warnings, "mailboxes are never written as root; these transports have no user and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
 	}
@@ -43,7 +43,7 @@ func rightsWarnings(f *config.File) (warnings []string) {
 
 // switchUser re-executes the process as the configured user, with the capabilities that it needs. It returns
 // only on error, if no user is configured, or if it is already that user.
-func become(f *config.File) error {
+func switchUser(f *config.File) error {
 	if f.User == "" {
 		return nil
 	}
@@ -57,26 +57,26 @@ func become(f *config.File) error {
 	if err := who.Permitted(); err != nil {
 		return f.Fault("user", err.Error())
 	}
-	if err := handOver(f, who); err != nil {
+	if err := chownNodeFiles(f, who); err != nil {
 		return fmt.Errorf("transfer ownership of the node's files to %s: %w", who, err)
 	}
-	return launch.As(who, capabilities(f, who), gains(f))
+	return launch.As(who, requiredCapabilities(f, who), allowsSetUID(f))
 }
 
 // permissionDeniedText explains why this process may not act as who, which must be the case.
-func denied(who owner.Owner) string { return who.Permitted().Error() }
+func permissionDeniedText(who owner.Owner) string { return who.Permitted().Error() }
 
 // permissionUncheckedText is the warning of an unprivileged check that cannot verify whether the node may act
 // as who.
-func unseen(who owner.Owner) string {
+func permissionUncheckedText(who owner.Owner) string {
 	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", who)
 }
 
 // firstUnprivilegedPort is the lowest port that needs no capability.
-const lowPort = 1024
+const firstUnprivilegedPort = 1024
 
 // requiredCapabilities returns the capabilities needed to bind privileged ports and to deliver as other users.
-func capabilities(f *config.File, who owner.Owner) (keep []uintptr) {
+func requiredCapabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 	addresses := []string{f.Cluster.Listen, f.Admin.Listen, f.Admin.Metrics, f.TLS.ACME.HTTP, f.TLS.ACME.TLS}
 	for _, l := range f.Listeners {
 		addresses = append(addresses, l.Address)
@@ -84,7 +84,7 @@ func capabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 	addresses = append(addresses, f.API.Listen, f.View.Listen)
 	for _, a := range addresses {
 		_, text, err := net.SplitHostPort(a)
-		if port, bad := strconv.Atoi(text); err == nil && bad == nil && port > 0 && port < lowPort {
+		if port, bad := strconv.Atoi(text); err == nil && bad == nil && port > 0 && port < firstUnprivilegedPort {
 			keep = append(keep, unix.CAP_NET_BIND_SERVICE)
 			break
 		}
@@ -96,7 +96,7 @@ func capabilities(f *config.File, who owner.Owner) (keep []uintptr) {
 }
 
 // allowsSetUID reports whether any pipe transport may gain privileges, which rules out no_new_privs.
-func gains(f *config.File) bool {
+func allowsSetUID(f *config.File) bool {
 	for _, t := range f.Transports {
 		if t.Pipe != nil && t.Pipe.AllowSetUID {
 			return true
@@ -107,7 +107,7 @@ func gains(f *config.File) bool {
 
 // chownNodeFiles creates missing directories for who, and gives who the files that init wrote as root. It
 // changes nothing in a directory that others can write to.
-func handOver(f *config.File, who owner.Owner) error {
+func chownNodeFiles(f *config.File, who owner.Owner) error {
 	for _, folder := range []struct {
 		path string
 		mode fs.FileMode

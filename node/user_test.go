@@ -29,7 +29,7 @@ func TestMissingFoldersAreMade(t *testing.T) {
 	}
 	dir := t.TempDir()
 	f := &config.File{Data: filepath.Join(dir, "lib", "data") + "/", Admin: config.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
-	if err := handOver(f, who); err != nil {
+	if err := chownNodeFiles(f, who); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]fs.FileMode{"lib": 0o755, "lib/data": 0o700, "run": 0o755} {
@@ -43,7 +43,7 @@ func TestMissingFoldersAreMade(t *testing.T) {
 func TestLowPorts(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{View: config.View{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
-		if keep := capabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
+		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
 			t.Errorf("%+v: %v", f.View, keep)
 		}
 	}

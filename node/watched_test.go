@@ -12,7 +12,7 @@ import (
 func TestReloadsAreCounted(t *testing.T) {
 	t.Parallel()
 	reader := sdkmetric.NewManualReader()
-	r, err := newReloads(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""))
+	r, err := newReloadMetrics(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +22,7 @@ func TestReloadsAreCounted(t *testing.T) {
 		well            int64
 	}{{false, false, 0, 0, 1}, {true, false, 0, 1, 0}, {true, true, 1, 1, 1}} {
 		if step.reload {
-			r.count(step.taken)
+			r.recordReload(step.taken)
 		}
 		var all metricdata.ResourceMetrics
 		if err := reader.Collect(t.Context(), &all); err != nil {

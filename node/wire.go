@@ -59,11 +59,11 @@ func (n *node) wire() error {
 		KeepContent: time.Duration(n.file.Keep.Content),
 		SpoolDir:    spool,
 		Unsettled:   filepath.Join(n.file.Data, unsettled.File),
-		IndexDir:    indexOf(n.file),
+		IndexDir:    indexDir(n.file),
 		Filter:      rules.Filter(n.env.Load, time.Now),
 		HoldDoubts:  n.file.InDoubt == "hold",
-		Level:       n.level,
-		Tell:        n.book.Recorder(),
+		Level:       n.formatVersion,
+		Tell:        n.logOutput.Recorder(),
 		Folded: func(shard uint16, index uint64, records []state.Record) {
 			n.records.Stats.Folded(shard, index, records)
 			n.pushes.Folded(records)
@@ -76,31 +76,31 @@ func (n *node) wire() error {
 	n.archive = archive.New(n.cluster)
 	n.admin.Offer(n.ca, n.archive.Write)
 	n.admin.Logs(n.log)
-	n.admin.OfferOwn(n.own)
+	n.admin.OfferOwn(n.localStatus)
 	n.wireRecords()
-	if err := errors.Join(n.offerPushes(), n.wireCounters()); err != nil {
+	if err := errors.Join(n.wirePushes(), n.wireCounters()); err != nil {
 		return err
 	}
 	if err := n.wireDelivery(); err != nil {
 		return err
 	}
-	n.offerSites()
+	n.wireSites()
 	n.wireExplain()
 	n.wireBounce()
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
 	var err error
-	n.people, err = viewing.New(viewing.Options{
-		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.shown.Server(n.file.View.Certificate), Logins: n.logins.Logins,
-		Ports: n.ports(), Guesses: &n.guesses, Bars: func() access.Bars { return n.bars.Load() },
+	n.webUI, err = viewing.New(viewing.Options{
+		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.View.Certificate), Logins: n.logins.Logins,
+		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() access.Bars { return n.loginGuard.Load() },
 		Gather: n.telemetry.Gather, Applications: n.applications.About, Unsuppress: applications.Unsuppress(n.queue), Log: n.log,
 	})
 	return err
 }
 
 // indexDir returns the directory of the search index, or "" for a witness.
-func indexOf(f *config.File) string {
+func indexDir(f *config.File) string {
 	if f.Cluster.Witness {
 		return ""
 	}
@@ -110,16 +110,16 @@ func indexOf(f *config.File) string {
 // wireDelivery creates the deliverer and its dependencies, including the pressure gauges and callouts.
 func (n *node) wireDelivery() error {
 	f := n.file
-	n.places = loopguard.New(loopguard.Options{
+	n.loopGuard = loopguard.New(loopguard.Options{
 		Name:      f.Node,
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
-		Members:   n.members,
+		Members:   n.memberAddresses,
 		Ask: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
 			return call.Do[struct{}, []netip.AddrPort](ctx, n.cluster.Call, member, callListeners, struct{}{})
 		},
 	})
-	failures := n.remember()
-	n.cluster.Handle(callListeners, call.HandlerOf(func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.places.Here() }))
+	failures := n.wireFailureTable()
+	n.cluster.Handle(callListeners, call.HandlerOf(func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.Here() }))
 	var err error
 	if n.security, err = security.New(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (n *node) wireDelivery() error {
 	if err := n.wireTokens(); err != nil {
 		return err
 	}
-	first, err := n.rulesOf(f)
+	first, err := n.installDeliveryRules(f)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (n *node) wireDelivery() error {
 		Domains:   mail.RelayDomains(f.Hostname),
 		Accounts:  func(login string) []string { return n.logins.Accounts(login, mail.RelayDomains(f.Hostname)) },
 		Rules:     first,
-		LoopGuard: n.places,
+		LoopGuard: n.loopGuard,
 		Failures:  failures,
 		Sites:     site.Options{SMTP: rules.Sessions(f), Permit: n.permit, Tokens: n.tokens},
 		Reserve:   n.counters.Reserve,
@@ -158,17 +158,17 @@ func (n *node) wireDelivery() error {
 	}
 	hops := n.delivery.Hops()
 	hops.Others = n.counters
-	n.callouts, err = n.calloutsOf(f, hops, n.places.Whose)
+	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.Whose)
 	return err
 }
 
 // wireFailureTable creates the table of failing hosts, which the nodes share through callFailures.
-func (n *node) remember() *failures.Table {
+func (n *node) wireFailureTable() *failures.Table {
 	book := failures.New(failures.Options{
 		Name: n.file.Node,
 		Now:  n.queue.Time,
 		Others: func() []string {
-			others := n.members()
+			others := n.memberAddresses()
 			delete(others, n.file.Node)
 			return slices.Collect(maps.Keys(others))
 		},
@@ -192,7 +192,7 @@ func (n *node) permit(key string, connections int) site.Permit {
 const callListeners = "relay.listeners"
 
 // memberAddresses maps each member's name to its cluster address.
-func (n *node) members() map[string]string {
+func (n *node) memberAddresses() map[string]string {
 	members := map[string]string{}
 	for _, m := range n.cluster.Nodes() {
 		members[m.Name] = m.Address
@@ -210,7 +210,7 @@ func (n *node) mayDeliver(shard uint16, term uint64) bool {
 // wireSMTP creates the SMTP server, its certificates and the application API port.
 func (n *node) wireSMTP() error {
 	f := n.file
-	rules, err := n.receptionOf(f)
+	rules, err := n.buildInboundPolicy(f)
 	if err != nil {
 		return err
 	}
@@ -218,18 +218,18 @@ func (n *node) wireSMTP() error {
 		return err
 	}
 	n.filters.Watch(rules.Looks.Filters)
-	rules.Logins = n.guarded(rules.Rates)
+	rules.Logins = n.installLoginGuard(rules.Rates)
 	o := smtp.Options{
 		Queue:      n.queue,
 		Hostname:   f.Hostname,
-		Limits:     limitsOf(f),
+		Limits:     smtpLimits(f),
 		Policy:     rules,
 		Postmaster: mail.Address(f.Postmaster),
-		Listen:     n.listen(),
+		Listen:     n.listenerOpener(),
 		Reverse:    n.resolver.LookupAddr,
 		Pressed:    n.memory.Short,
 		Crowded:    n.files.Crowded,
-		Refused:    n.refused,
+		Refused:    n.recordRefusal,
 		Now:        n.queue.Time,
 		Log:        n.log,
 		Tracer:     n.telemetry.Tracer("smtp"),
@@ -238,12 +238,12 @@ func (n *node) wireSMTP() error {
 	if err := n.wireACME(); err != nil {
 		return err
 	}
-	if n.shown, err = certificate.ForListeners(f, n.issued, n.log); err != nil {
+	if n.listenerCerts, err = certificate.ForListeners(f, n.acmeCerts, n.log); err != nil {
 		return err
 	}
-	for _, l := range slices.Concat(f.Listeners, n.programs) {
-		listener := listenerOf(f, &l)
-		listener.Config, listener.Clients = n.shown.Listener(&l), n.shown.Clients
+	for _, l := range slices.Concat(f.Listeners, n.localListeners) {
+		listener := toSMTPListener(f, &l)
+		listener.Config, listener.Clients = n.listenerCerts.Listener(&l), n.listenerCerts.Clients
 		o.Listeners = append(o.Listeners, listener)
 	}
 	o.Listeners = append(o.Listeners, applications.Listener(f)...)
@@ -252,22 +252,22 @@ func (n *node) wireSMTP() error {
 	}
 	n.applications, err = applications.Open(applications.Options{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
-		Known: n.delivery.Known, TLS: n.shown.Listener, Guard: n.ports(), Guesses: &n.guesses, Log: n.log, Meter: n.telemetry.Meter("api"),
+		Known: n.delivery.Known, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
 	})
 	return err
 }
 
 // connectionGuard returns the overload protection shared by all non-SMTP listeners.
-func (n *node) ports() clientlimit.Guard {
+func (n *node) connectionGuard() clientlimit.Guard {
 	return clientlimit.Guard{Crowded: n.files.Crowded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 
 // registerNodeExpiryMetric exports the time until the node's cluster certificate expires.
-func (n *node) countExpiry() error {
+func (n *node) registerNodeExpiryMetric() error {
 	_, err := n.telemetry.Meter("raft").Int64ObservableGauge("quorumta_raft_certificate_expiry",
 		metric.WithUnit("s"), metric.WithDescription("Time until the node's certificate expires"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(time.Until(n.inside.Expires()).Seconds()))
+			o.Observe(int64(time.Until(n.clusterCert.Expires()).Seconds()))
 			return nil
 		}))
 	return err

@@ -106,7 +106,7 @@ func Open(o Options) (*Port, error) {
 		}
 	}
 	s := api.Options{
-		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.search(), Poster: (&election{node: o.Node}).posts,
+		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), Poster: (&election{node: o.Node}).shouldPost,
 		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: time.Duration(o.File.Keep.History), Suppress: time.Duration(a.Suppress),
 		Known: o.Known, Guesses: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
 	}
@@ -182,7 +182,7 @@ func (p *Port) connect(c api.Client) (net.Conn, error) {
 
 // scopedSearch returns a search function that is restricted to one application's messages. This relies on
 // query terms being ANDed.
-func (p *Port) search() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
+func (p *Port) scopedSearch() func(context.Context, string, adminapi.SearchRequest) (*adminapi.Search, error) {
 	client := p.o.Admin.As("applications", cluster.Look)
 	return func(ctx context.Context, application string, q adminapi.SearchRequest) (*adminapi.Search, error) {
 		q.Query = "app:" + application + " " + q.Query
@@ -201,7 +201,7 @@ const (
 	answerTime = 10 * time.Minute
 	idleTime   = 2 * time.Minute
 	// shutdownTimeout is how long open requests may take when the node stops.
-	goodbyeTime = 5 * time.Second
+	shutdownTimeout = 5 * time.Second
 )
 
 // Run serves the API and posts webhooks until ctx ends.
@@ -233,7 +233,7 @@ func (p *Port) Run(ctx context.Context) error {
 		left--
 	}
 	stop()
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), goodbyeTime)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
 	if h.Shutdown(closing) != nil {
 		_ = h.Close()

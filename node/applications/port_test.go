@@ -18,7 +18,7 @@ func TestOneNodePosts(t *testing.T) {
 	} {
 		got := ""
 		for _, self := range x.ports {
-			if standsIn(self, x.leader, nodes, func(name string) bool { return slices.Contains(x.ports, name) }) {
+			if substitutesForLeader(self, x.leader, nodes, func(name string) bool { return slices.Contains(x.ports, name) }) {
 				got += self
 			}
 		}

@@ -14,8 +14,8 @@ const (
 	// callPort is the RPC that reports whether a member has an API port.
 	callPort = "api.port"
 	// portQueryTimeout limits that RPC, and electionTTL is how long its result is cached.
-	portTime  = time.Second
-	portsLast = 5 * time.Second
+	portQueryTimeout = time.Second
+	electionTTL      = 5 * time.Second
 )
 
 // election determines which node posts webhooks. One goroutine uses it.
@@ -27,7 +27,7 @@ type election struct {
 
 // shouldPost reports whether this node posts webhooks: it leads the first shard, or substitutes for that
 // leader.
-func (e *election) posts() bool {
+func (e *election) shouldPost() bool {
 	shards := e.node.Shards()
 	if len(shards) == 0 {
 		return false
@@ -36,7 +36,7 @@ func (e *election) posts() bool {
 	if _, leads := e.node.Term(first); leads {
 		return true
 	}
-	if time.Since(e.asked) < portsLast {
+	if time.Since(e.asked) < electionTTL {
 		return e.won
 	}
 	var alive []string
@@ -45,13 +45,13 @@ func (e *election) posts() bool {
 			alive = append(alive, n.Name)
 		}
 	}
-	e.won, e.asked = standsIn(e.node.Name(), e.node.Leader(first), alive, e.hasPort), time.Now()
+	e.won, e.asked = substitutesForLeader(e.node.Name(), e.node.Leader(first), alive, e.hasPort), time.Now()
 	return e.won
 }
 
 // substitutesForLeader reports whether self posts instead of the first shard's leader. It does if the leader
 // has no API port and self is the first live member with one.
-func standsIn(self, leader string, alive []string, hasPort func(string) bool) bool {
+func substitutesForLeader(self, leader string, alive []string, hasPort func(string) bool) bool {
 	if leader == "" || leader == self || hasPort(leader) {
 		return false
 	}
@@ -66,7 +66,7 @@ func standsIn(self, leader string, alive []string, hasPort func(string) bool) bo
 // hasPort reports whether a member has an API port. An unresponsive one is assumed to, since it may be
 // posting.
 func (e *election) hasPort(member string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), portTime)
+	ctx, cancel := context.WithTimeout(context.Background(), portQueryTimeout)
 	defer cancel()
 	has, err := call.Do[struct{}, bool](ctx, e.node.Call, member, callPort, struct{}{})
 	return has || err != nil && !errors.Is(err, cluster.ErrNoMethod)

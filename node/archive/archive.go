@@ -18,7 +18,7 @@ import (
 )
 
 // maxTries is the number of attempts to pin a shard, whose leader may change.
-const tries = 5
+const maxTries = 5
 
 // tryPause is the wait for a new leader between attempts.
 const tryPause = 2 * time.Second
@@ -39,8 +39,8 @@ var ErrClosed = errors.New("the node is shutting down; send the request to anoth
 // New returns an Archive and registers its RPCs. The node must not be running yet.
 func New(node *cluster.Node) *Archive {
 	a := &Archive{node: node, lendings: lendings{open: map[string]*lending{}}}
-	node.Handle(methodLend, a.lend)
-	node.Handle(methodRead, a.read)
+	node.Handle(methodLend, a.handleLend)
+	node.Handle(methodRead, a.handleRead)
 	return a
 }
 
@@ -50,12 +50,12 @@ func (a *Archive) Close() {
 	a.mu.Lock()
 	a.closed = true
 	a.mu.Unlock()
-	a.lendings.endAll()
+	a.lendings.releaseAll()
 	a.pinned.Wait()
 }
 
 // addPin counts a new pinned snapshot, unless the Archive is closed.
-func (a *Archive) enter() error {
+func (a *Archive) addPin() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
@@ -75,7 +75,7 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(
 	out := backup.NewWriter(ctx, w, backup.Options{Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: kept})
 	shards := a.node.Shards()
 	for i, shard := range shards {
-		source, err := a.borrow(ctx, shard)
+		source, err := a.openSource(ctx, shard)
 		if err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (a *Archive) Write(ctx context.Context, w io.Writer, rate int64, told func(
 			told(api.Progress{Shard: shard, Nth: i + 1, Of: len(shards), Bytes: size, Node: source.node})
 			_, err = out.Add(source)
 		}
-		source.give()
+		source.release()
 		if err != nil {
 			return err
 		}
@@ -98,14 +98,14 @@ type source struct {
 	backup.Source
 	node string
 	// release unpins it.
-	give func()
+	release func()
 }
 
 // openSource pins a snapshot on the shard's leader, with retries.
-func (a *Archive) borrow(ctx context.Context, shard uint16) (*source, error) {
+func (a *Archive) openSource(ctx context.Context, shard uint16) (*source, error) {
 	var last error
-	for range tries {
-		s, err := a.borrowAt(ctx, shard, a.node.Leader(shard))
+	for range maxTries {
+		s, err := a.openSourceAt(ctx, shard, a.node.Leader(shard))
 		if err == nil {
 			return s, nil
 		}
@@ -120,7 +120,7 @@ func (a *Archive) borrow(ctx context.Context, shard uint16) (*source, error) {
 }
 
 // openSourceAt pins a snapshot on the given leader, which may be this node.
-func (a *Archive) borrowAt(ctx context.Context, shard uint16, leader string) (*source, error) {
+func (a *Archive) openSourceAt(ctx context.Context, shard uint16, leader string) (*source, error) {
 	switch leader {
 	case "":
 		return nil, fmt.Errorf("%w: the shard has no leader", cluster.ErrNotLeader)
@@ -131,16 +131,16 @@ func (a *Archive) borrowAt(ctx context.Context, shard uint16, leader string) (*s
 		}
 		return &source{view, leader, done}, nil
 	}
-	return a.borrowFrom(ctx, shard, leader)
+	return a.openRemoteSource(ctx, shard, leader)
 }
 
 // pin returns a snapshot of a shard that this node leads, and a function that releases it. Close waits for the
 // release.
 func (a *Archive) pin(ctx context.Context, shard uint16) (backup.Source, func(), error) {
-	if err := a.enter(); err != nil {
+	if err := a.addPin(); err != nil {
 		return nil, nil, err
 	}
-	s, done, err := a.view(ctx, shard)
+	s, done, err := a.snapshotAfterBarrier(ctx, shard)
 	if err != nil {
 		a.pinned.Done()
 		return nil, nil, err
@@ -149,7 +149,7 @@ func (a *Archive) pin(ctx context.Context, shard uint16) (backup.Source, func(),
 }
 
 // snapshotAfterBarrier returns a snapshot that includes everything acknowledged before the call.
-func (a *Archive) view(ctx context.Context, shard uint16) (backup.Source, func(), error) {
+func (a *Archive) snapshotAfterBarrier(ctx context.Context, shard uint16) (backup.Source, func(), error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := a.node.Barrier(ctx, shard); err != nil {

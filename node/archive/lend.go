@@ -29,13 +29,13 @@ const (
 	idSize = 26 // length of rand.Text
 
 	// chunkSize is the maximum size of one response, in bytes.
-	chunk = 1 << 20
+	chunkSize = 1 << 20
 	// callTimeout limits one RPC.
 	callTimeout = 30 * time.Second
 	// idleTimeout closes a snapshot that is not being read.
-	idle = 2 * time.Minute
+	idleTimeout = 2 * time.Minute
 	// maxLoans limits the open snapshots, since each prevents deleted data from being freed.
-	mostLoans = 8
+	maxLoans = 8
 )
 
 // lendings holds the snapshots that other nodes are reading.
@@ -64,7 +64,7 @@ type loan struct {
 }
 
 // handleLend pins a shard that this node leads for another node, and returns its ID and size.
-func (a *Archive) lend(ctx context.Context, _ string, body []byte) ([]byte, error) {
+func (a *Archive) handleLend(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	var r loanRequest
 	if err := json.Unmarshal(body, &r); err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func (s *lendings) add(view backup.Source, size int64, done func()) (loan, error
 	if s.closed {
 		return loan{}, ErrClosed
 	}
-	if len(s.open) >= mostLoans {
-		return loan{}, fmt.Errorf("%d backups are already running; try again later", mostLoans)
+	if len(s.open) >= maxLoans {
+		return loan{}, fmt.Errorf("%d backups are already running; try again later", maxLoans)
 	}
 	r, w := io.Pipe()
 	go func() {
@@ -101,12 +101,12 @@ func (s *lendings) add(view backup.Source, size int64, done func()) (loan, error
 		_ = w.CloseWithError(err) // never fails
 	}()
 	id := rand.Text()
-	s.open[id] = &lending{pipe: r, expire: time.AfterFunc(idle, func() { s.end(id) })}
+	s.open[id] = &lending{pipe: r, expire: time.AfterFunc(idleTimeout, func() { s.release(id) })}
 	return loan{id, size}, nil
 }
 
 // release closes the snapshot with the given ID.
-func (s *lendings) end(id string) {
+func (s *lendings) release(id string) {
 	s.mu.Lock()
 	l := s.open[id]
 	delete(s.open, id)
@@ -118,18 +118,18 @@ func (s *lendings) end(id string) {
 }
 
 // releaseAll closes all snapshots and rejects new ones.
-func (s *lendings) endAll() {
+func (s *lendings) releaseAll() {
 	s.mu.Lock()
 	s.closed = true
 	ids := slices.Collect(maps.Keys(s.open))
 	s.mu.Unlock()
 	for _, id := range ids {
-		s.end(id)
+		s.release(id)
 	}
 }
 
 // handleRead returns the next chunk of a snapshot, and releases it at the end or on error.
-func (a *Archive) read(_ context.Context, _ string, body []byte) ([]byte, error) {
+func (a *Archive) handleRead(_ context.Context, _ string, body []byte) ([]byte, error) {
 	if len(body) != idSize+8 {
 		return nil, errors.New("malformed backup request: wrong length")
 	}
@@ -140,18 +140,18 @@ func (a *Archive) read(_ context.Context, _ string, body []byte) ([]byte, error)
 	if l == nil {
 		return nil, errors.New("the shard's snapshot for this backup has expired; start the backup again")
 	}
-	part, err := l.at(offset)
+	part, err := l.readAt(offset)
 	if err != nil || len(part) == 0 {
-		a.lendings.end(id)
+		a.lendings.release(id)
 	}
 	return part, err
 }
 
 // readAt returns the chunk at offset, which must be the next or the previous one. It is empty at the end.
-func (l *lending) at(offset int64) ([]byte, error) {
+func (l *lending) readAt(offset int64) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expire.Reset(idle)
+	l.expire.Reset(idleTimeout)
 	switch offset {
 	case l.offset - int64(len(l.last)):
 		if len(l.last) > 0 {
@@ -161,7 +161,7 @@ func (l *lending) at(offset int64) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("backup data was requested out of order: offset %d instead of %d", offset, l.offset)
 	}
-	part := make([]byte, chunk)
+	part := make([]byte, chunkSize)
 	n, err := io.ReadFull(l.pipe, part)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, err
@@ -172,7 +172,7 @@ func (l *lending) at(offset int64) ([]byte, error) {
 }
 
 // remoteSnapshot is a backup.Source that reads a shard from another node.
-type borrowed struct {
+type remoteSnapshot struct {
 	a    *Archive
 	ctx  context.Context // of the backup
 	node string
@@ -180,7 +180,7 @@ type borrowed struct {
 }
 
 // openRemoteSource pins a shard's snapshot on a remote leader.
-func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (*source, error) {
+func (a *Archive) openRemoteSource(ctx context.Context, shard uint16, leader string) (*source, error) {
 	body, err := json.Marshal(loanRequest{shard})
 	if err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (
 	if err != nil {
 		return nil, err
 	}
-	b := borrowed{a: a, ctx: ctx, node: leader}
+	b := remoteSnapshot{a: a, ctx: ctx, node: leader}
 	if err := json.Unmarshal(answer, &b.loan); err != nil {
 		return nil, err
 	}
@@ -202,13 +202,13 @@ func (a *Archive) borrowFrom(ctx context.Context, shard uint16, leader string) (
 }
 
 // Size implements backup.Source.
-func (b borrowed) Size() (int64, error) { return b.loan.Size, nil }
+func (b remoteSnapshot) Size() (int64, error) { return b.loan.Size, nil }
 
 // WriteTo implements backup.Source.
-func (b borrowed) WriteTo(w io.Writer) (int64, error) {
+func (b remoteSnapshot) WriteTo(w io.Writer) (int64, error) {
 	var offset int64
 	for offset < b.loan.Size {
-		part, err := b.read(offset)
+		part, err := b.readChunk(offset)
 		if err == nil && len(part) == 0 {
 			err = io.ErrUnexpectedEOF
 		}
@@ -221,7 +221,7 @@ func (b borrowed) WriteTo(w io.Writer) (int64, error) {
 			return offset, err
 		}
 	}
-	_, _ = b.read(offset) // reading at the end releases the snapshot
+	_, _ = b.readChunk(offset) // reading at the end releases the snapshot
 	return offset, nil
 }
 
@@ -229,7 +229,7 @@ func (b borrowed) WriteTo(w io.Writer) (int64, error) {
 const readTries = 3
 
 // readChunk fetches the chunk at offset, with retries.
-func (b borrowed) read(offset int64) (part []byte, err error) {
+func (b remoteSnapshot) readChunk(offset int64) (part []byte, err error) {
 	request := binary.BigEndian.AppendUint64([]byte(b.loan.ID), uint64(offset))
 	for range readTries {
 		ctx, cancel := context.WithTimeout(b.ctx, callTimeout)

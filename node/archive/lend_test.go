@@ -19,14 +19,14 @@ func (s text) WriteTo(w io.Writer) (int64, error) { return io.Copy(w, bytes.NewR
 
 func TestLoanIsReadInOrderAndTheLastAnswerAgain(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
-	whole := bytes.Repeat([]byte("0123456789"), chunk/8)
+	whole := bytes.Repeat([]byte("0123456789"), chunkSize/8)
 	returned := make(chan struct{})
 	l, err := a.lendings.add(text(whole), int64(len(whole)), func() { close(returned) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	read := func(offset int) ([]byte, error) {
-		return a.read(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), uint64(offset)))
+		return a.handleRead(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), uint64(offset)))
 	}
 	var got []byte
 	for len(got) < len(whole) {
@@ -59,7 +59,7 @@ func TestLoanIsNotReadOutOfOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.read(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), 5)); err == nil {
+	if _, err := a.handleRead(t.Context(), "n2", binary.BigEndian.AppendUint64([]byte(l.ID), 5)); err == nil {
 		t.Error("bytes are left out")
 	}
 	<-returned // who reads so is not served on
@@ -69,10 +69,10 @@ func TestLoanIsNotReadOutOfOrder(t *testing.T) {
 // nobody begins anew.
 func TestCloseEndsLoans(t *testing.T) {
 	a := &Archive{lendings: lendings{open: map[string]*lending{}}}
-	if err := a.enter(); err != nil {
+	if err := a.addPin(); err != nil {
 		t.Fatal(err)
 	}
-	whole := text(bytes.Repeat([]byte("x"), 3*chunk))
+	whole := text(bytes.Repeat([]byte("x"), 3*chunkSize))
 	if _, err := a.lendings.add(whole, int64(len(whole)), a.pinned.Done); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestCloseEndsLoans(t *testing.T) {
 	if _, err := a.lendings.add(whole, 1, func() {}); !errors.Is(err, ErrClosed) {
 		t.Errorf("a loan afterwards: %v", err)
 	}
-	if err := a.enter(); !errors.Is(err, ErrClosed) {
+	if err := a.addPin(); !errors.Is(err, ErrClosed) {
 		t.Errorf("a shard is pinned afterwards: %v", err)
 	}
 }

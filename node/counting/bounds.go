@@ -32,16 +32,16 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 		for _, l := range f.Listeners {
 			logins[l.Name] = len(l.Logins) > 0
 		}
-		p.Connect = connections{p.Connect, p.Rates, logins}
+		p.Connect = connectionLimitStage{p.Connect, p.Rates, logins}
 	}
 	if p.Rates.Counts(rates.Recipients) {
-		p.Rcpt = accepted{p.Rcpt, p.Rates}
+		p.Rcpt = recipientLimitStage{p.Rcpt, p.Rates}
 	}
 	return nil
 }
 
 // connectionLimitStage rejects clients that exceed a connection or failed-login limit.
-type connections struct {
+type connectionLimitStage struct {
 	next  smtp.Stage // nil if there are no connect rules
 	rates *rates.Table
 	// logins marks the listeners that offer AUTH.
@@ -49,7 +49,7 @@ type connections struct {
 }
 
 // Decide implements smtp.Stage.
-func (c connections) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
+func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision, err error) {
 	var notes []decide.Note
 	if c.logins[m.Facts.Listener] {
 		d.Decision, _, notes, err = c.rates.Count(ctx, rates.FailedLogins, 0, m.Facts)
@@ -69,13 +69,13 @@ func (c connections) Decide(ctx context.Context, m *smtp.Mail) (d smtp.Decision,
 }
 
 // recipientLimitStage counts the recipients that next accepts against the rate limits.
-type accepted struct {
+type recipientLimitStage struct {
 	next  smtp.Stage
 	rates *rates.Table
 }
 
 // Decide implements smtp.Stage.
-func (r accepted) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) {
+func (r recipientLimitStage) Decide(ctx context.Context, m *smtp.Mail) (smtp.Decision, error) {
 	d, err := r.next.Decide(ctx, m)
 	if err != nil || d.Do != policy.Accept && d.Do != policy.Hold {
 		return d, err

@@ -72,16 +72,16 @@ func (g *Guard) Barred(ctx context.Context, client netip.Addr, name string) (boo
 	if !g.rates.Counts(rates.FailedLogins) {
 		return false, nil
 	}
-	over, err := g.over(ctx, client, name)
+	over, err := g.overLimit(ctx, client, name)
 	if err != nil || !over || !client.IsValid() || !g.guesses.Known(clientlimit.At(client), login.Fold(name)) {
 		return over, err
 	}
-	return g.over(ctx, client, "")
+	return g.overLimit(ctx, client, "")
 }
 
 // overLimit reports whether a failed-login limit is reached for the client and name.
-func (g *Guard) over(ctx context.Context, client netip.Addr, name string) (bool, error) {
-	d, _, _, err := g.rates.Count(ctx, rates.FailedLogins, 0, g.facts(ctx, client, name))
+func (g *Guard) overLimit(ctx context.Context, client netip.Addr, name string) (bool, error) {
+	d, _, _, err := g.rates.Count(ctx, rates.FailedLogins, 0, g.loginFacts(ctx, client, name))
 	return d.Do != "", err
 }
 
@@ -93,13 +93,13 @@ func (g *Guard) Tried(ctx context.Context, client netip.Addr, name string, right
 	if right || !g.rates.Counts(rates.FailedLogins) {
 		return
 	}
-	if err := g.rates.Note(ctx, rates.FailedLogins, 1, g.facts(ctx, client, name)); err != nil {
+	if err := g.rates.Note(ctx, rates.FailedLogins, 1, g.loginFacts(ctx, client, name)); err != nil {
 		g.log.ErrorContext(ctx, "failed to count a failed login for rate limiting", "client", client.String(), "login", name, "error", err)
 	}
 }
 
 // loginFacts returns the policy variables of a login attempt.
-func (g *Guard) facts(ctx context.Context, client netip.Addr, name string) *policy.Facts {
+func (g *Guard) loginFacts(ctx context.Context, client netip.Addr, name string) *policy.Facts {
 	f := &policy.Facts{ClientIP: client, Login: name}
 	f.Name = func() (string, error) { return g.name(ctx, client) }
 	return f

@@ -17,24 +17,24 @@ import (
 const kept = "counts"
 
 // saveInterval is how often a single node saves its counts. Nodes in a cluster save only when they stop.
-const saved = time.Minute
+const saveInterval = time.Minute
 
 // Run loads the saved counts, runs the counters until ctx ends, and saves them. Load and save errors are only
 // logged.
 func (s Shared) Run(ctx context.Context) error {
-	if err := s.read(); err != nil {
+	if err := s.load(); err != nil {
 		s.log.Warn("failed to load saved rate limit counters; starting from zero", "error", err)
 	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		tick := time.NewTicker(saved)
+		tick := time.NewTicker(saveInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
 				if s.alone() {
-					s.write()
+					s.save()
 				}
 			case <-ctx.Done():
 				return
@@ -43,12 +43,12 @@ func (s Shared) Run(ctx context.Context) error {
 	}()
 	err := s.Counters.Run(ctx)
 	<-done
-	s.write()
+	s.save()
 	return err
 }
 
 // load reads the saved counts, if any.
-func (s Shared) read() error {
+func (s Shared) load() error {
 	f, err := os.Open(filepath.Join(s.dir, kept))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -60,7 +60,7 @@ func (s Shared) read() error {
 }
 
 // save writes the counts to disk and logs any error.
-func (s Shared) write() {
+func (s Shared) save() {
 	var b bytes.Buffer
 	err := s.Counters.Write(&b)
 	if err == nil {

@@ -275,7 +275,7 @@ func TestConnectionsAtOnce(t *testing.T) {
 func TestFailedLoginsBar(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := received(t, f)
-	r.policy.Connect.(connections).logins["submission"] = true
+	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, new(lockout.Table), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
@@ -298,7 +298,7 @@ func TestFailedLoginsBar(t *testing.T) {
 func TestGuessesOfOthersBarNobody(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := received(t, f)
-	r.policy.Connect.(connections).logins["submission"] = true
+	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
 	var seen lockout.Table
 	r.policy.Logins = Guarded(stranger{}, r.policy.Rates, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
@@ -419,7 +419,7 @@ func TestFailuresStop(t *testing.T) {
 	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("bob@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Error(got)
 	}
-	if n, err := r.by.reset(t.Context(), "", "ann@corp.example"); n != 2 || err != nil {
+	if n, err := r.by.resetCounts(t.Context(), "", "ann@corp.example"); n != 2 || err != nil {
 		t.Errorf("%d, %v", n, err)
 	}
 	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {

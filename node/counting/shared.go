@@ -71,17 +71,17 @@ func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (
 }
 
 // calloutSet is the counter set that caches callout results.
-const answers = "call-outs"
+const calloutSet = "call-outs"
 
 // Noted implements verify.Memory.
 func (s Shared) Noted(ctx context.Context, name string, keep time.Duration) bool {
-	n, err := s.Get(ctx, counters.Key{Set: answers, Name: name}, keep)
+	n, err := s.Get(ctx, counters.Key{Set: calloutSet, Name: name}, keep)
 	return err == nil && n > 0
 }
 
 // Note implements verify.Memory.
 func (s Shared) Note(ctx context.Context, name string, keep time.Duration) {
-	_, _ = s.Counters.Add(ctx, counters.Key{Set: answers, Name: name}, 1, keep, -1) // on error the callout is simply repeated
+	_, _ = s.Counters.Add(ctx, counters.Key{Set: calloutSet, Name: name}, 1, keep, -1) // on error the callout is simply repeated
 }
 
 // Reserve counts one recipient against an IP warm-up limit and reports whether it fits. The key includes the
@@ -93,11 +93,11 @@ func (s Shared) Reserve(ctx context.Context, key string, most int) bool {
 
 // Offer registers the admin API handlers that list and reset counts.
 func (s Shared) Offer(to *admin.Server) {
-	to.OfferRates(admin.Rates{List: s.list, Reset: s.reset})
+	to.OfferRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
 }
 
 // listCounts returns the matching counts in API form, and names the members that did not respond.
-func (s Shared) list(ctx context.Context, q api.RatesRequest) (*api.Rates, error) {
+func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates, error) {
 	list, err := s.List(ctx, q.Rate, q.Key, q.Limit)
 	out := &api.Rates{Counts: []api.RateCount{}}
 	if err != nil {
@@ -122,11 +122,11 @@ func (s Shared) list(ctx context.Context, q api.RatesRequest) (*api.Rates, error
 }
 
 // maxReset limits the counters that one reset affects.
-const mostReset = 1000
+const maxReset = 1000
 
 // resetCounts clears the counters for a key and returns how many it cleared.
-func (s Shared) reset(ctx context.Context, rate, key string) (n int, err error) {
-	list, err := s.List(ctx, rate, key, mostReset)
+func (s Shared) resetCounts(ctx context.Context, rate, key string) (n int, err error) {
+	list, err := s.List(ctx, rate, key, maxReset)
 	for _, x := range list {
 		if e := s.Reset(ctx, x.Key); e != nil {
 			err = errors.Join(err, e)

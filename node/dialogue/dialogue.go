@@ -33,15 +33,15 @@ type Client struct {
 
 // replyTimeout limits the wait for a reply. Rules delay for at most a minute, and each lookup has its own
 // timeout.
-const replyTime = 5 * time.Minute
+const replyTimeout = 5 * time.Minute
 
 // Play sends each line of in to a server built from o, and prints both sides to out. o must have one listener;
 // Play supplies the store and the connection. It returns when the input ends or the server disconnects.
 func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out io.Writer) error {
 	ours, theirs := net.Pipe()
 	defer ours.Close()
-	door := &door{conns: make(chan net.Conn, 1), gone: make(chan struct{}), addr: c.Addr}
-	door.conns <- from{theirs, c.Addr}
+	door := &singleConnListener{conns: make(chan net.Conn, 1), gone: make(chan struct{}), addr: c.Addr}
+	door.conns <- connWithAddr{theirs, c.Addr}
 	o.Store = &store{out: out, hostname: o.Hostname}
 	o.Listen = func(string) (net.Listener, error) { return door, nil }
 	p := &player{conn: ours, in: in, out: out}
@@ -56,7 +56,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 	}
 	if c.Login != "" {
 		o.Listeners[0].Logins = []string{"trial"}
-		o.Policy.Logins = anybody{o.Policy.Logins}
+		o.Policy.Logins = anyPasswordLogins{o.Policy.Logins}
 	}
 	server, err := smtp.New(o)
 	if err != nil {
@@ -81,7 +81,7 @@ type player struct {
 // play sends the input and reads the replies until either side ends.
 func (p *player) play(c *Client) error {
 	p.replies = bufio.NewReader(p.conn)
-	code, err := p.hear()
+	code, err := p.readReply()
 	if c.Login != "" && err == nil && code == "220" {
 		if _, err = p.command("EHLO trial.invalid"); err == nil {
 			_, err = p.command("AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00"+c.Login+"\x00trial")))
@@ -97,9 +97,9 @@ func (p *player) play(c *Client) error {
 		case passing:
 			passing = line != "."
 		case content:
-			if err = p.write(line); err == nil && line == "." {
+			if err = p.writeLine(line); err == nil && line == "." {
 				content = false
-				_, err = p.hear()
+				_, err = p.readReply()
 			}
 		default:
 			code, err = p.command(line)
@@ -116,22 +116,22 @@ func (p *player) play(c *Client) error {
 // command prints and sends a command, and returns the reply code.
 func (p *player) command(line string) (code string, err error) {
 	_, _ = fmt.Fprintln(p.out, "> "+line)
-	if err := p.write(line); err != nil {
+	if err := p.writeLine(line); err != nil {
 		return "", err
 	}
-	return p.hear()
+	return p.readReply()
 }
 
 // writeLine sends line with CRLF.
-func (p *player) write(line string) error {
-	_ = p.conn.SetDeadline(time.Now().Add(replyTime))
+func (p *player) writeLine(line string) error {
+	_ = p.conn.SetDeadline(time.Now().Add(replyTimeout))
 	_, err := io.WriteString(p.conn, line+"\r\n")
 	return err
 }
 
 // readReply prints the next reply and returns its code.
-func (p *player) hear() (code string, err error) {
-	_ = p.conn.SetDeadline(time.Now().Add(replyTime))
+func (p *player) readReply() (code string, err error) {
+	_ = p.conn.SetDeadline(time.Now().Add(replyTimeout))
 	for {
 		line, err := p.replies.ReadString('\n')
 		if err != nil {
@@ -146,18 +146,18 @@ func (p *player) hear() (code string, err error) {
 }
 
 // anyPasswordLogins accepts every password. It delegates sender authorization to the real logins.
-type anybody struct{ real smtp.Logins }
+type anyPasswordLogins struct{ real smtp.Logins }
 
 // Check implements smtp.Logins.
-func (anybody) Check(_ context.Context, _ []string, name, _ string) (string, error) {
+func (anyPasswordLogins) Check(_ context.Context, _ []string, name, _ string) (string, error) {
 	return strings.ToLower(name), nil
 }
 
 // Certified implements smtp.Logins.
-func (anybody) Certified([]string, string) string { return "" }
+func (anyPasswordLogins) Certified([]string, string) string { return "" }
 
 // MaySend implements smtp.Logins.
-func (a anybody) MaySend(ctx context.Context, logins []string, login string, address mail.Address) (bool, error) {
+func (a anyPasswordLogins) MaySend(ctx context.Context, logins []string, login string, address mail.Address) (bool, error) {
 	if a.real == nil {
 		return true, nil
 	}

@@ -70,7 +70,7 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 	for i, r := range s.Envelope.Recipients {
 		say("to <%s>", r.Address)
 		for _, t := range s.Treatments {
-			if !concerns(t.Recipients, uint32(i)) {
+			if !appliesTo(t.Recipients, uint32(i)) {
 				continue
 			}
 			for _, v := range t.Handling.Vars {
@@ -104,7 +104,7 @@ func (u *upload) Commit(s queue.Submission) (mail.MessageID, error) {
 }
 
 // appliesTo reports whether a treatment's recipient list includes n. An empty list means all.
-func concerns(recipients []uint32, n uint32) bool {
+func appliesTo(recipients []uint32, n uint32) bool {
 	for _, r := range recipients {
 		if r == n {
 			return true
@@ -114,7 +114,7 @@ func concerns(recipients []uint32, n uint32) bool {
 }
 
 // singleConnListener is a net.Listener that yields one connection.
-type door struct {
+type singleConnListener struct {
 	conns chan net.Conn
 	gone  chan struct{}
 	once  sync.Once
@@ -122,7 +122,7 @@ type door struct {
 }
 
 // Accept implements net.Listener.
-func (d *door) Accept() (net.Conn, error) {
+func (d *singleConnListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-d.conns:
 		return c, nil
@@ -132,22 +132,24 @@ func (d *door) Accept() (net.Conn, error) {
 }
 
 // Close implements net.Listener.
-func (d *door) Close() error {
+func (d *singleConnListener) Close() error {
 	d.once.Do(func() { close(d.gone) })
 	return nil
 }
 
 // Addr implements net.Listener.
-func (d *door) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 25} }
+func (d *singleConnListener) Addr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 25}
+}
 
 // connWithAddr is a connection with a simulated remote address.
-type from struct {
+type connWithAddr struct {
 	net.Conn
 	addr netip.Addr
 }
 
 // RemoteAddr implements net.Conn.
-func (f from) RemoteAddr() net.Addr {
+func (f connWithAddr) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(f.addr, 25025))
 }
 

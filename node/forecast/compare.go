@@ -23,7 +23,7 @@ type change struct {
 var verdicts = map[string]string{"accept": "accepted", "hold": "held", "discard": "discarded", "defer": "deferred", "reject": "rejected"}
 
 // isRejected reports whether f rejects or defers the recipient.
-func refuses(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
+func isRejected(f *api.Fate) bool { return f.Do == "reject" || f.Do == "defer" }
 
 // compare returns the differences between two outcomes. Different rule names, router names or reply texts do
 // not count.
@@ -33,13 +33,13 @@ func compare(before, after *api.Fate) (list []change) {
 		if after.Unseen {
 			what += ", unless a later SMTP stage rejects them"
 		}
-		return []change{{"verdict", what, ruleOf(before), ruleOf(after)}}
+		return []change{{"verdict", what, describeRule(before), describeRule(after)}}
 	}
-	if refuses(before) || before.Do == "discard" {
+	if isRejected(before) || before.Do == "discard" {
 		return nil
 	}
 	if !slices.EqualFunc(before.To, after.To, func(b, a api.Way) bool { return b.Address == a.Address }) {
-		c := byRules("recipients", "would be delivered to different addresses", before, after)
+		c := changeByRules("recipients", "would be delivered to different addresses", before, after)
 		if c.before == c.after {
 			c.before, c.after = "", "changes to aliases, tables or rule values"
 		}
@@ -51,22 +51,24 @@ func compare(before, after *api.Fate) (list []change) {
 		if len(before.To) == 1 && len(after.To) == 1 {
 			j, there = 0, true
 		}
-		same := func(b api.Way) bool { return b.Address == before.To[j].Address && way(&b) == way(a) }
-		if !there || slices.ContainsFunc(before.To[j:min(j+fewWays, len(before.To))], same) {
+		same := func(b api.Way) bool {
+			return b.Address == before.To[j].Address && describeRoute(&b) == describeRoute(a)
+		}
+		if !there || slices.ContainsFunc(before.To[j:min(j+maxRoutesPerAddress, len(before.To))], same) {
 			continue
 		}
-		if c := rerouted(&before.To[j], a); !slices.Contains(list, c) {
+		if c := routeChange(&before.To[j], a); !slices.Contains(list, c) {
 			list = append(list, c)
 		}
 	}
 	if before.Sender != after.Sender {
-		list = append(list, byRules("sender", "would have a different sender", before, after))
+		list = append(list, changeByRules("sender", "would have a different sender", before, after))
 	}
 	if before.Priority != after.Priority {
-		list = append(list, byRules("priority", fmt.Sprintf("would have priority %d instead of %d", after.Priority, before.Priority), before, after))
+		list = append(list, changeByRules("priority", fmt.Sprintf("would have priority %d instead of %d", after.Priority, before.Priority), before, after))
 	}
 	if !slices.Equal(before.Header, after.Header) {
-		if names := otherFields(before.Header, after.Header); names != "" {
+		if names := differingHeaders(before.Header, after.Header); names != "" {
 			list = append(list, change{kind: "header", what: "would have different values for the headers " + names})
 		}
 	}
@@ -74,10 +76,10 @@ func compare(before, after *api.Fate) (list []change) {
 }
 
 // maxRoutesPerAddress limits how many routes of one address are compared.
-const fewWays = 8
+const maxRoutesPerAddress = 8
 
 // describeRoute returns the destination of w, or "bounce" or "be deferred".
-func way(w *api.Way) string {
+func describeRoute(w *api.Way) string {
 	switch {
 	case w.Reply == "":
 		return w.Via
@@ -88,23 +90,23 @@ func way(w *api.Way) string {
 }
 
 // routeChange describes the change between two routes.
-func rerouted(before, after *api.Way) change {
-	c := change{kind: "route", before: routerOf(before), after: routerOf(after)}
+func routeChange(before, after *api.Way) change {
+	c := change{kind: "route", before: describeRouter(before), after: describeRouter(after)}
 	switch {
 	case before.Reply == "" && after.Reply == "":
 		c.what = "would go to " + after.Via + " instead of " + before.Via
 	case before.Reply == "":
-		c.what = "would " + way(after) + " instead of going to " + before.Via
+		c.what = "would " + describeRoute(after) + " instead of going to " + before.Via
 	case after.Reply == "":
-		c.what = "would not " + way(before) + ", but go to " + after.Via
+		c.what = "would not " + describeRoute(before) + ", but go to " + after.Via
 	default:
-		c.what = "would not " + way(before) + ", but would " + way(after)
+		c.what = "would not " + describeRoute(before) + ", but would " + describeRoute(after)
 	}
 	return c
 }
 
 // describeRouter names the router of w for the report.
-func routerOf(w *api.Way) string {
+func describeRouter(w *api.Way) string {
 	if w.Router == "" {
 		return "no router"
 	}
@@ -112,7 +114,7 @@ func routerOf(w *api.Way) string {
 }
 
 // describeRule names the rule or other cause of a verdict for the report.
-func ruleOf(f *api.Fate) string {
+func describeRule(f *api.Fate) string {
 	switch {
 	case strings.HasPrefix(f.Rule, "limits."):
 		return f.Rule
@@ -120,14 +122,14 @@ func ruleOf(f *api.Fate) string {
 		return "rule " + f.Rule
 	case strings.HasSuffix(f.Reply, "Relaying denied"):
 		return "no rule"
-	case refuses(f):
+	case isRejected(f):
 		return "the reply " + f.Reply
 	}
 	return ""
 }
 
 // changeByRules returns a change attributed to the rules that matched on only one side.
-func byRules(kind, what string, before, after *api.Fate) change {
+func changeByRules(kind, what string, before, after *api.Fate) change {
 	only := func(these, not []string) string {
 		var names []string
 		for _, name := range these {
@@ -141,7 +143,7 @@ func byRules(kind, what string, before, after *api.Fate) change {
 }
 
 // differingHeaders returns the names of the headers whose changes differ, joined by commas.
-func otherFields(before, after []string) string {
+func differingHeaders(before, after []string) string {
 	var names []string
 	for _, change := range slices.Concat(before, after) {
 		if !slices.Contains(before, change) || !slices.Contains(after, change) {

@@ -49,7 +49,7 @@ type recorded struct {
 }
 
 // deliveringRouter returns the router that delivered to a recipient according to the history, or "".
-func (m *recorded) takenBy(to mail.Address) string {
+func (m *recorded) deliveringRouter(to mail.Address) string {
 	if m.history == nil {
 		return ""
 	}
@@ -79,15 +79,15 @@ type run struct {
 	Options
 	sides [2]*side
 	// tally and lastProgress belong to the last goroutine.
-	tally tally
-	told  time.Time
+	tally        tally
+	lastProgress time.Time
 }
 
 // Run replays the mail and returns the differences.
 func Run(ctx context.Context, o Options) (*api.Forecast, error) {
-	r := &run{Options: o, told: time.Now()}
+	r := &run{Options: o, lastProgress: time.Now()}
 	r.tally.keepsDetails = o.Details
-	forgetOtherFilters(o.Today.File, o.Tomorrow)
+	markChangedFilters(o.Today.File, o.Tomorrow)
 	for i, c := range []*Configuration{o.Today, o.Tomorrow} {
 		var err error
 		if r.sides[i], err = newSide(c, i == 0); err != nil {
@@ -95,8 +95,8 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 		}
 	}
 	var missing []string
-	read, played := make(chan []*recorded, ahead), make(chan []*recorded, ahead)
-	err := together(ctx,
+	read, played := make(chan []*recorded, batchBuffer), make(chan []*recorded, batchBuffer)
+	err := runConcurrently(ctx,
 		func(ctx context.Context) (err error) {
 			defer close(read)
 			missing, err = (&reader{Options: o, out: read}).read(ctx)
@@ -104,20 +104,20 @@ func Run(ctx context.Context, o Options) (*api.Forecast, error) {
 		},
 		func(ctx context.Context) error {
 			defer close(played)
-			return r.playToday(ctx, read, played)
+			return r.playCurrent(ctx, read, played)
 		},
-		func(ctx context.Context) error { return r.playTomorrow(ctx, played) },
+		func(ctx context.Context) error { return r.playProposed(ctx, played) },
 	)
 	if err != nil {
 		return nil, err
 	}
-	f := r.tally.forecast()
+	f := r.tally.result()
 	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, append(f.Notes, missing...)
 	return f, nil
 }
 
 // runConcurrently runs the steps concurrently. The first failure or panic cancels the others.
-func together(ctx context.Context, steps ...func(context.Context) error) error {
+func runConcurrently(ctx context.Context, steps ...func(context.Context) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var all panics.Group
@@ -138,7 +138,7 @@ func together(ctx context.Context, steps ...func(context.Context) error) error {
 
 // markChangedFilters clears each filter of c that differs from the current filter of the same name, so that
 // its recorded results are not used.
-func forgetOtherFilters(today *config.File, c *Configuration) {
+func markChangedFilters(today *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
 		same := func(old config.Filter) bool {
 			old.If, old.OnError, old.Size, old.Timeout = row.If, row.OnError, row.Size, row.Timeout
@@ -152,14 +152,14 @@ func forgetOtherFilters(today *config.File, c *Configuration) {
 
 // playCurrent replays batches through the current configuration. It runs first, because it provides the
 // greylisting state for the other replay.
-func (r *run) playToday(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
+func (r *run) playCurrent(ctx context.Context, in <-chan []*recorded, out chan<- []*recorded) (err error) {
 	for batch := range in {
 		for _, m := range batch {
 			if m.fates[0], err = r.sides[0].play(ctx, m); err != nil {
 				return err
 			}
 		}
-		if err := handOn(ctx, out, batch); err != nil {
+		if err := sendBatch(ctx, out, batch); err != nil {
 			return err
 		}
 	}
@@ -167,40 +167,40 @@ func (r *run) playToday(ctx context.Context, in <-chan []*recorded, out chan<- [
 }
 
 // maxPendingDetails is the number of buffered decisions that triggers a progress report.
-const mostDetails = 1000
+const maxPendingDetails = 1000
 
 // playProposed replays batches through the proposed configuration, tallies the results and reports progress.
-func (r *run) playTomorrow(ctx context.Context, in <-chan []*recorded) (err error) {
+func (r *run) playProposed(ctx context.Context, in <-chan []*recorded) (err error) {
 	var reached time.Time
 	for batch := range in {
-		due := time.Since(r.told) >= time.Second
+		due := time.Since(r.lastProgress) >= time.Second
 		for _, m := range batch {
 			if m.fates[1], err = r.sides[1].play(ctx, m); err != nil {
 				return err
 			}
 			r.tally.add(m)
-			if reached = m.At; due || len(r.tally.details) >= mostDetails {
-				if due, err = false, r.sendPart(reached); err != nil {
+			if reached = m.At; due || len(r.tally.details) >= maxPendingDetails {
+				if due, err = false, r.sendProgress(reached); err != nil {
 					return err
 				}
 			}
 		}
 	}
 	if len(r.tally.details) > 0 && ctx.Err() == nil {
-		return r.sendPart(reached)
+		return r.sendProgress(reached)
 	}
 	return nil
 }
 
 // sendProgress reports the time reached and the buffered decisions.
-func (r *run) sendPart(reached time.Time) error {
+func (r *run) sendProgress(reached time.Time) error {
 	part := &api.ForecastPart{Reached: &api.Time{Time: reached}, Decisions: r.tally.details}
-	r.told, r.tally.details = time.Now(), nil
+	r.lastProgress, r.tally.details = time.Now(), nil
 	return r.Tell(part)
 }
 
 // sendBatch sends batch to out unless ctx ends first.
-func handOn(ctx context.Context, out chan<- []*recorded, batch []*recorded) error {
+func sendBatch(ctx context.Context, out chan<- []*recorded, batch []*recorded) error {
 	select {
 	case out <- batch:
 		return nil

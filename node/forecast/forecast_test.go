@@ -13,7 +13,7 @@ func waits(ctx context.Context) error {
 }
 
 func TestAStepThatFailsEndsTheOthers(t *testing.T) {
-	if err := together(t.Context(), waits, func(context.Context) error { return io.ErrUnexpectedEOF }); !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err := runConcurrently(t.Context(), waits, func(context.Context) error { return io.ErrUnexpectedEOF }); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("it ends with %v", err)
 	}
 }
@@ -25,5 +25,5 @@ func TestAPanicComesToTheCaller(t *testing.T) {
 			t.Error("no panic has come")
 		}
 	}()
-	_ = together(t.Context(), waits, func(context.Context) error { panic("as told") })
+	_ = runConcurrently(t.Context(), waits, func(context.Context) error { panic("as told") })
 }

@@ -21,11 +21,11 @@ const (
 	// batchSize is the number of messages per batch.
 	batchSize = 64
 	// batchBuffer is the channel capacity between stages, enough to cover the next read.
-	ahead = 16
+	batchBuffer = 16
 	// yieldThreshold is the commit latency above which a preview yields to inbound mail. It pauses for at most
 	// maxPauseFactor times as long as it has worked.
-	easy     = 200 * time.Millisecond
-	mostRest = 9
+	yieldThreshold = 200 * time.Millisecond
+	maxPauseFactor = 9
 )
 
 // reader reads accepted and rejected mail in chronological order, and paces the preview.
@@ -43,14 +43,14 @@ type reader struct {
 func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	r.began, r.worked = time.Now(), time.Now()
 	refused := r.Refusals.Read(words.Query{Terms: []words.Term{{Kind: words.Accepted, From: r.Since, Until: r.Until}}})
-	refusal := func(one *rejectlog.Refusal) error { return r.refusal(ctx, one) }
+	refusal := func(one *rejectlog.Refusal) error { return r.addRefusal(ctx, one) }
 	stale, err := r.Queue.Histories(ctx, queue.Span{From: queue.FirstID(r.Since), Before: queue.FirstID(r.Until)}, func(h *queue.History) error {
 		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), refusal); err != nil {
 			return err
 		}
-		return r.message(ctx, h)
+		return r.addMessage(ctx, h)
 	})
-	if err == nil && !r.late() {
+	if err == nil && !r.timeIsUp() {
 		err = refused.Until(ctx, time.Time{}, refusal)
 	}
 	if err != nil && err != queue.ErrEnough {
@@ -62,11 +62,11 @@ func (r *reader) read(ctx context.Context) (missing []string, err error) {
 	for _, node := range slices.Sorted(maps.Keys(refused.Missing)) {
 		missing = append(missing, "Missing: "+refused.Missing[node].Error()+".")
 	}
-	return missing, handOn(ctx, r.out, r.batch)
+	return missing, sendBatch(ctx, r.out, r.batch)
 }
 
 // addMessage queues an accepted message for replay.
-func (r *reader) message(ctx context.Context, h *queue.History) error {
+func (r *reader) addMessage(ctx context.Context, h *queue.History) error {
 	a := h.Accepted()
 	if a.Resent.Of != "" {
 		return nil // no rule ran on it
@@ -91,7 +91,7 @@ func (r *reader) message(ctx context.Context, h *queue.History) error {
 }
 
 // addRefusal queues a rejection for replay, unless no configuration could have changed it.
-func (r *reader) refusal(ctx context.Context, one *rejectlog.Refusal) error {
+func (r *reader) addRefusal(ctx context.Context, one *rejectlog.Refusal) error {
 	if one.Inputs == "" {
 		return nil
 	}
@@ -111,15 +111,15 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 	if r.now, r.batch = m.At, append(r.batch, m); len(r.batch) < batchSize {
 		return nil
 	}
-	if err := handOn(ctx, r.out, r.batch); err != nil {
+	if err := sendBatch(ctx, r.out, r.batch); err != nil {
 		return err
 	}
-	if r.batch = make([]*recorded, 0, batchSize); r.late() {
+	if r.batch = make([]*recorded, 0, batchSize); r.timeIsUp() {
 		return queue.ErrEnough
 	}
-	if strain := r.Queue.Strain(); strain > easy {
+	if strain := r.Queue.Strain(); strain > yieldThreshold {
 		select {
-		case <-time.After(min(time.Since(r.worked)*min(strain/easy, mostRest), time.Second)):
+		case <-time.After(min(time.Since(r.worked)*min(strain/yieldThreshold, maxPauseFactor), time.Second)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -129,4 +129,4 @@ func (r *reader) add(ctx context.Context, m *recorded) error {
 }
 
 // timeIsUp reports whether the preview has exceeded its time limit.
-func (r *reader) late() bool { return r.Most > 0 && time.Since(r.began) > r.Most }
+func (r *reader) timeIsUp() bool { return r.Most > 0 && time.Since(r.began) > r.Most }

@@ -71,7 +71,7 @@ func newSide(c *Configuration, today bool) (*side, error) {
 		}
 	}
 	p.Sources = c.Sources(s.routers)
-	p.Sources.Used, p.Sources.Refusal = p.Rates.Used, s.refusal(p.Sources.Refusal)
+	p.Sources.Used, p.Sources.Refusal = p.Rates.Used, s.withRecordedRefusals(p.Sources.Refusal)
 	s.Replayer, err = smtp.NewReplayer(o)
 	return s, err
 }
@@ -87,7 +87,7 @@ func (s *side) now() time.Time {
 // assume implements route.Options.Assume. If DNS would choose between routers, the history must show which one
 // delivered.
 func (s *side) assume(a route.Assumption) error {
-	taken := (a.MX || a.MayPass) && s.mail.takenBy(a.Rcpt) == a.Router
+	taken := (a.MX || a.MayPass) && s.mail.deliveringRouter(a.Rcpt) == a.Router
 	s.byDNS = s.byDNS || a.MX && !taken
 	if a.MayPass && !taken {
 		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
@@ -97,7 +97,7 @@ func (s *side) assume(a route.Assumption) error {
 
 // withRecordedRefusals wraps the lookup behind rcpt.known so that it uses the recorded result if the routers
 // would need DNS.
-func (s *side) refusal(ask func(context.Context, *policy.Facts) (string, error)) func(context.Context, *policy.Facts) (string, error) {
+func (s *side) withRecordedRefusals(ask func(context.Context, *policy.Facts) (string, error)) func(context.Context, *policy.Facts) (string, error) {
 	return func(ctx context.Context, f *policy.Facts) (string, error) {
 		missed := s.Past.Missed
 		s.byDNS, s.Past.Missed = false, ""
@@ -189,7 +189,7 @@ func (s *side) play(ctx context.Context, m *recorded) ([]fate, error) {
 func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) error {
 	for i := range p.Treatments {
 		if t := &p.Treatments[i]; t.Of(n) {
-			if f.Header = appendHeader(f.Header, &t.Handling); t.Hold && f.Do == string(policy.Accept) {
+			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Do == string(policy.Accept) {
 				f.Do, f.Rule = string(policy.Hold), t.Rule
 			}
 		}
@@ -213,7 +213,7 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 		default:
 			way.Via = d.Target.Key
 		}
-		f.To, f.Header = append(f.To, way), appendHeader(f.Header, &d.Handling)
+		f.To, f.Header = append(f.To, way), appendHeaderChanges(f.Header, &d.Handling)
 	})
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
 		f.To, err = []api.Way{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
@@ -223,7 +223,7 @@ func (s *side) route(ctx context.Context, p *smtp.Replayed, n uint32, f *fate) e
 }
 
 // appendHeaderChanges adds the header additions and removals in h to list, without duplicates.
-func appendHeader(list []string, h *mail.Handling) []string {
+func appendHeaderChanges(list []string, h *mail.Handling) []string {
 	add := func(change string) {
 		if !slices.Contains(list, change) {
 			list = append(list, change)

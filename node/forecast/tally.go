@@ -15,10 +15,10 @@ import (
 
 const (
 	// maxEffects limits the distinct effects, and maxExamples the sample decisions of each.
-	mostEffects = 200
-	examples    = 3
+	maxEffects  = 200
+	maxExamples = 3
 	// maxNames limits the domains or senders named in a summary.
-	mostNames = 3
+	maxNames = 3
 )
 
 // tally aggregates the decisions of a preview.
@@ -29,7 +29,7 @@ type tally struct {
 	details      []api.Decision
 	keepsDetails bool
 	// diverged counts mail that the current configuration treats differently than the history shows.
-	otherwise int
+	diverged int
 	// taken and refused count recorded recipients. moved is the net increase in rejections.
 	taken, refused, moved int
 	// delivered and undelivered count recorded first attempts. stuck is the net increase in undelivered ones.
@@ -45,7 +45,7 @@ type effect struct {
 }
 
 // countMessage counts an accepted message, its recipients and its first attempts.
-func (t *tally) message(h *queue.History) {
+func (t *tally) countMessage(h *queue.History) {
 	t.Messages++
 	if a := h.Accepted(); a.Client.Listener != "" {
 		t.taken += len(a.Envelope.Recipients)
@@ -59,31 +59,31 @@ func (t *tally) message(h *queue.History) {
 // add counts mail that has been through both replays.
 func (t *tally) add(m *recorded) {
 	if t.Refusals, t.refused = t.Refusals+m.count, t.refused+m.count; m.history != nil {
-		t.message(m.history)
+		t.countMessage(m.history)
 	}
 	if m.count > 1 {
-		t.lacks(m, m.count-1, "the recipients of bulk rejections, which were only counted")
+		t.countUnplayable(m, m.count-1, "the recipients of bulk rejections, which were only counted")
 	}
 	if m.unplayable {
-		t.lacks(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
+		t.countUnplayable(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
 		return
 	}
-	t.compare(m, m.fates[0], m.fates[1])
+	t.countDifferences(m, m.fates[0], m.fates[1])
 }
 
 // countUnplayable counts n decisions as unknown because what was not recorded.
-func (t *tally) lacks(m *recorded, n int, what string) {
+func (t *tally) countUnplayable(m *recorded, n int, what string) {
 	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
-	d := decisionOf(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
+	d := newDecision(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
 	d.Unknown = what
-	t.count(change{kind: unknown, what: what}, m, &d, n)
+	t.addToEffect(change{kind: unknown, what: what}, m, &d, n)
 	if t.keepsDetails {
 		t.details = append(t.details, d)
 	}
 }
 
 // newDecision returns a decision that identifies the mail and one recipient.
-func decisionOf(m *recorded, to string) api.Decision {
+func newDecision(m *recorded, to string) api.Decision {
 	d := api.Decision{At: api.Time{Time: m.At}, Client: m.Client.IP, From: m.Sender(), Recipient: to}
 	if m.history != nil {
 		d.ID = string(m.history.Records[0].ID)
@@ -92,10 +92,10 @@ func decisionOf(m *recorded, to string) api.Decision {
 }
 
 // countDifferences counts the differences between the fates under the two configurations.
-func (t *tally) compare(m *recorded, before, after []fate) {
+func (t *tally) countDifferences(m *recorded, before, after []fate) {
 	t.Decisions += len(before)
-	if b := &before[0]; b.unknown == "" && refuses(&b.Fate) != (m.history == nil) {
-		t.otherwise++
+	if b := &before[0]; b.unknown == "" && isRejected(&b.Fate) != (m.history == nil) {
+		t.diverged++
 	}
 	for i := range before {
 		b, a := &before[i], &after[i]
@@ -106,7 +106,7 @@ func (t *tally) compare(m *recorded, before, after []fate) {
 				continue
 			}
 		}
-		d := decisionOf(m, b.address)
+		d := newDecision(m, b.address)
 		if b.unknown == "" {
 			d.Before = &b.Fate
 		}
@@ -117,11 +117,11 @@ func (t *tally) compare(m *recorded, before, after []fate) {
 			t.Unknown++
 		} else {
 			t.Changed++
-			t.moved += one(refuses(d.After)) - one(refuses(d.Before))
-			t.stuck += stuck(d.After) - stuck(d.Before)
+			t.moved += boolToInt(isRejected(d.After)) - boolToInt(isRejected(d.Before))
+			t.stuck += countUndeliverable(d.After) - countUndeliverable(d.Before)
 		}
 		for _, c := range changes {
-			t.count(c, m, &d, 1)
+			t.addToEffect(c, m, &d, 1)
 		}
 		if t.keepsDetails {
 			t.details = append(t.details, d)
@@ -130,7 +130,7 @@ func (t *tally) compare(m *recorded, before, after []fate) {
 }
 
 // boolToInt returns 1 for true and 0 for false.
-func one(yes bool) int {
+func boolToInt(yes bool) int {
 	if yes {
 		return 1
 	}
@@ -138,19 +138,19 @@ func one(yes bool) int {
 }
 
 // countUndeliverable returns the number of routes in f that are deferred or fail.
-func stuck(f *api.Fate) (n int) {
+func countUndeliverable(f *api.Fate) (n int) {
 	for i := range f.To {
-		n += one(f.To[i].Reply != "")
+		n += boolToInt(f.To[i].Reply != "")
 	}
 	return n
 }
 
 // addToEffect adds n decisions to the effect of change c.
-func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
+func (t *tally) addToEffect(c change, m *recorded, d *api.Decision, n int) {
 	if t.effects == nil {
 		t.effects = map[change]*effect{}
 	}
-	if t.effects[c] == nil && len(t.effects) >= mostEffects {
+	if t.effects[c] == nil && len(t.effects) >= maxEffects {
 		c = change{kind: c.kind, what: "would change in other ways"}
 		if c.kind == unknown {
 			c.what = "other information"
@@ -163,28 +163,28 @@ func (t *tally) count(c change, m *recorded, d *api.Decision, n int) {
 	}
 	e.Decisions += n
 	if e.last != m {
-		if e.last, e.Messages = m, e.Messages+1; len(e.Examples) < examples {
+		if e.last, e.Messages = m, e.Messages+1; len(e.Examples) < maxExamples {
 			e.Examples = append(e.Examples, *d)
 		}
 	}
-	e.domains = named(e.domains, strings.ToLower(d.Recipient[strings.LastIndexByte(d.Recipient, '@')+1:]))
-	e.senders = named(e.senders, cmp.Or(d.From, d.Client))
+	e.domains = appendName(e.domains, strings.ToLower(d.Recipient[strings.LastIndexByte(d.Recipient, '@')+1:]))
+	e.senders = appendName(e.senders, cmp.Or(d.From, d.Client))
 }
 
 // appendName adds name to list unless it is present or the list already exceeds maxNames.
-func named(list []string, name string) []string {
-	if len(list) > mostNames || slices.Contains(list, name) {
+func appendName(list []string, name string) []string {
+	if len(list) > maxNames || slices.Contains(list, name) {
 		return list
 	}
 	return append(list, name)
 }
 
 // result returns the finished preview, with sorted effects and a summary.
-func (t *tally) forecast() *api.Forecast {
+func (t *tally) result() *api.Forecast {
 	f := &t.Forecast
 	f.Changes, f.Unknowns = []api.Effect{}, []api.Effect{}
 	for c, e := range t.effects {
-		if e.Text = e.sentence(c); c.kind == unknown {
+		if e.Text = e.describe(c); c.kind == unknown {
 			f.Unknowns = append(f.Unknowns, e.Effect)
 		} else {
 			f.Changes = append(f.Changes, e.Effect)
@@ -194,20 +194,20 @@ func (t *tally) forecast() *api.Forecast {
 		slices.SortFunc(list, func(a, b api.Effect) int { return cmp.Or(b.Decisions-a.Decisions, strings.Compare(a.Text, b.Text)) })
 	}
 	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change and %s cannot be predicted.",
-		some(f.Messages, "message"), some(f.Refusals, "rejection"), some(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
+		pluralize(f.Messages, "message"), pluralize(f.Refusals, "rejection"), pluralize(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
 	share := func(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
 	asked, tried := t.taken+t.refused, t.delivered+t.undelivered
 	f.Before = api.Shares{Refused: share(t.refused, asked), Undelivered: share(t.undelivered, tried)}
 	f.After = api.Shares{Refused: share(t.refused+t.moved, asked), Undelivered: share(t.undelivered+t.stuck, tried)}
-	if t.otherwise > 0 {
+	if t.diverged > 0 {
 		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from what the history shows, because rules, tables "+
-			"or rate limit counters have changed. The changes listed are relative to the current configuration.", some(t.otherwise, "message")))
+			"or rate limit counters have changed. The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))
 	}
 	return f
 }
 
 // pluralize formats a count with its noun: "1 message", "1,204 messages".
-func some(n int, thing string) string {
+func pluralize(n int, thing string) string {
 	if n != 1 {
 		thing += "s"
 	}
@@ -215,19 +215,19 @@ func some(n int, thing string) string {
 }
 
 // describe returns a sentence that summarizes the effect.
-func (e *effect) sentence(c change) string {
-	who := some(e.Decisions, "recipient")
+func (e *effect) describe(c change) string {
+	who := pluralize(e.Decisions, "recipient")
 	switch {
 	case slices.Equal(e.domains, []string{""}):
-		who = some(e.Decisions, "attempt")
-	case len(e.domains) <= mostNames:
+		who = pluralize(e.Decisions, "attempt")
+	case len(e.domains) <= maxNames:
 		who += " at " + strings.Join(slices.Sorted(slices.Values(e.domains)), ", ")
 	}
 	if len(e.senders) == 1 && e.senders[0] != "" {
 		who += " from " + e.senders[0]
 	}
 	if e.Messages != e.Decisions && c.kind != unknown {
-		who += " (" + some(e.Messages, "message") + ")"
+		who += " (" + pluralize(e.Messages, "message") + ")"
 	}
 	if c.kind == unknown {
 		return who + ": the history does not record " + c.what + "."

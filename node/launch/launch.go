@@ -22,15 +22,15 @@ const (
 	// block, and a node syncs constantly. With the default slack of 50 µs it wakes 14,000 times a second, a
 	// fifth of a lightly loaded node's CPU time. The slack must stay small, because a processor held by a long
 	// system call is idle until sysmon retakes it.
-	calm = time.Millisecond
+	monitorSlack = time.Millisecond
 	// workerSlack is the timer slack of threads that run goroutines. An idle one sleeps for 3 µs before it
 	// steals another's last goroutine.
-	prompt = time.Microsecond
+	workerSlack = time.Microsecond
 	// threads exceeds the dozen or so threads that a node uses.
 	threads = 24
 
 	// reexecEnv is the environment variable that holds the PID of a re-executed process.
-	begun = "QUORUMTA_BEGUN"
+	reexecEnv = "QUORUMTA_BEGUN"
 	// tunables configures the C allocator, which provides the memtables. Huge pages avoid a page fault for
 	// every 4 KB of each new one.
 	tunables  = "GLIBC_TUNABLES"
@@ -41,34 +41,34 @@ const (
 // original one if that fails.
 func Again() {
 	signal.Ignore(syscall.SIGHUP) // until the program installs its handler
-	if os.Getenv(begun) == strconv.Itoa(os.Getpid()) {
-		_ = os.Unsetenv(begun)
-		hurry()
+	if os.Getenv(reexecEnv) == strconv.Itoa(os.Getpid()) {
+		_ = os.Unsetenv(reexecEnv)
+		startWorkerThreads()
 		return
 	}
-	_ = begin(func(program string) error { return syscall.Exec(program, os.Args, os.Environ()) })
+	_ = reexec(func(program string) error { return syscall.Exec(program, os.Args, os.Environ()) })
 }
 
 // As re-executes the program as another user, retaining the capabilities in keep. If gain is set, child
 // processes may still gain privileges. It returns only on failure, after which the process must exit.
 func As(who owner.Owner, keep []uintptr, gain bool) error {
 	signal.Ignore(syscall.SIGHUP) // a handled signal would revert to killing the new program
-	return begin(func(program string) error { return who.Exec(program, os.Args, os.Environ(), keep, gain) })
+	return reexec(func(program string) error { return who.Exec(program, os.Args, os.Environ(), keep, gain) })
 }
 
 // reexec sets the environment and timer slack, and calls exec to replace the program.
-func begin(exec func(program string) error) error {
+func reexec(exec func(program string) error) error {
 	program, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	_ = os.Setenv(begun, strconv.Itoa(os.Getpid()))
+	_ = os.Setenv(reexecEnv, strconv.Itoa(os.Getpid()))
 	if set := os.Getenv(tunables); !strings.Contains(set, hugePages) {
 		_ = os.Setenv(tunables, strings.TrimPrefix(set+":"+hugePages+"=1", ":"))
 	}
 	runtime.LockOSThread() // this thread's slack is inherited, first by sysmon
 	defer runtime.UnlockOSThread()
-	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(calm), 0, 0, 0); err != nil {
+	if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(monitorSlack), 0, 0, 0); err != nil {
 		return err
 	}
 	err = exec(program)
@@ -78,14 +78,14 @@ func begin(exec func(program string) error) error {
 
 // startWorkerThreads creates enough threads with workerSlack up front. Threads that sysmon creates later would
 // inherit its larger slack.
-func hurry() {
+func startWorkerThreads() {
 	var all sync.WaitGroup
 	all.Add(threads)
 	for range threads {
 		go func() {
 			runtime.LockOSThread() // forces a separate thread for each goroutine
 			defer runtime.UnlockOSThread()
-			_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(prompt), 0, 0, 0)
+			_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(workerSlack), 0, 0, 0)
 			all.Done()
 			all.Wait()
 		}()

@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 		ns, _ := strconv.Atoi(strings.TrimSpace(string(slack)))
 		late[time.Duration(ns)]++
 	}
-	fmt.Println(os.Getpid(), os.Args[1:], os.Getenv(tunables), late[calm] > 0, late[prompt] >= threads)
+	fmt.Println(os.Getpid(), os.Args[1:], os.Getenv(tunables), late[monitorSlack] > 0, late[workerSlack] >= threads)
 	os.Exit(0)
 }
 

@@ -18,7 +18,7 @@ import (
 )
 
 // checkLocally validates a shared configuration merged with this node's own settings.
-func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err error) {
+func (r *Rollout) checkLocally(ctx context.Context, c checkRequest) (out checkResponse, err error) {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	shared, err := scope.Parse(c.Text)
@@ -31,9 +31,9 @@ func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err erro
 	}
 	text, first := scope.Merge(node, shared, "as it is being read over")
 	path := r.pushedPath()
-	err = replace(r.o.File, path, text)
+	err = replaceFile(r.o.File, path, text)
 	if err == nil {
-		err = writable(r.o.File)
+		err = checkReplaceable(r.o.File)
 	}
 	defer func() { _ = os.Remove(path) }()
 	if err != nil {
@@ -41,7 +41,7 @@ func (r *Rollout) checkHere(ctx context.Context, c check) (out checked, err erro
 	}
 	found := r.o.Check(ctx, path)
 	for line := range strings.Lines(found.Said) {
-		out.Said = append(out.Said, placed(strings.TrimSpace(line), path, r.o.File, first, node))
+		out.Said = append(out.Said, remapPositions(strings.TrimSpace(line), path, r.o.File, first, node))
 	}
 	out.Wrong, out.Stops = found.Wrong, found.Stops
 	return out, nil
@@ -72,7 +72,7 @@ func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string
 	}
 	merged, first := scope.Merge(node, shared, "as it is being played")
 	if tomorrow, err = config.LoadText(merged, r.pushedPath(), r.o.Node.Name()); err != nil {
-		return nil, nil, "", errors.New(placed(err.Error(), r.pushedPath(), r.o.File, first, node))
+		return nil, nil, "", errors.New(remapPositions(err.Error(), r.pushedPath(), r.o.File, first, node))
 	}
 	before, err := rules.Conceal(own.Text)
 	after, also := rules.Conceal(shared.Text)
@@ -80,7 +80,7 @@ func (r *Rollout) Beside(text []byte) (today, tomorrow *config.File, diff string
 }
 
 // checkReplaceable returns an error if no file can be created next to path, after following symlinks.
-func writable(path string) error {
+func checkReplaceable(path string) error {
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func writable(path string) error {
 
 // remapPositions rewrites positions in the merged file at path to positions in the node's own file or in the
 // pushed text, which starts at line first.
-func placed(line, path, file string, first int, node scope.Part) string {
+func remapPositions(line, path, file string, first int, node scope.Part) string {
 	place := regexp.MustCompile(regexp.QuoteMeta(path) + `(?::(\d+)(?::(\d+))?)?`)
 	return place.ReplaceAllStringFunc(line, func(found string) string {
 		m := place.FindStringSubmatch(found)

@@ -20,11 +20,11 @@ import (
 const (
 	unconfirmedItem = "configuration to confirm"
 	// watchInterval is how often a node checks whether a push must be rolled back.
-	watchEvery = 500 * time.Millisecond
+	watchInterval = 500 * time.Millisecond
 	// rollbackStepTimeout limits one step of a rollback, since the leader may have died.
-	orderBound = 2 * time.Second
+	rollbackStepTimeout = 2 * time.Second
 	// rollbackNoticeTTL is how long the status reports a rollback.
-	toldFor = 24 * time.Hour
+	rollbackNoticeTTL = 24 * time.Hour
 )
 
 // States of a push that needs confirmation.
@@ -50,24 +50,24 @@ type probation struct {
 }
 
 // provisionalPush is a push that needs or needed confirmation.
-type watched struct {
+type provisionalPush struct {
 	probation
 	// item carries the label. pushed is the configuration, with number 0 if it was never stored.
 	item, pushed cluster.Item
 	// current is set if no other configuration has been pushed since.
-	runs bool
+	current bool
 }
 
 // latestProvisionalPush returns the latest push that needed confirmation, or the zero value.
-func (r *Rollout) watched() (w watched) {
+func (r *Rollout) latestProvisionalPush() (w provisionalPush) {
 	m := r.o.Node.Map()
 	if w.item = m.Newest(unconfirmedItem); w.item.Number == 0 || json.Unmarshal([]byte(w.item.Label), &w.probation) != nil {
-		return watched{item: w.item}
+		return provisionalPush{item: w.item}
 	}
 	for _, x := range m.Items {
-		if x.Name == item && x.Number > w.After {
+		if x.Name == configItem && x.Number > w.After {
 			if x.Label == w.Digest {
-				w.pushed, w.runs = x, x.Number == m.Newest(item).Number
+				w.pushed, w.current = x, x.Number == m.Newest(configItem).Number
 			}
 			break
 		}
@@ -76,21 +76,21 @@ func (r *Rollout) watched() (w watched) {
 }
 
 // awaitsConfirmation reports whether the push is current and neither confirmed nor rolled back.
-func (w *watched) open() bool { return w.runs && w.State == stateOpen }
+func (w *provisionalPush) awaitsConfirmation() bool { return w.current && w.State == stateOpen }
 
 // Unconfirmed returns the push that awaits confirmation or was recently rolled back, or nil.
 func (r *Rollout) Unconfirmed() *api.Unconfirmed {
-	w := r.watched()
-	newest := r.o.Node.Map().Newest(item)
-	back := w.State == stateBack && w.pushed.Number != 0 && (w.runs || newest.By == w.item.By && r.o.Now().Sub(time.Unix(newest.At, 0)) < toldFor)
-	if !w.open() && !back {
+	w := r.latestProvisionalPush()
+	newest := r.o.Node.Map().Newest(configItem)
+	back := w.State == stateBack && w.pushed.Number != 0 && (w.current || newest.By == w.item.By && r.o.Now().Sub(time.Unix(newest.At, 0)) < rollbackNoticeTTL)
+	if !w.awaitsConfirmation() && !back {
 		return nil
 	}
 	return &api.Unconfirmed{Number: w.pushed.Number, Until: api.Time{Time: time.Unix(w.Until, 0)}, Most: w.Most, TakenBack: w.Why}
 }
 
 // storeProbation replaces the item before with one for p. It fails if another node replaced it first.
-func (r *Rollout) keepProbation(ctx context.Context, p probation, by string, content []byte, before cluster.Item) error {
+func (r *Rollout) storeProbation(ctx context.Context, p probation, by string, content []byte, before cluster.Item) error {
 	label, err := json.Marshal(p)
 	if err != nil {
 		return err
@@ -100,28 +100,28 @@ func (r *Rollout) keepProbation(ctx context.Context, p probation, by string, con
 
 // prepareRollback stores the rollback item for a push that needs confirmation. For other pushes, it clears an
 // item left by a failed push.
-func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, digest string, before cluster.Item) error {
-	w := r.watched()
+func (r *Rollout) prepareRollback(ctx context.Context, q *api.PushRequest, text []byte, digest string, before cluster.Item) error {
+	w := r.latestProvisionalPush()
 	switch {
 	case q.ConfirmSeconds == 0 && w.item.Number != 0 && w.pushed.Number == 0 && w.State == stateOpen: // left by a failed push
 		w.State = stateConfirmed
-		return r.keepProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
+		return r.storeProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
 	case q.ConfirmSeconds == 0:
 		return nil
-	case w.runs && w.State != stateConfirmed:
+	case w.current && w.State != stateConfirmed:
 		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", w.pushed.Number)
 	}
 	var former []byte
 	var err error
 	if before.Number != 0 {
-		_, former, err = r.text(ctx, before.Number)
+		_, former, err = r.loadStored(ctx, before.Number)
 	} else {
 		var shared scope.Part
 		_, shared, err = scope.Read(r.o.File)
 		former = shared.Text
 	}
 	if err == nil {
-		former, err = pack(former)
+		former, err = compress(former)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot save the current configuration for rollback: %w", err)
@@ -132,14 +132,14 @@ func (r *Rollout) prepare(ctx context.Context, q *api.PushRequest, text []byte, 
 	}
 	now := r.o.Now()
 	p := probation{Digest: digest, After: before.Number, Since: now.Unix(), Until: now.Unix() + q.ConfirmSeconds, Most: api.Shares{
-		Refused: mostShare(foretold.Before.Refused, foretold.After.Refused), Undelivered: mostShare(foretold.Before.Undelivered, foretold.After.Undelivered),
+		Refused: maxFailureRate(foretold.Before.Refused, foretold.After.Refused), Undelivered: maxFailureRate(foretold.Before.Undelivered, foretold.After.Undelivered),
 	}}
-	return r.keepProbation(ctx, p, q.By, former, w.item)
+	return r.storeProbation(ctx, p, q.By, former, w.item)
 }
 
 // Confirm confirms the pending push, or rolls it back if q.Back is set.
 func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Unconfirmed, error) {
-	w := r.watched()
+	w := r.latestProvisionalPush()
 	switch told := r.Unconfirmed(); {
 	case told != nil && told.TakenBack != "":
 		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", told.Number, told.TakenBack)
@@ -152,10 +152,10 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	var err error
 	if q.Back {
 		told.TakenBack = q.By + " requested it"
-		err = r.decideBack(ctx, w, told.TakenBack)
+		err = r.commitRollbackDecision(ctx, w, told.TakenBack)
 	} else {
 		w.State = stateConfirmed
-		err = r.keepProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
+		err = r.storeProbation(ctx, w.probation, q.By, []byte(stateConfirmed), w.item)
 	}
 	if errors.Is(err, cluster.ErrOvertaken) {
 		return nil, errors.New("the configuration was confirmed or rolled back at the same moment; run quorumta cluster config list to see the outcome")
@@ -164,22 +164,22 @@ func (r *Rollout) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 }
 
 // commitRollbackDecision records in the cluster that a push must be rolled back.
-func (r *Rollout) decideBack(ctx context.Context, w watched, why string) error {
+func (r *Rollout) commitRollbackDecision(ctx context.Context, w provisionalPush, why string) error {
 	former, err := r.o.Node.Content(ctx, w.item)
 	if err != nil {
 		return err
 	}
 	w.State, w.Why = stateBack, why
-	return r.keepProbation(ctx, w.probation, fmt.Sprintf("%s, rolling back %d", r.o.Node.Name(), w.pushed.Number), former, w.item)
+	return r.storeProbation(ctx, w.probation, fmt.Sprintf("%s, rolling back %d", r.o.Node.Name(), w.pushed.Number), former, w.item)
 }
 
 // pushPrevious performs a rollback by pushing the saved configuration.
-func (r *Rollout) takeBack(ctx context.Context, w watched) error {
+func (r *Rollout) pushPrevious(ctx context.Context, w provisionalPush) error {
 	former, err := r.o.Node.Content(ctx, w.item)
 	if err != nil {
 		return err
 	}
-	text, err := unpack(former)
+	text, err := decompress(former)
 	if err != nil {
 		return err
 	}
@@ -187,19 +187,19 @@ func (r *Rollout) takeBack(ctx context.Context, w watched) error {
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, cluster.Item{Name: item, Label: shared.Digest, By: w.item.By}, former, w.pushed.Number, kept)
+	return r.o.Node.Keep(ctx, cluster.Item{Name: configItem, Label: shared.Digest, By: w.item.By}, former, w.pushed.Number, retainedConfigs)
 }
 
 // runRollbackWatcher rolls back pushes when necessary, until ctx ends.
-func (r *Rollout) watch(ctx context.Context) {
+func (r *Rollout) runRollbackWatcher(ctx context.Context) {
 	said := ""
 	for ctx.Err() == nil {
 		changed := r.o.Node.MapChanged()
-		w := r.watched()
+		w := r.latestProvisionalPush()
 		var again <-chan time.Time
-		if r.counts.follow(w, r.running()); w.runs && w.State != stateConfirmed {
-			again = time.After(watchEvery)
-			err := r.look(ctx, w)
+		if r.counts.track(w, r.runningDigest()); w.current && w.State != stateConfirmed {
+			again = time.After(watchInterval)
+			err := r.stepRollback(ctx, w)
 			if err != nil && !errors.Is(err, cluster.ErrOvertaken) && ctx.Err() == nil && err.Error() != said {
 				said = err.Error()
 				r.o.Log.Warn("configuration rollback failed; retrying", "number", w.pushed.Number, "error", err)
@@ -215,19 +215,19 @@ func (r *Rollout) watch(ctx context.Context) {
 
 // stepRollback performs the next step of a rollback if the deadline has passed, a failure rate is exceeded, or
 // a rollback has been decided.
-func (r *Rollout) look(ctx context.Context, w watched) error {
+func (r *Rollout) stepRollback(ctx context.Context, w provisionalPush) error {
 	why := "it was not confirmed in time"
 	if w.State == stateOpen && r.o.Now().Unix() < w.Until {
-		if why = r.countAll(ctx, w.pushed.Number).beyond(w.Most); why == "" {
+		if why = r.clusterOutcomes(ctx, w.pushed.Number).exceededLimit(w.Most); why == "" {
 			return nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, orderBound)
+	ctx, cancel := context.WithTimeout(ctx, rollbackStepTimeout)
 	defer cancel()
 	if w.State == stateBack {
-		return r.takeBack(ctx, w)
+		return r.pushPrevious(ctx, w)
 	}
-	err := r.decideBack(ctx, w, why)
+	err := r.commitRollbackDecision(ctx, w, why)
 	if err == nil {
 		r.o.Log.Warn("rolling back configuration", "number", w.pushed.Number, "why", why)
 		r.o.TakenBack(ctx, w.pushed.Number, why)

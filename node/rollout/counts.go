@@ -22,8 +22,8 @@ const (
 	margin = 0.1
 	// minFailures is the number of failures needed for a rollback. They must also exceed the allowed rate by
 	// minDeviations standard deviations.
-	least = 10
-	sure  = 3
+	minFailures   = 10
+	minDeviations = 3
 	// Counts cover the last minute, in buckets.
 	steps = 6
 	step  = 10 * time.Second
@@ -31,7 +31,7 @@ const (
 
 // maxFailureRate returns the rate at which a push is rolled back. Whatever the prediction, it never allows
 // losing more than half of the mail that previously got through.
-func mostShare(before, foretold float64) float64 {
+func maxFailureRate(before, foretold float64) float64 {
 	return math.Round(1000*min(foretold+margin, (1+before)/2)) / 1000
 }
 
@@ -50,10 +50,10 @@ func (o *outcomes) add(more outcomes) {
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
-func (o outcomes) beyond(most api.Shares) string {
+func (o outcomes) exceededLimit(most api.Shares) string {
 	exceeds := func(bad, good int, share float64) bool {
 		all := float64(bad + good)
-		return bad >= least && float64(bad) > all*share+sure*math.Sqrt(all*share*(1-share))
+		return bad >= minFailures && float64(bad) > all*share+minDeviations*math.Sqrt(all*share*(1-share))
 	}
 	switch {
 	case exceeds(o.Refused, o.Taken, most.Refused):
@@ -79,9 +79,9 @@ type counts struct {
 
 // track enables counting if the running configuration, with digest runs, awaits confirmation, and disables it
 // otherwise.
-func (c *counts) follow(w watched, runs string) {
+func (c *counts) track(w provisionalPush, runs string) {
 	number := uint64(0)
-	if w.open() && runs == w.Digest {
+	if w.awaitsConfirmation() && runs == w.Digest {
 		number = w.pushed.Number
 	}
 	c.mu.Lock()
@@ -103,7 +103,7 @@ func (c *counts) addLocked(more outcomes) {
 }
 
 // recent returns the outcomes of the last minute under the given configuration.
-func (c *counts) of(_ context.Context, number uint64) (sum outcomes, _ error) {
+func (c *counts) recent(_ context.Context, number uint64) (sum outcomes, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, x := range c.last {
@@ -150,8 +150,8 @@ func (r *Rollout) Folded(records []state.Record) {
 }
 
 // clusterOutcomes sums the recent outcomes of all nodes that respond in time.
-func (r *Rollout) countAll(ctx context.Context, number uint64) (sum outcomes) {
-	ctx, cancel := context.WithTimeout(ctx, watchEvery)
+func (r *Rollout) clusterOutcomes(ctx context.Context, number uint64) (sum outcomes) {
+	ctx, cancel := context.WithTimeout(ctx, watchInterval)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup

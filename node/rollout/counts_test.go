@@ -18,9 +18,9 @@ func TestWhenAPushIsTakenBack(t *testing.T) {
 		{0, 1, 10, 0, true}, {0.9, 1, 200, 0, true}, // but not all mail
 		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // where most is junk anyway
 	} {
-		share := mostShare(x.before, x.foretold)
-		refused := outcomes{Refused: x.bad, Taken: x.good}.beyond(api.Shares{Refused: share})
-		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.beyond(api.Shares{Undelivered: share})
+		share := maxFailureRate(x.before, x.foretold)
+		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.Shares{Refused: share})
+		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.Shares{Undelivered: share})
 		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
 			t.Errorf("%+v: %q, %q", x, refused, deferred)
 		}

@@ -17,10 +17,10 @@ import (
 )
 
 // maxTextBytes limits the size of a decompressed configuration.
-const mostText = 32 << 20
+const maxTextBytes = 32 << 20
 
 // compress gzips a configuration for the cluster's log.
-func pack(text []byte) ([]byte, error) {
+func compress(text []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
 	_, err := w.Write(text)
@@ -29,18 +29,18 @@ func pack(text []byte) ([]byte, error) {
 }
 
 // decompress reverses compress, reading at most maxTextBytes.
-func unpack(content []byte) ([]byte, error) {
+func decompress(content []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(content))
 	if err != nil {
 		return nil, fmt.Errorf("cannot decompress the configuration: %w", err)
 	}
-	text, err := io.ReadAll(io.LimitReader(r, mostText))
+	text, err := io.ReadAll(io.LimitReader(r, maxTextBytes))
 	return text, errors.Join(err, r.Close())
 }
 
 // replaceFile atomically writes path, following symlinks. The file gets the mode of like and, when run as
 // root, its owner.
-func replace(like, path string, text []byte) error {
+func replaceFile(like, path string, text []byte) error {
 	info, err := os.Stat(like)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func replace(like, path string, text []byte) error {
 }
 
 // sanitizeWord replaces spaces and control characters, so that name is safe in a YAML comment.
-func oneWord(name string) string {
+func sanitizeWord(name string) string {
 	return strings.Map(func(c rune) rune {
 		if c <= ' ' || c == 0x7f {
 			return '_'
@@ -80,14 +80,14 @@ func oneWord(name string) string {
 }
 
 // fileStamp caches the digest of the configuration file by size and modification time.
-type looked struct {
+type fileStamp struct {
 	size   int64
 	at     int64
 	digest string
 }
 
 // fileDiffersFromRunning reports whether the file's shared part differs from the running configuration.
-func (r *Rollout) unread() bool {
+func (r *Rollout) fileDiffersFromRunning() bool {
 	info, err := os.Stat(r.o.File)
 	if err != nil {
 		return false // a reload reports this error
@@ -100,7 +100,7 @@ func (r *Rollout) unread() bool {
 		if err != nil {
 			return true
 		}
-		seen = looked{info.Size(), info.ModTime().UnixNano(), shared.Digest}
+		seen = fileStamp{info.Size(), info.ModTime().UnixNano(), shared.Digest}
 		r.mu.Lock()
 		r.file = seen
 		r.mu.Unlock()

@@ -22,33 +22,33 @@ const (
 
 const (
 	// checkTimeout limits validation on the members, whose tables can be large.
-	checkBound = 5 * time.Minute
+	checkTimeout = 5 * time.Minute
 	// applyTimeout is how long a push waits for the members to apply it.
-	takeBound = 30 * time.Second
+	applyTimeout = 30 * time.Second
 )
 
 var errNothingShared = errors.New("nothing to push: the file contains no cluster-wide settings, such as policy or routers")
 
 type (
-	check struct {
+	checkRequest struct {
 		Text []byte `json:"text"`
 	}
-	checked struct {
+	checkResponse struct {
 		Said  []string `json:"said"`
 		Wrong bool     `json:"wrong"`
 		Stops string   `json:"stops,omitempty"`
 	}
-	running struct {
+	stateResponse struct {
 		Digest string `json:"digest"`
 		Error  string `json:"error"`
 	}
 )
 
 // state returns the digest of the running configuration and the last error in applying a push.
-func (r *Rollout) state() running {
+func (r *Rollout) state() stateResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := running{Digest: r.runs}
+	s := stateResponse{Digest: r.runs}
 	if r.failed != nil {
 		s.Error = r.failed.Error()
 	}
@@ -57,10 +57,10 @@ func (r *Rollout) state() running {
 
 // Own returns this node's configuration state for the cluster status.
 func (r *Rollout) Own() *api.Configuration {
-	s, unread := r.state(), r.unread()
+	s, unread := r.state(), r.fileDiffersFromRunning()
 	c := &api.Configuration{Digest: s.Digest, Unread: unread, Error: s.Error}
 	for _, x := range r.o.Node.Map().Items {
-		if x.Name == item && x.Label == s.Digest {
+		if x.Name == configItem && x.Label == s.Digest {
 			c.Number = x.Number
 		}
 	}
@@ -74,23 +74,23 @@ func (r *Rollout) Own() *api.Configuration {
 func (r *Rollout) List() []api.Pushed {
 	all := []api.Pushed{}
 	for _, x := range r.o.Node.Map().Items {
-		if x.Name == item {
-			all = append(all, pushed(x))
+		if x.Name == configItem {
+			all = append(all, toAPIPushed(x))
 		}
 	}
 	return all
 }
 
 // toAPIPushed converts a stored configuration's item to its API form.
-func pushed(x cluster.Item) api.Pushed {
+func toAPIPushed(x cluster.Item) api.Pushed {
 	return api.Pushed{Number: x.Number, Digest: x.Label, By: x.By, At: api.Time{Time: time.Unix(x.At, 0)}}
 }
 
 // loadStored returns a stored configuration's item and text. Number 0 means the newest.
-func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text []byte, err error) {
-	x = r.o.Node.Map().Newest(item)
+func (r *Rollout) loadStored(ctx context.Context, number uint64) (x cluster.Item, text []byte, err error) {
+	x = r.o.Node.Map().Newest(configItem)
 	for _, other := range r.o.Node.Map().Items {
-		if other.Name == item && other.Number == number {
+		if other.Name == configItem && other.Number == number {
 			x = other
 		}
 	}
@@ -101,7 +101,7 @@ func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text
 	if err != nil {
 		return x, nil, err
 	}
-	text, err = unpack(content)
+	text, err = decompress(content)
 	return x, text, err
 }
 
@@ -109,7 +109,7 @@ func (r *Rollout) text(ctx context.Context, number uint64) (x cluster.Item, text
 // if none has been pushed.
 func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfiguration, error) {
 	out := &api.ShownConfiguration{}
-	x, text, err := r.text(ctx, number)
+	x, text, err := r.loadStored(ctx, number)
 	if number == 0 && x.Number == 0 {
 		var shared scope.Part
 		_, shared, err = scope.Read(r.o.File)
@@ -119,7 +119,7 @@ func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 		return nil, err
 	}
 	if x.Number != 0 {
-		out.Pushed = pushed(x)
+		out.Pushed = toAPIPushed(x)
 	}
 	text, err = rules.Conceal(text)
 	out.Text = string(text)
@@ -129,10 +129,10 @@ func (r *Rollout) Show(ctx context.Context, number uint64) (*api.ShownConfigurat
 // Push validates a configuration on all reachable members and, if none finds an error, stores it and waits for
 // them to apply it.
 func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer, error) {
-	before, text := r.o.Node.Map().Newest(item), []byte(q.Text)
+	before, text := r.o.Node.Map().Newest(configItem), []byte(q.Text)
 	if q.Number != 0 {
 		var err error
-		if _, text, err = r.text(ctx, q.Number); err != nil {
+		if _, text, err = r.loadStored(ctx, q.Number); err != nil {
 			return nil, err
 		}
 	}
@@ -144,19 +144,19 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		return nil, errNothingShared
 	}
 	text = shared.Text // members that run an older version can read this form
-	content, err := pack(text)
+	content, err := compress(text)
 	if err != nil {
 		return nil, err
 	}
-	out := &api.PushAnswer{Nodes: r.askAll(ctx, text)}
+	out := &api.PushAnswer{Nodes: r.checkOnMembers(ctx, text)}
 	for _, n := range out.Nodes {
 		if n.Wrong || q.Check || n.Stops != "" && !q.Force {
 			return out, nil
 		}
 	}
-	x := cluster.Item{Name: item, Label: shared.Digest, By: q.By}
-	if err = r.prepare(ctx, &q, text, shared.Digest, before); err == nil {
-		err = r.o.Node.Keep(ctx, x, content, before.Number, kept)
+	x := cluster.Item{Name: configItem, Label: shared.Digest, By: q.By}
+	if err = r.prepareRollback(ctx, &q, text, shared.Digest, before); err == nil {
+		err = r.o.Node.Keep(ctx, x, content, before.Number, retainedConfigs)
 	}
 	if err != nil {
 		if errors.Is(err, cluster.ErrOvertaken) {
@@ -164,10 +164,10 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 		}
 		return nil, err
 	}
-	r.await(ctx, shared.Digest, before.Number, out)
-	for _, x := range r.since(before.Number) {
+	r.awaitApplied(ctx, shared.Digest, before.Number, out)
+	for _, x := range r.pushedAfter(before.Number) {
 		if x.Label == shared.Digest && out.Pushed.Number == 0 {
-			out.Pushed = pushed(x)
+			out.Pushed = toAPIPushed(x)
 		}
 	}
 	if q.ConfirmSeconds > 0 {
@@ -177,9 +177,9 @@ func (r *Rollout) Push(ctx context.Context, q api.PushRequest) (*api.PushAnswer,
 }
 
 // pushedAfter returns the configurations with a higher number.
-func (r *Rollout) since(number uint64) (later []cluster.Item) {
+func (r *Rollout) pushedAfter(number uint64) (later []cluster.Item) {
 	for _, x := range r.o.Node.Map().Items {
-		if x.Name == item && x.Number > number {
+		if x.Name == configItem && x.Number > number {
 			later = append(later, x)
 		}
 	}
@@ -187,8 +187,8 @@ func (r *Rollout) since(number uint64) (later []cluster.Item) {
 }
 
 // checkOnMembers validates text on all live members concurrently.
-func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
-	ctx, cancel := context.WithTimeout(ctx, checkBound)
+func (r *Rollout) checkOnMembers(ctx context.Context, text []byte) []api.PushedNode {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	nodes := []api.PushedNode{}
 	members := r.o.Node.Nodes()
@@ -202,8 +202,8 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 			continue
 		}
 		asking.Go(func() {
-			var c checked
-			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCheck, check{text}, &c)
+			var c checkResponse
+			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodCheck, checkRequest{text}, &c)
 			switch {
 			case errors.Is(err, cluster.ErrNoMethod):
 				n.Wrong, n.Error = true, "this node runs an older version that does not support configuration pushes; upgrade it first"
@@ -222,8 +222,8 @@ func (r *Rollout) askAll(ctx context.Context, text []byte) []api.PushedNode {
 
 // awaitApplied waits until the responsive members run the push with this digest, which follows number before.
 // A later push or applyTimeout ends the wait.
-func (r *Rollout) await(ctx context.Context, digest string, before uint64, out *api.PushAnswer) {
-	ctx, cancel := context.WithTimeout(ctx, takeBound)
+func (r *Rollout) awaitApplied(ctx context.Context, digest string, before uint64, out *api.PushAnswer) {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -234,14 +234,14 @@ func (r *Rollout) await(ctx context.Context, digest string, before uint64, out *
 			if n.Away || n.Runs {
 				continue
 			}
-			var s running
+			var s stateResponse
 			err := jsoncall.Call(r.o.Node.Call).Do(ctx, n.Name, methodState, struct{}{}, &s)
 			if n.Runs, n.Error = err == nil && s.Digest == digest, s.Error; n.Runs {
 				n.Error = ""
 			}
 			waits = waits || !n.Runs
 		}
-		if pushes := len(r.since(before)); !waits && pushes > 0 || pushes > 1 {
+		if pushes := len(r.pushedAfter(before)); !waits && pushes > 0 || pushes > 1 {
 			return
 		}
 		select {

@@ -27,8 +27,8 @@ import (
 
 const (
 	// configItem is the item name of configurations, and retainedConfigs is how many are retained.
-	item = "configuration"
-	kept = 10
+	configItem      = "configuration"
+	retainedConfigs = 10
 	// appliedFile, in the data directory, records the last configuration applied.
 	takenFile = "configuration.json"
 	// Retries back off exponentially from firstPause to longestPause.
@@ -73,15 +73,15 @@ type Rollout struct {
 	runs    string     // digest of the running configuration
 	restart []string   // changed keys that need a restart
 	failed  error      // why the newest push could not be applied
-	file    looked
+	file    fileStamp
 }
 
 // New returns a Rollout and registers its RPCs. runs is the digest of the loaded configuration.
 func New(o Options, runs string) *Rollout {
 	r := &Rollout{o: o, runs: runs}
-	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkHere))
-	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (running, error) { return r.state(), nil }))
-	o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.of))
+	o.Node.Handle(methodCheck, jsoncall.Handler(r.checkLocally))
+	o.Node.Handle(methodState, jsoncall.Handler(func(context.Context, struct{}) (stateResponse, error) { return r.state(), nil }))
+	o.Node.Handle(methodCounts, jsoncall.Handler(r.counts.recent))
 	return r
 }
 
@@ -96,12 +96,12 @@ func (r *Rollout) Runs(digest string, restart []string) {
 func (r *Rollout) Run(ctx context.Context) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	watching.Go(func() { r.watch(ctx) })
+	watching.Go(func() { r.runRollbackWatcher(ctx) })
 	pause := firstPause
 	for {
 		changed := r.o.Node.MapChanged()
-		newest := r.o.Node.Map().Newest(item)
-		err := r.take(ctx, newest)
+		newest := r.o.Node.Map().Newest(configItem)
+		err := r.apply(ctx, newest)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -129,7 +129,7 @@ func (r *Rollout) Run(ctx context.Context) error {
 }
 
 // appliedRecord is the content of appliedFile.
-type taken struct {
+type appliedRecord struct {
 	Number uint64 `json:"number"`
 	Hash   []byte `json:"hash"`
 	// Digest is the file's shared part at that time. A different one now indicates a manual edit.
@@ -137,8 +137,8 @@ type taken struct {
 }
 
 // apply writes and loads the configuration x, unless it has already been applied.
-func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
-	last := r.last()
+func (r *Rollout) apply(ctx context.Context, x cluster.Item) error {
+	last := r.lastApplied()
 	if x.Number == 0 || last.Number == x.Number && string(last.Hash) == string(x.Hash) {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 	if err != nil {
 		return err
 	}
-	text, err := unpack(content)
+	text, err := decompress(content)
 	if err != nil {
 		return err
 	}
@@ -154,10 +154,10 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 	if err != nil {
 		return err
 	}
-	if err := r.write(ctx, shared, last, source(x)); err != nil {
+	if err := r.writeAndReload(ctx, shared, last, provenance(x)); err != nil {
 		return err
 	}
-	note, err := json.Marshal(taken{x.Number, x.Hash, shared.Digest})
+	note, err := json.Marshal(appliedRecord{x.Number, x.Hash, shared.Digest})
 	if err == nil {
 		err = durable.Replace(filepath.Join(r.o.Data, takenFile), note)
 	}
@@ -169,13 +169,13 @@ func (r *Rollout) take(ctx context.Context, x cluster.Item) error {
 }
 
 // provenance returns the comment that says where a file's shared part came from.
-func source(x cluster.Item) string {
-	return fmt.Sprintf("as the cluster has it: configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), oneWord(x.By))
+func provenance(x cluster.Item) string {
+	return fmt.Sprintf("as the cluster has it: configuration %d, pushed on %s by %s", x.Number, time.Unix(x.At, 0).UTC().Format(time.DateTime), sanitizeWord(x.By))
 }
 
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
 // is applied again.
-func (r *Rollout) last() (t taken) {
+func (r *Rollout) lastApplied() (t appliedRecord) {
 	text, err := os.ReadFile(filepath.Join(r.o.Data, takenFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return t
@@ -185,14 +185,14 @@ func (r *Rollout) last() (t taken) {
 	}
 	if err != nil {
 		r.o.Log.Warn("cannot read which configuration was last applied; applying the latest one again", "error", err)
-		return taken{}
+		return appliedRecord{}
 	}
 	return t
 }
 
 // writeAndReload replaces the shared part of the node's file and reloads, restoring the file if that fails. A
 // manually edited file is first saved with the suffix ".before".
-func (r *Rollout) write(ctx context.Context, shared scope.Part, last taken, from string) error {
+func (r *Rollout) writeAndReload(ctx context.Context, shared scope.Part, last appliedRecord, from string) error {
 	r.writing.Lock()
 	defer r.writing.Unlock()
 	before, err := os.ReadFile(r.o.File)
@@ -205,32 +205,32 @@ func (r *Rollout) write(ctx context.Context, shared scope.Part, last taken, from
 	}
 	if now.Digest != shared.Digest {
 		if now.Digest != last.Digest {
-			if err := replace(r.o.File, r.o.File+".before", before); err != nil {
+			if err := replaceFile(r.o.File, r.o.File+".before", before); err != nil {
 				return fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 			}
 		}
 		text, _ := scope.Merge(node, shared, from)
-		if err := replace(r.o.File, r.o.File, text); err != nil {
+		if err := replaceFile(r.o.File, r.o.File, text); err != nil {
 			return fmt.Errorf("cannot write the configuration file: %w", err)
 		}
 	}
-	if r.running() == shared.Digest {
+	if r.runningDigest() == shared.Digest {
 		return nil
 	}
 	if err := r.o.Reload(ctx); err != nil {
-		return errors.Join(err, replace(r.o.File, r.o.File, before))
+		return errors.Join(err, replaceFile(r.o.File, r.o.File, before))
 	}
 	return nil
 }
 
 // Differs reports whether the running configuration differs from the latest push.
 func (r *Rollout) Differs() bool {
-	newest := r.o.Node.Map().Newest(item)
-	return newest.Number != 0 && newest.Label != r.running()
+	newest := r.o.Node.Map().Newest(configItem)
+	return newest.Number != 0 && newest.Label != r.runningDigest()
 }
 
 // runningDigest returns the digest of the running configuration.
-func (r *Rollout) running() string {
+func (r *Rollout) runningDigest() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.runs

@@ -15,7 +15,7 @@ func TestADamagedNoteIsNoEnd(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := r.last(); got.Number != want {
+		if got := r.lastApplied(); got.Number != want {
 			t.Errorf("%q: %+v", text, got)
 		}
 	}

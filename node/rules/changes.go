@@ -6,10 +6,10 @@ import (
 )
 
 // checkInterval is the minimum interval at which Changing checks the table files.
-const checkEvery = 100 * time.Millisecond
+const checkInterval = 100 * time.Millisecond
 
 // tableChanges tracks changes to table files. It is safe for concurrent use.
-type changes struct {
+type tableChanges struct {
 	// refused holds the names of tables whose changed file was rejected.
 	refused sync.Map
 
@@ -20,7 +20,7 @@ type changes struct {
 }
 
 // markChanged records that a table was found to be outdated at now.
-func (c *changes) note(now time.Time) {
+func (c *tableChanges) markChanged(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.seen = now
@@ -31,7 +31,7 @@ func (c *changes) note(now time.Time) {
 func (d *Directories) Changing(since time.Time) bool {
 	now, c := time.Now(), &d.changes
 	c.mu.Lock()
-	look := now.Sub(c.looked) >= checkEvery
+	look := now.Sub(c.looked) >= checkInterval
 	if look {
 		c.looked = now
 	}
@@ -39,12 +39,12 @@ func (d *Directories) Changing(since time.Time) bool {
 	if list := d.watched.Load(); look && list != nil {
 		for _, w := range *list {
 			if _, refused := c.refused.Load(w.name); !refused && !w.table.Fresh() {
-				c.note(now)
+				c.markChanged(now)
 				break
 			}
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.seen.After(since.Add(-lookEvery)) // the watcher may have reloaded it since
+	return c.seen.After(since.Add(-pollInterval)) // the watcher may have reloaded it since
 }

@@ -22,7 +22,7 @@ func TestChanging(t *testing.T) {
 	}
 	o.Keep()
 	changing := func() bool {
-		d.changes = changes{}
+		d.changes = tableChanges{}
 		return d.Changing(time.Now())
 	}
 	if changing() {
@@ -32,7 +32,7 @@ func TestChanging(t *testing.T) {
 	if !changing() {
 		t.Error("the change is not noticed")
 	}
-	d.changes = changes{}
+	d.changes = tableChanges{}
 	d.changes.refused.Store("lookups.virtual", true)
 	if d.Changing(time.Now()) {
 		t.Error("a file that was refused counts")

@@ -12,36 +12,36 @@ import (
 func NameClients(f *config.File) bool {
 	later := *f
 	later.Policy, later.Priorities = config.Policy{}, nil
-	return mentions(reflect.ValueOf(later), "client.name")
+	return containsText(reflect.ValueOf(later), "client.name")
 }
 
 // containsText reports whether any string within v contains text.
-func mentions(v reflect.Value, text string) (found bool) {
-	eachText(v, func(s string) { found = found || strings.Contains(s, text) })
+func containsText(v reflect.Value, text string) (found bool) {
+	walkStrings(v, func(s string) { found = found || strings.Contains(s, text) })
 	return found
 }
 
 // walkStrings calls f for every string within v, skipping unexported fields.
-func eachText(v reflect.Value, f func(string)) {
+func walkStrings(v reflect.Value, f func(string)) {
 	switch v.Kind() {
 	case reflect.String:
 		f(v.String())
 	case reflect.Pointer, reflect.Interface:
 		if !v.IsNil() {
-			eachText(v.Elem(), f)
+			walkStrings(v.Elem(), f)
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			eachText(v.Index(i), f)
+			walkStrings(v.Index(i), f)
 		}
 	case reflect.Map:
 		for _, key := range v.MapKeys() {
-			eachText(v.MapIndex(key), f)
+			walkStrings(v.MapIndex(key), f)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				eachText(v.Field(i), f)
+				walkStrings(v.Field(i), f)
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func Conceal(text []byte) ([]byte, error) {
 		return nil, nil // only comments
 	}
 	root := alias.ToStandard(doc.Content[0], scope.RenamedKeys(text))
-	conceal(shownKeys(), root, "")
+	concealNode(shownKeys(), root, "")
 	var out bytes.Buffer
 	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
@@ -63,7 +63,7 @@ func Conceal(text []byte) ([]byte, error) {
 }
 
 // concealNode hides potential secrets under n, whose key has the given path.
-func conceal(keys map[string]string, n *yaml.Node, path string) {
+func concealNode(keys map[string]string, n *yaml.Node, path string) {
 	n.HeadComment, n.LineComment, n.FootComment = "", "", ""
 	if path == "policy.connect" || path == "policy.content" { // all stages have the same rule keys
 		path = "policy.rcpt"
@@ -80,25 +80,25 @@ func conceal(keys map[string]string, n *yaml.Node, path string) {
 			if name.Value == "include" { // may name files in any list
 				below = "data"
 			}
-			conceal(keys, n.Content[i+1], below)
+			concealNode(keys, n.Content[i+1], below)
 		}
 	case yaml.SequenceNode:
 		for i, x := range n.Content {
 			if keys[path] == "program" && i > 0 && x.Kind == yaml.ScalarNode {
-				set(x, withheld(x.Value))
+				setScalar(x, hideValue(x.Value))
 				continue
 			}
-			conceal(keys, x, path)
+			concealNode(keys, x, path)
 		}
 	case yaml.ScalarNode:
 		if n.Value != "" && n.Tag != "!!null" {
-			set(n, shownAs(keys[path], path, n.Value))
+			setScalar(n, displayValue(keys[path], path, n.Value))
 		}
 	}
 }
 
 // setScalar replaces the value of a YAML scalar with a plain string, if it differs.
-func set(n *yaml.Node, text string) {
+func setScalar(n *yaml.Node, text string) {
 	if text != n.Value {
 		n.Value, n.Tag, n.Style = text, "!!str", 0
 	}
@@ -106,12 +106,12 @@ func set(n *yaml.Node, text string) {
 
 var (
 	// envVariable matches an environment variable reference with its optional default.
-	variable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
+	envVariable = regexp.MustCompile(`\$\{env\.([A-Za-z0-9_]+)(:-[^}]*)?\}`)
 	// urlParts matches a URL and captures its scheme, host and port, path and remainder, but not its
 	// credentials.
-	located = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)(?:[^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
+	urlParts = regexp.MustCompile(`^([A-Za-z][A-Za-z0-9+.-]*://)(?:[^/?#]*@)?([^/?#@]*)([^?#]*)(.*)$`)
 	// stringLiteral matches a string in an expression.
-	literal = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
+	stringLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
 	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
 	// plainNumber a number.
 	plainWords  = regexp.MustCompile(`^[\pL ./_@*:,;<>-]*$`)
@@ -121,25 +121,25 @@ var (
 )
 
 // displayValue returns value with the parts hidden that the display mode how does not allow.
-func shownAs(how, path, value string) string {
+func displayValue(how, path, value string) string {
 	if how != "shown" && how != "expression" && how != "url" && how != "host" && how != "program" {
-		return withheld(value)
+		return hideValue(value)
 	}
-	value = withoutDefaults(value)
+	value = hideDefaults(value)
 	switch how {
 	case "expression":
 		all := secretName.MatchString(path) || secretName.MatchString(value)
-		value = literal.ReplaceAllStringFunc(value, func(text string) string {
-			if inside := text[1 : len(text)-1]; !all && harmless(inside) {
+		value = stringLiteral.ReplaceAllStringFunc(value, func(text string) string {
+			if inside := text[1 : len(text)-1]; !all && isHarmless(inside) {
 				return text
 			}
 			return text[:1] + hidden + text[:1]
 		})
 	case "url", "host":
-		m := located.FindStringSubmatch(value)
+		m := urlParts.FindStringSubmatch(value)
 		switch {
 		case m == nil && (how == "host" || strings.ContainsAny(value, "@?")):
-			return withheld(value)
+			return hideValue(value)
 		case m == nil:
 			return value
 		case how == "host" && strings.Trim(m[3], "/") != "":
@@ -156,16 +156,16 @@ func shownAs(how, path, value string) string {
 }
 
 // hideValue hides a potentially secret value, unless it consists only of environment variable references.
-func withheld(value string) string {
-	if value == "" || variable.ReplaceAllString(value, "") != "" {
+func hideValue(value string) string {
+	if value == "" || envVariable.ReplaceAllString(value, "") != "" {
 		return hidden
 	}
-	return withoutDefaults(value)
+	return hideDefaults(value)
 }
 
 // hideDefaults hides the defaults in environment variable references.
-func withoutDefaults(value string) string {
-	return variable.ReplaceAllStringFunc(value, func(text string) string {
+func hideDefaults(value string) string {
+	return envVariable.ReplaceAllStringFunc(value, func(text string) string {
 		if name, _, has := strings.Cut(text, ":-"); has {
 			return name + ":-" + hidden + "}"
 		}
@@ -175,7 +175,7 @@ func withoutDefaults(value string) string {
 
 // isHarmless reports whether a string literal is clearly no secret: words, an address, a network, a reply or a
 // number.
-func harmless(text string) bool {
+func isHarmless(text string) bool {
 	_, notNet := netip.ParsePrefix(text)
 	_, notIP := netip.ParseAddr(text)
 	return notNet == nil || notIP == nil || plainWords.MatchString(text) || plainName.MatchString(text) || plainReply.MatchString(text) || plainNumber.MatchString(text)

@@ -15,11 +15,11 @@ import (
 )
 
 // smtpTransport compiles the settings of an SMTP transport.
-func leaving(f *config.File, s *keys.SMTP) (site.Transport, error) {
+func smtpTransport(f *config.File, s *keys.SMTP) (site.Transport, error) {
 	out := &egress.Settings{
-		Family: egress.Family(s.IP), Pools: pools(f),
+		Family: egress.Family(s.IP), Pools: addressPools(f),
 		TLS:     egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, Min: s.TLS.Version(), Ciphers: s.TLS.Suites()},
-		Proxy:   egress.Proxy{Version: s.Proxy.Version, Server: server(s.Proxy.Server)},
+		Proxy:   egress.Proxy{Version: s.Proxy.Version, Server: parseServer(s.Proxy.Server)},
 		Connect: time.Duration(s.Timeouts.Connect),
 		Limits:  egress.Limits{Messages: s.Messages, Recipients: s.Recipients, OneDomain: s.MultiDomain != nil && !*s.MultiDomain},
 		Convert: egress.Convert{EightBit: egress.EightBit(s.EightBit), LongLines: egress.Lines(s.LongLines)},
@@ -27,18 +27,18 @@ func leaving(f *config.File, s *keys.SMTP) (site.Transport, error) {
 		Node:    f.Node, Local: new(egress.Interfaces).Has,
 	}
 	for _, x := range s.Socks {
-		out.Socks = append(out.Socks, egress.Socks{Server: server(x.Address), Weight: x.Weight, User: x.User, PasswordFile: x.PasswordFile})
+		out.Socks = append(out.Socks, egress.Socks{Server: parseServer(x.Address), Weight: x.Weight, User: x.User, PasswordFile: x.PasswordFile})
 	}
-	if err := expressions(f, s, out); err != nil {
+	if err := compileEgressExpressions(f, s, out); err != nil {
 		return site.Transport{}, err
 	}
 	how := Sessions(f)
-	how.Timeouts = timeouts(&s.Timeouts)
+	how.Timeouts = smtpTimeouts(&s.Timeouts)
 	return site.Transport{Egress: out, SMTP: how}, nil
 }
 
 // compileEgressExpressions compiles a transport's auth, helo, source and pool settings into out.
-func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
+func compileEgressExpressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 	for _, x := range s.Auth {
 		c, err := f.Env().Condition(x.If)
 		if err != nil {
@@ -47,7 +47,7 @@ func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 		l := egress.Login{
 			If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.Trust(x.Over), Optional: x.Optional, PerHost: x.PerHost,
 		}
-		if l.Texts, err = loginTexts(f, &x); err != nil {
+		if l.Texts, err = loginTemplates(f, &x); err != nil {
 			return err
 		}
 		out.Logins = append(out.Logins, l)
@@ -73,7 +73,7 @@ func expressions(f *config.File, s *keys.SMTP, out *egress.Settings) error {
 
 // loginTemplates compiles relay credentials that use expressions or an inline password, and returns nil for
 // others. Errors never contain the password.
-func loginTexts(f *config.File, l *keys.Login) (*egress.Texts, error) {
+func loginTemplates(f *config.File, l *keys.Login) (*egress.Texts, error) {
 	if l.Password == "" && !strings.Contains(l.User, "${") {
 		return nil, nil
 	}
@@ -92,7 +92,7 @@ func loginTexts(f *config.File, l *keys.Login) (*egress.Texts, error) {
 }
 
 // addressPools returns the source address pools of f by name.
-func pools(f *config.File) map[string]egress.Pool {
+func addressPools(f *config.File) map[string]egress.Pool {
 	all := map[string]egress.Pool{}
 	for _, p := range f.Pools {
 		var list []egress.Address
@@ -115,13 +115,13 @@ func pools(f *config.File) map[string]egress.Pool {
 }
 
 // parseServer parses an ip:port that has already been validated.
-func server(text string) netip.AddrPort {
+func parseServer(text string) netip.AddrPort {
 	addr, _ := netip.ParseAddrPort(text)
 	return addr
 }
 
 // smtpTimeouts converts configured timeouts for the SMTP client.
-func timeouts(t *keys.Timeouts) smtpc.Timeouts {
+func smtpTimeouts(t *keys.Timeouts) smtpc.Timeouts {
 	return smtpc.Timeouts{
 		Greeting: time.Duration(t.Greeting), Hello: time.Duration(t.Hello), TLS: time.Duration(t.TLS),
 		Mail: time.Duration(t.Mail), Rcpt: time.Duration(t.Rcpt), Data: time.Duration(t.Data),

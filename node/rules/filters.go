@@ -20,7 +20,7 @@ import (
 
 // defaultSpamdSize is the default size limit for SpamAssassin, as in spamc. Larger messages take minutes to
 // scan and are rarely spam.
-const usualSpamd = 500_000
+const defaultSpamdSize = 500_000
 
 // Filters builds the configured content filters without connecting to them.
 func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
@@ -40,12 +40,12 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 		o := filter.ServersOptions{Name: row.Name, Addresses: row.Servers(), Timeout: time.Duration(row.Timeout), Log: log}
 		switch {
 		case row.Rspamd != nil:
-			if err := locate(&o); err != nil {
+			if err := urlsToAddresses(&o); err != nil {
 				return nil, f.Fault(path+".rspamd", err.Error())
 			}
 			n.Filter = rspamd.New(o)
 		case row.Spamd != nil:
-			n.Filter, n.Most = spamd.New(o), cmp.Or(n.Most, usualSpamd)
+			n.Filter, n.Most = spamd.New(o), cmp.Or(n.Most, defaultSpamdSize)
 		case row.Clamd != nil:
 			n.Filter = clamd.New(o)
 		default:
@@ -57,7 +57,7 @@ func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 }
 
 // urlsToAddresses converts the URLs in o.Addresses to host:port, and enables TLS for https.
-func locate(o *filter.ServersOptions) error {
+func urlsToAddresses(o *filter.ServersOptions) error {
 	urls := o.Addresses
 	o.Addresses = nil
 	for _, s := range urls {

@@ -23,7 +23,7 @@ func TestFiltersOfAFile(t *testing.T) {
 		t.Fatal(len(chain), err)
 	}
 	for i, is := range []bool{is[*rspamd.Filter](chain[0].Filter), is[*spamd.Filter](chain[1].Filter), is[*clamd.Filter](chain[2].Filter), is[*milter.Filter](chain[3].Filter)} {
-		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.Skip != (i == 0) || n.Changes != (i == 3) || n.ByRcpt != (i == 1) || n.Most != []int64{0, usualSpamd, 1_000_000, 0}[i] {
+		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.Skip != (i == 0) || n.Changes != (i == 3) || n.ByRcpt != (i == 1) || n.Most != []int64{0, defaultSpamdSize, 1_000_000, 0}[i] {
 			t.Errorf("filter %d is %+v", i, n)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // placeholderRouter matches what the importer writes for a router that it cannot convert.
-var notTaken = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
+var placeholderRouter = regexp.MustCompile(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
 // Imported returns warnings about unfinished parts of an imported configuration: placeholder rules and
 // routers, and missing tables.
@@ -23,7 +23,7 @@ func Imported(f *config.File) (out []string) {
 		}
 	}
 	for i := range f.Routers {
-		if r := &f.Routers[i]; r.Redirect != nil && notTaken.MatchString(r.Redirect.Data) {
+		if r := &f.Routers[i]; r.Redirect != nil && placeholderRouter.MatchString(r.Redirect.Data) {
 			warn(fmt.Sprintf("routers[%d]", i), "router %s is a placeholder for a router that the import could not convert; matching mail is deferred until you rewrite it", r.Name)
 		}
 	}

@@ -37,7 +37,7 @@ func Included(f *config.File) []string {
 			table, _ := aliases.ParseTable(string(text))
 			for _, e := range table.All {
 				if strings.Contains(e.Items, ":include:") {
-					out = append(out, broken(&files, path, e, seen)...)
+					out = append(out, checkIncludes(&files, path, e, seen)...)
 				}
 			}
 		}
@@ -46,7 +46,7 @@ func Included(f *config.File) []string {
 }
 
 // checkIncludes returns a warning for each unreadable file that e includes and that is not in seen.
-func broken(files *aliases.Files, path string, e aliases.Entry, seen map[string]bool) []string {
+func checkIncludes(files *aliases.Files, path string, e aliases.Entry, seen map[string]bool) []string {
 	items, err := aliases.Parse(e.Items)
 	if err != nil {
 		return nil // Aliases reports it

@@ -12,20 +12,20 @@ import (
 
 // headerReference matches a header name in an expression, and authorReference a use of "from".
 var (
-	fieldNamed  = regexp.MustCompile("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
-	authorNamed = regexp.MustCompile(`\bfrom\b`)
+	fieldNamed      = regexp.MustCompile("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
+	authorReference = regexp.MustCompile(`\bfrom\b`)
 )
 
 // KeptFields returns the header fields that content rules, priorities and routers read. They are stored with
 // each message (smtp.Looks.Kept).
 func KeptFields(f *config.File) (names []string) {
-	eachText(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
+	walkStrings(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
 		for _, m := range fieldNamed.FindAllStringSubmatch(text, -1) {
 			names = append(names, strings.ToLower(m[1]+m[2]+m[3]))
 		}
 	})
-	eachText(reflect.ValueOf(f.Policy.Content), func(text string) {
-		if authorNamed.MatchString(text) {
+	walkStrings(reflect.ValueOf(f.Policy.Content), func(text string) {
+		if authorReference.MatchString(text) {
 			names = append(names, policy.Authors)
 		}
 	})
@@ -35,5 +35,5 @@ func KeptFields(f *config.File) (names []string) {
 
 // Discards reports whether any rule or rate in f mentions discarding mail.
 func Discards(f *config.File) bool {
-	return mentions(reflect.ValueOf([]any{f.Policy, f.Rates}), "discard")
+	return containsText(reflect.ValueOf([]any{f.Policy, f.Rates}), "discard")
 }

@@ -36,22 +36,22 @@ func Later(f *config.File) config.Faults {
 		shown := egress.TLS{Cert: t.SMTP.TLS.Cert, Key: t.SMTP.TLS.Key, CA: t.SMTP.TLS.CA}
 		note(path+".tls", shown.Apply(&tls.Config{MinVersion: tls.VersionTLS12}))
 		for j, a := range t.SMTP.Auth {
-			note(fmt.Sprintf("%s.auth[%d].password_file", path, j), secret(a.PasswordFile))
-			note(fmt.Sprintf("%s.auth[%d].token_file", path, j), secret(a.TokenFile))
+			note(fmt.Sprintf("%s.auth[%d].password_file", path, j), checkSecretFile(a.PasswordFile))
+			note(fmt.Sprintf("%s.auth[%d].token_file", path, j), checkSecretFile(a.TokenFile))
 		}
 		for j, s := range t.SMTP.Socks {
-			note(fmt.Sprintf("%s.socks[%d].password_file", path, j), secret(s.PasswordFile))
+			note(fmt.Sprintf("%s.socks[%d].password_file", path, j), checkSecretFile(s.PasswordFile))
 		}
 	}
-	eachOAuth(f, func(path, _ string, c oauth.Client) { note(path, usable(c, time.Now())) })
+	eachOAuth(f, func(path, _ string, c oauth.Client) { note(path, checkOAuthClient(c, time.Now())) })
 	for i := range f.Lookups {
-		note(fmt.Sprintf("lookups[%d]", i), question(&f.Lookups[i]))
+		note(fmt.Sprintf("lookups[%d]", i), checkRemoteLookup(&f.Lookups[i]))
 	}
 	return all
 }
 
 // checkSecretFile checks that a password or token file, if configured, can be read.
-func secret(path string) error {
+func checkSecretFile(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -61,7 +61,7 @@ func secret(path string) error {
 
 // checkRemoteLookup validates the LDAP base or SQL DSN of a lookup, which would otherwise fail only on first
 // use.
-func question(l *lookups.Lookup) error {
+func checkRemoteLookup(l *lookups.Lookup) error {
 	if l.Local() {
 		return nil
 	}

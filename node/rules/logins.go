@@ -62,18 +62,18 @@ type OpenedLogins struct {
 
 // defaultLoginTimeout is the default timeout of a backend. Dovecot delays its response to a wrong password by
 // up to 17 s.
-const usualLoginTime = 20 * time.Second
+const defaultLoginTimeout = 20 * time.Second
 
 // Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{of: l, next: map[string]backEnd{}}
 	for i, row := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), usualLoginTime)}
-		b, err := l.backEnd(f, path, row)
+		s := &login.Source{Name: row.Name, Timeout: cmp.Or(time.Duration(row.Timeout), defaultLoginTimeout)}
+		b, err := l.openBackEnd(f, path, row)
 		if err == nil {
 			o.next[row.Name], s.BackEnd = b, b.BackEnd
-			s.Senders, err = senders(f, path, row, s.Timeout)
+			s.Senders, err = compileSenders(f, path, row, s.Timeout)
 		}
 		if err != nil {
 			o.Drop()
@@ -83,9 +83,9 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	}
 	if f.API.Senders != "" {
 		row := config.Login{Name: Applications, Senders: f.API.Senders}
-		s := &login.Source{Name: row.Name, BackEnd: login.Certificate{}, Timeout: usualLoginTime}
+		s := &login.Source{Name: row.Name, BackEnd: login.Certificate{}, Timeout: defaultLoginTimeout}
 		var err error
-		if s.Senders, err = senders(f, "api", row, s.Timeout); err != nil {
+		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
 			o.Drop()
 			return nil, err
 		}
@@ -107,7 +107,7 @@ func (o *OpenedLogins) Keep() {
 	o.of.Set(o.sources)
 	for name, old := range o.of.open {
 		if o.next[name].BackEnd != old.BackEnd {
-			time.AfterFunc(lastQuestions, func() { _ = old.Close() })
+			time.AfterFunc(closeDelay, func() { _ = old.Close() })
 		}
 	}
 	o.of.open = o.next
@@ -130,9 +130,9 @@ func (o *OpenedLogins) Drop() {
 }
 
 // openBackEnd returns the open backend with these settings, or a new one.
-func (l *Logins) backEnd(f *config.File, path string, row config.Login) (b backEnd, err error) {
+func (l *Logins) openBackEnd(f *config.File, path string, row config.Login) (b backEnd, err error) {
 	if row.Password != "" { // never reused: the expression is bound to this configuration
-		b.BackEnd, err = l.passwords(f, path, row)
+		b.BackEnd, err = l.passwordBackEnd(f, path, row)
 		return b, err
 	}
 	row.Senders, row.Timeout = "", 0 // these do not affect the backend
@@ -153,36 +153,36 @@ func (l *Logins) backEnd(f *config.File, path string, row config.Login) (b backE
 	case row.Dovecot != nil:
 		b.BackEnd = login.NewDovecot(row.Dovecot)
 	case row.LDAP != nil:
-		b.BackEnd, err = bound(f, path+".ldap", *row.LDAP, b.secret)
+		b.BackEnd, err = ldapBackEnd(f, path+".ldap", *row.LDAP, b.secret)
 	case row.Saslauthd != "":
 		b.BackEnd = login.NewSaslauthd(row.Saslauthd)
 	default:
-		b.BackEnd, err = checker(f, path+".command", row.Command)
+		b.BackEnd, err = commandBackEnd(f, path+".command", row.Command)
 	}
 	return b, err
 }
 
 // passwordBackEnd returns a backend that looks up password hashes with an expression.
-func (l *Logins) passwords(f *config.File, path string, row config.Login) (login.BackEnd, error) {
+func (l *Logins) passwordBackEnd(f *config.File, path string, row config.Login) (login.BackEnd, error) {
 	x, err := f.Env().LoginText(row.Password)
 	if err != nil {
 		return nil, f.Fault(path+".password", err.Error())
 	}
 	find := func(ctx context.Context, login string) (string, error) {
-		return x.Eval(&policy.Facts{Login: login, Fields: asking(ctx)})
+		return x.Eval(&policy.Facts{Login: login, Fields: lookupFields(ctx)})
 	}
 	return login.NewPasswords(login.Stored{Name: row.Name, Find: find, Plain: row.Plain, Work: l.work, Recent: l.recent}), nil
 }
 
 // lookupFields returns facts whose table lookups end with ctx.
-func asking(ctx context.Context) policy.Fields {
+func lookupFields(ctx context.Context) policy.Fields {
 	deadline, _ := ctx.Deadline()
 	return policy.Fields{Inquiry: policy.NewInquiry(ctx, time.Until(deadline), nil)}
 }
 
 // compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
 // none.
-func senders(f *config.File, path string, row config.Login, most time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
+func compileSenders(f *config.File, path string, row config.Login, most time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
 	if row.Senders == "" {
 		return nil, nil
 	}
@@ -191,12 +191,12 @@ func senders(f *config.File, path string, row config.Login, most time.Duration) 
 		return nil, f.Fault(path+".senders", err.Error())
 	}
 	return func(ctx context.Context, login string, a mail.Address) (string, error) {
-		return x.Eval(&policy.AddressFacts{Facts: &policy.Facts{Login: login, Sender: a, Fields: asking(ctx)}, Address: a})
+		return x.Eval(&policy.AddressFacts{Facts: &policy.Facts{Login: login, Sender: a, Fields: lookupFields(ctx)}, Address: a})
 	}, nil
 }
 
 // ldapBackEnd returns a backend that authenticates by LDAP bind.
-func bound(f *config.File, path string, d config.LoginLDAP, secret string) (login.BackEnd, error) {
+func ldapBackEnd(f *config.File, path string, d config.LoginLDAP, secret string) (login.BackEnd, error) {
 	o := config.LoginDirectory(d)
 	source, err := ldapdir.Open(ldapdir.Options{
 		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,
@@ -212,7 +212,7 @@ func bound(f *config.File, path string, d config.LoginLDAP, secret string) (logi
 }
 
 // commandBackEnd returns a backend that runs a command as the node's user, who must not be root.
-func checker(f *config.File, path string, line []string) (login.BackEnd, error) {
+func commandBackEnd(f *config.File, path string, line []string) (login.BackEnd, error) {
 	who, err := owner.Lookup(f.User)
 	if err != nil {
 		return nil, f.Fault("user", err.Error())

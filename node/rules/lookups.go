@@ -30,8 +30,8 @@ type Directories struct {
 	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
 	stale, opens metric.Int64Gauge
 	open         map[string]directory
-	watched      atomic.Pointer[[]watched]
-	changes      changes
+	watched      atomic.Pointer[[]namedTable]
+	changes      tableChanges
 }
 
 type directory struct {
@@ -62,7 +62,7 @@ func NewDirectories(meter metric.Meter) (*Directories, error) {
 }
 
 // closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
-const lastQuestions = time.Minute + 5*time.Second
+const closeDelay = time.Minute + 5*time.Second
 
 // Opened holds the tables of one configuration until Keep or Drop is called. Only the first of these calls has
 // an effect.
@@ -81,7 +81,7 @@ type Opened struct {
 // config.Faults.
 func (d *Directories) Open(f *config.File) (*Opened, error) {
 	o := &Opened{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, d: d, next: map[string]directory{}}
-	if err := o.open(f); err != nil {
+	if err := o.openAll(f); err != nil {
 		o.Drop()
 		return nil, err
 	}
@@ -96,16 +96,16 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 }
 
 // openAll opens every table, and continues after errors so that all are reported together.
-func (o *Opened) open(f *config.File) error {
+func (o *Opened) openAll(f *config.File) error {
 	var all config.Faults
 	one := func(key, path string, l lookups.Lookup, single bool) *Table {
-		x, err := o.d.one(key, l, single)
+		x, err := o.d.openTable(key, l, single)
 		var faults config.Faults
 		switch {
 		case err == nil:
 			o.next[key] = x
 		case l.Local():
-			err = inTable(f, path, err)
+			err = tableFaults(f, path, err)
 		default:
 			err = f.Fault(path, fmt.Sprintf("lookup %s: %v", l.Name, err))
 		}
@@ -149,14 +149,14 @@ func (o *Opened) Keep() {
 	o.done = true
 	for name, old := range o.d.open {
 		if o.next[name].table != old.table {
-			time.AfterFunc(lastQuestions, old.close)
+			time.AfterFunc(closeDelay, old.close)
 		}
 	}
 	o.d.open = o.next
-	var list []watched
+	var list []namedTable
 	for name, x := range o.next {
 		if x.table.Here != nil {
-			list = append(list, watched{name, x.table.Here})
+			list = append(list, namedTable{name, x.table.Here})
 		}
 	}
 	o.d.watched.Store(&list)
@@ -177,18 +177,18 @@ func (o *Opened) Drop() {
 
 // openTable returns the open table with these settings, or a new one. With single, each line of its file is an
 // entry.
-func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory, error) {
+func (d *Directories) openTable(key string, l lookups.Lookup, single bool) (directory, error) {
 	x := directory{settings: l}
 	old, open := d.open[key]
 	if l.Local() {
 		if open && reflect.DeepEqual(old.settings, l) && old.table.Here.Fresh() {
 			return old, nil
 		}
-		t, err := openHere(&l, single)
+		t, err := openLocalTable(&l, single)
 		if err != nil {
 			return x, err
 		}
-		x.table = &Table{Table: here{t}, Items: items{t}, Here: t}
+		x.table = &Table{Table: localTable{t}, Items: redirectTable{t}, Here: t}
 		x.closer, _ = t.(io.Closer)
 		return x, nil
 	}
@@ -208,7 +208,7 @@ func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory,
 	if open && old.secret == x.secret && reflect.DeepEqual(old.settings, l) {
 		return old, nil
 	}
-	source, err := source(l, x.secret)
+	source, err := openRemoteSource(l, x.secret)
 	if err != nil {
 		return x, err
 	}
@@ -216,12 +216,12 @@ func (d *Directories) one(key string, l lookups.Lookup, single bool) (directory,
 		Name: l.Name, Source: source, Timeout: time.Duration(l.Timeout),
 		Keep: time.Duration(l.Keep), KeepMissing: time.Duration(l.KeepMissing), Questions: d.questions,
 	})
-	x.table, x.closer = &Table{Table: outside{t, l.Find}, Items: t}, t
+	x.table, x.closer = &Table{Table: remoteTable{t, l.Find}, Items: t}, t
 	return x, nil
 }
 
 // openRemoteSource opens the SQL or LDAP source of l. secret is the content of its credentials file.
-func source(l lookups.Lookup, secret string) (lookup.Source, error) {
+func openRemoteSource(l lookups.Lookup, secret string) (lookup.Source, error) {
 	if s := l.SQL; s != nil {
 		dsn := s.DSN
 		if s.DSNFile != "" {
@@ -239,7 +239,7 @@ func source(l lookups.Lookup, secret string) (lookup.Source, error) {
 }
 
 // redirectLookups returns the named tables in the form that a redirect router uses.
-func named(names []string, tables map[string]*Table) []route.Lookup {
+func redirectLookups(names []string, tables map[string]*Table) []route.Lookup {
 	var list []route.Lookup
 	for _, name := range names {
 		list = append(list, route.Lookup{Name: name, Table: tables[name].Items})

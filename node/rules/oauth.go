@@ -75,7 +75,7 @@ func EndingClients(f *config.File, now time.Time) (lines []string) {
 }
 
 // checkOAuthClient checks that a client's files load and that its certificate has not expired.
-func usable(c oauth.Client, now time.Time) error {
+func checkOAuthClient(c oauth.Client, now time.Time) error {
 	x, err := c.Load()
 	if err != nil {
 		return err

@@ -55,8 +55,8 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 		if s.Oversign == nil {
 			s.Oversign = dkim.DefaultOversign()
 		}
-		texts := texts{d.If, d.Domain, d.Selector, d.Identity, d.Key}
-		if err := texts.into(f, "dkim["+strconv.Itoa(i)+"]", &s, keys); err != nil {
+		texts := signerExpressions{d.If, d.Domain, d.Selector, d.Identity, d.Key}
+		if err := texts.compileInto(f, "dkim["+strconv.Itoa(i)+"]", &s, keys); err != nil {
 			return nil, err
 		}
 		r.Sign = append(r.Sign, s)
@@ -68,13 +68,13 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 				Name: a.Name, Optional: a.Optional, Sign: a.Headers,
 				Canon: canon.Pair{Header: canon.Relaxed, Body: canon.Relaxed},
 			},
-			Servers: append([]string{or(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
+			Servers: append([]string{orDefault(a.Server, f.Hostname)}, a.Trust...), Lookup: lookup,
 		}
 		if s.Sign == nil { // a seal must survive the headers that the next relay adds
 			s.Sign = append(append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), dkim.DefaultSign()...)
 		}
-		texts := texts{a.If, a.Domain, a.Selector, "", a.Key}
-		if err := texts.into(f, "arc["+strconv.Itoa(i)+"]", &s.Signer, keys); err != nil {
+		texts := signerExpressions{a.If, a.Domain, a.Selector, "", a.Key}
+		if err := texts.compileInto(f, "arc["+strconv.Itoa(i)+"]", &s.Signer, keys); err != nil {
 			return nil, err
 		}
 		r.Seal = append(r.Seal, s)
@@ -83,11 +83,11 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup arc.Lookup) (*outgoing
 }
 
 // signerExpressions holds the source text of a signer's expressions.
-type texts struct{ condition, domain, selector, identity, key string }
+type signerExpressions struct{ condition, domain, selector, identity, key string }
 
 // compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
 // errors.
-func (t texts) into(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
+func (t signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
 	s.Keys, s.Folder = keys, filepath.Dir(f.Path())
 	groups := outgoing.Groups()
 	var errs [5]error
@@ -103,7 +103,7 @@ func (t texts) into(f *config.File, path string, s *outgoing.Signer, keys *outgo
 	if err := errors.Join(errs[:]...); err != nil {
 		return fmt.Errorf("%s (%s): %w", path, s.Name, err)
 	}
-	if name, ok := constant(t.key); ok {
+	if name, ok := stringConstant(t.key); ok {
 		if _, err := s.ReadKey(name); err != nil && !(s.Optional && errors.Is(err, fs.ErrNotExist)) {
 			return f.Fault(path+".key", err.Error())
 		}
@@ -123,7 +123,7 @@ func Lookup(r *dns.Resolver) arc.Lookup {
 }
 
 // stringConstant returns the value of expr if it is a simple quoted string.
-func constant(expr string) (string, bool) {
+func stringConstant(expr string) (string, bool) {
 	expr = strings.TrimSpace(expr)
 	if len(expr) < 2 || expr[0] != expr[len(expr)-1] || expr[0] != '"' && expr[0] != '\'' {
 		return "", false

@@ -17,7 +17,7 @@ func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule,
 	all := make([]decide.Rule, 0, len(rows))
 	named := decide.NewRestrictions(f.Env(), groups)
 	for i := range rows {
-		r, err := rule(f.Env(), &rows[i], groups)
+		r, err := compileRule(f.Env(), &rows[i], groups)
 		if err != nil {
 			return nil, fmt.Errorf("policy rule %s: %w", rows[i].Name, err)
 		}
@@ -29,18 +29,18 @@ func Stage(f *config.File, rows []config.Rule, groups ...string) ([]decide.Rule,
 
 // AskWhoVouches reports whether any policy rule reads an SPF, DKIM or DMARC result.
 func AskWhoVouches(f *config.File) bool {
-	return slices.ContainsFunc([]string{"spf.", "dkim.", "dmarc."}, func(name string) bool { return mentions(reflect.ValueOf(f.Policy), name) })
+	return slices.ContainsFunc([]string{"spf.", "dkim.", "dmarc."}, func(name string) bool { return containsText(reflect.ValueOf(f.Policy), name) })
 }
 
 // perRecipientNames are the expression names whose values can differ between recipients. Package smtp/rules
 // handles variables itself.
-var ofRecipients = []string{"rcpt", "policy_service", "rates"}
+var perRecipientNames = []string{"rcpt", "policy_service", "rates"}
 
 // compileRule compiles one policy rule.
-func rule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err error) {
+func compileRule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err error) {
 	x = decide.Rule{
 		Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
-		Own: slices.ContainsFunc(ofRecipients, func(name string) bool { return mentions(reflect.ValueOf(r), name) }),
+		Own: slices.ContainsFunc(perRecipientNames, func(name string) bool { return containsText(reflect.ValueOf(r), name) }),
 	}
 	if x.If, err = env.Condition(r.If, groups...); err != nil {
 		return x, err
@@ -55,12 +55,12 @@ func rule(env *policy.Env, r *config.Rule, groups []string) (x decide.Rule, err 
 			return x, fmt.Errorf("reply: %w", err)
 		}
 	}
-	x.Effects, err = effects(env, r, groups)
+	x.Effects, err = compileEffects(env, r, groups)
 	return x, err
 }
 
 // compileEffects compiles the variables, header changes, redirects and delay of a rule.
-func effects(env *policy.Env, r *config.Rule, groups []string) (e decide.Effects, err error) {
+func compileEffects(env *policy.Env, r *config.Rule, groups []string) (e decide.Effects, err error) {
 	e.Remove = r.HeadersRemove
 	for _, name := range r.Names() {
 		to, err := env.Template(r.Set[name], groups...)

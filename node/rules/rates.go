@@ -15,7 +15,7 @@ import (
 func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Table, error) {
 	t := &rates.Table{Counters: counters, Open: open}
 	for i := range f.Rates {
-		r, err := rate(f.Env(), &f.Rates[i])
+		r, err := compileRate(f.Env(), &f.Rates[i])
 		if err != nil {
 			return nil, fmt.Errorf("rate %s: %w", f.Rates[i].Name, err)
 		}
@@ -25,7 +25,7 @@ func Rates(f *config.File, counters rates.Counters, open *rates.Open) (*rates.Ta
 }
 
 // compileRate compiles one rate limit.
-func rate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
+func compileRate(env *policy.Env, r *value.Rate) (x rates.Rate, err error) {
 	groups := config.RateFacts(r)
 	x = rates.Rate{Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip"}
 	if x.If, err = env.Condition(r.If, groups...); err != nil {

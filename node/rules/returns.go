@@ -26,13 +26,13 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 		if r.SRSIf, err = f.Env().Condition(s.If, returnpath.OutGroups()...); err != nil {
 			return nil, err
 		}
-		secrets, err := lines(f, s.Secret)
+		secrets, err := readSecrets(f, s.Secret)
 		if err != nil {
 			return nil, f.Fault("srs.secret", err.Error())
 		}
 		r.SRS = &srs.Rewriter{
-			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: or(s.Length, 4),
-			MaxAge: or(inDays(s.MaxAge), 21), Separator: or(s.Separator, "=")[0],
+			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: orDefault(s.Length, 4),
+			MaxAge: orDefault(inDays(s.MaxAge), 21), Separator: orDefault(s.Separator, "=")[0],
 		}
 	}
 	if b := f.BATV; b != nil {
@@ -44,9 +44,9 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 				return nil, err
 			}
 		}
-		r.BATV = &batv.Tagger{Keys: map[int][]byte{}, Key: int(b.Key[0] - '0'), Days: or(inDays(b.MaxAge), 7), WithID: b.WithID}
+		r.BATV = &batv.Tagger{Keys: map[int][]byte{}, Key: int(b.Key[0] - '0'), Days: orDefault(inDays(b.MaxAge), 7), WithID: b.WithID}
 		for number, path := range b.Keys {
-			key, err := lines(f, path)
+			key, err := readSecrets(f, path)
 			if err != nil {
 				return nil, f.Fault("batv.keys."+number, err.Error())
 			}
@@ -57,7 +57,7 @@ func Returns(f *config.File) (*returnpath.Rules, error) {
 }
 
 // orDefault returns value, or otherwise if it is zero.
-func or[T comparable](value, otherwise T) T {
+func orDefault[T comparable](value, otherwise T) T {
 	if value == *new(T) {
 		return otherwise
 	}
@@ -68,7 +68,7 @@ func or[T comparable](value, otherwise T) T {
 func inDays(d config.Duration) int { return int(time.Duration(d) / (24 * time.Hour)) }
 
 // readSecrets reads one secret per line from a file that only its owner may access.
-func lines(f *config.File, path string) ([][]byte, error) {
+func readSecrets(f *config.File, path string) ([][]byte, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(f.Path()), path)
 	}

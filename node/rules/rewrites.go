@@ -33,7 +33,7 @@ func Rewrites(f *config.File) (rewrite.Rules, error) {
 
 // recipientRewriter returns a function that rewrites the addresses from alias expansion, or nil if no rule
 // applies to recipients. Its results may need SMTPUTF8, which the transport handles.
-func recipients(all rewrite.Rules) func(*policy.Facts, mail.Address) (mail.Address, []string, error) {
+func recipientRewriter(all rewrite.Rules) func(*policy.Facts, mail.Address) (mail.Address, []string, error) {
 	if !all.In(rewrite.EnvelopeTo) {
 		return nil
 	}

@@ -37,9 +37,9 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 		return nil, err
 	}
 	for i := range f.Routers {
-		r, err := router(f, &f.Routers[i], tables)
+		r, err := compileRouter(f, &f.Routers[i], tables)
 		if x := f.Routers[i].Redirect; err == nil && r.Redirect != nil && (x == nil || x.Rewrite == nil || *x.Rewrite) {
-			r.Redirect.Rewrite = recipients(rewrites)
+			r.Redirect.Rewrite = recipientRewriter(rewrites)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("router %s: %w", f.Routers[i].Name, err)
@@ -50,7 +50,7 @@ func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slo
 	if slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name == policy.FilterVar }) {
 		return route.New(o) // the configuration defines its own filter router
 	}
-	filter, err := router(f, &config.Router{Name: policy.FilterVar, Hosts: config.Hosts{{hop}}}, tables)
+	filter, err := compileRouter(f, &config.Router{Name: policy.FilterVar, Hosts: config.Hosts{{hop}}}, tables)
 	if err != nil {
 		return nil, fmt.Errorf("router %s: %w", policy.FilterVar, err)
 	}
@@ -65,7 +65,7 @@ type compiler struct {
 }
 
 // compileText compiles a string expression. It returns nil for "".
-func (c *compiler) text(expr string) *policy.Text {
+func (c *compiler) compileText(expr string) *policy.Text {
 	if expr == "" {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (c *compiler) text(expr string) *policy.Text {
 
 // compileHosts compiles the host names of r that contain expressions, and lists the transports that they may
 // select.
-func (c *compiler) hosts(f *config.File, r *config.Router) route.Texts {
+func (c *compiler) compileHosts(f *config.File, r *config.Router) route.Texts {
 	texts := route.Texts{Hosts: map[string]*policy.Template{}, Transports: map[string]route.Carrier{}}
 	for _, group := range append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback) {
 		for _, host := range group {
@@ -96,7 +96,7 @@ func (c *compiler) hosts(f *config.File, r *config.Router) route.Texts {
 }
 
 // compileRouter compiles one router.
-func router(f *config.File, r *config.Router, tables map[string]*Table) (route.Router, error) {
+func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (route.Router, error) {
 	c := compiler{env: f.Env()}
 	condition, err := c.env.Condition(r.If, config.RouterConditions()...)
 	c.err = errors.Join(c.err, err)
@@ -105,37 +105,37 @@ func router(f *config.File, r *config.Router, tables map[string]*Table) (route.R
 		Affix: route.Affix{
 			Prefixes: r.Prefix, Suffixes: r.Suffix, PrefixOptional: r.PrefixOptional, SuffixOptional: r.SuffixOptional,
 		},
-		Find:      find(f, r),
-		Say:       route.Say{Remove: r.HeadersRemove, Data: c.text(r.AddressData)},
+		Find:      hostFinding(f, r),
+		Say:       route.Say{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
 		Flow:      route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
 		Transport: r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), Trace: r.Trace,
 		Demand: tlspolicy.Demand{DANE: tlspolicy.Use(r.UsesDANE()), STS: r.UsesMTASTS()},
 	}
-	out.Find.Texts = c.hosts(f, r)
+	out.Find.Texts = c.compileHosts(f, r)
 	if r.ErrorsTo != nil {
-		out.Say.Errors = c.text(*r.ErrorsTo)
+		out.Say.Errors = c.compileText(*r.ErrorsTo)
 	}
 	if r.Journal != "" {
 		out.Say.Journal, err = c.env.Template(r.Journal, config.RouterFacts()...)
 		c.err = errors.Join(c.err, err)
 	}
 	for _, field := range r.HeadersAdd {
-		out.Say.Add = append(out.Say.Add, c.text(field))
+		out.Say.Add = append(out.Say.Add, c.compileText(field))
 	}
 	switch x := r.Redirect; {
 	case x != nil:
 		out.Redirect = &route.Redirect{
-			Files: x.Files, Lookups: named(x.Lookups, tables), Key: c.text(x.Key), Data: c.text(x.Data), Qualify: strings.ToLower(x.QualifyDomain),
+			Files: x.Files, Lookups: redirectLookups(x.Lookups, tables), Key: c.compileText(x.Key), Data: c.compileText(x.Data), Qualify: strings.ToLower(x.QualifyDomain),
 			Commands: x.PipeTransport, Paths: x.FileTransport,
 		}
 	case r.Copy != "":
-		out.Redirect = &route.Redirect{Data: c.text(r.Copy), Unseen: true}
+		out.Redirect = &route.Redirect{Data: c.compileText(r.Copy), Unseen: true}
 	}
 	return out, c.err
 }
 
 // hostFinding returns the settings with which r finds its next hops.
-func find(f *config.File, r *config.Router) route.Find {
+func hostFinding(f *config.File, r *config.Router) route.Find {
 	out := route.Find{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, way := range r.WaysOut {
 		one := r.WayOut(i)

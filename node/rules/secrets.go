@@ -22,7 +22,7 @@ var (
 
 // Secrets returns warnings about secrets in world-readable configuration files.
 func Secrets(f *config.File) []string {
-	s := secrets{f: f, open: map[string]fs.FileMode{}}
+	s := secretScanner{f: f, open: map[string]fs.FileMode{}}
 	for _, name := range f.Files() {
 		if info, err := os.Stat(name); err == nil && info.Mode().Perm()&0o004 != 0 {
 			s.open[name] = info.Mode().Perm()
@@ -33,35 +33,35 @@ func Secrets(f *config.File) []string {
 	}
 	for i, l := range f.Lookups {
 		if l.SQL != nil && hasPassword(l.SQL.DSN) {
-			s.found(fmt.Sprintf("lookups[%d].sql.dsn", i), "a password", " or move the password to a file named by dsn_file")
+			s.warn(fmt.Sprintf("lookups[%d].sql.dsn", i), "a password", " or move the password to a file named by dsn_file")
 		}
 	}
 	for i, t := range f.Transports {
 		path := fmt.Sprintf("transports[%d]", i)
 		if t.SMTP != nil {
-			s.logins(path+".smtp.auth", t.SMTP.Auth)
+			s.scanLogins(path+".smtp.auth", t.SMTP.Auth)
 		}
 		if t.HTTP != nil {
 			if hasPassword(t.HTTP.URL) {
-				s.found(path+".http.url", "a secret", "")
+				s.warn(path+".http.url", "a secret", "")
 			}
-			s.among(path+".http.headers", t.HTTP.Headers)
+			s.scanMap(path+".http.headers", t.HTTP.Headers)
 		}
 		if t.Pipe != nil {
-			s.among(path+".pipe.environment", t.Pipe.Environment)
+			s.scanMap(path+".pipe.environment", t.Pipe.Environment)
 		}
 	}
 	return s.out
 }
 
 // hasPassword reports whether a DSN or URL contains a literal password.
-func hasPassword(text string) bool { return !fromVariables(text) && withPassword.MatchString(text) }
+func hasPassword(text string) bool { return !usesEnvVariable(text) && withPassword.MatchString(text) }
 
 // usesEnvVariable reports whether text refers to an environment variable.
-func fromVariables(text string) bool { return strings.Contains(text, "${env.") }
+func usesEnvVariable(text string) bool { return strings.Contains(text, "${env.") }
 
 // secretScanner collects the warnings of Secrets.
-type secrets struct {
+type secretScanner struct {
 	f *config.File
 	// open maps the world-readable files to their modes.
 	open map[string]fs.FileMode
@@ -69,7 +69,7 @@ type secrets struct {
 }
 
 // warn adds a warning about the secret at path if its file is world-readable.
-func (s *secrets) found(path, what, beside string) {
+func (s *secretScanner) warn(path, what, beside string) {
 	mode, open := s.open[s.f.Holder(path)]
 	if !open {
 		return
@@ -78,24 +78,24 @@ func (s *secrets) found(path, what, beside string) {
 }
 
 // scanLogins warns about literal relay passwords.
-func (s *secrets) logins(path string, all keys.Logins) {
+func (s *secretScanner) scanLogins(path string, all keys.Logins) {
 	for i, l := range all {
 		if l.Password != "" && !strings.Contains(l.Password, "${") {
-			s.found(fmt.Sprintf("%s[%d].password", path, i), "a password", " or move the password to a file named by password_file")
+			s.warn(fmt.Sprintf("%s[%d].password", path, i), "a password", " or move the password to a file named by password_file")
 		}
 	}
 }
 
 // scanMap warns about literal values whose names suggest a secret.
-func (s *secrets) among(path string, values map[string]string) {
+func (s *secretScanner) scanMap(path string, values map[string]string) {
 	var names []string
 	for name, value := range values {
-		if value != "" && !fromVariables(value) && secretName.MatchString(name) {
+		if value != "" && !usesEnvVariable(value) && secretName.MatchString(name) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		s.found(path+"."+name, "a secret", "")
+		s.warn(path+"."+name, "a secret", "")
 	}
 }

@@ -26,7 +26,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 			return nil, fmt.Errorf("site rule %s: %w", s.Name, err)
 		}
 		all = append(all, site{c, limit.Rule{
-			Name: s.Name, Patterns: patterns(s.Replies), Connections: s.Connections, PerNode: s.PerNode,
+			Name: s.Name, Patterns: replyPatterns(s.Replies), Connections: s.Connections, PerNode: s.PerNode,
 			MessagesPerMinute: s.MessagesPerMinute, MessagesPerHour: s.MessagesPerHour, RecipientsPerMinute: s.RecipientsPerMinute,
 			MessagesPerConnection: s.MessagesPerConnection, RecipientsPerMessage: s.RecipientsPerMessage,
 		}, s.Per == "address"})
@@ -57,7 +57,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 }
 
 // replyPatterns compiles the reply patterns of a site rule, which must already be validated.
-func patterns(list []config.SiteReply) []limit.Pattern {
+func replyPatterns(list []config.SiteReply) []limit.Pattern {
 	var all []limit.Pattern
 	for _, r := range list {
 		all = append(all, limit.Pattern{

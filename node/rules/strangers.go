@@ -12,7 +12,7 @@ import (
 
 // internalRanges are the kinds of address that no internet mail host has. A recipient's DNS records must not
 // be able to direct mail there.
-var inside = []struct {
+var internalRanges = []struct {
 	what    string
 	samples []netip.Addr
 	// optional marks ranges that companies use for their own mail hosts. Any ignore_target_hosts setting is
@@ -27,42 +27,42 @@ var inside = []struct {
 }
 
 // domainCondition matches a condition that selects specific recipient domains, whose hosts the operator knows.
-var ofDomains = regexp.MustCompile(`\brcpt\.domain\s*(==|in\b)`)
+var domainCondition = regexp.MustCompile(`\brcpt\.domain\s*(==|in\b)`)
 
 var (
 	// tableLookup matches a table lookup in a host template. Its result is trusted.
-	byTable = regexp.MustCompile("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
+	tableLookup = regexp.MustCompile("lookups\\.(`[^`]*`|\\w+)\\.(find|get)\\([^()]*\\)")
 	// untrustedInput matches variables that come from the message or its client.
-	byStranger = regexp.MustCompile(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
+	untrustedInput = regexp.MustCompile(`\b(rcpt|sender|from|header|client\.name|client\.helo)\b`)
 )
 
 // hasUntrustedHosts reports whether outsiders can choose a router's hosts, through MX records or variables in
 // its host templates.
-func led(r *config.Router) bool {
+func hasUntrustedHosts(r *config.Router) bool {
 	return r.MX != nil || slices.ContainsFunc(slices.Concat(append(r.Hosts[:len(r.Hosts):len(r.Hosts)], r.Fallback)...), func(host string) bool {
-		return config.HasExpression(host) && byStranger.MatchString(byTable.ReplaceAllString(host, ""))
+		return config.HasExpression(host) && untrustedInput.MatchString(tableLookup.ReplaceAllString(host, ""))
 	})
 }
 
 // Exposed returns security warnings: routers that can be directed to internal addresses, and world-readable
 // secrets.
-func Exposed(f *config.File) []string { return append(ledInside(f), Secrets(f)...) }
+func Exposed(f *config.File) []string { return append(internalRouteWarnings(f), Secrets(f)...) }
 
 // internalRouteWarnings returns a warning for each router that untrusted DNS records can direct to internal
 // addresses.
-func ledInside(f *config.File) []string {
+func internalRouteWarnings(f *config.File) []string {
 	var out []string
 	for i := range f.Routers {
 		r := &f.Routers[i]
-		if !led(r) || ofDomains.MatchString(r.If) && !strings.Contains(r.If, "!") {
+		if !hasUntrustedHosts(r) || domainCondition.MatchString(r.If) && !strings.Contains(r.If, "!") {
 			continue
 		}
-		ignore := find(f, r).Ignore
+		ignore := hostFinding(f, r).Ignore
 		if ignore == nil {
 			ignore = func(netip.Addr) bool { return false }
 		}
 		var open []string
-		for _, in := range inside {
+		for _, in := range internalRanges {
 			taken := slices.ContainsFunc(in.samples, func(a netip.Addr) bool { return !ignore(a) })
 			if taken && !(in.chosen && len(r.IgnoreTargetHosts) > 0) {
 				open = append(open, in.what)

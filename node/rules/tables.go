@@ -34,13 +34,13 @@ type Table struct {
 
 // remoteTable adapts an SQL or LDAP lookup to policy.Table. forms lists the key variants that Find tries; nil
 // means only the key.
-type outside struct {
+type remoteTable struct {
 	*lookup.Table
 	forms []string
 }
 
 // Find implements policy.Table.
-func (o outside) Find(ctx context.Context, key string) (text string, found bool, err error) {
+func (o remoteTable) Find(ctx context.Context, key string) (text string, found bool, err error) {
 	if o.forms == nil {
 		return o.Get(ctx, key)
 	}
@@ -49,7 +49,7 @@ func (o outside) Find(ctx context.Context, key string) (text string, found bool,
 }
 
 // Get implements policy.Table.
-func (o outside) Get(ctx context.Context, key string) (text string, found bool, err error) {
+func (o remoteTable) Get(ctx context.Context, key string) (text string, found bool, err error) {
 	if key != "<>" {
 		key = mail.Fold(key)
 	}
@@ -58,28 +58,28 @@ func (o outside) Get(ctx context.Context, key string) (text string, found bool, 
 }
 
 // Waits implements policy.Table.
-func (outside) Waits() bool { return true }
+func (remoteTable) Waits() bool { return true }
 
 // localTable adapts a local table to policy.Table.
-type here struct{ table.Table }
+type localTable struct{ table.Table }
 
 // Find implements policy.Table.
-func (h here) Find(_ context.Context, key string) (string, bool, error) {
+func (h localTable) Find(_ context.Context, key string) (string, bool, error) {
 	a, found, err := h.Lookup(table.Question{Key: key, Whole: true, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
 // Get implements policy.Table.
-func (h here) Get(_ context.Context, key string) (string, bool, error) {
+func (h localTable) Get(_ context.Context, key string) (string, bool, error) {
 	a, found, err := h.Lookup(table.Question{Key: key, Mark: policy.Mark})
 	return a.Text, found, err
 }
 
 // redirectTable adapts a local table in virtual(5) or virtusertable format for redirects.
-type items struct{ table.Table }
+type redirectTable struct{ table.Table }
 
 // Find returns the value of the first key that has one. It also tries each address without its +detail.
-func (i items) Find(_ context.Context, keys ...string) (values []string, key string, err error) {
+func (i redirectTable) Find(_ context.Context, keys ...string) (values []string, key string, err error) {
 	for _, key := range keys {
 		tried := []string{key}
 		if at := strings.LastIndexByte(key, '@'); at > 0 {
@@ -93,7 +93,7 @@ func (i items) Find(_ context.Context, keys ...string) (values []string, key str
 				return nil, one, err
 			}
 			if found && a.Text != "" {
-				return []string{asItems(a.Text)}, one, nil
+				return []string{toAliasSyntax(a.Text)}, one, nil
 			}
 		}
 	}
@@ -102,7 +102,7 @@ func (i items) Find(_ context.Context, keys ...string) (values []string, key str
 
 // toAliasSyntax converts a virtusertable value to aliases(5) syntax. "%1@corp.example" keeps the local part,
 // and "error:5.1.1:550 text" rejects.
-func asItems(text string) string {
+func toAliasSyntax(text string) string {
 	if domain, ok := strings.CutPrefix(text, "%1@"); ok && !strings.ContainsAny(domain, "%, \t") {
 		return "@" + domain
 	}
@@ -118,7 +118,7 @@ func asItems(text string) string {
 
 // openLocalTable opens a table in a file, a directory or inline pairs. With single, each line of the file is
 // an entry.
-func openHere(l *lookups.Lookup, single bool) (table.Table, error) {
+func openLocalTable(l *lookups.Lookup, single bool) (table.Table, error) {
 	o := table.Options{Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single}
 	switch l.Form {
 	case "nets":
@@ -141,7 +141,7 @@ func openHere(l *lookups.Lookup, single bool) (table.Table, error) {
 
 // tableFaults converts a table error to config.Faults, located in the table's files or else at path in the
 // configuration.
-func inTable(f *config.File, path string, err error) error {
+func tableFaults(f *config.File, path string, err error) error {
 	var all config.Faults
 	for _, x := range table.FaultsOf(err) {
 		if x.File != "" {
@@ -158,7 +158,7 @@ func inTable(f *config.File, path string, err error) error {
 }
 
 // lineSkipper is a table that skips invalid lines.
-type skipping interface{ Skipped() table.Faults }
+type lineSkipper interface{ Skipped() table.Faults }
 
 // Dead returns warnings about invalid or unreachable table lines, and about empty tables.
 func Dead(f *config.File) []string {
@@ -167,7 +167,7 @@ func Dead(f *config.File) []string {
 		if err != nil {
 			return // reported elsewhere
 		}
-		if s, ok := t.(skipping); ok {
+		if s, ok := t.(lineSkipper); ok {
 			for _, x := range s.Skipped() {
 				out = append(out, x.Error()+"; the line is skipped")
 			}
@@ -185,27 +185,27 @@ func Dead(f *config.File) []string {
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; l.File != "" {
-			note(openHere(l, false))
+			note(openLocalTable(l, false))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Nets)) {
 		if file := f.Nets[name].File; file != "" {
-			note(openHere(&lookups.Lookup{File: file, Form: "nets"}, true))
+			note(openLocalTable(&lookups.Lookup{File: file, Form: "nets"}, true))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Lists)) {
 		if file := f.Lists[name].File; file != "" {
-			note(openHere(&lookups.Lookup{File: file}, true))
+			note(openLocalTable(&lookups.Lookup{File: file}, true))
 		}
 	}
 	return out
 }
 
 // pollInterval is how often Watch checks the table files.
-const lookEvery = 500 * time.Millisecond
+const pollInterval = 500 * time.Millisecond
 
 // namedTable is a table with the name used in logs and metrics.
-type watched struct {
+type namedTable struct {
 	name  string
 	table table.Table
 }
@@ -213,9 +213,9 @@ type watched struct {
 // Watch reloads changed table files until ctx ends. A file that fails validation is logged, and the old table
 // stays until it is fixed or a reload forces it.
 func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	seen := map[string]*lastSeen{}
+	seen := map[string]*tableStatus{}
 	for {
 		select {
 		case <-ctx.Done():
@@ -225,28 +225,28 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 		if list := d.watched.Load(); list != nil {
 			for _, w := range *list {
 				if seen[w.name] == nil {
-					seen[w.name] = &lastSeen{}
+					seen[w.name] = &tableStatus{}
 				}
-				d.look(ctx, w, seen[w.name], log)
+				d.pollTable(ctx, w, seen[w.name], log)
 			}
 		}
 	}
 }
 
 // tableStatus is the last reported status of a table.
-type lastSeen struct {
+type tableStatus struct {
 	// stale is set while its changed file is rejected.
 	stale   bool
 	skipped table.Faults
 }
 
 // pollTable reloads one table if its file has changed, and logs and records changes in its status.
-func (d *Directories) look(ctx context.Context, w watched, last *lastSeen, log *slog.Logger) {
+func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
 	name := metric.WithAttributes(attribute.String("table", w.name))
-	defer d.tellSkipped(ctx, w, last, log)
+	defer d.reportSkippedLines(ctx, w, last, log)
 	if !last.stale && !w.table.Fresh() {
-		d.changes.note(time.Now())
-		defer func() { d.changes.note(time.Now()) }() // loading takes time
+		d.changes.markChanged(time.Now())
+		defer func() { d.changes.markChanged(time.Now()) }() // loading takes time
 	}
 	if err := w.table.Look(); err != nil {
 		log.ErrorContext(ctx, "changed table file failed validation; using the previous version until the file is fixed or SIGHUP forces a reload", "table", w.name, "error", err)
@@ -263,8 +263,8 @@ func (d *Directories) look(ctx context.Context, w watched, last *lastSeen, log *
 
 // reportSkippedLines logs a table's invalid lines whenever they change. Invalid reject or exclusion entries
 // raise an alert, since mail that they should block gets through.
-func (d *Directories) tellSkipped(ctx context.Context, w watched, last *lastSeen, log *slog.Logger) {
-	s, ok := w.table.(skipping)
+func (d *Directories) reportSkippedLines(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
+	s, ok := w.table.(lineSkipper)
 	if !ok {
 		return
 	}

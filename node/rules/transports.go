@@ -31,7 +31,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 	var faults config.Faults
 	for i, t := range f.Transports {
 		if t.SMTP != nil {
-			how, err := leaving(f, t.SMTP)
+			how, err := smtpTransport(f, t.SMTP)
 			if err != nil {
 				return nil, fmt.Errorf("transport %s: %w", t.Name, err)
 			}
@@ -47,7 +47,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			list[t.Name] = site.Transport{SMTP: o}
 			continue
 		}
-		way, err := opener(f, fmt.Sprintf("transports[%d]", i), &t)
+		way, err := localTransport(f, fmt.Sprintf("transports[%d]", i), &t)
 		var found config.Faults
 		if err != nil && !errors.As(err, &found) {
 			return nil, err
@@ -62,18 +62,18 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 }
 
 // localTransport builds a transport that has no next hop. path is its position in the configuration.
-func opener(f *config.File, path string, t *config.Transport) (transport.Opener, error) {
+func localTransport(f *config.File, path string, t *config.Transport) (transport.Opener, error) {
 	switch {
 	case t.LMTP != nil:
 		return lmtp.New(lmtp.Options{Socket: t.LMTP.Socket, SMTP: Sessions(f)}), nil
 	case t.Maildir != nil:
-		return boxes(f, path+".maildir", t.Maildir)
+		return maildirTransport(f, path+".maildir", t.Maildir)
 	case t.Mbox != nil:
-		return spools(f, path+".mbox", t.Mbox)
+		return mboxTransport(f, path+".mbox", t.Mbox)
 	case t.Pipe != nil:
-		return command(f, path+".pipe", t.Pipe)
+		return pipeTransport(f, path+".pipe", t.Pipe)
 	case t.HTTP != nil:
-		return hook(f, path+".http", t.HTTP)
+		return webhookTransport(f, path+".http", t.HTTP)
 	}
 	return discard.Transport{}, nil
 }
@@ -84,7 +84,7 @@ func ActsForOthers(f *config.File, node owner.Owner) bool {
 		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
 			return true // the user depends on the recipient
 		}
-		if name := userOf(t); name != "" {
+		if name := transportUser(t); name != "" {
 			if who, err := owner.Lookup(name); err == nil && !who.Is(node) {
 				return true
 			}
@@ -95,7 +95,7 @@ func ActsForOthers(f *config.File, node owner.Owner) bool {
 
 // Foreign returns a fault for each transport whose user this process cannot act as. describe supplies the
 // text.
-func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
+func Foreign(f *config.File, describe func(owner.Owner) string) config.Faults {
 	var all config.Faults
 	for i, t := range f.Transports {
 		path := fmt.Sprintf("transports[%d].pipe.user", i)
@@ -107,12 +107,12 @@ func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
 		case t.Pipe == nil || t.Pipe.Account != "":
 			continue
 		}
-		who, err := owner.Lookup(cmp.Or(userOf(t), f.User))
+		who, err := owner.Lookup(cmp.Or(transportUser(t), f.User))
 		if err != nil || who.Permitted() == nil {
 			continue
 		}
 		var faults config.Faults
-		if errors.As(f.Fault(path, tell(who)), &faults) {
+		if errors.As(f.Fault(path, describe(who)), &faults) {
 			all = append(all, faults...)
 		}
 	}
@@ -120,7 +120,7 @@ func Foreign(f *config.File, tell func(owner.Owner) string) config.Faults {
 }
 
 // transportUser returns the user that a transport runs as, or "" for the node's.
-func userOf(t config.Transport) string {
+func transportUser(t config.Transport) string {
 	switch {
 	case t.Maildir != nil:
 		return t.Maildir.User
@@ -143,7 +143,7 @@ func RootsMailboxes(f *config.File) (names []string) {
 }
 
 // maildirTransport builds a Maildir transport.
-func boxes(f *config.File, path string, m *config.Maildir) (transport.Opener, error) {
+func maildirTransport(f *config.File, path string, m *config.Maildir) (transport.Opener, error) {
 	o := maildir.Options{
 		Hostname: f.Hostname,
 		Quota:    maildir.Quota{Bytes: int64(m.Quota), Messages: int64(m.QuotaMessages)},
@@ -161,7 +161,7 @@ func boxes(f *config.File, path string, m *config.Maildir) (transport.Opener, er
 }
 
 // mboxTransport builds an mbox transport.
-func spools(f *config.File, path string, m *config.Mbox) (transport.Opener, error) {
+func mboxTransport(f *config.File, path string, m *config.Mbox) (transport.Opener, error) {
 	o := mbox.Options{Spool: filepath.Join(f.Data, "spool")}
 	var err error
 	if m.Path != "" {
@@ -181,7 +181,7 @@ func spools(f *config.File, path string, m *config.Mbox) (transport.Opener, erro
 }
 
 // pipeTransport builds a transport that runs a command.
-func command(f *config.File, path string, p *config.Pipe) (transport.Opener, error) {
+func pipeTransport(f *config.File, path string, p *config.Pipe) (transport.Opener, error) {
 	o := pipe.Options{
 		Timeout: time.Duration(p.Timeout), Output: int(p.Output),
 		Temporary: p.Temporary, Processes: p.Processes, Environment: map[string]*policy.Template{},
@@ -198,14 +198,14 @@ func command(f *config.File, path string, p *config.Pipe) (transport.Opener, err
 			o.Command = a
 			continue
 		}
-		x, err := template(f, fmt.Sprintf("%s.command[%d]", path, i), a)
+		x, err := compileTemplate(f, fmt.Sprintf("%s.command[%d]", path, i), a)
 		if err != nil {
 			return nil, err
 		}
 		o.Arguments = append(o.Arguments, x)
 	}
 	for name, value := range p.Environment {
-		x, err := template(f, path+".environment."+name, value)
+		x, err := compileTemplate(f, path+".environment."+name, value)
 		if err != nil {
 			return nil, err
 		}
@@ -228,7 +228,7 @@ func command(f *config.File, path string, p *config.Pipe) (transport.Opener, err
 }
 
 // webhookTransport builds an HTTP transport.
-func hook(f *config.File, path string, h *config.HTTP) (transport.Opener, error) {
+func webhookTransport(f *config.File, path string, h *config.HTTP) (transport.Opener, error) {
 	o := webhook.Options{Timeout: time.Duration(h.Timeout), Headers: map[string]*policy.Template{}}
 	_, rest, _ := strings.Cut(h.URL, "://")
 	o.Host, _, _ = strings.Cut(rest, "/")
@@ -236,11 +236,11 @@ func hook(f *config.File, path string, h *config.HTTP) (transport.Opener, error)
 		o.Host = ""
 	}
 	var err error
-	if o.URL, err = template(f, path+".url", h.URL); err != nil {
+	if o.URL, err = compileTemplate(f, path+".url", h.URL); err != nil {
 		return nil, err
 	}
 	for name, value := range h.Headers {
-		x, err := template(f, path+".headers."+name, value)
+		x, err := compileTemplate(f, path+".headers."+name, value)
 		if err != nil {
 			return nil, err
 		}
@@ -257,7 +257,7 @@ func hook(f *config.File, path string, h *config.HTTP) (transport.Opener, error)
 }
 
 // compileTemplate compiles text with ${expressions}. An error is located at path.
-func template(f *config.File, path, text string) (*policy.Template, error) {
+func compileTemplate(f *config.File, path, text string) (*policy.Template, error) {
 	x, err := f.Env().Template(text, config.RouterFacts()...)
 	if err != nil {
 		return x, f.Fault(path, err.Error())

@@ -12,17 +12,17 @@ import (
 )
 
 // directHashLookup matches an expression that returns a table's value for the login unchanged.
-var stored = regexp.MustCompile("^\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\(\\s*login\\s*\\)\\s*$")
+var directHashLookup = regexp.MustCompile("^\\s*lookups\\.(`[^`]+`|\\w+)\\.(?:get|find)\\(\\s*login\\s*\\)\\s*$")
 
 // maxHashWarnings limits the individual warnings per table.
-const mostUnfit = 20
+const maxHashWarnings = 20
 
 // Unfit returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
 // reported.
 func Unfit(f *config.File) []string {
 	var out []string
 	for _, row := range f.Logins {
-		m := stored.FindStringSubmatch(row.Password)
+		m := directHashLookup.FindStringSubmatch(row.Password)
 		if m == nil {
 			continue
 		}
@@ -31,9 +31,9 @@ func Unfit(f *config.File) []string {
 			if l.Name != strings.Trim(m[1], "`") || l.File == "" {
 				continue
 			}
-			t, err := openHere(l, false)
+			t, err := openLocalTable(l, false)
 			if file, ok := t.(*table.File); ok && err == nil {
-				out = append(out, unfit(file, row)...)
+				out = append(out, unusableHashes(file, row)...)
 			}
 		}
 	}
@@ -41,7 +41,7 @@ func Unfit(f *config.File) []string {
 }
 
 // unusableHashes returns the warnings of Unfit for one table.
-func unfit(file *table.File, row config.Login) (out []string) {
+func unusableHashes(file *table.File, row config.Login) (out []string) {
 	more := 0
 	file.Texts(func(line int, text string) bool {
 		what := ""
@@ -53,7 +53,7 @@ func unfit(file *table.File, row config.Login) (out []string) {
 		default:
 			return true
 		}
-		if len(out) == mostUnfit {
+		if len(out) == maxHashWarnings {
 			more++
 			return true
 		}

@@ -9,7 +9,7 @@ import (
 // LookAtVars returns a function that reports whether outbound expressions for a transport read rule variables.
 // If so, recipients with different variables need separate transactions.
 func LookAtVars(f *config.File) func(transport string) bool {
-	looks := func(v any) bool { return mentions(reflect.ValueOf(v), "vars") }
+	looks := func(v any) bool { return containsText(reflect.ValueOf(v), "vars") }
 	if looks(f.DKIM) || looks(f.ARC) || looks(f.Rewrites) {
 		return func(string) bool { return true }
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // encodeValue encodes v as gzipped JSON for a shared key-value entry.
-func pack(v any) (string, error) {
+func encodeValue(v any) (string, error) {
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)
 	if err := json.NewEncoder(z).Encode(v); err != nil {
@@ -30,32 +30,32 @@ func pack(v any) (string, error) {
 }
 
 // maxDecodedBytes limits the decompressed size of a value.
-const largest = 1 << 20
+const maxDecodedBytes = 1 << 20
 
 // decodeValue reverses encodeValue.
-func unpack(value string, v any) error {
+func decodeValue(value string, v any) error {
 	z, err := gzip.NewReader(strings.NewReader(value))
 	if err != nil {
 		return err
 	}
-	return json.NewDecoder(io.LimitReader(z, largest)).Decode(v)
+	return json.NewDecoder(io.LimitReader(z, maxDecodedBytes)).Decode(v)
 }
 
 // stsCache stores MTA-STS policies in shared key-value entries named "mta-sts/DOMAIN".
-type policies struct{ queue *queue.Queue }
+type stsCache struct{ queue *queue.Queue }
 
 // Load implements mtasts.Cache.
-func (p policies) Load(_ context.Context, domain string) (r mtasts.Remembered, ok bool) {
+func (p stsCache) Load(_ context.Context, domain string) (r mtasts.Remembered, ok bool) {
 	note, ok := p.queue.Noted("mta-sts/" + domain)
-	if !ok || unpack(note.Value, &r) != nil {
+	if !ok || decodeValue(note.Value, &r) != nil {
 		return mtasts.Remembered{}, false
 	}
 	return r, true
 }
 
 // Store implements mtasts.Cache. It ignores errors, since this node has its own cache.
-func (p policies) Store(ctx context.Context, domain string, r mtasts.Remembered) {
-	if value, err := pack(r); err == nil {
+func (p stsCache) Store(ctx context.Context, domain string, r mtasts.Remembered) {
+	if value, err := encodeValue(r); err == nil {
 		_ = p.queue.Note(ctx, "mta-sts/"+domain, value, r.Until)
 	}
 }
@@ -64,7 +64,7 @@ const (
 	// keepCounts is how long counts and the reporter's name are retained after their day.
 	keepCounts = 48 * time.Hour
 	// maxEntriesPerDay limits the ledger, since the shared store is meant for few, small entries.
-	mostCounted = 2000
+	maxEntriesPerDay = 2000
 )
 
 // ledger stores TLS report counts in shared entries named "tls-rpt/DAY/DOMAIN/NODE.BOOT", and a day's reporter
@@ -81,15 +81,15 @@ func newLedger(q *queue.Queue) ledger {
 }
 
 // dayPrefix returns the key prefix of a day's counts.
-func prefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/", day) }
+func dayPrefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/", day) }
 
 // Publish implements tlsrpt.Ledger.
 func (l ledger) Publish(ctx context.Context, day tlsrpt.Day, domain string, counts tlsrpt.Counts) {
-	key := prefix(day) + domain + "/" + l.self
-	if _, known := l.queue.Noted(key); !known && len(l.queue.Notes(prefix(day))) >= mostCounted {
+	key := dayPrefix(day) + domain + "/" + l.self
+	if _, known := l.queue.Noted(key); !known && len(l.queue.Notes(dayPrefix(day))) >= maxEntriesPerDay {
 		return
 	}
-	if value, err := pack(counts); err == nil {
+	if value, err := encodeValue(counts); err == nil {
 		_ = l.queue.Note(ctx, key, value, day.End().Add(keepCounts))
 	}
 }
@@ -107,10 +107,10 @@ func (l ledger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]
 		return nil, true
 	}
 	counts = map[string]tlsrpt.Counts{}
-	for _, note := range l.queue.Notes(prefix(day)) {
-		domain, node, _ := strings.Cut(strings.TrimPrefix(note.Key, prefix(day)), "/")
+	for _, note := range l.queue.Notes(dayPrefix(day)) {
+		domain, node, _ := strings.Cut(strings.TrimPrefix(note.Key, dayPrefix(day)), "/")
 		var one tlsrpt.Counts
-		if (!alone || node == l.self) && unpack(note.Value, &one) == nil {
+		if (!alone || node == l.self) && decodeValue(note.Value, &one) == nil {
 			counts[domain] = counts[domain].Add(one)
 		}
 	}

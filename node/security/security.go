@@ -40,7 +40,7 @@ func New(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*Security, error
 		metric.WithDescription("Outbound sessions with MX hosts. The result is ok or a TLS failure type from RFC 8460; by policy, result")); err != nil {
 		return nil, err
 	}
-	s.sts = mtasts.New(mtasts.Options{TXT: s.texts, Dial: s.dial, Shared: policies{q}, Log: log})
+	s.sts = mtasts.New(mtasts.Options{TXT: s.lookupTXT, Dial: s.dial, Shared: stsCache{q}, Log: log})
 	return s, nil
 }
 
@@ -58,17 +58,17 @@ func (s *Security) Set(f *config.File, resolver *dns.Resolver) {
 	}
 	s.reports.Set(tlsrpt.Options{
 		From: from.String(), Contact: contact, Submitter: strings.ToLower(f.Hostname), Node: f.Node,
-		TXT: s.texts, Submit: s.submit, Dial: s.dial, Ledger: newLedger(s.queue), Log: s.log,
+		TXT: s.lookupTXT, Submit: s.submitReport, Dial: s.dial, Ledger: newLedger(s.queue), Log: s.log,
 	})
 }
 
 // Checker returns a TLS policy checker that uses resolver and the shared MTA-STS cache.
 func (s *Security) Checker(resolver *dns.Resolver) *tlspolicy.Checker {
-	return &tlspolicy.Checker{Resolver: resolver, STS: s.sts, Count: s.count}
+	return &tlspolicy.Checker{Resolver: resolver, STS: s.sts, Count: s.countSession}
 }
 
 // countSession records an outbound session in the metrics and TLS reports.
-func (s *Security) count(x tlsrpt.Session) {
+func (s *Security) countSession(x tlsrpt.Session) {
 	result := "ok"
 	if x.Failed != nil {
 		result = string(x.Failed.Result)
@@ -90,7 +90,7 @@ func (s *Security) Run(ctx context.Context) error {
 }
 
 // lookupTXT returns the TXT records of name. A missing name or record is not an error.
-func (s *Security) texts(ctx context.Context, name string) ([]string, error) {
+func (s *Security) lookupTXT(ctx context.Context, name string) ([]string, error) {
 	texts, _, err := s.resolver.Load().LookupTXT(ctx, name)
 	if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
 		return nil, nil
@@ -104,7 +104,7 @@ func (s *Security) dial(ctx context.Context, network, address string) (net.Conn,
 }
 
 // submitReport queues a TLS report for delivery.
-func (s *Security) submit(ctx context.Context, from, to string, content []byte) error {
+func (s *Security) submitReport(ctx context.Context, from, to string, content []byte) error {
 	sender, err := mail.ParseAddress(from)
 	if err != nil {
 		return err

@@ -55,7 +55,7 @@ func open(t *testing.T) *queue.Queue {
 
 func TestPoliciesAreNotes(t *testing.T) {
 	q := open(t)
-	p := policies{q}
+	p := stsCache{q}
 	if _, ok := p.Load(t.Context(), "example.com"); ok {
 		t.Error("a policy from nowhere")
 	}
@@ -107,7 +107,7 @@ func TestReportsGoThroughTheQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.submit(t.Context(), "reports@relay.example", "tls@example.com", []byte("Subject: x\r\n\r\ny\r\n")); err != nil {
+	if err := s.submitReport(t.Context(), "reports@relay.example", "tls@example.com", []byte("Subject: x\r\n\r\ny\r\n")); err != nil {
 		t.Fatal(err)
 	}
 	var found *event.Accepted
@@ -122,7 +122,7 @@ func TestReportsGoThroughTheQueue(t *testing.T) {
 		t.Errorf("%v %+v", err, found)
 	}
 	for _, bad := range [][2]string{{"nobody", "a b@"}, {"a@b.example", "a b@@"}} {
-		if err := s.submit(t.Context(), bad[0], bad[1], nil); err == nil {
+		if err := s.submitReport(t.Context(), bad[0], bad[1], nil); err == nil {
 			t.Errorf("%q is taken", bad)
 		}
 	}

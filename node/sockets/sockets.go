@@ -25,14 +25,14 @@ func Opener(f *config.File) func(address string) (net.Listener, error) {
 	}
 	return func(address string) (net.Listener, error) {
 		if name, ok := strings.CutPrefix(address, config.BySystemd); ok {
-			return inherited(name)
+			return systemdListener(name)
 		}
 		if address == Inside {
 			ctx, close := context.WithCancel(context.Background())
-			return inside{ctx, close}, nil
+			return inProcessListener{ctx, close}, nil
 		}
 		if strings.HasPrefix(address, "/") {
-			return local(address, modes[address])
+			return listenUnix(address, modes[address])
 		}
 		return net.Listen("tcp", address)
 	}
@@ -42,28 +42,28 @@ func Opener(f *config.File) func(address string) (net.Listener, error) {
 const Inside = "inside:"
 
 // inProcessListener is a placeholder listener whose Accept blocks until it is closed.
-type inside struct {
+type inProcessListener struct {
 	open  context.Context
 	close func()
 }
 
 // Accept implements net.Listener.
-func (l inside) Accept() (net.Conn, error) {
+func (l inProcessListener) Accept() (net.Conn, error) {
 	<-l.open.Done()
 	return nil, net.ErrClosed
 }
 
 // Close implements net.Listener.
-func (l inside) Close() error {
+func (l inProcessListener) Close() error {
 	l.close()
 	return nil
 }
 
 // Addr implements net.Listener.
-func (inside) Addr() net.Addr { return &net.UnixAddr{Name: Inside, Net: "unix"} }
+func (inProcessListener) Addr() net.Addr { return &net.UnixAddr{Name: Inside, Net: "unix"} }
 
 // listenUnix creates a Unix socket, replacing a stale one.
-func local(path string, mode fs.FileMode) (net.Listener, error) {
+func listenUnix(path string, mode fs.FileMode) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("create socket directory: %w", err)
 	}
@@ -84,7 +84,7 @@ func local(path string, mode fs.FileMode) (net.Listener, error) {
 const firstFD = 3
 
 // systemdListener returns the socket that systemd passed with FileDescriptorName=name.
-func inherited(name string) (net.Listener, error) {
+func systemdListener(name string) (net.Listener, error) {
 	count, err := strconv.Atoi(os.Getenv("LISTEN_FDS"))
 	if err != nil || os.Getenv("LISTEN_PID") != strconv.Itoa(os.Getpid()) {
 		return nil, fmt.Errorf("systemd passed no sockets to this process; start a socket unit with FileDescriptorName=%s before the service", name)

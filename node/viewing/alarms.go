@@ -17,13 +17,13 @@ const callAlarms = "alarms"
 
 // newAlertWatcher returns the node's alert watcher, and makes the alerts of all nodes available in the admin
 // API.
-func alarms(o Options) *alert.Watcher {
-	c, away := o.Cluster, missing{}
+func newAlertWatcher(o Options) *alert.Watcher {
+	c, away := o.Cluster, downSince{}
 	w := alert.New(alert.Options{
 		Node: c.Name(), Gather: o.Gather, Log: o.Log,
 		Also: func() []api.Alarm { return away.alarms(c.Nodes(), time.Now()) },
 		Others: func(ctx context.Context) (all []api.Alarm) {
-			for _, theirs := range others[struct{}, []api.Alarm](ctx, c, callAlarms, struct{}{}) {
+			for _, theirs := range callOthers[struct{}, []api.Alarm](ctx, c, callAlarms, struct{}{}) {
 				all = append(all, theirs...)
 			}
 			return all
@@ -36,13 +36,13 @@ func alarms(o Options) *alert.Watcher {
 
 // restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
 // probably restarting or starting.
-const planned = 5 * time.Minute
+const restartGrace = 5 * time.Minute
 
 // downSince records when each member went down. Only the alert watcher uses it.
-type missing map[string]time.Time
+type downSince map[string]time.Time
 
 // alarms returns an alert for each unresponsive member, with the consequences for quorum.
-func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Alarm) {
+func (m downSince) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Alarm) {
 	var dead, alive []string
 	expected, leaving := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes {
@@ -55,7 +55,7 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 		if _, known := m[n.Name]; !known {
 			m[n.Name] = now
 		}
-		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(m[n.Name]) < planned
+		expected[n.Name] = (n.Draining || n.Boot == 0) && now.Sub(m[n.Name]) < restartGrace
 		leaving[n.Name] = n.Leaving
 	}
 	need := (len(dead)+len(alive))/2 + 1
@@ -67,11 +67,11 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 		case expected[name]:
 			continue
 		case leaving[name]:
-			a.Do = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s, and it is being removed. Run quorumta cluster status to see its remaining replicas.", joinNames(alive))
 		case spare == 0:
-			a.Do = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s. If one more node fails, the cluster loses quorum and stops accepting mail. Restart the node.", joinNames(alive))
 		default:
-			a.Do = fmt.Sprintf("Its work has moved to %s. Restart the node.", and(alive))
+			a.Do = fmt.Sprintf("Its work has moved to %s. Restart the node.", joinNames(alive))
 		}
 		all = append(all, a)
 	}
@@ -79,7 +79,7 @@ func (m missing) alarms(nodes []cluster.NodeStatus, now time.Time) (all []api.Al
 }
 
 // joinNames joins names as "a, b and c".
-func and(names []string) string {
+func joinNames(names []string) string {
 	if len(names) < 2 {
 		return strings.Join(names, "")
 	}

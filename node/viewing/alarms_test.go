@@ -23,14 +23,14 @@ func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 		want  int
 	}{
 		{"it crashed", append(slices.Clone(well), node("n3", false, false)), 0, 1},
-		{"it was stopped", append(slices.Clone(well), node("n3", false, true)), planned - 1, 0},
-		{"it was stopped, and stays away", append(slices.Clone(well), node("n3", false, true)), planned, 1},
+		{"it was stopped", append(slices.Clone(well), node("n3", false, true)), restartGrace - 1, 0},
+		{"it was stopped, and stays away", append(slices.Clone(well), node("n3", false, true)), restartGrace, 1},
 		{"it was never started", append(slices.Clone(well), cluster.NodeStatus{Name: "n3"}), 0, 0},
-		{"it has joined, and is not started yet", append(slices.Clone(well), cluster.NodeStatus{Name: "n3", Version: "v1"}), planned - 1, 0},
-		{"it has joined, and stays away", append(slices.Clone(well), cluster.NodeStatus{Name: "n3", Version: "v1"}), planned, 1},
+		{"it has joined, and is not started yet", append(slices.Clone(well), cluster.NodeStatus{Name: "n3", Version: "v1"}), restartGrace - 1, 0},
+		{"it has joined, and stays away", append(slices.Clone(well), cluster.NodeStatus{Name: "n3", Version: "v1"}), restartGrace, 1},
 		{"two were stopped, and mail waits", []cluster.NodeStatus{well[0], node("n2", false, true), node("n3", false, true)}, 0, 2},
 	} {
-		m := missing{}
+		m := downSince{}
 		m.alarms(c.nodes, now)
 		if all := m.alarms(c.nodes, now.Add(c.after)); len(all) != c.want {
 			t.Errorf("%s: %d alarms, want %d", c.name, len(all), c.want)
@@ -44,7 +44,7 @@ func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 // A dead node that is being removed must not be started.
 func TestNobodyIsToldToStartWhatIsRemoved(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
-	if all := (missing{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
+	if all := (downSince{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
 		t.Errorf("%+v", all)
 	}
 }

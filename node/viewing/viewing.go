@@ -78,14 +78,14 @@ func (r *Rooms) Run(ctx context.Context) error {
 
 // New creates the components and registers their RPCs. The cluster must not be running yet.
 func New(o Options) (*Rooms, error) {
-	o.Cluster.Handle(callSites, call.HandlerOf(here(o)))
+	o.Cluster.Handle(callSites, call.HandlerOf(localSitesHandler(o)))
 	o.Cluster.Handle(callApps, call.HandlerOf(func(context.Context, struct{}) ([]api.Application, error) { return o.Applications(), nil }))
-	r := &Rooms{alarms: alarms(o)}
+	r := &Rooms{alarms: newAlertWatcher(o)}
 	if o.File.View.Listen == "" {
 		return r, nil
 	}
 	var err error
-	r.view, err = open(o)
+	r.view, err = newWebServer(o)
 	return r, err
 }
 
@@ -99,35 +99,35 @@ const (
 )
 
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
-func open(o Options) (*webui.Server, error) {
+func newWebServer(o Options) (*webui.Server, error) {
 	f := &o.File.View
 	keys := access.NewKeys(func(ctx context.Context, ours []access.Key) []access.Key {
-		ours = owned(ours, o.Cluster.Name())
+		ours = withOwner(ours, o.Cluster.Name())
 		all := ours // keep the keys of unresponsive members
-		for node, theirs := range others[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, ours) {
-			all = append(all, owned(theirs, node)...)
+		for node, theirs := range callOthers[[]access.Key, []access.Key](ctx, o.Cluster, callKeys, ours) {
+			all = append(all, withOwner(theirs, node)...)
 		}
-		return ofMembers(all, o.Cluster.Nodes())
+		return dropRemovedMembers(all, o.Cluster.Nodes())
 	})
 	o.Cluster.Handle(callKeys, call.HandlerOf(func(_ context.Context, theirs []access.Key) ([]access.Key, error) {
-		return keys.Hear(ofMembers(theirs, o.Cluster.Nodes())), nil
+		return keys.Hear(dropRemovedMembers(theirs, o.Cluster.Nodes())), nil
 	}))
 	o.Cluster.Handle(callWhere, call.HandlerOf(func(context.Context, struct{}) (string, error) { return URL(o.File), nil }))
-	door, err := newDoor(o, keys)
+	door, err := newAuthenticator(o, keys)
 	if err != nil {
 		return nil, err
 	}
-	shown, err := secured(o)
+	shown, err := webTLSConfig(o)
 	if err != nil {
 		return nil, err
 	}
 	o.Admin.Views(func(name, role string) string { return URL(o.File) + door.Link(name, role) })
-	here := here(o)
-	elsewhere := &addresses{cluster: o.Cluster}
+	here := localSitesHandler(o)
+	elsewhere := &peerURLs{cluster: o.Cluster}
 	server, err := webui.New(webui.Options{
-		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.now, Forecast: o.Admin.Forecast,
+		Node: o.File.Node, Listen: f.Listen, TLS: shown, Door: door, Keys: keys, Guard: o.Ports, Log: o.Log, Elsewhere: elsewhere.current, Forecast: o.Admin.Forecast,
 		Sites: func(ctx context.Context, name string) map[string]*api.Sites {
-			all := others[string, *api.Sites](ctx, o.Cluster, callSites, name)
+			all := callOthers[string, *api.Sites](ctx, o.Cluster, callSites, name)
 			for _, n := range o.Cluster.Nodes() {
 				if _, answered := all[n.Name]; !answered {
 					all[n.Name] = nil
@@ -136,7 +136,7 @@ func open(o Options) (*webui.Server, error) {
 			all[o.Cluster.Name()], _ = here(ctx, name)
 			return all
 		},
-		Apps: func(ctx context.Context) []api.Application { return applications(ctx, o) },
+		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		Unsuppress: func(ctx context.Context, application, address, by string) error {
 			err := o.Unsuppress(ctx, application, address, by)
 			if err == nil {
@@ -156,7 +156,7 @@ func open(o Options) (*webui.Server, error) {
 }
 
 // withOwner returns a copy of keys in which those without a node belong to node.
-func owned(keys []access.Key, node string) []access.Key {
+func withOwner(keys []access.Key, node string) []access.Key {
 	keys = slices.Clone(keys)
 	for i := range keys {
 		keys[i].Node = cmp.Or(keys[i].Node, node)
@@ -165,7 +165,7 @@ func owned(keys []access.Key, node string) []access.Key {
 }
 
 // dropRemovedMembers removes the keys of nodes that have left the cluster.
-func ofMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.Key {
+func dropRemovedMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.Key {
 	return slices.DeleteFunc(keys, func(k access.Key) bool {
 		return !slices.ContainsFunc(nodes, func(n cluster.NodeStatus) bool { return n.Name == k.Node })
 	})
@@ -173,8 +173,8 @@ func ofMembers(keys []access.Key, nodes []cluster.NodeStatus) []access.Key {
 
 // clusterApplications merges the applications of all nodes, since not every node has the API port and key
 // file. It returns nil if none has.
-func applications(ctx context.Context, o Options) (all []api.Application) {
-	theirs := others[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
+func clusterApplications(ctx context.Context, o Options) (all []api.Application) {
+	theirs := callOthers[struct{}, []api.Application](ctx, o.Cluster, callApps, struct{}{})
 	theirs[o.Cluster.Name()] = o.Applications()
 	for _, node := range slices.Sorted(maps.Keys(theirs)) {
 		if theirs[node] != nil && all == nil {
@@ -191,7 +191,7 @@ func applications(ctx context.Context, o Options) (all []api.Application) {
 }
 
 // localSitesHandler returns a function that queries this node's destinations.
-func here(o Options) func(context.Context, string) (*api.Sites, error) {
+func localSitesHandler(o Options) func(context.Context, string) (*api.Sites, error) {
 	return func(ctx context.Context, name string) (*api.Sites, error) {
 		return o.Admin.As("the view", cluster.Look).Sites(ctx, name)
 	}
@@ -215,7 +215,7 @@ func URL(f *config.File) string {
 
 // webTLSConfig returns the web UI's TLS configuration, or nil if TLS is off. Client certificates are optional
 // but must come from the cluster CA.
-func secured(o Options) (*tls.Config, error) {
+func webTLSConfig(o Options) (*tls.Config, error) {
 	switch {
 	case o.File.View.TLS == "off":
 		return nil, nil
@@ -243,12 +243,12 @@ func secured(o Options) (*tls.Config, error) {
 
 // newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
 // provider.
-func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
+func newAuthenticator(o Options, keys *access.Keys) (*access.Door, error) {
 	f := &o.File.View
 	door := access.Options{
 		Roles: access.Roles(f.Roles), Keys: keys, Secure: strings.HasPrefix(URL(o.File), "https:"), Log: o.Log, Guesses: o.Guesses, Bars: o.Bars,
 		RoleOf:   func(cert *x509.Certificate) string { return string(o.Cluster.RoleOf(cert)) },
-		Entitled: func(name string, since time.Time) bool { return entitled(o.Cluster.Map(), name, since) },
+		Entitled: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
 	}
 	var err error
 	if f.Passwords != "" {
@@ -264,7 +264,7 @@ func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 		door.Proven = func(ctx context.Context, name, proof string) bool { return o.Logins.Proven(ctx, f.Logins, name, proof) }
 	}
 	if f.OpenID != nil {
-		if door.OpenID, err = openID(f); err != nil {
+		if door.OpenID, err = newOpenIDProvider(f); err != nil {
 			return nil, o.File.Fault("web.openid", err.Error())
 		}
 	}
@@ -272,7 +272,7 @@ func newDoor(o Options, keys *access.Keys) (*access.Door, error) {
 }
 
 // newOpenIDProvider returns the configured OpenID provider.
-func openID(f *config.View) (*access.OpenID, error) {
+func newOpenIDProvider(f *config.View) (*access.OpenID, error) {
 	p := &access.OpenID{Issuer: f.OpenID.Issuer, ClientID: f.OpenID.ClientID, URL: f.URL, NameClaim: f.OpenID.Name, GroupClaim: f.OpenID.Groups}
 	if f.OpenID.SecretFile != "" {
 		text, err := textfile.Read(f.OpenID.SecretFile)
@@ -294,7 +294,7 @@ func openID(f *config.View) (*access.OpenID, error) {
 }
 
 // peerURLs caches the web UI URLs of the other nodes.
-type addresses struct {
+type peerURLs struct {
 	cluster *cluster.Node
 
 	mu    sync.Mutex // guards all below
@@ -304,7 +304,7 @@ type addresses struct {
 
 // current returns the cached URLs. It refreshes them in the background at most every 30 s, so pages never
 // wait.
-func (a *addresses) now() map[string]string {
+func (a *peerURLs) current() map[string]string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if time.Since(a.asked) > 30*time.Second {
@@ -312,7 +312,7 @@ func (a *addresses) now() map[string]string {
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 			defer cancel()
-			found := others[struct{}, string](ctx, a.cluster, callWhere, struct{}{})
+			found := callOthers[struct{}, string](ctx, a.cluster, callWhere, struct{}{})
 			a.mu.Lock()
 			defer a.mu.Unlock()
 			next := map[string]string{}
@@ -329,7 +329,7 @@ func (a *addresses) now() map[string]string {
 }
 
 // callOthers calls all other live members concurrently and returns the successful responses by name.
-func others[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) map[string]A {
+func callOthers[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) map[string]A {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	answers := map[string]A{}
@@ -353,7 +353,7 @@ func others[Q, A any](ctx context.Context, c *cluster.Node, name string, q Q) ma
 
 // hasAccessSince reports whether the administrator by, as the admin port names callers, has had access
 // continuously since the given time. Callers on the local socket need no grant.
-func entitled(m control.Map, by string, since time.Time) bool {
+func hasAccessSince(m control.Map, by string, since time.Time) bool {
 	kind, name, named := strings.Cut(by, " ")
 	if _, member := m.Member(name); !named || member || kind != "certificate" && kind != "token" {
 		return true

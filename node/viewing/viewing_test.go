@@ -21,7 +21,7 @@ func TestSessionsGoByTLS(t *testing.T) {
 		{config.View{Listen: "127.0.0.1:8025", TLS: "off", URL: "https://mail.example"}, true},
 	} {
 		keys := access.NewKeys(func(context.Context, []access.Key) []access.Key { return nil })
-		door, err := newDoor(Options{File: &config.File{Hostname: "n1.example", View: x.View}, Log: slog.New(slog.DiscardHandler)}, keys)
+		door, err := newAuthenticator(Options{File: &config.File{Hostname: "n1.example", View: x.View}, Log: slog.New(slog.DiscardHandler)}, keys)
 		if err != nil {
 			t.Fatal(err)
 		}

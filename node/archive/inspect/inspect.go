@@ -57,7 +57,7 @@ func Open(path string) (*Backup, error) {
 	}
 	made := func() time.Time { return b.Head.Made }
 	b.asker = query.New(query.Options{
-		Members: alone{}, Leaders: leader{b}, Replicas: replicas{b}, Now: made, Filter: rules.Filter(func() *policy.Env { return env }, made),
+		Members: noMembers{}, Leaders: localLeader{b}, Replicas: replicas{b}, Now: made, Filter: rules.Filter(func() *policy.Env { return env }, made),
 		Spawn: func(f func(context.Context)) bool { go f(context.Background()); return true },
 	})
 	return b, nil
@@ -90,7 +90,7 @@ func (b *Backup) Count(ctx context.Context, q api.CountRequest) (*api.Totals, er
 
 // Show returns a message and its history, or queue.ErrNotFound.
 func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error) {
-	m, history, err := b.message(ctx, q.ID)
+	m, history, err := b.findMessage(ctx, q.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -107,8 +107,8 @@ func (b *Backup) Show(ctx context.Context, q api.ShowRequest) (*api.Show, error)
 }
 
 // findMessage returns a message and its history. The message is nil if it was already completed.
-func (b *Backup) message(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	if !slices.Contains(leader{b}.Shards(), id.Shard()) {
+func (b *Backup) findMessage(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	if !slices.Contains(localLeader{b}.Shards(), id.Shard()) {
 		return nil, nil, fmt.Errorf("%w: %s", queue.ErrNotFound, id)
 	}
 	m, history, err := b.asker.Show(ctx, id)
@@ -120,7 +120,7 @@ func (b *Backup) message(ctx context.Context, id mail.MessageID) (*state.Message
 
 // Text writes the content of a queued message, with its header edits applied.
 func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) error {
-	m, _, err := b.message(ctx, id)
+	m, _, err := b.findMessage(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -145,19 +145,19 @@ func (b *Backup) Text(ctx context.Context, id mail.MessageID, to io.Writer) erro
 }
 
 // noMembers implements query.Options.Members for a cluster without other nodes.
-type alone struct{}
+type noMembers struct{}
 
-func (alone) Others() []string  { return nil }
-func (alone) Alive(string) bool { return false }
-func (alone) Call(context.Context, string, string, []byte) ([]byte, error) {
+func (noMembers) Others() []string  { return nil }
+func (noMembers) Alive(string) bool { return false }
+func (noMembers) Call(context.Context, string, string, []byte) ([]byte, error) {
 	return nil, errors.New("this operation needs a running cluster and is not available for a backup file")
 }
 
 // localLeader implements query.Options.Leaders by treating every shard in the backup as led locally.
-type leader struct{ *Backup }
+type localLeader struct{ *Backup }
 
 // Shards returns the sorted IDs of the shards in the backup.
-func (l leader) Shards() (ids []uint16) {
+func (l localLeader) Shards() (ids []uint16) {
 	for _, x := range l.Backup.Shards {
 		ids = append(ids, x.Shard)
 	}
@@ -165,9 +165,9 @@ func (l leader) Shards() (ids []uint16) {
 	return ids
 }
 
-func (leader) Leader(uint16) string       { return "" }
-func (leader) Led(uint16) bool            { return true }
-func (leader) Term(uint16) (uint64, bool) { return 0, false }
+func (localLeader) Leader(uint16) string       { return "" }
+func (localLeader) Led(uint16) bool            { return true }
+func (localLeader) Term(uint16) (uint64, bool) { return 0, false }
 
 // replicas implements query.Options.Replicas with the shards in the backup.
 type replicas struct{ *Backup }

@@ -31,7 +31,7 @@ const (
 )
 
 // savedItem is an item with its content.
-type piece struct {
+type savedItem struct {
 	Item    cluster.Item `json:"item"`
 	Content []byte       `json:"content"`
 }
@@ -39,7 +39,7 @@ type piece struct {
 // Encode serializes the cluster's items for a backup, or returns "" if there are none. content reads an item's
 // content.
 func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, error) {
-	var all []piece
+	var all []savedItem
 	for _, x := range m.Items {
 		if x.Name == marker {
 			continue
@@ -48,7 +48,7 @@ func Encode(m control.Map, content func(cluster.Item) ([]byte, error)) (string, 
 		if err != nil {
 			return "", fmt.Errorf("read the cluster's stored configurations and certificates: %w", err)
 		}
-		all = append(all, piece{x, held})
+		all = append(all, savedItem{x, held})
 	}
 	if len(all) == 0 {
 		return "", nil
@@ -62,7 +62,7 @@ func Names(text string) (map[string]int, error) {
 	if text == "" {
 		return nil, nil
 	}
-	var all []piece
+	var all []savedItem
 	if err := json.Unmarshal([]byte(text), &all); err != nil {
 		return nil, fmt.Errorf("read the previous cluster's configurations and certificates: %w", err)
 	}
@@ -113,7 +113,7 @@ func (t *Taker) Then(run func(context.Context) error) func(context.Context) erro
 // Run performs the carryover. It returns when the cluster has all items or ctx ends.
 func (t *Taker) Run(ctx context.Context) error {
 	text, err := os.ReadFile(t.path)
-	var all []piece
+	var all []savedItem
 	if err == nil {
 		err = json.Unmarshal(text, &all)
 	}
@@ -134,7 +134,7 @@ func (t *Taker) Run(ctx context.Context) error {
 			break
 		}
 		if t.node.Leader(0) == t.node.Name() {
-			x, content, before, most := next(m, all)
+			x, content, before, most := nextItem(m, all)
 			err := t.node.Keep(ctx, x, content, before, most)
 			if err == nil && x.Name != marker {
 				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
@@ -159,7 +159,7 @@ func (t *Taker) Run(ctx context.Context) error {
 
 // nextItem returns the next item to store, the number of the item that it replaces, and how many to retain. It
 // skips names under which the cluster has since stored something else. The marker comes last.
-func next(m control.Map, all []piece) (x cluster.Item, content []byte, before uint64, most int) {
+func nextItem(m control.Map, all []savedItem) (x cluster.Item, content []byte, before uint64, most int) {
 	has := map[string][]cluster.Item{}
 	for _, y := range m.Items {
 		has[y.Name] = append(has[y.Name], y)

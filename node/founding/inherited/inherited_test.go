@@ -10,10 +10,10 @@ import (
 )
 
 // keep has a map keep what next says, until all is kept; it returns the contents in order.
-func keep(t *testing.T, m control.Map, all []piece) (kept []string) {
+func keep(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 	t.Helper()
 	for index := uint64(100); m.Newest(marker).Number == 0; index++ {
-		x, content, before, most := next(m, all)
+		x, content, before, most := nextItem(m, all)
 		events, err := m.Keep(x, content, before, most, time.Unix(1_800_000_000, 0))
 		if err == nil {
 			m, err = m.Apply(index, control.Change{Base: m.Version, Events: events})
@@ -42,9 +42,9 @@ func TestAllIsKeptAgainInItsOrder(t *testing.T) {
 		}
 		held[uint64(i+10)] = []byte(text)
 	}
-	var all []piece
+	var all []savedItem
 	for _, x := range first.Items {
-		all = append(all, piece{x, held[x.Number]})
+		all = append(all, savedItem{x, held[x.Number]})
 	}
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", marker}
 	fresh := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}

@@ -22,12 +22,12 @@ import (
 
 // unreadablePaths returns a message, with the commands that fix it, for each configured path that who cannot
 // read. It ignores paths under skipped. file reports whether any is not a directory.
-func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string, file bool) {
-	for _, path := range named(f) {
+func unreadablePaths(f *config.File, who owner.Owner, name string, skipped ...string) (lines []string, file bool) {
+	for _, path := range configuredPaths(f) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(path, dir+"/") }) {
 			continue
 		}
-		if commands := mend(path, who, name); len(commands) > 0 {
+		if commands := fixCommands(path, who, name); len(commands) > 0 {
 			lines = append(lines, fmt.Sprintf("%s cannot be read by %s, the user that the node runs as: %s", path, name, strings.Join(commands, " && ")))
 			if info, err := os.Stat(path); err == nil && !info.IsDir() {
 				file = true
@@ -39,7 +39,7 @@ func closedFiles(f *config.File, who owner.Owner, name string, skipped ...string
 
 // configuredPaths returns the configuration's own files, and every value in it that is the path of an existing
 // file or directory.
-func named(f *config.File) []string {
+func configuredPaths(f *config.File) []string {
 	paths := f.Files()
 	var look func(v reflect.Value)
 	look = func(v reflect.Value) {
@@ -80,32 +80,32 @@ func named(f *config.File) []string {
 
 // fixCommands returns the shell commands that let who read path, or none if it already can. It requires root.
 // It tests each parent separately, since an inaccessible one hides the rest.
-func mend(path string, who owner.Owner, name string) (commands []string) {
+func fixCommands(path string, who owner.Owner, name string) (commands []string) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	for dir := filepath.Dir(path); ; dir = filepath.Dir(dir) {
-		if closed(dir, who, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) }) {
-			commands = append([]string{openFolder(dir, name)}, commands...)
+		if isDenied(dir, who, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) }) {
+			commands = append([]string{grantTraverseCommand(dir, name)}, commands...)
 		}
 		if dir == "/" {
 			break
 		}
 	}
-	if closed(path, who, func(fd int) error {
+	if isDenied(path, who, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
 			err = f.Close()
 		}
 		return err
 	}) {
-		commands = append(commands, "chgrp "+groupOf(name)+" "+quoted(path)+" && chmod g+rX "+quoted(path))
+		commands = append(commands, "chgrp "+primaryGroup(name)+" "+shellQuote(path)+" && chmod g+rX "+shellQuote(path))
 	}
 	return commands
 }
 
 // isDenied reports whether try, run as who on a descriptor for path, fails with a permission error.
-func closed(path string, who owner.Owner, try func(fd int) error) bool {
+func isDenied(path string, who owner.Owner, try func(fd int) error) bool {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
@@ -116,7 +116,7 @@ func closed(path string, who owner.Owner, try func(fd int) error) bool {
 
 // grantTraverseCommand returns a command that lets the user traverse dir, through its group if possible and
 // otherwise for everyone.
-func openFolder(dir, name string) string {
+func grantTraverseCommand(dir, name string) string {
 	if info, err := os.Stat(dir); err == nil && info.Mode().Perm()&0o010 != 0 {
 		if of, err := owner.Of(dir); err == nil && of.GID() != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(of.GID())); err == nil {
@@ -124,11 +124,11 @@ func openFolder(dir, name string) string {
 			}
 		}
 	}
-	return "chmod o+x " + quoted(dir)
+	return "chmod o+x " + shellQuote(dir)
 }
 
 // primaryGroup returns the name of a user's primary group, or the user name if it is unknown.
-func groupOf(name string) string {
+func primaryGroup(name string) string {
 	if u, err := user.Lookup(name); err == nil {
 		if g, err := user.LookupGroupId(u.Gid); err == nil {
 			return g.Name
@@ -140,7 +140,7 @@ func groupOf(name string) string {
 var plain = regexp.MustCompile(`^[A-Za-z0-9/._+=:,@%-]+$`)
 
 // shellQuote quotes path for a shell if necessary.
-func quoted(path string) string {
+func shellQuote(path string) string {
 	if plain.MatchString(path) {
 		return path
 	}

@@ -23,13 +23,13 @@ import (
 )
 
 // checkTimeout limits the validation. Tables can be large.
-const patience = 5 * time.Minute
+const checkTimeout = 5 * time.Minute
 
 // Closed returns messages about files that the node's user cannot read, with the commands that fix them. fatal
 // means that the node would not start. Before the first start it ignores the files that init wrote, which that
 // start gives to the user. It returns nothing if the node runs as root.
 func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
-	who, name, ok := runs(f)
+	who, name, ok := nodeUser(f)
 	if !ok {
 		return nil, false
 	}
@@ -38,10 +38,10 @@ func Closed(ctx context.Context, f *config.File) (closed []string, fatal bool) {
 		return nil, false
 	}
 	if notStarted(folder, f.Data, who) {
-		return closedFiles(f, who, name, folder, f.Data)
+		return unreadablePaths(f, who, name, folder, f.Data)
 	}
-	closed, _ = closedFiles(f, who, name)
-	said, err := checked(ctx, f, who)
+	closed, _ = unreadablePaths(f, who, name)
+	said, err := runCheckAs(ctx, f, who)
 	if err != nil {
 		said += err.Error()
 	}
@@ -69,7 +69,7 @@ func notStarted(folder, data string, who owner.Owner) bool {
 
 // nodeUser returns the node's user: the configured one, or else the owner of the data directory, since systemd
 // may start the node as that user. ok is false if that is root, or if the caller is not root.
-func runs(f *config.File) (who owner.Owner, name string, ok bool) {
+func nodeUser(f *config.File) (who owner.Owner, name string, ok bool) {
 	name, _, _ = strings.Cut(f.User, ":")
 	if name == "" {
 		of, err := owner.Of(f.Data)
@@ -92,7 +92,7 @@ func runs(f *config.File) (who owner.Owner, name string, ok bool) {
 }
 
 // runCheckAs runs this binary's check command as who and returns its standard error.
-func checked(ctx context.Context, f *config.File, who owner.Owner) (said string, err error) {
+func runCheckAs(ctx context.Context, f *config.File, who owner.Owner) (said string, err error) {
 	program, err := os.Executable()
 	if err != nil {
 		return "", err
@@ -101,7 +101,7 @@ func checked(ctx context.Context, f *config.File, who owner.Owner) (said string,
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var complaints bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, "check", "--force", "--node", f.Node, "--config", path)

@@ -16,10 +16,10 @@ import (
 
 // copyDir is the subdirectory for a working copy of the stores. Opening a store writes to it, and replaying
 // its log changes the state.
-const copied = "copied"
+const copyDir = "copied"
 
 // workingCopy is a copy of a stopped node's stores. It locks the originals, so the node cannot start.
-type likeness struct {
+type workingCopy struct {
 	*store.Store
 	dir   string
 	locks []io.Closer
@@ -27,11 +27,11 @@ type likeness struct {
 
 // openWorkingCopy locks, copies and opens the stores of a data directory. Immutable files, which are most of
 // the data, are hard-linked if possible.
-func liken(data string) (_ *likeness, err error) {
-	l := &likeness{dir: filepath.Join(data, copied)}
+func openWorkingCopy(data string) (_ *workingCopy, err error) {
+	l := &workingCopy{dir: filepath.Join(data, copyDir)}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, l.end())
+			err = errors.Join(err, l.removeAndUnlock())
 		}
 	}()
 	for _, name := range []string{"log", "state"} {
@@ -57,7 +57,7 @@ func liken(data string) (_ *likeness, err error) {
 }
 
 // remove deletes the copy but keeps the locks.
-func (l *likeness) forget() error {
+func (l *workingCopy) remove() error {
 	if len(l.locks) == 0 { // the directory belongs to another process
 		return nil
 	}
@@ -70,8 +70,8 @@ func (l *likeness) forget() error {
 }
 
 // removeAndUnlock deletes the copy and lets the node start again.
-func (l *likeness) end() error {
-	err := l.forget()
+func (l *workingCopy) removeAndUnlock() error {
+	err := l.remove()
 	for _, lock := range l.locks {
 		err = errors.Join(err, lock.Close())
 	}
@@ -98,7 +98,7 @@ func copyTree(from, to string) error {
 			return os.MkdirAll(name, 0o700)
 		case e.Name() == "LOCK": // closing it would release our lock
 			return nil
-		case immutable(name) && os.Link(path, name) == nil:
+		case isImmutable(name) && os.Link(path, name) == nil:
 			return nil
 		}
 		return copyFile(path, name)
@@ -106,7 +106,7 @@ func copyTree(from, to string) error {
 }
 
 // isImmutable reports whether a store file is never modified after it is written.
-func immutable(name string) bool {
+func isImmutable(name string) bool {
 	ext := filepath.Ext(name)
 	return ext == ".sst" || ext == ".blob" || ext == ".bulk"
 }

@@ -19,7 +19,7 @@ const (
 )
 
 // shardSeed describes how a shard of the new cluster starts.
-type beginning struct {
+type shardSeed struct {
 	shard   control.Shard
 	lineage [16]byte
 	// hold suspends the shard's mail, as of the backup time made.
@@ -29,7 +29,7 @@ type beginning struct {
 }
 
 // bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
-func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
+func (r *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Reader) error {
 	err := r.store.Found(b.shard.ID, storeFounding(cluster, b), stream)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (r *renewal) found(b beginning, cluster string, stream io.Reader) error {
 }
 
 // initialRaftConfig returns the first Raft configuration of a shard.
-func servers(s control.Shard) raft.Configuration {
+func initialRaftConfig(s control.Shard) raft.Configuration {
 	var c raft.Configuration
 	for _, id := range s.Founders {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
@@ -70,7 +70,7 @@ func servers(s control.Shard) raft.Configuration {
 
 // initialClusterMap returns the first cluster map for the given shards, identical on every initial member. It
 // allows the newest format version, since no older binary is a member.
-func chart(members []control.Member, replication int, shards []uint16) control.Map {
+func initialClusterMap(members []control.Member, replication int, shards []uint16) control.Map {
 	m := control.Found(members, replication, len(shards))
 	m.WantShards, m.Level, m.Next = 0, event.Newest, 1
 	for i, id := range shards {

@@ -62,14 +62,14 @@ type Shard struct {
 
 // Recover turns a stopped node into a new single-node cluster with its replicas of the old one. Queued mail is
 // suspended unless deliver is set. The old data is read from a copy and preserved.
-func Recover(f *config.File, version string, deliver bool, told func(string)) (*Recovered, error) {
+func Recover(f *config.File, version string, deliver bool, progress func(string)) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	if cutOff, ok, err := pending(f.Data); err != nil || ok {
-		return goOn(f, cutOff, err, told)
+	if cutOff, ok, err := pendingReport(f.Data); err != nil || ok {
+		return resumeRecovery(f, cutOff, err, progress)
 	}
-	out := &Recovered{Node: f.Node, Cluster: newCluster(), Old: filepath.Join(f.Data, aside), Absent: []uint16{}, Lost: []string{}}
+	out := &Recovered{Node: f.Node, Cluster: newClusterID(), Old: filepath.Join(f.Data, oldDataDir), Absent: []uint16{}, Lost: []string{}}
 	if _, err := os.Lstat(out.Old); err == nil {
 		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.Old)
 	}
@@ -78,53 +78,53 @@ func Recover(f *config.File, version string, deliver bool, told func(string)) (*
 		return nil, err
 	}
 	out.Was = old.Cluster()
-	before, err := out.survey(old)
+	before, err := out.readOldMap(old)
 	if err != nil {
 		return nil, err
 	}
 	self := control.Member{
 		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, Level: event.Newest,
 	}
-	shards := held(old)
+	shards := heldShards(old)
 	if len(shards) == 0 {
 		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node", f.Data)
 	}
-	m := chart([]control.Member{self}, before.Replication, shards)
+	m := initialClusterMap([]control.Member{self}, before.Replication, shards)
 	m.Next = max(m.Next, before.Next)
 	m = m.Inherit(before)
-	from, err := liken(f.Data)
+	from, err := openWorkingCopy(f.Data)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = from.end() }()
-	r, err := renew(f, out.Cluster, self.Incarnation)
+	defer func() { _ = from.removeAndUnlock() }()
+	r, err := newDataBuilder(f, out.Cluster, self.Incarnation)
 	if err != nil {
 		return nil, err
 	}
 	defer r.abandon()
 	for _, id := range shards {
-		told(fmt.Sprintf("recovering shard %d", id))
-		shard, err := r.takeOver(from.Store, old.Cluster(), m, id, &before, !deliver)
+		progress(fmt.Sprintf("recovering shard %d", id))
+		shard, err := r.recoverShard(from.Store, old.Cluster(), m, id, &before, !deliver)
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", id, err)
 		}
 		out.Shards = append(out.Shards, *shard)
 	}
-	kept, err := keptBy(from.Store, old, &before)
+	kept, err := exportItems(from.Store, old, &before)
 	if err != nil {
-		told(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
+		progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; push the configuration again (%v)", err))
 	}
-	if err := errors.Join(from.forget(), r.takeUnsettled()); err != nil {
+	if err := errors.Join(from.remove(), r.copyUnsettled()); err != nil {
 		return nil, err
 	}
 	if err := r.finish(m, kept, report{Recovered: out}); err != nil {
 		return nil, err
 	}
-	return out, settle(f)
+	return out, installData(f)
 }
 
 // resumeRecovery installs the data that an interrupted recovery has built.
-func goOn(f *config.File, r report, err error, told func(string)) (*Recovered, error) {
+func resumeRecovery(f *config.File, r report, err error, told func(string)) (*Recovered, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -132,7 +132,7 @@ func goOn(f *config.File, r report, err error, told func(string)) (*Recovered, e
 		return nil, Check(f.Data)
 	}
 	told("resuming an earlier recovery that was interrupted in its final step")
-	return r.Recovered, settle(f)
+	return r.Recovered, installData(f)
 }
 
 // Look describes the data of a stopped node without changing it. Use it to choose the survivor with the newest
@@ -149,16 +149,16 @@ func Look(f *config.File) (*Recovered, error) {
 		return nil, err
 	}
 	out := &Recovered{Node: f.Node, Was: old.Cluster(), Absent: []uint16{}, Lost: []string{}}
-	before, err := out.survey(old)
+	before, err := out.readOldMap(old)
 	if err != nil {
 		return nil, err
 	}
-	from, err := liken(f.Data)
+	from, err := openWorkingCopy(f.Data)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = from.end() }()
-	for _, id := range held(old) {
+	defer func() { _ = from.removeAndUnlock() }()
+	for _, id := range heldShards(old) {
 		o, err := openShard(from.Store, id, old.Cluster())
 		if err != nil {
 			return nil, fmt.Errorf("shard %d: %w", id, err)
@@ -173,11 +173,11 @@ func Look(f *config.File) (*Recovered, error) {
 }
 
 // inspect replays the rest of the log and describes the shard. On error it describes the state reached.
-func (o *remains) inspect(before *control.Map) (*Shard, error) {
+func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
 	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.cut}
 	var err error
 	out.Unconfirmed, err = o.replay(before)
-	out.Index, out.Term = o.last()
+	out.Index, out.Term = o.lastEntry()
 	view := o.state.View()
 	defer view.Close()
 	out.Last, out.Messages = state.LastTime(view), state.Count(view).Messages
@@ -191,12 +191,12 @@ func (o *remains) inspect(before *control.Map) (*Shard, error) {
 }
 
 // heldShards returns the mail shards of which the node has a replica.
-func held(p *identity.Identity) []uint16 {
+func heldShards(p *identity.Identity) []uint16 {
 	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || p.Stage(shard) != identity.Held })
 }
 
 // readOldMap returns the old cluster map, and fills in out.Absent and out.Lost.
-func (out *Recovered) survey(old *identity.Identity) (m control.Map, err error) {
+func (out *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error) {
 	text, err := old.Map()
 	if err != nil || text == nil {
 		return m, err
@@ -218,7 +218,7 @@ func (out *Recovered) survey(old *identity.Identity) (m control.Map, err error) 
 }
 
 // recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
-func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
+func (r *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
 	o, err := openShard(from, id, cluster)
 	if err != nil {
 		return nil, err
@@ -230,7 +230,7 @@ func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id 
 	view := o.state.View()
 	defer view.Close()
 	shard, _ := m.Shard(id)
-	b := beginning{shard: shard, lineage: newLineage(), hold: hold, made: out.Last, by: ByRecover}
+	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, made: out.Last, by: ByRecover}
 	if b.made.IsZero() {
 		b.hold = false // the shard has always been empty
 	}
@@ -239,14 +239,14 @@ func (r *renewal) takeOver(from *store.Store, cluster string, m control.Map, id 
 		_, err := view.WriteTo(w)
 		_ = w.CloseWithError(err) // never fails
 	}()
-	err = r.found(b, r.owner.Cluster, in)
+	err = r.bootstrapShard(b, r.owner.Cluster, in)
 	_ = in.CloseWithError(errors.New("the snapshot reader has stopped")) // never fails
 	return out, err
 }
 
 // exportItems returns the old cluster's stored items, such as configurations and certificates, in backup
 // format.
-func keptBy(from *store.Store, old *identity.Identity, before *control.Map) (string, error) {
+func exportItems(from *store.Store, old *identity.Identity, before *control.Map) (string, error) {
 	if len(before.Items) == 0 {
 		return "", nil
 	}
@@ -271,7 +271,7 @@ func keptBy(from *store.Store, old *identity.Identity, before *control.Map) (str
 }
 
 // countMessages returns the number of queued messages in the new shards.
-func (r *renewal) messages() (uint64, error) {
+func (r *dataBuilder) countMessages() (uint64, error) {
 	var total uint64
 	for _, id := range r.shards {
 		st, err := r.store.State(id, r.owner.Cluster)
@@ -286,7 +286,7 @@ func (r *renewal) messages() (uint64, error) {
 }
 
 // newClusterID returns a random cluster ID.
-func newCluster() string {
+func newClusterID() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails (crypto/rand since Go 1.24)
 	return hex.EncodeToString(b[:])

@@ -26,7 +26,7 @@ import (
 const storeMemory = 64 << 20
 
 // dataBuilder builds a new data directory in a subdirectory of the one that it will replace.
-type renewal struct {
+type dataBuilder struct {
 	data, dir string
 	owner     identity.Owner
 	store     *store.Store
@@ -34,14 +34,14 @@ type renewal struct {
 }
 
 // buildDir is the subdirectory in which the new data is built.
-const unfinished = "unfinished"
+const buildDir = "unfinished"
 
 // newDataBuilder creates an empty build directory and store, removing any left by an earlier attempt.
-func renew(f *config.File, cluster, incarnation string) (*renewal, error) {
-	if _, err := userOf(f); err != nil {
+func newDataBuilder(f *config.File, cluster, incarnation string) (*dataBuilder, error) {
+	if _, err := dataOwner(f); err != nil {
 		return nil, err
 	}
-	r := &renewal{data: f.Data, dir: filepath.Join(f.Data, unfinished)}
+	r := &dataBuilder{data: f.Data, dir: filepath.Join(f.Data, buildDir)}
 	if err := os.RemoveAll(r.dir); err != nil {
 		return nil, fmt.Errorf("cannot remove the files left by an earlier attempt: %w", err)
 	}
@@ -66,11 +66,11 @@ func openStore(dir string) (*store.Store, error) {
 }
 
 // oldDataDir is the subdirectory that receives the old data.
-const aside = "before-recover"
+const oldDataDir = "before-recover"
 
 // finish closes the store and writes the inherited items, the report, the cluster map and the identity. After
 // it, the only way forward is installData.
-func (r *renewal) finish(m control.Map, kept string, done report) error {
+func (r *dataBuilder) finish(m control.Map, kept string, done report) error {
 	err := r.store.Close()
 	r.store = nil
 	if err != nil {
@@ -82,7 +82,7 @@ func (r *renewal) finish(m control.Map, kept string, done report) error {
 	if err := done.write(r.dir); err != nil {
 		return err
 	}
-	return r.sign(m)
+	return r.writeIdentity(m)
 }
 
 // oldDataMovedFile, in buildDir, records that the old data has been moved aside.
@@ -90,7 +90,7 @@ const emptied = "emptied"
 
 // copyUnsettled copies the list of messages whose clients got 451 with an unknown commit outcome. The new
 // cluster must withdraw them or record them as in doubt.
-func (r *renewal) takeUnsettled() error {
+func (r *dataBuilder) copyUnsettled() error {
 	text, err := os.ReadFile(filepath.Join(r.data, unsettled.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -104,43 +104,43 @@ func (r *renewal) takeUnsettled() error {
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
 // file leaves first and arrives last, so no node can start in between. The node's user owns all new files
 // before any is in place.
-func settle(f *config.File) error {
-	data, built, old := f.Data, filepath.Join(f.Data, unfinished), filepath.Join(f.Data, aside)
-	user, err := userOf(f)
+func installData(f *config.File) error {
+	data, built, old := f.Data, filepath.Join(f.Data, buildDir), filepath.Join(f.Data, oldDataDir)
+	user, err := dataOwner(f)
 	if err != nil {
 		return err
 	}
-	if err := user.TakeIn(data, ".", unfinished); err != nil {
+	if err := user.TakeIn(data, ".", buildDir); err != nil {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, emptied)); errors.Is(err, fs.ErrNotExist) {
-		names, err := inside(data, unfinished, copied, aside, setup.OwnerFile, keyring.File)
+		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.OwnerFile, keyring.File)
 		if err != nil {
 			return err
 		}
 		slices.Reverse(names)
-		if err := move(data, old, names); err != nil {
+		if err := moveDurably(data, old, names); err != nil {
 			return fmt.Errorf("cannot move the old data aside: %w", err)
 		}
-		if err := user.TakeIn(data, aside); err != nil {
+		if err := user.TakeIn(data, oldDataDir); err != nil {
 			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
 		if err := durable.Create(filepath.Join(built, emptied), nil); err != nil {
 			return err
 		}
 	}
-	names, err := inside(built, emptied)
+	names, err := listEntries(built, emptied)
 	if err != nil {
 		return err
 	}
-	if err := move(built, data, names); err != nil {
+	if err := moveDurably(built, data, names); err != nil {
 		return fmt.Errorf("cannot move the new data into place: %w", err)
 	}
 	return os.RemoveAll(built)
 }
 
 // listEntries returns the names in dir except those in but, with "id" last.
-func inside(dir string, but ...string) ([]string, error) {
+func listEntries(dir string, but ...string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -162,7 +162,7 @@ func inside(dir string, but ...string) ([]string, error) {
 }
 
 // moveDurably moves the named entries in order, syncing both directories after each.
-func move(from, to string, names []string) error {
+func moveDurably(from, to string, names []string) error {
 	for _, name := range names {
 		if err := os.MkdirAll(to, 0o700); err != nil {
 			return err
@@ -178,13 +178,13 @@ func move(from, to string, names []string) error {
 }
 
 // nothingToInstall reports whether no finished build is waiting for installData.
-func settled(data string) bool {
-	_, err := os.Lstat(filepath.Join(data, unfinished, "id"))
+func nothingToInstall(data string) bool {
+	_, err := os.Lstat(filepath.Join(data, buildDir, "id"))
 	return err != nil
 }
 
 // writeIdentity writes the node's identity and the cluster map.
-func (r *renewal) sign(m control.Map) error {
+func (r *dataBuilder) writeIdentity(m control.Map) error {
 	// identity.Open rejects data without an identity, so create the files in an empty directory and move them.
 	aside := filepath.Join(r.dir, "papers")
 	if err := os.Mkdir(aside, 0o700); err != nil {
@@ -216,7 +216,7 @@ func (r *renewal) sign(m control.Map) error {
 }
 
 // abandon removes the build directory. It does nothing after finish.
-func (r *renewal) abandon() {
+func (r *dataBuilder) abandon() {
 	if r.store == nil {
 		return
 	}

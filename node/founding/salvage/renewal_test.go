@@ -52,7 +52,7 @@ func TestSettleCutOffAnywhere(t *testing.T) {
 		data := t.TempDir()
 		lay(t, data, "old", old...)
 		lay(t, data, "kept", "ca.sha256")
-		lay(t, filepath.Join(data, unfinished), "new", built...)
+		lay(t, filepath.Join(data, buildDir), "new", built...)
 		cut(t, data, old, built, step)
 		now := stands(t, data)
 		if id := now["id"]; id != "" {
@@ -62,10 +62,10 @@ func TestSettleCutOffAnywhere(t *testing.T) {
 				}
 			}
 		}
-		if settled(data) {
+		if nothingToInstall(data) {
 			t.Errorf("after %d steps nothing seems to wait", step)
 		}
-		if err := settle(&config.File{Data: data}); err != nil {
+		if err := installData(&config.File{Data: data}); err != nil {
 			t.Fatalf("after %d steps: %v", step, err)
 		}
 		now = stands(t, data)
@@ -74,10 +74,10 @@ func TestSettleCutOffAnywhere(t *testing.T) {
 				t.Errorf("after %d steps %s is %q", step, name, now[name])
 			}
 		}
-		if len(now) != len(built)+1 || now["ca.sha256"] != "kept" || !settled(data) {
+		if len(now) != len(built)+1 || now["ca.sha256"] != "kept" || !nothingToInstall(data) {
 			t.Errorf("after %d steps there is %v", step, now)
 		}
-		if before := stands(t, filepath.Join(data, aside)); len(before) != len(old) {
+		if before := stands(t, filepath.Join(data, oldDataDir)); len(before) != len(old) {
 			t.Errorf("after %d steps the old data is %v", step, before)
 		}
 	}
@@ -88,13 +88,13 @@ func cut(t *testing.T, data string, old, built []string, steps int) {
 	t.Helper()
 	out := slices.Clone(old)
 	slices.Reverse(out)
-	in := filepath.Join(data, unfinished)
-	if err := move(data, filepath.Join(data, aside), out[:min(steps, len(out))]); err != nil {
+	in := filepath.Join(data, buildDir)
+	if err := moveDurably(data, filepath.Join(data, oldDataDir), out[:min(steps, len(out))]); err != nil {
 		t.Fatal(err)
 	}
 	if steps > len(out) {
 		lay(t, in, "", emptied)
-		if err := move(in, data, built[:steps-len(out)-1]); err != nil {
+		if err := moveDurably(in, data, built[:steps-len(out)-1]); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -104,12 +104,12 @@ func cut(t *testing.T, data string, old, built []string, steps int) {
 // try begins anew.
 func TestNothingIsFinishedWithoutWhatWasKept(t *testing.T) {
 	data := t.TempDir()
-	r, err := renew(&config.File{Data: data, Node: "n1"}, "c", "i")
+	r, err := newDataBuilder(&config.File{Data: data, Node: "n1"}, "c", "i")
 	if err != nil {
 		t.Fatal(err)
 	}
 	lay(t, filepath.Join(r.dir, "inherited.json"), "in the way", "file")
-	if err := r.finish(control.Map{}, "a configuration", report{}); err == nil || !settled(data) {
-		t.Errorf("%v, and what was built waits to take its place: %v", err, !settled(data))
+	if err := r.finish(control.Map{}, "a configuration", report{}); err == nil || !nothingToInstall(data) {
+		t.Errorf("%v, and what was built waits to take its place: %v", err, !nothingToInstall(data))
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // oldShard is a replica from the old cluster.
-type remains struct {
+type oldShard struct {
 	id    uint16
 	log   *store.Log
 	state *store.State
@@ -24,7 +24,7 @@ type remains struct {
 }
 
 // open opens the shard's log, state and snapshots.
-func (o *remains) open(s *store.Store, cluster string) (err error) {
+func (o *oldShard) open(s *store.Store, cluster string) (err error) {
 	if o.log, err = s.Log(o.id); err != nil {
 		return err
 	}
@@ -37,8 +37,8 @@ func (o *remains) open(s *store.Store, cluster string) (err error) {
 
 // openShard opens a shard of the old cluster, installs any pending snapshot, and checks the log against its
 // high-water mark.
-func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
-	o := &remains{id: id}
+func openShard(s *store.Store, id uint16, cluster string) (*oldShard, error) {
+	o := &oldShard{id: id}
 	if err := o.open(s, cluster); err != nil {
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
 		o.cut = err.Error()
 		return o, nil
 	}
-	index, term := o.last()
+	index, term := o.lastEntry()
 	if markTerm, markIndex := mark.Value(); markTerm > term || (markTerm == term && markIndex > index) {
 		o.cut = fmt.Sprintf("entry %d of term %d had been synced to disk, but the log ends at entry %d of term %d", markIndex, markTerm, index, term)
 	}
@@ -58,7 +58,7 @@ func openShard(s *store.Store, id uint16, cluster string) (*remains, error) {
 }
 
 // restoreReceived installs a snapshot that was received but not yet restored.
-func (o *remains) restoreReceived() error {
+func (o *oldShard) restoreReceived() error {
 	id, _, _, ok := o.snaps.Received()
 	if !ok {
 		if o.state.Restoring() {
@@ -77,7 +77,7 @@ func (o *remains) restoreReceived() error {
 }
 
 // lastEntry returns the newest entry in the log or the state.
-func (o *remains) last() (index, term uint64) {
+func (o *oldShard) lastEntry() (index, term uint64) {
 	index, term = o.log.Tail()
 	if applied, appliedTerm := o.state.Applied(); applied > index {
 		return applied, appliedTerm
@@ -90,7 +90,7 @@ const replayBatch = 4 << 20
 
 // replay applies all log entries beyond the state and returns their number. Whether they were committed is
 // unknown, but keeping unacknowledged mail is better than losing it.
-func (o *remains) replay(m *control.Map) (count uint64, err error) {
+func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
 	if label, _ := o.snaps.Label(); applied < label {
 		return 0, fmt.Errorf("this replica cannot be recovered: its state ends at entry %d, before the snapshot at entry %d; run the recovery on another surviving node", applied, label)
@@ -107,7 +107,7 @@ func (o *remains) replay(m *control.Map) (count uint64, err error) {
 			return count, fmt.Errorf("cannot read log entry %d: %w", index, err)
 		}
 		if l.Type == raft.LogCommand && len(l.Data) > 0 {
-			if err := fold(u, o.id, &l, m); err != nil {
+			if err := applyEntry(u, o.id, &l, m); err != nil {
 				return count, err
 			}
 			count++
@@ -121,7 +121,7 @@ func (o *remains) replay(m *control.Map) (count uint64, err error) {
 }
 
 // applyEntry applies one log entry as the shard's state machine would, and converts a panic to an error.
-func fold(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error) {
+func applyEntry(u *store.Update, shard uint16, l *raft.Log, m *control.Map) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("cannot apply log entry %d: %v", l.Index, r)

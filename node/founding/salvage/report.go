@@ -43,12 +43,12 @@ func (r report) write(dir string) error {
 
 // pendingReport returns the report of a finished build that has not been installed. ok is false if there is
 // none.
-func pending(data string) (r report, ok bool, err error) {
-	if settled(data) {
+func pendingReport(data string) (r report, ok bool, err error) {
+	if nothingToInstall(data) {
 		return r, false, nil
 	}
 	// The report is moved before "id", so it may already be in place.
-	text, err := os.ReadFile(filepath.Join(data, unfinished, reportFile))
+	text, err := os.ReadFile(filepath.Join(data, buildDir, reportFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		text, err = os.ReadFile(filepath.Join(data, reportFile))
 	}
@@ -63,7 +63,7 @@ func pending(data string) (r report, ok bool, err error) {
 
 // Check returns an error if an interrupted recovery or restore has left the data directory half replaced.
 func Check(data string) error {
-	r, ok, err := pending(data)
+	r, ok, err := pendingReport(data)
 	if err != nil || !ok {
 		return err
 	}
@@ -73,5 +73,5 @@ func Check(data string) error {
 
 // Tidy removes the leftovers of a failed recovery or restore. The caller must have the node's store open.
 func Tidy(data string) error {
-	return errors.Join(os.RemoveAll(filepath.Join(data, unfinished)), os.RemoveAll(filepath.Join(data, copied)))
+	return errors.Join(os.RemoveAll(filepath.Join(data, buildDir)), os.RemoveAll(filepath.Join(data, copyDir)))
 }

@@ -38,17 +38,17 @@ type Restored struct {
 // Restore restores its share of a backup onto an initial member of a new cluster, before its first start. All
 // initial members must restore the same file. After an interruption it starts over, or resumes if the build
 // was complete.
-func Restore(f *config.File, file, version string, told func(string)) (*Restored, error) {
+func Restore(f *config.File, file, version string, progress func(string)) (*Restored, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	cutOff, ok, err := pending(f.Data)
+	cutOff, ok, err := pendingReport(f.Data)
 	if err != nil {
 		return nil, err
 	}
 	var first setup.FirstStart
 	if !ok {
-		if first, err = blank(f); err != nil {
+		if first, err = requireFreshNode(f); err != nil {
 			return nil, err
 		}
 	}
@@ -57,13 +57,13 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 		return nil, err
 	}
 	defer func() { _ = in.Close() }()
-	told("verifying the backup")
+	progress("verifying the backup")
 	head, sections, err := backup.Verify(in)
 	if err != nil {
 		return nil, err
 	}
 	if ok {
-		return putInPlace(f, cutOff, head, told)
+		return resumeRestore(f, cutOff, head, progress)
 	}
 	if len(sections) == 0 {
 		return nil, errors.New("the backup contains no shards, so there is nothing to restore")
@@ -71,7 +71,7 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 	if _, err := in.Seek(0, io.SeekStart); err != nil {
 		return nil, err
 	}
-	out := &Restored{Node: f.Node, Cluster: derive(setup.Founding(first, f), head, sections), From: head.Cluster, Made: head.Made, Here: []uint16{}}
+	out := &Restored{Node: f.Node, Cluster: restoredClusterID(setup.Founding(first, f), head, sections), From: head.Cluster, Made: head.Made, Here: []uint16{}}
 	for _, s := range sections {
 		out.Shards = append(out.Shards, s.Shard)
 	}
@@ -79,31 +79,31 @@ func Restore(f *config.File, file, version string, told func(string)) (*Restored
 	if len(first.Incarnations) == 1 { // no peer needs to know it, so make it unique to this restore
 		first.Incarnations[f.Node] = setup.NewIncarnation()
 	}
-	m := chart(founders(f, first, version), f.Cluster.Replicas, out.Shards)
-	r, err := renew(f, out.Cluster, first.Incarnations[f.Node])
+	m := initialClusterMap(initialMembers(f, first, version), f.Cluster.Replicas, out.Shards)
+	r, err := newDataBuilder(f, out.Cluster, first.Incarnations[f.Node])
 	if err != nil {
 		return nil, err
 	}
 	defer r.abandon()
 	r.owner.Restored = len(m.Members) > 1
-	if err := r.restore(in, m, sections, head.Made, told); err != nil {
+	if err := r.restoreShards(in, m, sections, head.Made, progress); err != nil {
 		return nil, err
 	}
 	out.Here = slices.Sorted(slices.Values(r.shards))
-	if out.Messages, err = r.messages(); err != nil {
+	if out.Messages, err = r.countMessages(); err != nil {
 		return nil, err
 	}
 	if head.Kept != "" {
-		told("the cluster's stored configurations and certificates will be restored once a leader has been elected")
+		progress("the cluster's stored configurations and certificates will be restored once a leader has been elected")
 	}
 	if err := r.finish(m, head.Kept, report{Restored: out}); err != nil {
 		return nil, err
 	}
-	return out, place(f)
+	return out, installRestored(f)
 }
 
 // resumeRestore installs the data that an interrupted restore of the same backup has built.
-func putInPlace(f *config.File, r report, head backup.Header, told func(string)) (*Restored, error) {
+func resumeRestore(f *config.File, r report, head backup.Header, told func(string)) (*Restored, error) {
 	switch out := r.Restored; {
 	case out == nil:
 		return nil, Check(f.Data)
@@ -112,26 +112,26 @@ func putInPlace(f *config.File, r report, head backup.Header, told func(string))
 			out.From, out.Made.Format(time.RFC3339))
 	}
 	told("resuming an earlier restore that was interrupted in its final step")
-	return r.Restored, place(f)
+	return r.Restored, installRestored(f)
 }
 
 // installRestored moves the first-start file into the built data and installs that. Until this point the file
 // stays with the configuration.
-func place(f *config.File) error {
-	if err := setup.KeepFirstStart(filepath.Dir(f.Path()), filepath.Join(f.Data, unfinished)); err != nil {
+func installRestored(f *config.File) error {
+	if err := setup.KeepFirstStart(filepath.Dir(f.Path()), filepath.Join(f.Data, buildDir)); err != nil {
 		return err
 	}
-	return settle(f)
+	return installData(f)
 }
 
 // requireFreshNode checks that the node is an initial member without data, and returns its first-start file.
-func blank(f *config.File) (setup.FirstStart, error) {
+func requireFreshNode(f *config.File) (setup.FirstStart, error) {
 	dir := filepath.Dir(f.Path())
 	first, err := setup.ReadFirstStart(dir, f.Node)
 	switch {
 	case err != nil:
 		return first, err
-	case first.Cluster == "" && alone(f): // no peer has to recognize it
+	case first.Cluster == "" && isSingleNode(f): // no peer has to recognize it
 		first = setup.FirstStart{Cluster: rand.Text(), Node: f.Node, Incarnations: map[string]string{f.Node: setup.NewIncarnation()}}
 	case first.Cluster == "":
 		return first, fmt.Errorf("%s is missing: a backup can be restored only into a new cluster, on every node before its first start. "+
@@ -149,14 +149,14 @@ func blank(f *config.File) (setup.FirstStart, error) {
 
 // isSingleNode reports whether the node is its cluster's only member. It can be restored with its old
 // configuration and keys.
-func alone(f *config.File) bool {
+func isSingleNode(f *config.File) bool {
 	_, itself := f.Cluster.Members[f.Node]
 	return itself && len(f.Cluster.Members) == 1
 }
 
 // restoredClusterID derives the new cluster's ID from the backup, so that a member that restored another file,
 // or none, cannot join.
-func derive(cluster string, head backup.Header, sections []backup.Section) string {
+func restoredClusterID(cluster string, head backup.Header, sections []backup.Section) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "quorumta restored %s from %s of %d", cluster, head.Cluster, head.Made.UnixNano())
 	for _, s := range sections {
@@ -167,7 +167,7 @@ func derive(cluster string, head backup.Header, sections []backup.Section) strin
 }
 
 // initialMembers returns the new cluster's members, identically on each of them.
-func founders(f *config.File, first setup.FirstStart, version string) []control.Member {
+func initialMembers(f *config.File, first setup.FirstStart, version string) []control.Member {
 	var all []control.Member
 	for _, name := range slices.Sorted(maps.Keys(first.Incarnations)) {
 		all = append(all, control.Member{
@@ -179,7 +179,7 @@ func founders(f *config.File, first setup.FirstStart, version string) []control.
 }
 
 // restoreShards bootstraps from the backup the shards that m assigns to this node.
-func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Section, made time.Time, told func(string)) error {
+func (r *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []backup.Section, made time.Time, told func(string)) error {
 	in, err := backup.NewReader(file)
 	if err != nil {
 		return err
@@ -195,8 +195,8 @@ func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Secti
 			continue
 		}
 		told(fmt.Sprintf("restoring shard %d: %d bytes", section.Shard, section.Size))
-		b := beginning{shard: shard, lineage: backup.Lineage(r.owner.Cluster, section), hold: true, made: made, by: byRestore}
-		if err := r.found(b, r.owner.Cluster, stream); err != nil {
+		b := shardSeed{shard: shard, lineage: backup.Lineage(r.owner.Cluster, section), hold: true, made: made, by: byRestore}
+		if err := r.bootstrapShard(b, r.owner.Cluster, stream); err != nil {
 			return err
 		}
 	}
@@ -207,6 +207,6 @@ func (r *renewal) restore(file io.Reader, m control.Map, sections []backup.Secti
 }
 
 // storeFounding converts a shardSeed for the store.
-func storeFounding(cluster string, b beginning) store.Founding {
-	return store.Founding{Cluster: cluster, Configuration: servers(b.shard), Lineage: b.lineage}
+func storeFounding(cluster string, b shardSeed) store.Founding {
+	return store.Founding{Cluster: cluster, Configuration: initialRaftConfig(b.shard), Lineage: b.lineage}
 }

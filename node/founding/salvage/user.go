@@ -14,7 +14,7 @@ import (
 // dataOwner returns the user who must own the files that root writes for the node: the configured user, or
 // else the owner of the data directory, since systemd may start the node as that user. A missing data
 // directory is created, by default for the owner of its parent.
-func userOf(f *config.File) (user owner.Owner, err error) {
+func dataOwner(f *config.File) (user owner.Owner, err error) {
 	if os.Geteuid() != 0 {
 		return owner.Lookup("") // only root can change ownership
 	}

@@ -22,7 +22,7 @@ import (
 // a single node that has lost its data.
 func Bootstrap(f *config.File, absent []string) error {
 	dir := filepath.Dir(f.Path())
-	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err != nil && dataOf(f) != "" {
+	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err != nil && existingData(f) != "" {
 		dir = f.Data // the node has started, or was restored
 	}
 	first, err := bootstrapFile(f, dir, absent)
@@ -42,7 +42,7 @@ func Bootstrap(f *config.File, absent []string) error {
 
 // bootstrapFile checks that the node may bootstrap, and returns its new first-start file.
 func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, error) {
-	if dataOf(f) != "" {
+	if existingData(f) != "" {
 		id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node, Witness: f.Cluster.Witness})
 		if err != nil {
 			return FirstStart{}, err
@@ -58,10 +58,10 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 	case first.Joining || first.Cluster == "" && len(f.Cluster.Members) > 1:
 		return first, fmt.Errorf("%s is a member of an existing cluster and cannot bootstrap a new one: "+
 			"if it has lost its data, run quorumta cluster join", f.Node)
-	case first.Cluster == "" && dataOf(f) != "":
+	case first.Cluster == "" && existingData(f) != "":
 		return first, fmt.Errorf("%s is not empty: start the node with quorumta serve, or move the data away", f.Data)
 	case first.Cluster == "":
-		first = FirstStart{Cluster: random(16), Node: f.Node, Incarnations: map[string]string{f.Node: NewIncarnation()}}
+		first = FirstStart{Cluster: randomHex(16), Node: f.Node, Incarnations: map[string]string{f.Node: NewIncarnation()}}
 	}
 	first.Absent = slices.Compact(slices.Sorted(slices.Values(absent)))
 	return first, first.checkAbsent()

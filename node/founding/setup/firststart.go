@@ -37,7 +37,7 @@ type FirstStart struct {
 }
 
 // NewIncarnation returns a random ID that distinguishes a node from earlier nodes with the same name.
-func NewIncarnation() string { return random(8) }
+func NewIncarnation() string { return randomHex(8) }
 
 // Write creates the first-start file in dir. It fails if one exists.
 func (s FirstStart) Write(dir string) error {
@@ -76,7 +76,7 @@ func ReadFirstStart(dir, node string) (FirstStart, error) {
 // beside its certificate.
 func FirstStartDir(f *config.File) string {
 	dir, keys := filepath.Dir(f.Path()), filepath.Dir(f.Cluster.TLS.Cert)
-	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil || dataOf(f) != "" {
+	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil || existingData(f) != "" {
 		return dir
 	}
 	if first, err := ReadFirstStart(keys, f.Node); err == nil && !first.Joining && len(first.Incarnations) == 1 {
@@ -121,7 +121,7 @@ func KeepFirstStart(dir, data string) error {
 		return nil
 	}
 	if err != nil { // probably another file system: copy and remove
-		if err = copyAway(from, to); errors.Is(err, fs.ErrNotExist) {
+		if err = copyAndRemove(from, to); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 	}
@@ -132,7 +132,7 @@ func KeepFirstStart(dir, data string) error {
 }
 
 // copyAndRemove moves a file across file systems.
-func copyAway(from, to string) error {
+func copyAndRemove(from, to string) error {
 	text, err := os.ReadFile(from)
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func copyAway(from, to string) error {
 }
 
 // randomHex returns n random bytes in hexadecimal.
-func random(n int) string {
+func randomHex(n int) string {
 	b := make([]byte, n)
 	_, _ = rand.Read(b) // never fails (crypto/rand since Go 1.24)
 	return hex.EncodeToString(b)

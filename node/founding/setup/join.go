@@ -51,7 +51,7 @@ func (n Newcomer) Join(ctx context.Context) (*Admission, error) {
 			return nil, err
 		}
 	}
-	if err := writable(n.Dir); err != nil {
+	if err := ensureWritableDir(n.Dir); err != nil {
 		return nil, fmt.Errorf("cannot write the node's directory (the token is still valid): %w", err)
 	}
 	key, err := authority.NewKey()
@@ -115,7 +115,7 @@ func (j joined) write() (config string, err error) {
 	if j.Witness && !j.Answer.Witness {
 		return "", fmt.Errorf("the member runs a version without witness support and has admitted a full node: run quorumta cluster remove %s, and finish the upgrade before you try again", j.Answer.Name)
 	}
-	n, err := j.node()
+	n, err := j.planNode()
 	if err != nil {
 		return "", err
 	}
@@ -139,7 +139,7 @@ func (j joined) write() (config string, err error) {
 	if err := j.writeConfig(n, hostname, config); err != nil {
 		return "", err
 	}
-	if err := errors.Join(restrict(config, fs.FileMode(j.Answer.Pattern.Mode)), os.Chmod(dir, 0o755)); err != nil {
+	if err := errors.Join(restrictMode(config, fs.FileMode(j.Answer.Pattern.Mode)), os.Chmod(dir, 0o755)); err != nil {
 		return "", fmt.Errorf("set the permissions of the configuration file: %w", err)
 	}
 	first := FirstStart{
@@ -150,7 +150,7 @@ func (j joined) write() (config string, err error) {
 }
 
 // ensureWritableDir creates dir if necessary and checks that it is writable.
-func writable(dir string) error {
+func ensureWritableDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func writable(dir string) error {
 }
 
 // restrictMode clears the group and other permission bits of a file that are not in mode.
-func restrict(path string, mode fs.FileMode) error {
+func restrictMode(path string, mode fs.FileMode) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -180,7 +180,7 @@ func Vacant(dir string) error {
 
 // planNode derives the node's ports from its address: as OnOneHost does on loopback, and as OnHosts does
 // elsewhere.
-func (j joined) node() (Node, error) {
+func (j joined) planNode() (Node, error) {
 	host, text, err := net.SplitHostPort(j.Address)
 	if err != nil {
 		return Node{}, fmt.Errorf("the node's address: %w", err)
@@ -190,7 +190,7 @@ func (j joined) node() (Node, error) {
 		return Node{}, fmt.Errorf("the node's port: %w", err)
 	}
 	n := Node{Name: j.Answer.Name, Host: host, Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125}
-	if loopback(host) {
+	if isLoopback(host) {
 		n.SMTP, n.Admin, n.Metrics = port+100, port+200, port+300
 	}
 	return n, nil
@@ -199,12 +199,12 @@ func (j joined) node() (Node, error) {
 // writeConfig renders the node's configuration from the pattern that the cluster sent.
 func (j joined) writeConfig(n Node, hostname, path string) error {
 	p := j.Answer.Pattern
-	page := head{
+	page := nodeSettings{
 		Name: n.Name, Hostname: hostname, Listen: j.Address, Zone: j.Zone, Acknowledge: p.Acknowledge, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
 		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics, role: role{Guest: true, Witness: j.Witness},
 	}
-	page.ACME = !j.Witness && !loopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
-	j.Home.furnish(&page)
+	page.ACME = !j.Witness && !isLoopback(n.Host) && strings.Contains("\n"+p.Shared, "\nacme:")
+	j.Home.setPaths(&page)
 	for _, name := range slices.Sorted(maps.Keys(j.Answer.Members)) {
 		page.Members = append(page.Members, member{name, j.Answer.Members[name]})
 	}
@@ -213,21 +213,21 @@ func (j joined) writeConfig(n Node, hostname, path string) error {
 		p.Listeners = nil
 	}
 	for i, l := range p.Listeners {
-		l.Address = n.listen(l.Address, i)
+		l.Address = n.listenerAddress(l.Address, i)
 		listeners = append(listeners, l)
 	}
 	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "Shared": p.Shared})
 }
 
 // listenerAddress adapts the address of another member's listener i for this node.
-func (n Node) listen(address string, i int) string {
+func (n Node) listenerAddress(address string, i int) string {
 	host, port, err := net.SplitHostPort(address)
 	switch {
-	case strings.HasPrefix(address, "/") && loopback(n.Host): // other nodes on this host use the same path
+	case strings.HasPrefix(address, "/") && isLoopback(n.Host): // other nodes on this host use the same path
 		return address + "." + n.Name
 	case strings.HasPrefix(address, "/"):
 		return address
-	case loopback(n.Host):
+	case isLoopback(n.Host):
 		return net.JoinHostPort(n.Host, strconv.Itoa(n.SMTP+i*1000))
 	case err != nil || host == "" || host == "systemd" || host == "0.0.0.0" || host == "::":
 		return address

@@ -26,7 +26,7 @@ type Machine struct {
 type Home struct{ State, Run string }
 
 // setPaths sets the data and socket paths in page, unless h is zero.
-func (h Home) furnish(page *head) {
+func (h Home) setPaths(page *nodeSettings) {
 	if h.State != "" {
 		page.Data = filepath.Join(h.State, "data")
 		page.Socket, page.Queue = filepath.Join(h.Run, "admin.sock"), filepath.Join(h.Run, "queue")
@@ -58,7 +58,7 @@ func (m Machine) Write() (config string, err error) {
 		return "", err
 	}
 	n := m.Nodes[0]
-	first := FirstStart{Cluster: random(16), Node: n.Name, Incarnations: map[string]string{n.Name: NewIncarnation()}}
+	first := FirstStart{Cluster: randomHex(16), Node: n.Name, Incarnations: map[string]string{n.Name: NewIncarnation()}}
 	err = errors.Join(
 		ca.Save(m.Dir),
 		ca.Issue(m.Dir, control.Certificate{Name: n.Name, Incarnation: first.Incarnations[n.Name]}, []string{n.Name, n.Host, m.Hostname}, m.Now),
@@ -69,11 +69,11 @@ func (m Machine) Write() (config string, err error) {
 	if err != nil {
 		return "", err
 	}
-	page := m.head(n)
+	page := m.nodeSettings(n)
 	page.Hostname, page.User = m.Hostname, m.User
-	m.furnish(&page)
+	m.setPaths(&page)
 	page.ACME = m.Signed
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
-		"Head": page, "Machine": m, "Open": len(m.Trust) > 0 || !loopback(n.Host),
+		"Head": page, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
 	})
 }

@@ -23,12 +23,12 @@ import (
 // the same result, so an interrupted command can be repeated.
 func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Admission, error) {
 	dir := filepath.Dir(f.Path())
-	if before, err := ReadFirstStart(dir, f.Node); err == nil && before.Joining && dataOf(f) == "" {
+	if before, err := ReadFirstStart(dir, f.Node); err == nil && before.Joining && existingData(f) == "" {
 		return &Admission{
 			Node: f.Node, Incarnation: before.Incarnations[f.Node], Cluster: before.Cluster, Config: f.Path(), Members: before.Members,
 		}, nil
 	}
-	if err := empty(f, dir); err != nil {
+	if err := requireEmptyNode(f, dir); err != nil {
 		return nil, err
 	}
 	pair, err := textfile.KeyPair(f.Cluster.TLS.Cert, f.Cluster.TLS.Key)
@@ -49,7 +49,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 		},
 		Key: key, CA: sha256.Sum256(ca), Certificate: pair.Certificate[0],
 	}
-	answer, err := renewing(ctx, a, f)
+	answer, err := applyWithRenewal(ctx, a, f)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Ad
 
 // applyWithRenewal applies to rejoin and requests a certificate for the new incarnation, which invalidates the
 // old one. The node keeps the old certificate if the file cannot be replaced or no member can sign.
-func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.Answer, error) {
+func applyWithRenewal(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.Answer, error) {
 	path, err := filepath.EvalSymlinks(f.Cluster.TLS.Cert)
 	if err != nil {
 		return nil, fmt.Errorf("read the node's certificate: %w", err)
@@ -95,12 +95,12 @@ func renewing(ctx context.Context, a enroll.Applicant, f *config.File) (*enroll.
 }
 
 // requireEmptyNode fails if the node has data or a pending first-start file.
-func empty(f *config.File, dir string) error {
+func requireEmptyNode(f *config.File, dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err == nil {
 		return fmt.Errorf("%s exists: run quorumta serve, and the node joins its cluster by itself. "+
 			"If the cluster was restored or recovered since init wrote the file, remove it and run this command again", filepath.Join(dir, FirstStartFile))
 	}
-	if dataOf(f) != "" {
+	if existingData(f) != "" {
 		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+
 			"If the data is damaged or belongs to another node, move it aside and run this command again", f.Data)
 	}
@@ -108,7 +108,7 @@ func empty(f *config.File, dir string) error {
 }
 
 // existingData returns the name of one store entry in the data directory, or "" if there is no data.
-func dataOf(f *config.File) string {
+func existingData(f *config.File) string {
 	for _, name := range []string{"id", "log", "state"} {
 		if _, err := os.Stat(filepath.Join(f.Data, name)); err == nil {
 			return name

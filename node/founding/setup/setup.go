@@ -108,7 +108,7 @@ func Write(p Plan) error {
 	if err := ca.Save(p.Dir); err != nil {
 		return err
 	}
-	first := FirstStart{Cluster: random(16), Incarnations: map[string]string{}}
+	first := FirstStart{Cluster: randomHex(16), Incarnations: map[string]string{}}
 	for _, n := range p.Nodes {
 		first.Incarnations[n.Name] = NewIncarnation()
 	}
@@ -167,13 +167,13 @@ func (p Plan) writeAdmin(ca *authority.Authority) error {
 // writeConfig renders the configuration of node n to path.
 func (p Plan) writeConfig(n Node, path string) error {
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
-		"Head": p.head(n), "Plan": p, "Loopback": loopback(n.Host), "SMTP": p.smtpAddress(n),
+		"Head": p.nodeSettings(n), "Plan": p, "Loopback": isLoopback(n.Host), "SMTP": p.smtpAddress(n),
 	})
 }
 
 // nodeSettings returns the template data that is specific to node n.
-func (p Plan) head(n Node) head {
-	page := head{
+func (p Plan) nodeSettings(n Node) nodeSettings {
+	page := nodeSettings{
 		Name: n.Name, Hostname: p.hostname(n), Listen: n.Address(), Zone: n.Zone,
 		Admin: net.JoinHostPort(n.Host, strconv.Itoa(n.Admin)), Metrics: n.Metrics,
 	}
@@ -181,20 +181,20 @@ func (p Plan) head(n Node) head {
 		page.Members = append(page.Members, member{m.Name, m.Address()})
 	}
 	page.ACME = p.Signed
-	if p.replicas() != usualReplicas {
+	if p.replicas() != defaultReplicas {
 		page.Replicas = p.replicas()
 	}
 	return page
 }
 
 // defaultReplicas is the replica count of a configuration that sets none.
-const usualReplicas = 3
+const defaultReplicas = 3
 
 // replicas returns the replica count for the plan: 5 with at least five nodes, which survives two failures,
 // and 3 otherwise.
 func (p Plan) replicas() int {
 	if len(p.Nodes) < 5 {
-		return usualReplicas
+		return defaultReplicas
 	}
 	return 5
 }
@@ -211,7 +211,7 @@ func (p Plan) Hostnames() (all []string) {
 }
 
 // nodeSettings is the template data for the node-specific start of a configuration.
-type head struct {
+type nodeSettings struct {
 	Name, Hostname string
 	Listen         string // host:port of the cluster port
 	Zone           string // optional
@@ -257,7 +257,7 @@ func render(path, name string, data any) error {
 
 // smtpAddress returns a node's SMTP address: all interfaces, unless the cluster runs on loopback.
 func (p Plan) smtpAddress(n Node) string {
-	if loopback(n.Host) {
+	if isLoopback(n.Host) {
 		return net.JoinHostPort(n.Host, strconv.Itoa(n.SMTP))
 	}
 	return ":" + strconv.Itoa(n.SMTP)
@@ -270,7 +270,7 @@ func (p Plan) hostname(n Node) string { return n.Name + "." + p.Domain }
 func (n Node) Address() string { return net.JoinHostPort(n.Host, strconv.Itoa(n.Cluster)) }
 
 // isLoopback reports whether host is localhost or a loopback address.
-func loopback(host string) bool {
+func isLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return host == "localhost" || (err == nil && a.IsLoopback())
 }

@@ -23,12 +23,12 @@ import (
 
 const (
 	// challengeLife is how long a challenge is served, and maxChallenges how many are kept.
-	challengeLife  = time.Hour
-	mostChallenges = 1000
+	challengeLife = time.Hour
+	maxChallenges = 1000
 	// maxConnections limits the connections to a challenge port, and connectionTimeout their duration. The
 	// ports are public.
-	mostCallers = 100
-	callerBound = 10 * time.Second
+	maxConnections    = 100
+	connectionTimeout = 10 * time.Second
 )
 
 // challenge is the response that the CA expects: text at an HTTP path, or a certificate for a name.
@@ -45,22 +45,22 @@ type challenge struct {
 }
 
 // responder serves the pending challenges. It is safe for concurrent use.
-type answers struct {
+type responder struct {
 	mu  sync.Mutex // guards all
 	all []challenge
 }
 
 // add serves a challenge for challengeLife.
-func (a *answers) add(c challenge, now time.Time) {
+func (a *responder) add(c challenge, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c.until = now.Add(challengeLife)
 	a.all = append(slices.DeleteFunc(a.all, func(x challenge) bool { return now.After(x.until) }), c)
-	a.all = a.all[max(0, len(a.all)-mostChallenges):]
+	a.all = a.all[max(0, len(a.all)-maxChallenges):]
 }
 
 // find returns the newest challenge that matches f.
-func (a *answers) find(f func(*challenge) bool) (c challenge, ok bool) {
+func (a *responder) find(f func(*challenge) bool) (c challenge, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i := len(a.all) - 1; i >= 0; i-- {
@@ -72,7 +72,7 @@ func (a *answers) find(f func(*challenge) bool) (c challenge, ok bool) {
 }
 
 // ServeHTTP serves http-01 challenges (RFC 8555, section 8.3).
-func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *responder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c, ok := a.find(func(c *challenge) bool { return c.Path != "" && c.Path == r.URL.Path })
 	if !ok {
 		http.NotFound(w, r)
@@ -83,7 +83,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // certificate returns the certificate for a tls-alpn-01 challenge (RFC 8737).
-func (a *answers) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (a *responder) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c, ok := a.find(func(c *challenge) bool { return c.Name != "" && strings.EqualFold(c.Name, hello.ServerName) })
 	if !ok {
 		return nil, errors.New("no pending ACME challenge for this name")
@@ -94,9 +94,9 @@ func (a *answers) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, err
 
 // serve serves the challenge ports until ctx ends. A port that cannot be opened is only logged, since mail
 // does not depend on it.
-func (a *answers) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
+func (a *responder) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
 	server := &http.Server{
-		Handler: a, ReadTimeout: callerBound, WriteTimeout: callerBound, IdleTimeout: callerBound, MaxHeaderBytes: 8 << 10,
+		Handler: a, ReadTimeout: connectionTimeout, WriteTimeout: connectionTimeout, IdleTimeout: connectionTimeout, MaxHeaderBytes: 8 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	var serving sync.WaitGroup
@@ -106,7 +106,7 @@ func (a *answers) serve(ctx context.Context, at value.Challenges, log *slog.Logg
 	l := listen(at.TLS, log)
 	if l != nil {
 		shown := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{acme.ALPNProto}, GetCertificate: a.certificate}
-		serving.Go(func() { shake(tls.NewListener(l, shown)) })
+		serving.Go(func() { serveHandshakes(tls.NewListener(l, shown)) })
 	}
 	<-ctx.Done()
 	_ = server.Close()
@@ -126,12 +126,12 @@ func listen(address string, log *slog.Logger) net.Listener {
 		log.Error("cannot listen for ACME challenges", "error", fmt.Errorf("listen: %w", err))
 		return nil
 	}
-	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: mostCallers, Guard: clientlimit.Guard{Log: log}})
+	return clientlimit.Listen(l, clientlimit.Options{Name: "acme", Most: maxConnections, Guard: clientlimit.Guard{Log: log}})
 }
 
 // serveHandshakes completes a TLS handshake with each connection and closes it, which is all that tls-alpn-01
 // needs.
-func shake(l net.Listener) {
+func serveHandshakes(l net.Listener) {
 	var shaking sync.WaitGroup
 	defer shaking.Wait()
 	for {
@@ -144,7 +144,7 @@ func shake(l net.Listener) {
 			continue
 		}
 		shaking.Go(func() {
-			_ = c.SetDeadline(time.Now().Add(callerBound))
+			_ = c.SetDeadline(time.Now().Add(connectionTimeout))
 			_ = c.(*tls.Conn).Handshake() // failures of arbitrary clients are expected
 			_ = c.Close()
 		})

@@ -44,11 +44,11 @@ const (
 	methodAnswer = "acme.answer"
 	// checkInterval is how often certificates are checked. Failed orders back off exponentially from
 	// firstPause to longestPause, because CAs enforce rate limits.
-	lookEvery    = time.Minute
-	firstPause   = 2 * time.Minute
-	longestPause = 12 * time.Hour
+	checkInterval = time.Minute
+	firstPause    = 2 * time.Minute
+	longestPause  = 12 * time.Hour
 	// publishTimeout limits sending a challenge to the members.
-	tellBound = 5 * time.Second
+	publishTimeout = 5 * time.Second
 )
 
 // Options configures a Keeper. All fields are required.
@@ -66,17 +66,17 @@ type Options struct {
 // Keeper manages the ACME certificates. It is safe for concurrent use.
 type Keeper struct {
 	o       Options
-	answers answers
-	stir    chan struct{} // wakes Run after a configuration change
+	answers responder
+	wake    chan struct{} // wakes Run after a configuration change
 
 	mu     sync.Mutex // guards the rest
 	wanted *config.ACME
-	held   map[string]*held // by name
-	early  error            // why the cluster cannot store certificates yet
+	held   map[string]*certState // by name
+	early  error                 // why the cluster cannot store certificates yet
 }
 
 // certState holds a certificate, or its temporary substitute, and the state of its orders.
-type held struct {
+type certState struct {
 	pair *tls.Certificate
 	// number is the item that it came from, and names the names that it was ordered for.
 	number uint64
@@ -91,7 +91,7 @@ type held struct {
 
 // New returns a Keeper for the certificates in wanted, which may be nil.
 func New(o Options, wanted *config.ACME) (*Keeper, error) {
-	k := &Keeper{o: o, stir: make(chan struct{}, 1), held: map[string]*held{}}
+	k := &Keeper{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}}
 	o.Node.Handle(methodAnswer, jsoncall.Handler(func(_ context.Context, c challenge) (struct{}, error) {
 		k.answers.add(c, time.Now())
 		return struct{}{}, nil
@@ -113,7 +113,7 @@ func (k *Keeper) Want(wanted *config.ACME) error {
 				}
 				continue
 			}
-			h, err := k.begin(x)
+			h, err := k.initialState(x)
 			if err != nil {
 				return err
 			}
@@ -122,35 +122,35 @@ func (k *Keeper) Want(wanted *config.ACME) error {
 	}
 	k.wanted = wanted
 	select {
-	case k.stir <- struct{}{}:
+	case k.wake <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // initialState returns the copy on disk, or else a self-signed certificate.
-func (k *Keeper) begin(x value.Issued) (*held, error) {
-	text, err := os.ReadFile(k.copyOf(x.Name))
+func (k *Keeper) initialState(x value.Issued) (*certState, error) {
+	text, err := os.ReadFile(k.localPath(x.Name))
 	if err == nil {
 		var pair tls.Certificate
 		if pair, err = tls.X509KeyPair(text, text); err == nil {
-			return &held{pair: &pair}, nil
+			return &certState{pair: &pair}, nil
 		}
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		k.o.Log.Warn("failed to read the local copy of an ACME certificate; using the cluster's copy instead", "name", x.Name, "error", err)
 	}
-	pair, err := unsigned(x.Names, time.Now())
-	return &held{pair: pair}, err
+	pair, err := selfSigned(x.Names, time.Now())
+	return &certState{pair: pair}, err
 }
 
 // localPath returns the path of the local copy of a certificate and its key.
-func (k *Keeper) copyOf(name string) string {
+func (k *Keeper) localPath(name string) string {
 	return filepath.Join(k.o.Data, "acme", fmt.Sprintf("%x.pem", name))
 }
 
 // selfSigned returns a temporary self-signed certificate. Most mail servers accept one.
-func unsigned(names []string, now time.Time) (*tls.Certificate, error) {
+func selfSigned(names []string, now time.Time) (*tls.Certificate, error) {
 	key, err := authority.NewKey()
 	if err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	var answering sync.WaitGroup
 	answering.Go(func() { k.answers.serve(ctx, k.o.Listen, k.o.Log) })
 	defer answering.Wait()
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		changed := k.o.Node.MapChanged()
@@ -220,11 +220,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 		wanted := k.wanted
 		k.mu.Unlock()
 		if wanted != nil {
-			k.look(ctx, wanted)
+			k.reconcile(ctx, wanted)
 		}
 		select {
 		case <-changed:
-		case <-k.stir:
+		case <-k.wake:
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
@@ -234,16 +234,16 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
 // while the cluster cannot store them; the map changes once it can.
-func (k *Keeper) look(ctx context.Context, wanted *config.ACME) {
+func (k *Keeper) reconcile(ctx context.Context, wanted *config.ACME) {
 	if !k.mayOrder(k.o.Node.Map()) {
 		return
 	}
 	for _, x := range wanted.Certificates {
-		if err := k.learn(ctx, x.Name); err != nil {
+		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
 			k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
 			continue
 		}
-		if k.o.Node.Leader(0) == k.o.Node.Name() && k.due(x, time.Now()) {
+		if k.o.Node.Leader(0) == k.o.Node.Name() && k.orderDue(x, time.Now()) {
 			k.order(ctx, wanted, x)
 		}
 	}
@@ -259,7 +259,7 @@ func (k *Keeper) mayOrder(m control.Map) bool {
 }
 
 // fetchFromCluster installs the cluster's certificate and saves a local copy, if it differs from this node's.
-func (k *Keeper) learn(ctx context.Context, name string) error {
+func (k *Keeper) fetchFromCluster(ctx context.Context, name string) error {
 	x := k.o.Node.Map().Newest(certificateItem + name)
 	k.mu.Lock()
 	known := k.held[name].number == x.Number
@@ -280,13 +280,13 @@ func (k *Keeper) learn(ctx context.Context, name string) error {
 	h.pair, h.number, h.names, h.failed, h.tries, h.next = &pair, x.Number, x.Label, nil, 0, time.Time{}
 	k.mu.Unlock()
 	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
-	path := k.copyOf(name)
+	path := k.localPath(name)
 	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), durable.Replace(path, text))
 }
 
 // orderDue reports whether a certificate is missing, has other names, or has less than a third of its lifetime
 // left, as CAs advise. It is false during a backoff.
-func (k *Keeper) due(x value.Issued, now time.Time) bool {
+func (k *Keeper) orderDue(x value.Issued, now time.Time) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := k.held[x.Name]
@@ -294,11 +294,11 @@ func (k *Keeper) due(x value.Issued, now time.Time) bool {
 		return false
 	}
 	leaf := h.pair.Leaf
-	return h.number == 0 || h.names != label(x) || leaf.NotAfter.Sub(now) < leaf.NotAfter.Sub(leaf.NotBefore)/3
+	return h.number == 0 || h.names != namesLabel(x) || leaf.NotAfter.Sub(now) < leaf.NotAfter.Sub(leaf.NotBefore)/3
 }
 
 // namesLabel returns the sorted names of a certificate, as its item label.
-func label(x value.Issued) string {
+func namesLabel(x value.Issued) string {
 	return strings.Join(slices.Sorted(slices.Values(x.Names)), " ")
 }
 
@@ -307,7 +307,7 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	k.mu.Lock()
 	tries := k.held[x.Name].tries
 	k.mu.Unlock()
-	bounded, cancel := context.WithTimeout(ctx, orderBound)
+	bounded, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	err := k.tryOrder(bounded, wanted, x, tries)
 	if ctx.Err() != nil {
@@ -324,17 +324,17 @@ func (k *Keeper) order(ctx context.Context, wanted *config.ACME, x value.Issued)
 	now := time.Now()
 	k.mu.Lock()
 	h := k.held[x.Name]
-	pause := pauseOf(tries, h.pair.Leaf.NotAfter.Sub(now), later(err, now))
+	pause := retryPause(tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
 	err = withRetryTime(err, now)
 	h.failed, h.tries, h.next = err, tries+1, now.Add(pause)
-	h.barred, h.barredBy = now.Add(later(err, now)), wanted.Directory
+	h.barred, h.barredBy = now.Add(requestedDelay(err, now)), wanted.Directory
 	k.mu.Unlock()
 	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", x.Name, "after", pause.String(), "error", err)
 }
 
 // retryPause returns the backoff after tries failures. It is shortened for a certificate that expires in left,
 // but never below the CA's requested delay, later.
-func pauseOf(tries int, left, later time.Duration) time.Duration {
+func retryPause(tries int, left, later time.Duration) time.Duration {
 	pause := min(firstPause<<min(tries, 10), longestPause)
 	if left > 0 {
 		pause = max(min(pause, left/8), firstPause)
@@ -345,7 +345,7 @@ func pauseOf(tries int, left, later time.Duration) time.Duration {
 // tryOrder obtains a certificate and stores it in the cluster. It alternates between the available challenge
 // types on retries.
 func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issued, tries int) error {
-	key, err := k.account(ctx)
+	key, err := k.accountKey(ctx)
 	if err != nil {
 		return err
 	}
@@ -363,19 +363,19 @@ func (k *Keeper) tryOrder(ctx context.Context, wanted *config.ACME, x value.Issu
 	case k.o.Listen.TLS != "":
 		kinds = append(kinds, alpn01)
 	}
-	o := order{client: client, kind: kinds[tries%len(kinds)], show: k.publish}
-	text, err := o.certificate(ctx, x.Names)
+	o := order{client: client, kind: kinds[tries%len(kinds)], publish: k.publishChallenge}
+	text, err := o.obtainCertificate(ctx, x.Names)
 	if err != nil {
 		return err
 	}
 	name := certificateItem + x.Name
-	item := cluster.Item{Name: name, Label: label(x), By: k.o.Node.Name()}
+	item := cluster.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
 	return k.o.Node.Keep(ctx, item, text, k.o.Node.Map().Newest(name).Number, 1)
 }
 
 // publishChallenge makes all live members serve a challenge.
-func (k *Keeper) publish(ctx context.Context, c challenge) error {
-	ctx, cancel := context.WithTimeout(ctx, tellBound)
+func (k *Keeper) publishChallenge(ctx context.Context, c challenge) error {
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	k.answers.add(c, time.Now())
 	var telling sync.WaitGroup
@@ -393,7 +393,7 @@ func (k *Keeper) publish(ctx context.Context, c challenge) error {
 }
 
 // accountKey returns the cluster's ACME account key, generating and storing it on first use.
-func (k *Keeper) account(ctx context.Context) (*ecdsa.PrivateKey, error) {
+func (k *Keeper) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error) {
 	x := k.o.Node.Map().Newest(accountItem)
 	if x.Number == 0 {
 		key, err := authority.NewKey()

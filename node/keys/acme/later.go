@@ -14,22 +14,22 @@ import (
 const (
 	// maxInlineWait is the longest Retry-After (RFC 8555, section 6.6) that an order waits for. With a longer
 	// one it fails and is retried then.
-	worthWaiting = 30 * time.Second
+	maxInlineWait = 30 * time.Second
 	// maxFailures is the number of consecutive failed requests that an order retries.
-	mostAnswers = 4
+	maxFailures = 4
 	// maxNonceRetries limits the retries, after noncePause, of a request with a rejected nonce (RFC 8555,
 	// section 6.5). That can happen to any request and is not a CA failure.
-	mostNonces = 20
-	noncePause = 100 * time.Millisecond
+	maxNonceRetries = 20
+	noncePause      = 100 * time.Millisecond
 	// maxRetryAfter caps Retry-After. CA rate limits last at most a week.
-	mostLater = 7 * 24 * time.Hour
+	maxRetryAfter = 7 * 24 * time.Hour
 )
 
 // retryLaterError means that the CA requested a delay longer than maxInlineWait.
-type laterError struct{ after time.Duration }
+type retryLaterError struct{ after time.Duration }
 
 // Error implements error.
-func (e laterError) Error() string {
+func (e retryLaterError) Error() string {
 	return "the ACME server asked to retry after " + e.after.Round(time.Second).String()
 }
 
@@ -42,7 +42,7 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	} else if at, err := http.ParseTime(text); err == nil {
 		after = at.Sub(now)
 	}
-	return min(max(after, 0), mostLater)
+	return min(max(after, 0), maxRetryAfter)
 }
 
 // backoff implements acme.Client.RetryBackoff. It returns the delay after the nth consecutive failure, or 0 to
@@ -50,9 +50,9 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 	after := retryAfter(r.Header, time.Now())
 	switch {
-	case r.StatusCode == http.StatusBadRequest && n <= mostNonces: // the client retries a 400 only for a bad nonce
+	case r.StatusCode == http.StatusBadRequest && n <= maxNonceRetries: // the client retries a 400 only for a bad nonce
 		return noncePause
-	case after > worthWaiting || n > mostAnswers || r.StatusCode == http.StatusTooManyRequests && after == 0:
+	case after > maxInlineWait || n > maxFailures || r.StatusCode == http.StatusTooManyRequests && after == 0:
 		return 0
 	case after > 0:
 		return after
@@ -62,24 +62,24 @@ func backoff(n int, _ *http.Request, r *http.Response) time.Duration {
 
 // boundedWaitTransport turns a successful response with a long Retry-After into an error. The client would
 // otherwise sleep for as long as the CA says while it polls.
-type impatient struct{ http.RoundTripper }
+type boundedWaitTransport struct{ http.RoundTripper }
 
 // RoundTrip implements http.RoundTripper.
-func (t impatient) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	answer, err := t.RoundTripper.RoundTrip(r)
 	if err != nil || answer.StatusCode >= http.StatusMultipleChoices {
 		return answer, err
 	}
-	if after := retryAfter(answer.Header, time.Now()); after > worthWaiting {
+	if after := retryAfter(answer.Header, time.Now()); after > maxInlineWait {
 		_ = answer.Body.Close()
-		return nil, laterError{after}
+		return nil, retryLaterError{after}
 	}
 	return answer, nil
 }
 
 // requestedDelay returns the delay that the CA requested in a failed order's error, or 0.
-func later(err error, now time.Time) time.Duration {
-	var pending laterError
+func requestedDelay(err error, now time.Time) time.Duration {
+	var pending retryLaterError
 	var refused *acme.Error
 	switch {
 	case errors.As(err, &pending):
@@ -92,8 +92,8 @@ func later(err error, now time.Time) time.Duration {
 
 // withRetryTime adds the CA's requested delay to err.
 func withRetryTime(err error, now time.Time) error {
-	if after := later(err, now); after > 0 && !errors.As(err, new(laterError)) {
-		return fmt.Errorf("%w; %w", err, laterError{after})
+	if after := requestedDelay(err, now); after > 0 && !errors.As(err, new(retryLaterError)) {
+		return fmt.Errorf("%w; %w", err, retryLaterError{after})
 	}
 	return err
 }

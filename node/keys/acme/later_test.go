@@ -79,13 +79,13 @@ func TestCASaysToComeAgain(t *testing.T) {
 		client := busyCA(t, x.at, x.status, "3600", x.body)
 		err := register(ctx, client, &config.ACME{})
 		if err == nil {
-			o := order{client: client, kind: http01, show: func(context.Context, challenge) error { return nil }}
-			_, err = o.certificate(ctx, []string{"mx.corp.example"})
+			o := order{client: client, kind: http01, publish: func(context.Context, challenge) error { return nil }}
+			_, err = o.obtainCertificate(ctx, []string{"mx.corp.example"})
 		}
 		if err == nil || ctx.Err() != nil || !strings.Contains(withRetryTime(err, time.Now()).Error(), x.want) {
 			t.Errorf("%s %d: %v, %v", x.at, x.status, err, ctx.Err())
 		}
-		if after := later(err, time.Now()); after.Round(time.Minute) != time.Hour {
+		if after := requestedDelay(err, time.Now()); after.Round(time.Minute) != time.Hour {
 			t.Errorf("%s %d: again after %s; %v", x.at, x.status, after, err)
 		}
 		cancel()
@@ -95,10 +95,10 @@ func TestCASaysToComeAgain(t *testing.T) {
 // A CA may refuse any nonce, and several in a row.
 func TestRefusedNoncesAreNoFailures(t *testing.T) {
 	refused := &http.Response{StatusCode: http.StatusBadRequest}
-	if got := backoff(mostAnswers+1, nil, refused); got <= 0 || got > time.Second {
-		t.Errorf("after %d nonces the order waits %s", mostAnswers+1, got)
+	if got := backoff(maxFailures+1, nil, refused); got <= 0 || got > time.Second {
+		t.Errorf("after %d nonces the order waits %s", maxFailures+1, got)
 	}
-	if got := backoff(mostNonces+1, nil, refused); got != 0 {
+	if got := backoff(maxNonceRetries+1, nil, refused); got != 0 {
 		t.Errorf("an order goes on for ever, every %s", got)
 	}
 }
@@ -114,12 +114,12 @@ func TestPauses(t *testing.T) {
 		{20, 8 * time.Hour, 0, time.Hour}, {20, time.Minute, 0, firstPause}, // it is to be renewed in time
 		{0, 30 * day, time.Hour, time.Hour}, {20, time.Hour, 2 * day, 2 * day}, {20, 30 * day, time.Hour, longestPause},
 	} {
-		if got := pauseOf(x.tries, x.left, x.later); got != x.want {
+		if got := retryPause(x.tries, x.left, x.later); got != x.want {
 			t.Errorf("%+v: %s", x, got)
 		}
 	}
 	now := time.Now()
-	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "999999999": mostLater, now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour} {
+	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "999999999": maxRetryAfter, now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour} {
 		if got := retryAfter(http.Header{"Retry-After": {text}}, now); got.Round(time.Minute) != want {
 			t.Errorf("%q: %s", text, got)
 		}

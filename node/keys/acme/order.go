@@ -30,8 +30,8 @@ const (
 
 // orderTimeout limits one order, and requestTimeout one request to the CA.
 const (
-	orderBound = 5 * time.Minute
-	askBound   = 30 * time.Second
+	orderTimeout   = 5 * time.Minute
+	requestTimeout = 30 * time.Second
 )
 
 // order is one ACME order.
@@ -40,7 +40,7 @@ type order struct {
 	// kind is the challenge type to use.
 	kind string
 	// publish makes all nodes serve a challenge.
-	show func(context.Context, challenge) error
+	publish func(context.Context, challenge) error
 }
 
 // newClient returns an ACME client for the account with the given key.
@@ -55,7 +55,7 @@ func newClient(a *config.ACME, key *ecdsa.PrivateKey) (*acme.Client, error) {
 	}
 	return &acme.Client{
 		Key: key, DirectoryURL: a.Directory, UserAgent: "quorumta",
-		HTTPClient: &http.Client{Transport: impatient{transport}, Timeout: askBound}, RetryBackoff: backoff,
+		HTTPClient: &http.Client{Transport: boundedWaitTransport{transport}, Timeout: requestTimeout}, RetryBackoff: backoff,
 	}, nil
 }
 
@@ -85,13 +85,13 @@ func register(ctx context.Context, client *acme.Client, a *config.ACME) error {
 
 // obtainCertificate orders a certificate for names with a new key. It returns the key and then the chain, in
 // PEM.
-func (o *order) certificate(ctx context.Context, names []string) ([]byte, error) {
+func (o *order) obtainCertificate(ctx context.Context, names []string) ([]byte, error) {
 	placed, err := o.client.AuthorizeOrder(ctx, acme.DomainIDs(names...))
 	if err != nil {
 		return nil, fmt.Errorf("create ACME order: %w", err)
 	}
 	for _, url := range placed.AuthzURLs {
-		if err := o.prove(ctx, url); err != nil {
+		if err := o.authorize(ctx, url); err != nil {
 			return nil, err
 		}
 	}
@@ -119,7 +119,7 @@ func (o *order) certificate(ctx context.Context, names []string) ([]byte, error)
 }
 
 // authorize completes the challenge of the authorization at url, unless it is already valid.
-func (o *order) prove(ctx context.Context, url string) error {
+func (o *order) authorize(ctx context.Context, url string) error {
 	z, err := o.client.GetAuthorization(ctx, url)
 	if err != nil {
 		return fmt.Errorf("fetch ACME authorization: %w", err)
@@ -136,7 +136,7 @@ func (o *order) prove(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.show(ctx, c); err != nil {
+	if err := o.publish(ctx, c); err != nil {
 		return err
 	}
 	if _, err = o.client.Accept(ctx, z.Challenges[i]); err == nil {

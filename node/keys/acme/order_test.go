@@ -21,7 +21,7 @@ func TestCASigns(t *testing.T) {
 	ca := acmetest.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var a answers
+	var a responder
 	var serving sync.WaitGroup
 	at := func(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 	serving.Go(func() {
@@ -45,9 +45,9 @@ func TestCASigns(t *testing.T) {
 	}
 	show := func(_ context.Context, c challenge) error { a.add(c, time.Now()); return nil }
 	for _, kind := range []string{http01, alpn01} {
-		o := order{client: client, kind: kind, show: show}
+		o := order{client: client, kind: kind, publish: show}
 		names := []string{kind + "-1.corp.example", kind + "-2.corp.example"}
-		text, err := o.certificate(ctx, names)
+		text, err := o.obtainCertificate(ctx, names)
 		if err != nil {
 			t.Errorf("%s: %v", kind, err)
 			continue
@@ -58,19 +58,19 @@ func TestCASigns(t *testing.T) {
 		}
 	}
 	ca.Lead(t, "elsewhere.corp.example", "127.0.0.9")
-	if _, err := (&order{client: client, kind: http01, show: show}).certificate(ctx, []string{"elsewhere.corp.example"}); err == nil {
+	if _, err := (&order{client: client, kind: http01, publish: show}).obtainCertificate(ctx, []string{"elsewhere.corp.example"}); err == nil {
 		t.Error("the CA signs for a name that leads elsewhere")
 	}
 }
 
 func TestChallengesEnd(t *testing.T) {
-	var a answers
+	var a responder
 	now := time.Now()
 	a.add(challenge{Path: "/old"}, now.Add(-2*challengeLife))
-	for i := range mostChallenges + 5 {
+	for i := range maxChallenges + 5 {
 		a.add(challenge{Path: "/" + strconv.Itoa(i)}, now)
 	}
-	if len(a.all) != mostChallenges {
+	if len(a.all) != maxChallenges {
 		t.Errorf("%d challenges are kept", len(a.all))
 	}
 	for path, want := range map[string]bool{"/old": false, "/0": false, "/1000": true} {

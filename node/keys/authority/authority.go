@@ -46,7 +46,7 @@ func New(now time.Time) (*Authority, error) {
 		return nil, err
 	}
 	t := &x509.Certificate{
-		SerialNumber:          serial(),
+		SerialNumber:          randomSerial(),
 		Subject:               pkix.Name{CommonName: "quorumta cluster CA"},
 		NotBefore:             now.Add(-control.Backdating), // other nodes' clocks may be behind
 		NotAfter:              now.Add(authorityLife),
@@ -72,7 +72,7 @@ func Load(certFile, keyFile string) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's CA and its key: %w", err)
 	}
-	a, err := of(pair)
+	a, err := fromKeyPair(pair)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", certFile, err)
 	}
@@ -85,11 +85,11 @@ func Parse(cert, key []byte) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the CA and its key: %w", err)
 	}
-	return of(pair)
+	return fromKeyPair(pair)
 }
 
 // fromKeyPair returns the Authority for pair, which must be a CA certificate.
-func of(pair tls.Certificate) (*Authority, error) {
+func fromKeyPair(pair tls.Certificate) (*Authority, error) {
 	key, ok := pair.PrivateKey.(crypto.Signer)
 	if !ok || !pair.Leaf.IsCA {
 		return nil, errors.New("not a CA certificate")
@@ -98,7 +98,7 @@ func of(pair tls.Certificate) (*Authority, error) {
 }
 
 // PEM returns the CA certificate in PEM.
-func (a *Authority) PEM() []byte { return encode("CERTIFICATE", a.cert.Raw) }
+func (a *Authority) PEM() []byte { return encodePEM("CERTIFICATE", a.cert.Raw) }
 
 // DER returns the CA certificate in DER.
 func (a *Authority) DER() []byte { return a.cert.Raw }
@@ -125,7 +125,7 @@ func ReadCertificate(certFile string) ([]byte, error) {
 // Sign issues a server and client certificate for key, valid for hosts (names or addresses), in PEM.
 func (a *Authority) Sign(key crypto.PublicKey, who control.Certificate, hosts []string, now time.Time) ([]byte, error) {
 	t := &x509.Certificate{
-		SerialNumber: serial(),
+		SerialNumber: randomSerial(),
 		Subject:      who.Subject(),
 		NotBefore:    now.Add(-control.Backdating),
 		NotAfter:     now.Add(certificateLife),
@@ -145,7 +145,7 @@ func (a *Authority) Sign(key crypto.PublicKey, who control.Certificate, hosts []
 // SignPerson issues a client-only certificate for an administrator, in PEM.
 func (a *Authority) SignPerson(key crypto.PublicKey, name string, now, expires time.Time) ([]byte, error) {
 	return a.sign(&x509.Certificate{
-		SerialNumber: serial(),
+		SerialNumber: randomSerial(),
 		Subject:      control.Certificate{Name: name, Person: true}.Subject(),
 		NotBefore:    now.Add(-control.Backdating),
 		NotAfter:     expires,
@@ -160,7 +160,7 @@ func (a *Authority) sign(t *x509.Certificate, key crypto.PublicKey) ([]byte, err
 	if err != nil {
 		return nil, fmt.Errorf("sign the certificate of %s: %w", t.Subject.CommonName, err)
 	}
-	return encode("CERTIFICATE", der), nil
+	return encodePEM("CERTIFICATE", der), nil
 }
 
 // Issue generates a key and certificate, and writes them to dir as NAME.key and NAME.pem.
@@ -217,16 +217,16 @@ func KeyPEM(key crypto.Signer) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return encode("PRIVATE KEY", der), nil
+	return encodePEM("PRIVATE KEY", der), nil
 }
 
 // encodePEM returns der as a PEM block of the given kind.
-func encode(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
 // randomSerial returns a random 127-bit serial number.
-func serial() *big.Int {
+func randomSerial() *big.Int {
 	b := make([]byte, 16)
 	_, _ = rand.Read(b) // never fails (crypto/rand since Go 1.24)
 	b[0] &= 0x7f
@@ -237,7 +237,7 @@ func serial() *big.Int {
 // issued one.
 func Unsigned(key *ecdsa.PrivateKey, names []string, now time.Time) (*tls.Certificate, error) {
 	t := &x509.Certificate{
-		SerialNumber: serial(), Subject: pkix.Name{CommonName: names[0]}, DNSNames: names,
+		SerialNumber: randomSerial(), Subject: pkix.Name{CommonName: names[0]}, DNSNames: names,
 		NotBefore: now.Add(-control.Backdating), NotAfter: now.Add(90 * 24 * time.Hour),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}

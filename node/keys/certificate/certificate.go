@@ -34,7 +34,7 @@ const recheck = 10 * time.Second
 // New loads a certificate and its key.
 func New(certFile, keyFile string, log *slog.Logger) (*Certificate, error) {
 	c := &Certificate{certFile: certFile, keyFile: keyFile, log: log}
-	stamp, err := c.stat()
+	stamp, err := c.modTimes()
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,9 @@ func (c *Certificate) Get() *tls.Certificate {
 		return c.issued()
 	}
 	if c.Instead != nil {
-		return c.Instead(c.read())
+		return c.Instead(c.loadIfChanged())
 	}
-	return c.read()
+	return c.loadIfChanged()
 }
 
 // Fresh is like Get, but checks the files immediately.
@@ -61,7 +61,7 @@ func (c *Certificate) Fresh() *tls.Certificate {
 }
 
 // loadIfChanged returns the pair from the files, or the last good one if reloading fails.
-func (c *Certificate) read() *tls.Certificate {
+func (c *Certificate) loadIfChanged() *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -69,7 +69,7 @@ func (c *Certificate) read() *tls.Certificate {
 		return c.pair
 	}
 	c.checked = now
-	stamp, err := c.stat()
+	stamp, err := c.modTimes()
 	if err == nil && stamp != c.stamp {
 		err = c.loadLocked(stamp)
 		if err == nil {
@@ -83,7 +83,7 @@ func (c *Certificate) read() *tls.Certificate {
 }
 
 // modTimes returns the modification times of the certificate and key files.
-func (c *Certificate) stat() (stamp [2]time.Time, err error) {
+func (c *Certificate) modTimes() (stamp [2]time.Time, err error) {
 	for i, name := range []string{c.certFile, c.keyFile} {
 		info, err := os.Stat(name)
 		if err != nil {
@@ -108,7 +108,7 @@ func (c *Certificate) loadLocked(stamp [2]time.Time) error {
 func (c *Certificate) Expires() time.Time { return c.Get().Leaf.NotAfter }
 
 // serverConfig returns a TLS server configuration that presents the current certificate.
-func (c *Certificate) server() *tls.Config {
+func (c *Certificate) serverConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
@@ -124,7 +124,7 @@ func (c *Certificate) Mutual(caFile string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load cluster CA: %w", err)
 	}
-	config := c.server()
+	config := c.serverConfig()
 	config.MinVersion = tls.VersionTLS13
 	config.ClientAuth = tls.RequireAndVerifyClientCert
 	config.ClientCAs, config.RootCAs = pool, pool

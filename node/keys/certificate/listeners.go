@@ -20,7 +20,7 @@ type Listeners struct {
 	// named maps configured names to certificates. "" is the one in the tls section.
 	named map[string]*Certificate
 	// clients holds the CAs for client certificates. If it is nil, none are requested.
-	clients *signers
+	clients *clientCAs
 }
 
 // ForListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
@@ -44,7 +44,7 @@ func ForListeners(f *config.File, issued *acme.Keeper, log *slog.Logger) (c List
 		}
 	}
 	if f.TLS.Clients != "" {
-		c.clients, err = newSigners(f.TLS.Clients, log)
+		c.clients, err = newClientCAs(f.TLS.Clients, log)
 	}
 	return c, err
 }
@@ -59,7 +59,7 @@ func (c Listeners) Listener(l *config.Listener) *tls.Config {
 	floor := config.FloorOf(l)
 	shown.MinVersion, shown.CipherSuites = cmp.Or(floor.Version(), shown.MinVersion), floor.Suites()
 	if c.clients != nil {
-		shown.ClientAuth, shown.ClientCAs = tls.RequestClientCert, c.clients.now()
+		shown.ClientAuth, shown.ClientCAs = tls.RequestClientCert, c.clients.current()
 	}
 	return shown
 }
@@ -69,7 +69,7 @@ func (c Listeners) Clients() *x509.CertPool {
 	if c.clients == nil {
 		return nil
 	}
-	return c.clients.now()
+	return c.clients.current()
 }
 
 // Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
@@ -80,7 +80,7 @@ func (c Listeners) Server(name string) *tls.Config {
 	if own == nil {
 		return nil
 	}
-	config := own.server()
+	config := own.serverConfig()
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		pair := own.Get()
 		if hello.ServerName == "" || pair.Leaf.VerifyHostname(hello.ServerName) == nil {

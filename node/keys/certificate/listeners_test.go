@@ -144,7 +144,7 @@ func TestSignersOfClients(t *testing.T) {
 		}
 	}
 	write(first, second)
-	s, err := newSigners(file, slog.New(slog.DiscardHandler))
+	s, err := newClientCAs(file, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestSignersOfClients(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = cert.Verify(x509.VerifyOptions{Roots: s.now()})
+		_, err = cert.Verify(x509.VerifyOptions{Roots: s.current()})
 		return err == nil
 	}
 	for _, x := range []struct {

@@ -12,7 +12,7 @@ import (
 
 // clientCAs holds the CAs for client certificates. The file is reloaded when it changes, so removing a CA
 // takes effect without a restart.
-type signers struct {
+type clientCAs struct {
 	file string
 	log  *slog.Logger
 
@@ -23,8 +23,8 @@ type signers struct {
 }
 
 // newClientCAs loads the CAs in file.
-func newSigners(file string, log *slog.Logger) (*signers, error) {
-	s := &signers{file: file, log: log, checked: time.Now()}
+func newClientCAs(file string, log *slog.Logger) (*clientCAs, error) {
+	s := &clientCAs{file: file, log: log, checked: time.Now()}
 	if info, err := os.Stat(file); err == nil {
 		s.stamp = info.ModTime()
 	}
@@ -34,7 +34,7 @@ func newSigners(file string, log *slog.Logger) (*signers, error) {
 }
 
 // current returns the CA pool, reloading the file if it has changed.
-func (s *signers) now() *x509.CertPool {
+func (s *clientCAs) current() *x509.CertPool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()

@@ -10,12 +10,12 @@ import (
 
 // Create writes a new file with mode 0600. It fails with fs.ErrExist if the file exists.
 func Create(path string, text []byte) error {
-	return write(path, os.O_EXCL, text)
+	return writeSynced(path, os.O_EXCL, text)
 }
 
 // Replace atomically replaces or creates a file, with mode 0600.
 func Replace(path string, text []byte) error {
-	if err := write(path+".new", os.O_TRUNC, text); err != nil {
+	if err := writeSynced(path+".new", os.O_TRUNC, text); err != nil {
 		return err
 	}
 	if err := os.Rename(path+".new", path); err != nil {
@@ -34,7 +34,7 @@ func Names(dir string) error {
 }
 
 // writeSynced writes a file, opened with the additional flag, and syncs it and its directory.
-func write(path string, flag int, text []byte) error {
+func writeSynced(path string, flag int, text []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flag, 0o600)
 	if err != nil {
 		return err

@@ -43,12 +43,12 @@ func (n network) Dial(ctx context.Context, address string) (net.Conn, error) {
 // Apply asks the member at address to admit the applicant. A rejection is a *wire.JoinError, whose text says
 // what to do.
 func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) {
-	if err := a.locate(ctx, address); err != nil {
+	if err := a.completeAddress(ctx, address); err != nil {
 		return nil, err
 	}
 	request := Request{Version: requestVersion, Member: a.Member, Secret: a.Secret, Certificate: a.Certificate, Renew: a.Renew}
 	var err error
-	if request.Proof, err = prove(a.Key, a.Member.Incarnation); err != nil {
+	if request.Proof, err = signProof(a.Key, a.Member.Incarnation); err != nil {
 		return nil, err
 	}
 	body, err := json.Marshal(request)
@@ -67,7 +67,7 @@ func (a *Applicant) Apply(ctx context.Context, address string) (*Answer, error) 
 
 // completeAddress fills in a missing host in the applicant's address, and rejects an address equal to the
 // member's.
-func (a *Applicant) locate(ctx context.Context, cluster string) error {
+func (a *Applicant) completeAddress(ctx context.Context, cluster string) error {
 	host, port, err := net.SplitHostPort(a.Member.Address)
 	if err != nil {
 		return fmt.Errorf("this node's address: %w", err)

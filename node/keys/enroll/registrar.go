@@ -73,7 +73,7 @@ const sharedLimit = 40 << 10
 
 // Handle handles one join request. An error is safe to send to the joining node.
 func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
-	answer, err := d.respond(ctx, body)
+	answer, err := d.processRequest(ctx, body)
 	if err == nil {
 		return json.Marshal(answer)
 	}
@@ -86,23 +86,23 @@ func (d *Registrar) Handle(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // processRequest authenticates a join request, admits the node and returns the answer.
-func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
+func (d *Registrar) processRequest(ctx context.Context, body []byte) (*Answer, error) {
 	var r Request
 	if err := json.Unmarshal(body, &r); err != nil || r.Version != requestVersion {
 		return nil, refuse("cannot parse the join request: use the same version of quorumta on both nodes")
 	}
-	key, err := r.proven()
+	key, err := r.verifyProof()
 	if err != nil {
 		return nil, refusal{err.Error()}
 	}
-	if err := d.identify(&r, key); err != nil {
+	if err := d.validateApplicant(&r, key); err != nil {
 		return nil, err
 	}
 	answer := &Answer{Cluster: d.Roster.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
 	if len(r.Certificate) > 0 && !r.Renew {
-		err = explained(d.Roster.Join(ctx, r.Member))
+		err = asRefusal(d.Roster.Join(ctx, r.Member))
 	} else {
-		err = d.admit(ctx, r, key, answer)
+		err = d.signAndAdmit(ctx, r, key, answer)
 	}
 	if err != nil {
 		return nil, err
@@ -115,23 +115,23 @@ func (d *Registrar) respond(ctx context.Context, body []byte) (*Answer, error) {
 
 // validateApplicant checks the joining node's address, name and credentials, and assigns a name if it has
 // none.
-func (d *Registrar) identify(r *Request, key crypto.PublicKey) error {
+func (d *Registrar) validateApplicant(r *Request, key crypto.PublicKey) error {
 	m := &r.Member
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
 		return refuse("invalid node address %q: expected host:port", m.Address)
 	} else if ip, err := netip.ParseAddr(host); err == nil && ip.IsUnspecified() {
 		return refuse("%s is a wildcard address: use --host with the address at which the other nodes can reach this one", host)
-	} else if other := d.named(host, m.Name); other != "" {
+	} else if other := d.conflictingName(host, m.Name); other != "" {
 		return refuse("%s is the name of another member: use --host with this machine's own address", other)
 	}
 	if len(r.Certificate) > 0 {
-		return d.recognise(r, key)
+		return d.verifyCertificate(r, key)
 	}
 	if len(r.Secret) != token.SecretSize {
 		return refuse("the request has neither a token nor a certificate")
 	}
 	if m.Name == "" {
-		m.Name = free(d.Roster.Members())
+		m.Name = firstFreeName(d.Roster.Members())
 	}
 	if !config.IsNodeName(m.Name) || m.Name == authority.Administrator {
 		return refuse("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, authority.Administrator)
@@ -141,7 +141,7 @@ func (d *Registrar) identify(r *Request, key crypto.PublicKey) error {
 
 // conflictingName returns the member other than own, or the administrator, whose name equals host. A
 // certificate for that host could impersonate it.
-func (d *Registrar) named(host, own string) string {
+func (d *Registrar) conflictingName(host, own string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))
 	for _, name := range append(slices.Sorted(maps.Keys(d.Roster.Members())), authority.Administrator) {
 		if name != own && strings.ToLower(name) == host {
@@ -153,7 +153,7 @@ func (d *Registrar) named(host, own string) string {
 
 // verifyCertificate checks that the request's certificate is trusted, matches key and belongs to the named
 // member.
-func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
+func (d *Registrar) verifyCertificate(r *Request, key crypto.PublicKey) error {
 	cert, err := x509.ParseCertificate(r.Certificate)
 	if err != nil {
 		return refuse("the certificate cannot be read")
@@ -183,7 +183,7 @@ func (d *Registrar) recognise(r *Request, key crypto.PublicKey) error {
 
 // signAndAdmit issues a certificate and admits the node. Everything that can fail happens before the token is
 // consumed.
-func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, answer *Answer) error {
+func (d *Registrar) signAndAdmit(ctx context.Context, r Request, key crypto.PublicKey, answer *Answer) error {
 	ca, err := d.Signer()
 	if errors.Is(err, keyring.ErrNoKey) {
 		return d.redirect(ctx)
@@ -209,9 +209,9 @@ func (d *Registrar) admit(ctx context.Context, r Request, key crypto.PublicKey, 
 	}
 	answer.Certificate, answer.CA = string(cert), string(ca.PEM())
 	if len(r.Certificate) > 0 {
-		return explained(d.Roster.Join(ctx, r.Member))
+		return asRefusal(d.Roster.Join(ctx, r.Member))
 	}
-	return explained(d.Roster.Redeem(ctx, r.Secret, r.Member))
+	return asRefusal(d.Roster.Redeem(ctx, r.Secret, r.Member))
 }
 
 // redirect returns the refusal of a member without the CA key, which says where to join instead.
@@ -229,7 +229,7 @@ func (d *Registrar) redirect(ctx context.Context) error {
 
 // asRefusal passes a cluster error on to the joining node, which either is authenticated or learns only that
 // its token is invalid.
-func explained(err error) error {
+func asRefusal(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -237,7 +237,7 @@ func explained(err error) error {
 }
 
 // firstFreeName returns the first of n1, n2, … that no member uses.
-func free(members map[string]string) string {
+func firstFreeName(members map[string]string) string {
 	for i := 1; ; i++ {
 		name := "n" + strconv.Itoa(i)
 		if _, taken := members[name]; !taken {

@@ -96,7 +96,7 @@ type Listener struct {
 }
 
 // signProof returns a certificate request that binds key to the incarnation.
-func prove(key crypto.Signer, incarnation string) ([]byte, error) {
+func signProof(key crypto.Signer, incarnation string) ([]byte, error) {
 	proof, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 		Subject: pkix.Name{Organization: []string{"quorumta"}, SerialNumber: incarnation},
 	}, key)
@@ -107,7 +107,7 @@ func prove(key crypto.Signer, incarnation string) ([]byte, error) {
 }
 
 // verifyProof checks the request's proof and returns the public key that signed it.
-func (r Request) proven() (crypto.PublicKey, error) {
+func (r Request) verifyProof() (crypto.PublicKey, error) {
 	csr, err := x509.ParseCertificateRequest(r.Proof)
 	if err == nil {
 		err = csr.CheckSignature()

@@ -41,22 +41,22 @@ func Ways(l *config.Listener) map[string]string {
 	put("limits", limits, len(limits) > 0)
 	put("priority", l.Priority, l.Priority != "")
 	if r := l.FutureRelease; r != nil {
-		put("future_release", map[string]string{"from": r.From, "max": seconds(r.Max)}, true)
+		put("future_release", map[string]string{"from": r.From, "max": formatSeconds(r.Max)}, true)
 	}
 	if d := l.DeliverBy; d != nil {
-		put("deliver_by", map[string]string{"from": d.From, "min": seconds(d.Min)}, true)
+		put("deliver_by", map[string]string{"from": d.From, "min": formatSeconds(d.Min)}, true)
 	}
 	if s := l.Submission; s != nil {
-		put("submission", completed(s), true)
+		put("submission", submissionSection(s), true)
 	}
 	return more
 }
 
 // formatSeconds formats d as whole seconds, such as "90s".
-func seconds(d value.Duration) string { return fmt.Sprintf("%ds", time.Duration(d)/time.Second) }
+func formatSeconds(d value.Duration) string { return fmt.Sprintf("%ds", time.Duration(d)/time.Second) }
 
 // submissionSection returns a listener's submission settings without the host-specific drop directory.
-func completed(s *value.Submission) map[string]any {
+func submissionSection(s *value.Submission) map[string]any {
 	section := map[string]any{}
 	if s.From != "" {
 		section["from"] = s.From

@@ -37,7 +37,7 @@ const (
 )
 
 // mapTimeout is how long a cluster map change may take to reach a member.
-const mapBound = 15 * time.Second
+const mapTimeout = 15 * time.Second
 
 // Exchange is one node's part in rotations and renewals.
 type Exchange struct {
@@ -55,26 +55,26 @@ type Exchange struct {
 }
 
 type (
-	begin struct {
+	beginRequest struct {
 		// Trusting is the new CA in DER. The member must already trust it.
 		Trusting []byte `json:"trusting"`
 	}
-	begun struct {
+	beginResponse struct {
 		Key   []byte   `json:"key"`
 		Hosts []string `json:"hosts"`
 		Signs bool     `json:"signs"`
 	}
-	adopt struct {
+	adoptRequest struct {
 		Certificate string `json:"certificate"`
 		CA          string `json:"ca"`
 		CAKey       string `json:"ca_key,omitempty"`
 	}
-	sign struct {
+	signRequest struct {
 		Name    string    `json:"name"`
 		Key     []byte    `json:"key"`
 		Expires time.Time `json:"expires"`
 	}
-	signed struct {
+	signResponse struct {
 		Certificate string `json:"certificate,omitempty"`
 		CA          string `json:"ca,omitempty"`
 	}
@@ -82,42 +82,44 @@ type (
 
 // Handle registers the RPC handlers. It must be called before the node runs.
 func (e *Exchange) Handle() {
-	e.Node.Handle(methodBegin, jsoncall.Handler(e.begin))
-	e.Node.Handle(methodAdopt, jsoncall.Handler(func(_ context.Context, a adopt) (struct{}, error) {
+	e.Node.Handle(methodBegin, jsoncall.Handler(e.handleBegin))
+	e.Node.Handle(methodAdopt, jsoncall.Handler(func(_ context.Context, a adoptRequest) (struct{}, error) {
 		// Adopted credentials are tied to the configured certificate, which a renewal may just have changed.
 		// Make the ring see the current one.
 		e.Shown()
 		return struct{}{}, e.Ring.Adopt(a.Certificate, a.CA, a.CAKey)
 	}))
-	e.Node.Handle(methodRenew, jsoncall.Handler(func(ctx context.Context, _ struct{}) (Lasting, error) { return e.renewHere(ctx) }))
-	e.Node.Handle(methodCertify, e.certify)
+	e.Node.Handle(methodRenew, jsoncall.Handler(func(ctx context.Context, _ struct{}) (Lasting, error) { return e.renewLocally(ctx) }))
+	e.Node.Handle(methodCertify, e.handleCertify)
 	e.Node.Handle(methodHasKey, jsoncall.Handler(func(context.Context, struct{}) (bool, error) {
 		_, err := e.signer()
 		return err == nil, nil
 	}))
-	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s sign) (signed, error) { return e.signHere(s) }))
+	e.Node.Handle(methodSign, jsoncall.Handler(func(_ context.Context, s signRequest) (signResponse, error) { return e.signLocally(s) }))
 }
 
 // handleBegin generates this node's key for a rotation, once it trusts the new CA.
-func (e *Exchange) begin(_ context.Context, b begin) (begun, error) {
+func (e *Exchange) handleBegin(_ context.Context, b beginRequest) (beginResponse, error) {
 	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
-		return begun{}, errors.New("this node has not yet received the cluster map that trusts the new CA")
+		return beginResponse{}, errors.New("this node has not yet received the cluster map that trusts the new CA")
 	}
 	key, err := e.Ring.Begin()
-	return begun{Key: key, Hosts: e.hosts(), Signs: e.Ring.Signs()}, err
+	return beginResponse{Key: key, Hosts: e.nextHosts(), Signs: e.Ring.Signs()}, err
 }
 
 // nextHosts returns the hosts for the node's next certificate: those of the current one plus any new ones.
-func (e *Exchange) hosts() []string { return append(hosts(e.Shown()), e.lacking()...) }
+func (e *Exchange) nextHosts() []string {
+	return append(certificateHosts(e.Shown()), e.missingHosts()...)
+}
 
 // missingHosts returns the node's hosts that its current certificate does not cover.
-func (e *Exchange) lacking() (some []string) {
-	m, known := e.Node.Map(), hosts(e.Shown())
+func (e *Exchange) missingHosts() (some []string) {
+	m, known := e.Node.Map(), certificateHosts(e.Shown())
 	for _, host := range e.Hosts {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			host = ip.Unmap().WithZone("").String()
 		}
-		if host != "" && !slices.Contains(known, host) && !speaksForOther(m, e.Node.Name(), host) {
+		if host != "" && !slices.Contains(known, host) && !impersonatesOther(m, e.Node.Name(), host) {
 			some, known = append(some, host), append(known, host)
 		}
 	}
@@ -125,7 +127,7 @@ func (e *Exchange) lacking() (some []string) {
 }
 
 // certificateHosts returns the DNS names and IP addresses in a certificate.
-func hosts(of *x509.Certificate) []string {
+func certificateHosts(of *x509.Certificate) []string {
 	all := slices.Clone(of.DNSNames)
 	for _, ip := range of.IPAddresses {
 		all = append(all, ip.String())
@@ -140,7 +142,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	}
 	defer e.running.Unlock()
 	before := e.Node.Map()
-	members, err := e.ready(before)
+	members, err := e.requireAllAlive(before)
 	if err != nil {
 		return nil, err
 	}
@@ -162,9 +164,9 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 	if err := e.Node.Trust(ctx, before.Authorities, both); err != nil {
 		return nil, fmt.Errorf("trust a new CA: %w", err)
 	}
-	out, err := e.renew(ctx, ca, members)
+	out, err := e.reissueAll(ctx, ca, members)
 	if err == nil {
-		err = e.joinedMeanwhile(members)
+		err = e.checkNoNewMembers(members)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; both the old and the new CA remain trusted: run the rotation again", err)
@@ -176,7 +178,7 @@ func (e *Exchange) Run(ctx context.Context) (*api.Exchanged, error) {
 }
 
 // requireAllAlive returns the members, or an error if any is unresponsive.
-func (e *Exchange) ready(m control.Map) ([]control.Member, error) {
+func (e *Exchange) requireAllAlive(m control.Map) ([]control.Member, error) {
 	var absent []string
 	for _, n := range e.Node.Nodes() {
 		if !n.Alive {
@@ -191,16 +193,16 @@ func (e *Exchange) ready(m control.Map) ([]control.Member, error) {
 }
 
 // reissueAll gives every member a certificate from the new CA, and the CA key to those that sign.
-func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members []control.Member) (*api.Exchanged, error) {
+func (e *Exchange) reissueAll(ctx context.Context, ca *authority.Authority, members []control.Member) (*api.Exchanged, error) {
 	hash := ca.Fingerprint()
 	out := &api.Exchanged{CA: string(ca.PEM()), SHA256: hex.EncodeToString(hash[:]), Members: []string{}, Signers: []string{}}
 	key, err := ca.KeyPEM()
 	if err != nil {
 		return nil, err
 	}
-	asked := make([]begun, len(members))
+	asked := make([]beginResponse, len(members))
 	for i, x := range members {
-		if asked[i], err = e.askToBegin(ctx, x.Name, ca.DER()); err != nil {
+		if asked[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
 			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
 		if asked[i].Signs {
@@ -219,7 +221,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 		if err != nil {
 			return nil, err
 		}
-		a := adopt{Certificate: string(cert), CA: out.CA}
+		a := adoptRequest{Certificate: string(cert), CA: out.CA}
 		if slices.Contains(out.Signers, x.Name) {
 			a.CAKey = string(key)
 		}
@@ -233,7 +235,7 @@ func (e *Exchange) renew(ctx context.Context, ca *authority.Authority, members [
 
 // checkNoNewMembers fails if a member joined during the rotation, since its certificate may be from the old
 // CA. From now on all members sign with the new one.
-func (e *Exchange) joinedMeanwhile(members []control.Member) error {
+func (e *Exchange) checkNoNewMembers(members []control.Member) error {
 	for _, x := range e.Node.Map().Members {
 		if !slices.ContainsFunc(members, func(y control.Member) bool { return x.RaftID() == y.RaftID() }) {
 			return fmt.Errorf("%s joined during the rotation", x.Name)
@@ -243,11 +245,11 @@ func (e *Exchange) joinedMeanwhile(members []control.Member) error {
 }
 
 // beginOnMember calls methodBegin until the member has the map that trusts the new CA, or mapTimeout passes.
-func (e *Exchange) askToBegin(ctx context.Context, name string, ca []byte) (b begun, err error) {
-	ctx, cancel := context.WithTimeout(ctx, mapBound)
+func (e *Exchange) beginOnMember(ctx context.Context, name string, ca []byte) (b beginResponse, err error) {
+	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
 	for {
-		if err = e.call(ctx, name, methodBegin, begin{ca}, &b); err == nil {
+		if err = e.call(ctx, name, methodBegin, beginRequest{ca}, &b); err == nil {
 			return b, nil
 		}
 		select {
@@ -274,8 +276,8 @@ func (e *Exchange) CA() string {
 
 // Sign issues an administrator certificate, locally or on a member that has the CA key.
 func (e *Exchange) Sign(ctx context.Context, name string, key []byte, expires time.Time) (cert, ca string, err error) {
-	s := sign{name, key, expires}
-	out, err := e.signHere(s)
+	s := signRequest{name, key, expires}
+	out, err := e.signLocally(s)
 	for _, x := range e.Node.Nodes() {
 		if err == nil && out.Certificate != "" {
 			return out.Certificate, out.CA, nil
@@ -321,7 +323,7 @@ func (e *Exchange) signer() (*authority.Authority, error) {
 }
 
 // signLocally issues an administrator certificate. The result is empty if this node lacks the CA key.
-func (e *Exchange) signHere(s sign) (out signed, err error) {
+func (e *Exchange) signLocally(s signRequest) (out signResponse, err error) {
 	public, err := x509.ParsePKIXPublicKey(s.Key)
 	if err != nil {
 		return out, fmt.Errorf("the key: %w", err)
@@ -334,5 +336,5 @@ func (e *Exchange) signHere(s sign) (out signed, err error) {
 		return out, err
 	}
 	cert, err := ca.SignPerson(public, s.Name, time.Now(), s.Expires)
-	return signed{string(cert), string(ca.PEM())}, err
+	return signResponse{string(cert), string(ca.PEM())}, err
 }

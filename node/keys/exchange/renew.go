@@ -29,11 +29,11 @@ const (
 
 const (
 	// renewBefore is how long before expiry a certificate is renewed, but at most a third of its lifetime.
-	ahead = 30 * 24 * time.Hour
+	renewBefore = 30 * 24 * time.Hour
 	// checkInterval is how often a node checks its certificate. Failures back off exponentially from
 	// firstPause to checkInterval.
-	lookEvery  = 6 * time.Hour
-	firstPause = 5 * time.Second
+	checkInterval = 6 * time.Hour
+	firstPause    = 5 * time.Second
 )
 
 // Renewals holds the settings and status of a node's certificate renewals.
@@ -52,7 +52,7 @@ type Renewals struct {
 
 type (
 	// certifyRequest asks for a certificate for the caller's new key.
-	certify struct {
+	certifyRequest struct {
 		Key   []byte   `json:"key"`
 		Hosts []string `json:"hosts"`
 	}
@@ -64,7 +64,7 @@ type (
 
 // Due reports whether a certificate should be renewed.
 func Due(c *x509.Certificate, now time.Time) bool {
-	return c.NotAfter.Sub(now) < min(ahead, c.NotAfter.Sub(c.NotBefore)/3)
+	return c.NotAfter.Sub(now) < min(renewBefore, c.NotAfter.Sub(c.NotBefore)/3)
 }
 
 // Failed returns the error of this node's last renewal, or "".
@@ -86,12 +86,12 @@ func (e *Exchange) Keep(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		wait = lookEvery
-		if shown := e.Shown(); Due(shown, time.Now()) || len(e.lacking()) > 0 {
-			if _, err := e.renewHere(ctx); err != nil && ctx.Err() == nil {
+		wait = checkInterval
+		if shown := e.Shown(); Due(shown, time.Now()) || len(e.missingHosts()) > 0 {
+			if _, err := e.renewLocally(ctx); err != nil && ctx.Err() == nil {
 				e.Log.Warn("failed to renew the node's certificate; retrying",
 					"expires", shown.NotAfter, "after", pause.String(), "error", err)
-				wait, pause = pause, min(2*pause, lookEvery)
+				wait, pause = pause, min(2*pause, checkInterval)
 			}
 		} else {
 			pause = firstPause
@@ -101,10 +101,10 @@ func (e *Exchange) Keep(ctx context.Context) error {
 
 // renewLocally renews this node's certificate and records the result. Existing connections continue, and new
 // ones use the new certificate.
-func (e *Exchange) renewHere(ctx context.Context) (Lasting, error) {
+func (e *Exchange) renewLocally(ctx context.Context) (Lasting, error) {
 	e.renewing.Lock()
 	defer e.renewing.Unlock()
-	err := e.renewOwn(ctx)
+	err := e.replaceCertificate(ctx)
 	e.mu.Lock()
 	e.failed = err
 	e.mu.Unlock()
@@ -125,7 +125,7 @@ func (e *Exchange) renewHere(ctx context.Context) (Lasting, error) {
 }
 
 // replaceCertificate generates a key, has it certified and stores the result in the keyring.
-func (e *Exchange) renewOwn(ctx context.Context) error {
+func (e *Exchange) replaceCertificate(ctx context.Context) error {
 	old := e.Shown()
 	key, err := authority.NewKey()
 	if err != nil {
@@ -135,7 +135,7 @@ func (e *Exchange) renewOwn(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, err := e.certified(ctx, certify{public, e.hosts()})
+	s, err := e.requestCertificate(ctx, certifyRequest{public, e.nextHosts()})
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (e *Exchange) renewOwn(ctx context.Context) error {
 }
 
 // requestCertificate asks each live member for a certificate, starting with this node, until one signs.
-func (e *Exchange) certified(ctx context.Context, c certify) (signed, error) {
+func (e *Exchange) requestCertificate(ctx context.Context, c certifyRequest) (signResponse, error) {
 	names := []string{e.Node.Name()}
 	for _, x := range e.Node.Nodes() {
 		if x.Alive && x.Name != names[0] {
@@ -152,7 +152,7 @@ func (e *Exchange) certified(ctx context.Context, c certify) (signed, error) {
 	}
 	var errs []error
 	for _, name := range names {
-		var s signed
+		var s signResponse
 		err := e.call(ctx, name, methodCertify, c, &s)
 		if err == nil && s.Certificate != "" {
 			return s, nil
@@ -161,13 +161,13 @@ func (e *Exchange) certified(ctx context.Context, c certify) (signed, error) {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 		}
 	}
-	return signed{}, errors.Join(append(errs, errNoSigner)...)
+	return signResponse{}, errors.Join(append(errs, errNoSigner)...)
 }
 
 // handleCertify issues a certificate for the calling member only. The response is empty if this node lacks the
 // CA key.
-func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte, error) {
-	var c certify
+func (e *Exchange) handleCertify(_ context.Context, from string, body []byte) ([]byte, error) {
+	var c certifyRequest
 	if err := json.Unmarshal(body, &c); err != nil {
 		return nil, fmt.Errorf("bad request: %w", err)
 	}
@@ -182,21 +182,21 @@ func (e *Exchange) certify(_ context.Context, from string, body []byte) ([]byte,
 	}
 	ca, err := e.signer()
 	if errors.Is(err, keyring.ErrNoKey) {
-		return json.Marshal(signed{})
+		return json.Marshal(signResponse{})
 	}
 	if err != nil {
 		return nil, err
 	}
-	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return speaksForOther(m, from, host) })
+	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, from, host) })
 	cert, err := ca.Sign(public, m.Renewal(who), own, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(signed{string(cert), string(ca.PEM())})
+	return json.Marshal(signResponse{string(cert), string(ca.PEM())})
 }
 
 // impersonatesOther reports whether host is the name of a member other than own, or of the administrator.
-func speaksForOther(m control.Map, own, host string) bool {
+func impersonatesOther(m control.Map, own, host string) bool {
 	named := func(name string) bool {
 		return name != own && strings.EqualFold(strings.TrimRight(host, "."), name)
 	}

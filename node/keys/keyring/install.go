@@ -38,7 +38,7 @@ func (r *Ring) Install(certFile, keyFile string) (written []string, err error) {
 		}
 	}()
 	for _, f := range files {
-		path, err := prepare(f.path, f.text, f.mode)
+		path, err := stageFile(f.path, f.text, f.mode)
 		if err != nil {
 			return nil, fmt.Errorf("cannot install the new certificate files; run the command again: %w", err)
 		}
@@ -70,7 +70,7 @@ func (r *Ring) Finish(certFile, keyFile string) bool {
 
 // stageFile writes text to path + ".new" with the owner of path, after following symlinks. It returns the
 // resolved path.
-func prepare(path, text string, mode fs.FileMode) (string, error) {
+func stageFile(path, text string, mode fs.FileMode) (string, error) {
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
@@ -84,7 +84,7 @@ func prepare(path, text string, mode fs.FileMode) (string, error) {
 	}
 	_, err = f.WriteString(text)
 	if before, absent := os.Stat(path); absent == nil && err == nil {
-		err = own(f, before)
+		err = chownLike(f, before)
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(fresh))

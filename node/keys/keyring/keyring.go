@@ -32,14 +32,14 @@ type Ring struct {
 
 	keeping sync.Mutex // held while File is written
 
-	mu      sync.Mutex // guards the rest
-	given   *given     // nil if the cluster has issued nothing
+	mu      sync.Mutex         // guards the rest
+	given   *issuedCredentials // nil if the cluster has issued nothing
 	next    *ecdsa.PrivateKey
 	current [sha256.Size]byte // hash of the configured certificate
 }
 
 // issuedCredentials is the content of File. All fields except Replaces are PEM.
-type given struct {
+type issuedCredentials struct {
 	// Replaces is the SHA-256 of the certificate that was configured at the time.
 	Replaces    []byte `json:"replaces"`
 	Certificate string `json:"certificate"`
@@ -65,7 +65,7 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster-issued certificate in %s: %w", r.path, err)
 	}
-	g, err := read(text)
+	g, err := parseCredentials(text)
 	if err != nil {
 		return r, fmt.Errorf("read the cluster-issued certificate in %s: %w: %w", r.path, ErrDamaged, err)
 	}
@@ -74,16 +74,16 @@ func Open(data, caFile, keyFile string) (*Ring, error) {
 }
 
 // parseCredentials parses the content of File.
-func read(text []byte) (*given, error) {
-	g := new(given)
+func parseCredentials(text []byte) (*issuedCredentials, error) {
+	g := new(issuedCredentials)
 	if err := json.Unmarshal(text, g); err != nil {
 		return nil, err
 	}
-	return g, g.load()
+	return g, g.parseKeyPair()
 }
 
 // parseKeyPair sets g.pair from the PEM fields.
-func (g *given) load() error {
+func (g *issuedCredentials) parseKeyPair() error {
 	pair, err := tls.X509KeyPair([]byte(g.Certificate), []byte(g.Key))
 	g.pair = &pair
 	return err
@@ -95,7 +95,7 @@ func (r *Ring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.current = sha256.Sum256(configured.Leaf.Raw)
-	if g := r.countsLocked(); g != nil {
+	if g := r.activeLocked(); g != nil {
 		return g.pair
 	}
 	return configured
@@ -103,7 +103,7 @@ func (r *Ring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 
 // activeLocked returns the issued credentials if they replace the currently configured certificate, and
 // otherwise nil.
-func (r *Ring) countsLocked() *given {
+func (r *Ring) activeLocked() *issuedCredentials {
 	if r.given != nil && string(r.given.Replaces) == string(r.current[:]) {
 		return r.given
 	}
@@ -114,7 +114,7 @@ func (r *Ring) countsLocked() *given {
 func (r *Ring) Signs() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if g := r.countsLocked(); g != nil && g.CA != "" {
+	if g := r.activeLocked(); g != nil && g.CA != "" {
 		return g.CAKey != ""
 	}
 	return r.keyFile != ""
@@ -126,7 +126,7 @@ var ErrNoKey = errors.New("this member does not have the cluster's CA key (clust
 // Signer returns the CA with its key, or ErrNoKey.
 func (r *Ring) Signer() (*authority.Authority, error) {
 	r.mu.Lock()
-	g := r.countsLocked()
+	g := r.activeLocked()
 	r.mu.Unlock()
 	given := g != nil && g.CA != ""
 	switch {
@@ -161,8 +161,8 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 	if next == nil {
 		return errors.New("no key has been generated for the certificate: start the rotation again")
 	}
-	g := &given{Replaces: current[:], Certificate: cert, CA: ca, CAKey: caKey}
-	if err := r.keep(g, next); err != nil {
+	g := &issuedCredentials{Replaces: current[:], Certificate: cert, CA: ca, CAKey: caKey}
+	if err := r.save(g, next); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -172,13 +172,13 @@ func (r *Ring) Adopt(cert, ca, caKey string) error {
 }
 
 // save adds the private key to g and writes g durably to File.
-func (r *Ring) keep(g *given, of *ecdsa.PrivateKey) error {
+func (r *Ring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
 	key, err := authority.KeyPEM(of)
 	if err != nil {
 		return err
 	}
 	g.Key = string(key)
-	if err := g.load(); err != nil {
+	if err := g.parseKeyPair(); err != nil {
 		return fmt.Errorf("the new certificate: %w", err)
 	}
 	text, err := json.MarshalIndent(g, "", "  ")

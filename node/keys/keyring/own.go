@@ -19,11 +19,11 @@ func Lend(data, name string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(own(f, like), f.Close())
+	return errors.Join(chownLike(f, like), f.Close())
 }
 
 // chownLike gives f the owner and group of like.
-func own(f *os.File, like fs.FileInfo) error {
+func chownLike(f *os.File, like fs.FileInfo) error {
 	s, ok := like.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil

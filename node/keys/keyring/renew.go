@@ -20,22 +20,22 @@ func (r *Ring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca stri
 	r.keeping.Lock()
 	defer r.keeping.Unlock()
 	r.mu.Lock()
-	before, current := r.countsLocked(), r.current
+	before, current := r.activeLocked(), r.current
 	r.mu.Unlock()
-	g := &given{Replaces: current[:], Certificate: cert}
+	g := &issuedCredentials{Replaces: current[:], Certificate: cert}
 	counts := current
 	if before != nil {
 		g.CA, g.CAKey = before.CA, before.CAKey
 		counts = sha256.Sum256(before.pair.Leaf.Raw)
 	}
-	same, err := r.same(g.CA, ca)
+	same, err := r.isCurrentCA(g.CA, ca)
 	if err != nil {
 		return err
 	}
 	if !same || counts != sha256.Sum256(old.Raw) {
 		return ErrChanged
 	}
-	if err := r.keep(g, key); err != nil {
+	if err := r.save(g, key); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -57,7 +57,7 @@ func (r *Ring) InstallRenewed(certFile, keyFile string) error {
 }
 
 // isCurrentCA reports whether ca equals given, or the configured CA if given is empty.
-func (r *Ring) same(given, ca string) (bool, error) {
+func (r *Ring) isCurrentCA(given, ca string) (bool, error) {
 	block, _ := pem.Decode([]byte(ca))
 	if block == nil {
 		return false, errors.New("the CA of the new certificate cannot be read")

@@ -19,8 +19,8 @@ import (
 const (
 	// checkInterval is the longest interval between reads of a client's files. pollInterval is the retry
 	// interval while waiting for another node or after an error, and the minimum time between two tokens.
-	lookEvery = 10 * time.Second
-	glance    = time.Second
+	checkInterval = 10 * time.Second
+	pollInterval  = time.Second
 	// A turn is respected for turnTime. Its request starts within turnStart or not at all.
 	turnStart = 10 * time.Second
 	turnTime  = turnStart + oauth.Timeout + 5*time.Second
@@ -83,17 +83,17 @@ func (c *client) run(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, giveUp) })()
 	for ctx.Err() == nil {
 		changed := c.o.Cluster.MapChanged()
-		wait, err := c.look(ctx, work)
+		wait, err := c.step(ctx, work)
 		if errors.Is(err, cluster.ErrOvertaken) {
 			err = nil // another node was faster
 		}
-		c.update(func(s *status) {
+		c.updateStatus(func(s *status) {
 			if err != nil && s.trouble == nil && ctx.Err() == nil && !errors.Is(err, control.ErrFounding) {
 				c.o.Log.Warn("OAuth token renewal is temporarily unavailable", "token", c.name, "error", err)
 			}
 			s.trouble = err
 		})
-		timer := time.NewTimer(min(wait, lookEvery))
+		timer := time.NewTimer(min(wait, checkInterval))
 		select {
 		case <-changed:
 		case <-c.wake:
@@ -106,45 +106,45 @@ func (c *client) run(ctx context.Context) {
 
 // step performs the next step of renewal and returns the time until the next one. A token request and the
 // saving of its result use work; everything else uses ctx.
-func (c *client) look(ctx, work context.Context) (wait time.Duration, err error) {
+func (c *client) step(ctx, work context.Context) (wait time.Duration, err error) {
 	credentials, unreadable := c.settings.Load()
 	if unreadable == nil && (c.store == nil || c.store.name != credentials.Name()) {
 		c.store = openStore(&c.o, credentials.Name())
-		c.update(func(s *status) { s.rejected = 0 })
+		c.updateStatus(func(s *status) { s.rejected = 0 })
 	}
-	c.update(func(s *status) { s.unreadable = unreadable })
+	c.updateStatus(func(s *status) { s.unreadable = unreadable })
 	if c.store == nil {
-		return glance, nil
+		return pollInterval, nil
 	}
 	err = c.store.read(ctx)
 	c.publish()
 	switch {
 	case err != nil:
-		return glance, err
+		return pollInterval, err
 	case c.store.unsaved != nil:
-		return glance, c.store.save(work)
+		return pollInterval, c.store.save(work)
 	case unreadable != nil:
-		return glance, nil
-	case c.turn != turn{} && c.turn == c.store.kept.Turn && time.Since(c.turnAt) < turnStart:
+		return pollInterval, nil
+	case c.turn != turn{} && c.turn == c.store.committed.Turn && time.Since(c.turnAt) < turnStart:
 		c.turn = turn{}
-		c.store.hold(c.request(work, credentials))
+		c.store.stageResult(c.requestToken(work, credentials))
 		c.publish()
-		return glance, c.store.save(work)
+		return pollInterval, c.store.save(work)
 	}
-	s, _ := c.read()
-	r := c.store.kept
+	s, _ := c.currentStatus()
+	r := c.store.committed
 	r.Rejected = r.Rejected || s.rejected != 0 && s.rejected == r.Serial
 	if wait := c.untilDue(&r, s.retry); wait > 0 {
 		return wait, nil
 	}
-	return glance, c.takeTurn(ctx, r)
+	return pollInterval, c.takeTurn(ctx, r)
 }
 
 // publish copies the newest record to the status. The cluster's record may lag briefly after this node has
 // saved one.
 func (c *client) publish() {
 	r, name := c.store.newest(), c.store.name
-	c.update(func(s *status) {
+	c.updateStatus(func(s *status) {
 		if r.Serial >= s.Serial || name != s.store {
 			s.record, s.store = r, name
 		}
@@ -164,7 +164,7 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 		if restarted || r.Turn == c.turn || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
 			return 0
 		}
-		return min(turnTime-age, glance)
+		return min(turnTime-age, pollInterval)
 	case r.Error != "" && retry:
 		return 0
 	case r.Error != "" && r.FailedAt == c.o.Name:
@@ -175,7 +175,7 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 		return 0
 	}
 	half := r.Requested.Add(r.Expires.Sub(r.Requested) / 2)
-	return max(half.Sub(now), glance-age)
+	return max(half.Sub(now), pollInterval-age)
 }
 
 // takeTurn tries to write this node's turn into the record. The next step sees whether it won.
@@ -188,16 +188,16 @@ func (c *client) takeTurn(ctx context.Context, r record) error {
 		c.turn, c.turnAt = turn{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
 	}
 	r.Turn = c.turn
-	c.update(func(s *status) { s.retry = false })
+	c.updateStatus(func(s *status) { s.retry = false })
 	return c.store.write(ctx, r)
 }
 
 // requestToken requests a token and returns the resulting record, with a backoff if it failed.
-func (c *client) request(ctx context.Context, credentials *oauth.Credentials) record {
+func (c *client) requestToken(ctx context.Context, credentials *oauth.Credentials) record {
 	if c.o.Transport != nil {
 		credentials.Transport = c.o.Transport
 	}
-	r, now := c.store.kept, c.o.Now()
+	r, now := c.store.committed, c.o.Now()
 	token, err := credentials.Request(ctx, r.Refresh, now)
 	result := "granted"
 	if err != nil {
@@ -225,7 +225,7 @@ func (c *client) request(ctx context.Context, credentials *oauth.Credentials) re
 }
 
 // updateStatus changes the status and wakes the goroutines that wait for it.
-func (c *client) update(change func(*status)) {
+func (c *client) updateStatus(change func(*status)) {
 	c.statusMu.Lock()
 	defer c.statusMu.Unlock()
 	change(&c.status)
@@ -234,18 +234,18 @@ func (c *client) update(change func(*status)) {
 }
 
 // currentStatus returns the status and a channel that is closed on its next update.
-func (c *client) read() (status, <-chan struct{}) {
+func (c *client) currentStatus() (status, <-chan struct{}) {
 	c.statusMu.Lock()
 	defer c.statusMu.Unlock()
 	return c.status, c.updated
 }
 
 // awaitStatus returns the status once done reports true, after maxWait, or when ctx ends.
-func (c *client) await(ctx context.Context, done func(*status) bool) status {
-	ctx, cancel := context.WithTimeout(ctx, mostWait)
+func (c *client) awaitStatus(ctx context.Context, done func(*status) bool) status {
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	for {
-		s, updated := c.read()
+		s, updated := c.currentStatus()
 		if done(&s) {
 			return s
 		}

@@ -22,7 +22,7 @@ import (
 
 const (
 	// maxWait is how long a connection waits for a pending token.
-	mostWait = 15 * time.Second
+	maxWait = 15 * time.Second
 	// replaceGap is how long the replacement of a rejected token is kept despite further rejections, which
 	// then point to wrong credentials.
 	replaceGap = 5 * time.Minute
@@ -90,7 +90,7 @@ func (k *Keeper) Want(wanted map[string]oauth.Client) {
 			c = newClient(k, name, settings)
 		}
 		if k.clients != nil { // not at startup, or a crash loop would bypass the backoff
-			c.update(func(s *status) { s.retry = true })
+			c.updateStatus(func(s *status) { s.retry = true })
 			signal(c.wake)
 		}
 		clients[name] = c
@@ -105,7 +105,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer all.Wait()
 	running := map[*client]context.CancelFunc{}
 	for {
-		wanted := k.all()
+		wanted := k.currentClients()
 		for c, stop := range running {
 			if wanted[c.name] != c {
 				stop()
@@ -129,11 +129,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 // Token implements site.Tokens. It returns the named access token, waiting briefly if a renewal is pending.
 func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
-	c := k.all()[name]
+	c := k.currentClients()[name]
 	if c == nil {
 		return "", errors.New("the OAuth credentials have been removed from the configuration")
 	}
-	s := c.await(ctx, func(s *status) bool {
+	s := c.awaitStatus(ctx, func(s *status) bool {
 		// A nearly expired token may be expired by the server's clock, and its successor is pending.
 		margin := min(time.Minute, s.Expires.Sub(s.Requested)/4)
 		return k.o.Now().Add(margin).Before(s.Expires) || s.Error != "" || s.unreadable != nil
@@ -144,39 +144,39 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
-	return "", fmt.Errorf("no token was obtained within %v", mostWait)
+	return "", fmt.Errorf("no token was obtained within %v", maxWait)
 }
 
 // Replace implements site.Tokens. It reports a rejected token and waits briefly for a different one.
 func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, bool) {
-	c := k.all()[name]
+	c := k.currentClients()[name]
 	if c == nil {
 		return "", false
 	}
 	var old status
-	c.update(func(s *status) {
+	c.updateStatus(func(s *status) {
 		if s.Access == rejected && (!s.Replacement || k.o.Now().Sub(s.Requested) >= replaceGap) {
 			s.rejected = s.Serial
 		}
 		old = *s
 	})
 	signal(c.wake)
-	s := c.await(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejected != s.Serial || s.Error != "" })
+	s := c.awaitStatus(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejected != s.Serial || s.Error != "" })
 	return s.Access, s.Access != "" && s.Access != rejected
 }
 
 // List returns the expiry time and any renewal error of each token.
 func (k *Keeper) List() (list []api.OAuthToken) {
-	clients := k.all()
+	clients := k.currentClients()
 	for _, name := range slices.Sorted(maps.Keys(clients)) {
-		s, _ := clients[name].read()
+		s, _ := clients[name].currentStatus()
 		list = append(list, api.OAuthToken{Name: name, Expires: api.Time{Time: s.Expires}, Error: s.problem()})
 	}
 	return list
 }
 
 // currentClients returns the clients by name. The map must not be modified.
-func (k *Keeper) all() map[string]*client {
+func (k *Keeper) currentClients() map[string]*client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.clients

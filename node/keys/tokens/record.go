@@ -51,9 +51,9 @@ type store struct {
 	o    *Options
 	name string
 	// committed is the cluster's record, from the item with this number. seen is when this node first read it.
-	kept   record
-	number uint64
-	seen   time.Time
+	committed record
+	number    uint64
+	seen      time.Time
 	// unsaved is the result of this node's request in the turn unsavedIn, until the cluster has stored it.
 	unsaved   *record
 	unsavedIn turn
@@ -80,10 +80,10 @@ func (s *store) path() string { return filepath.Join(s.o.Dir, s.name+".json") }
 
 // newest returns the record with the newest tokens.
 func (s *store) newest() record {
-	if s.unsaved != nil && s.unsaved.Serial > s.kept.Serial {
+	if s.unsaved != nil && s.unsaved.Serial > s.committed.Serial {
 		return *s.unsaved
 	}
-	return s.kept
+	return s.committed
 }
 
 // read fetches the cluster's record if it has changed.
@@ -100,7 +100,7 @@ func (s *store) read(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read OAuth token from the cluster: %w", err)
 	}
-	s.kept, s.number, s.seen = r, item.Number, time.Now()
+	s.committed, s.number, s.seen = r, item.Number, time.Now()
 	return nil
 }
 
@@ -119,9 +119,9 @@ func (s *store) write(ctx context.Context, r record) error {
 
 // stageResult keeps the result of a request in the committed turn for save. A new refresh token is written to
 // disk immediately.
-func (s *store) hold(r record) {
-	s.unsaved, s.unsavedIn = &r, s.kept.Turn
-	if r.Refresh == s.kept.Refresh {
+func (s *store) stageResult(r record) {
+	s.unsaved, s.unsavedIn = &r, s.committed.Turn
+	if r.Refresh == s.committed.Refresh {
 		return
 	}
 	text, err := json.Marshal(r)
@@ -136,7 +136,7 @@ func (s *store) hold(r record) {
 // save stores the staged result in the cluster. New tokens replace older ones regardless of whose turn it is,
 // since the refresh token may be the only valid one. A failure is stored only during its own turn.
 func (s *store) save(ctx context.Context) error {
-	if s.unsaved.Serial > s.kept.Serial || s.unsavedIn != (turn{}) && s.unsavedIn == s.kept.Turn {
+	if s.unsaved.Serial > s.committed.Serial || s.unsavedIn != (turn{}) && s.unsavedIn == s.committed.Turn {
 		if err := s.write(ctx, *s.unsaved); err != nil {
 			return err
 		}

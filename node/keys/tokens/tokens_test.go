@@ -221,12 +221,12 @@ func TestTakeover(t *testing.T) {
 			old := b.works(k)
 			time.Sleep(life/2 - 5*time.Second)
 			stop()
-			s := openStore(&k.o, k.all()["out"].store.name)
+			s := openStore(&k.o, k.currentClients()["out"].store.name)
 			if err := s.read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			s.kept.Turn, s.kept.Rejected = turn{Node: "n1", Process: "gone", ID: "x"}, urgent
-			if err := s.write(t.Context(), s.kept); err != nil {
+			s.committed.Turn, s.committed.Rejected = turn{Node: "n1", Process: "gone", ID: "x"}, urgent
+			if err := s.write(t.Context(), s.committed); err != nil {
 				t.Fatal(err)
 			}
 			b.dead.Store("n1", true)
@@ -280,7 +280,7 @@ func TestNewRefreshTokenInTheFile(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		b.write("first")
-		time.Sleep(lookEvery + glance)
+		time.Sleep(checkInterval + pollInterval)
 		b.works(k)
 	})
 }

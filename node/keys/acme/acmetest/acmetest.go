@@ -46,13 +46,13 @@ func Start(t *testing.T) *CA {
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := ports(t, 6)
+	at := freePorts(t, 6)
 	c := &CA{
-		Directory: "https://" + local(at[0]) + "/dir", Roots: filepath.Join(dir, "ca.pem"), HTTP: at[1], TLS: at[2],
-		names: "http://" + local(at[3]),
+		Directory: "https://" + loopbackAddress(at[0]) + "/dir", Roots: filepath.Join(dir, "ca.pem"), HTTP: at[1], TLS: at[2],
+		names: "http://" + loopbackAddress(at[3]),
 	}
 	text, err := json.Marshal(map[string]any{"pebble": map[string]any{
-		"listenAddress": local(at[0]), "managementListenAddress": local(at[5]), "httpPort": c.HTTP, "tlsPort": c.TLS,
+		"listenAddress": loopbackAddress(at[0]), "managementListenAddress": loopbackAddress(at[5]), "httpPort": c.HTTP, "tlsPort": c.TLS,
 		"certificate": filepath.Join(dir, "pebble.pem"), "privateKey": filepath.Join(dir, "pebble.key"),
 	}})
 	if err == nil {
@@ -61,11 +61,11 @@ func Start(t *testing.T) *CA {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dns := local(at[4])
-	run(t, helper, "-dns01", dns, "-management", local(at[3]), "-defaultIPv6", "", "-http01", "", "-https01", "", "-tlsalpn01", "")
-	run(t, program, "-config", filepath.Join(dir, "pebble.json"), "-dnsserver", dns)
+	dns := loopbackAddress(at[4])
+	startProgram(t, helper, "-dns01", dns, "-management", loopbackAddress(at[3]), "-defaultIPv6", "", "-http01", "", "-https01", "", "-tlsalpn01", "")
+	startProgram(t, program, "-config", filepath.Join(dir, "pebble.json"), "-dnsserver", dns)
 	for _, port := range []int{at[0], at[3]} {
-		wait(t, local(port))
+		awaitListener(t, loopbackAddress(port))
 	}
 	return c
 }
@@ -87,10 +87,10 @@ func (c *CA) Lead(t *testing.T, name, address string) {
 }
 
 // loopbackAddress returns 127.0.0.1:port.
-func local(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // freePorts returns count ports that are currently unused.
-func ports(t *testing.T, count int) (all []int) {
+func freePorts(t *testing.T, count int) (all []int) {
 	t.Helper()
 	for range count {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -104,7 +104,7 @@ func ports(t *testing.T, count int) (all []int) {
 }
 
 // startProgram runs a program until the test ends, and logs its output if the test fails.
-func run(t *testing.T, program string, args ...string) {
+func startProgram(t *testing.T, program string, args ...string) {
 	t.Helper()
 	var log bytes.Buffer
 	cmd := exec.Command(program, args...)
@@ -124,7 +124,7 @@ func run(t *testing.T, program string, args ...string) {
 }
 
 // awaitListener waits up to a minute for address to accept connections.
-func wait(t *testing.T, address string) {
+func awaitListener(t *testing.T, address string) {
 	t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if c, err := net.Dial("tcp", address); err == nil {
