@@ -44,7 +44,7 @@ func TestLowPorts(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{View: config.View{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: config.Admin{Metrics: ":80"}}} {
 		if keep := requiredCapabilities(f, owner.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
-			t.Errorf("%+v: %v", f.View, keep)
+			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.View, keep)
 		}
 	}
 }

@@ -141,12 +141,12 @@ func TestWhatRulesSayIsRecorded(t *testing.T) {
 		t.Errorf("%+v by %v", a.Envelope.Recipients, a.Rules)
 	}
 	if len(a.Treatments) != 3 {
-		t.Fatalf("%+v", a.Treatments)
+		t.Fatalf("Treatments = %+v, want 3", a.Treatments)
 	}
 	outside, mark, held := a.Treatments[0], a.Treatments[1], a.Treatments[2]
 	if len(outside.Recipients) != 0 || outside.Handling.Vars.Get("from") != "outside" ||
 		!slices.Equal(mark.Recipients, []uint32{1, 3}) || mark.Rule != "mark" || !slices.Equal(held.Recipients, []uint32{2}) || !held.Hold {
-		t.Errorf("%+v", a.Treatments)
+		t.Errorf("Treatments = %+v, want one for all, mark for recipients 1 and 3, and a hold for 2", a.Treatments)
 	}
 
 	// Nobody gets it: nothing is stored, and there is no id to name.

@@ -63,7 +63,7 @@ func TestEightBitIsSeen(t *testing.T) {
 		c.command("DATA", "354")
 		id := idOf(t, c.command(content+"\r\n.", "250 2.0.0 Ok: queued as "))
 		if got := h.accepted(id).Envelope.EightBit; got != want {
-			t.Errorf("%q: %v", content, got)
+			t.Errorf("EightBit for %q = %v, want %v", content, got, want)
 		}
 	}
 }

@@ -290,7 +290,7 @@ func idOf(t testing.TB, reply string) mail.MessageID {
 	words := strings.Fields(reply)
 	id, err := mail.ParseMessageID(words[len(words)-1])
 	if err != nil {
-		t.Fatalf("%q: %v", reply, err)
+		t.Fatalf("no queue ID in reply %q: %v", reply, err)
 	}
 	return id
 }

@@ -19,7 +19,7 @@ func TestConnect(t *testing.T) {
 	c.hear("220")
 	c.command("EHLO x", "250")
 	if a := h.accepted(c.send("x\r\n")); a.Client.Login != "4294967294" || a.Client.Listener != "mx" {
-		t.Errorf("%+v", a.Client)
+		t.Errorf("Client = %+v, want login 4294967294 on listener mx", a.Client)
 	}
 	c.command("QUIT", "221")
 	if _, err := h.server.Connect("other", caller.Known{}); err == nil {

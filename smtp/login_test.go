@@ -158,7 +158,7 @@ func TestLoginsMaySendAsThemselves(t *testing.T) {
 	begin()
 	id := idOf(t, c.command("From: Ann <ANN@example.net>\r\n\r\nhello\r\n.", "250"))
 	if a := h.accepted(id); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
-		t.Errorf("%+v", a.Client)
+		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
 	if !strings.Contains(h.log.String(), "login=ann@example.net") {
 		t.Error("the log does not name the login")
@@ -315,7 +315,7 @@ func TestCertificatesAreLogins(t *testing.T) {
 	c.command("RCPT TO:<b@example.org>", "250")
 	c.command("DATA", "354")
 	if a := h.accepted(idOf(t, c.command("x\r\n.", "250"))); a.Client.Login != "ann@example.net" || a.Client.Protocol != "ESMTPSA" {
-		t.Errorf("%+v", a.Client)
+		t.Errorf("Client = %+v, want ann@example.net with ESMTPSA", a.Client)
 	}
 	for _, other := range []*tls.Config{{}, {Certificates: []tls.Certificate{newAuthority(t).sign(t, &x509.Certificate{EmailAddresses: []string{"ann@example.net"}})}}} {
 		c := h.secure(other)
@@ -349,7 +349,7 @@ func TestLocalClientsAreTheirAccounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := h.accepted(c.send("x\r\n")); a.Client.Login != strings.ToLower(me.Username) || a.Client.Protocol != "ESMTPA" || a.Client.IP != "" {
-		t.Errorf("%+v", a.Client)
+		t.Errorf("Client = %+v, want the local account with ESMTPA and no IP", a.Client)
 	}
 }
 
@@ -368,7 +368,7 @@ func TestListenersOfTheirOwn(t *testing.T) {
 	other := dial(t, h.server.Addresses()[1].String())
 	other.hear("421 4.7.0")
 	if _, content := h.message(c.send("Subject: x\n\nhello\n\r\n")); !strings.HasSuffix(content, "Subject: x\r\n\r\nhello\r\n\r\n") {
-		t.Errorf("%q", content)
+		t.Errorf("content = %q, want CRLF line endings", content)
 	}
 	c.command("MAIL FROM:<a@example.net> SIZE=101", "552")
 	c.command("MAIL FROM:<a@example.net>", "250")

@@ -54,7 +54,7 @@ func relays(t *testing.T, start func(testing.TB, string, ...string) *smtptest.Se
 		_, body, _ := strings.Cut(content, "\r\n\r\n")
 		got = append(got, body)
 		if a := h.accepted(id); !strings.HasSuffix(a.Client.Protocol, "SMTPS") || a.Client.Helo != smtptest.Domain {
-			t.Errorf("%+v", a.Client)
+			t.Errorf("Client = %+v, want SMTPS and the peer's HELO name", a.Client)
 		}
 	}
 	for i, body := range bodies {
@@ -135,7 +135,7 @@ func run(t *testing.T, name string, args ...string) []byte {
 	name = testenv.Program(t, "postfix", name)
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", name, err, out)
+		t.Fatalf("%s failed: %v\n%s", name, err, out)
 	}
 	return out
 }

@@ -51,6 +51,6 @@ func TestProtocol(t *testing.T) {
 		}
 	}
 	if both, cipher := tlsNames(&tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}); both != "TLS 1.3 TLS_AES_128_GCM_SHA256" || cipher != "TLS_AES_128_GCM_SHA256" {
-		t.Errorf("%s, %s", both, cipher)
+		t.Errorf("tlsNames() = %s, %s; want TLS 1.3 and TLS_AES_128_GCM_SHA256", both, cipher)
 	}
 }

@@ -85,6 +85,6 @@ func TestRewritesTheEnvelope(t *testing.T) {
 	c.command("RCPT TO:<postmaster>", "250")
 	c.command("DATA", "354")
 	if e := h.accepted(idOf(t, c.command("x\r\n.", "250"))); !e.Envelope.From.IsNull() || e.Envelope.Recipients[0].Address.Domain == "inside.example" {
-		t.Errorf("%+v", e.Envelope)
+		t.Errorf("Envelope = %+v, want the null sender and a rewritten recipient", e.Envelope)
 	}
 }

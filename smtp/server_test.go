@@ -189,7 +189,7 @@ func TestWithGoSMTPsClient(t *testing.T) {
 	}
 	page, err := h.queue.List(t.Context(), queue.Selection{}, "", 10)
 	if err != nil || len(page.Messages) != 1 {
-		t.Fatalf("%v, %v", page, err)
+		t.Fatalf("List() = %v, %v; want one message", page, err)
 	}
 	id := page.Messages[0].Accepted.ID
 	_, stored := h.message(id)
@@ -306,7 +306,7 @@ func TestRequireTLS(t *testing.T) {
 		c.command("DATA", "354")
 		a := h.accepted(idOf(t, c.command(m.field+"\r\nhello\r\n.", "250 2.0.0 Ok: queued as ")))
 		if a.Envelope.RequireTLS != m.required || a.Envelope.TLSOptional != m.optional {
-			t.Errorf("%q %q: %+v", m.parameter, m.field, a.Envelope)
+			t.Errorf("parameter %q, header %q: Envelope = %+v, want the case's RequireTLS and TLSOptional", m.parameter, m.field, a.Envelope)
 		}
 	}
 }

@@ -141,7 +141,7 @@ func TestStageLeavesWhatIsStored(t *testing.T) {
 	}
 	edits := h.accepted(id).Header
 	if len(edits) != 2 || edits[0].Was != "X-Inside" || edits[1].Put != "X-Spam: yes\r\n" || !strings.HasPrefix(stored[edits[0].At:], "X-Inside") {
-		t.Errorf("%+v", edits)
+		t.Errorf("edits = %+v, want X-Inside removed and X-Spam added", edits)
 	}
 }
 

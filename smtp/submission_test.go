@@ -143,7 +143,7 @@ func meaning(t *testing.T, h header.Header) string {
 			}
 			list, err := netmail.ParseAddressList(f.Text())
 			if err != nil && !strings.Contains(f.Text(), ":;") {
-				t.Errorf("%q: %v", f, err)
+				t.Errorf("cannot parse field %q: %v", f, err)
 			}
 			fmt.Fprintf(&b, "%s%s: %v\n", prefix, name, list)
 		}

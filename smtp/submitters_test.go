@@ -119,7 +119,7 @@ func logsIn(t *testing.T, cert, key string, client func(starttls, implicit strin
 		ports = append(ports, port)
 	}
 	if out, err := client(ports[0], ports[1]).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("client failed: %v\n%s", err, out)
 	}
 	h.submitted(ann)
 }
@@ -129,10 +129,10 @@ func (h *house) submitted(by string) {
 	h.t.Helper()
 	id := h.await(1)[0]
 	if a := h.accepted(id); a.Client.Login != by || !strings.HasSuffix(a.Client.Protocol, "SMTPSA") {
-		h.t.Errorf("%+v", a.Client)
+		h.t.Errorf("Client = %+v, want the client's login with SMTPSA", a.Client)
 	}
 	if _, content := h.message(id); !strings.Contains(content, "\r\n\r\nhello\r\n") {
-		h.t.Errorf("%q", content)
+		h.t.Errorf("content = %q, want the body hello", content)
 	}
 }
 

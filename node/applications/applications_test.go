@@ -198,10 +198,10 @@ func must[A any](h *house, application, method, body string) A {
 	var out A
 	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != http.StatusOK {
-		h.t.Fatalf("%s %s: %d %s, %v", method, body, a.status, a.body, err)
+		h.t.Fatalf("%s %s = %d %s, %v; want status 200", method, body, a.status, a.body, err)
 	}
 	if err := json.Unmarshal(a.body, &out); err != nil {
-		h.t.Fatalf("%s: %v", a.body, err)
+		h.t.Fatalf("cannot decode response %s: %v", a.body, err)
 	}
 	return out
 }
@@ -211,7 +211,7 @@ func (h *house) refused(application, method, body string, status int, words ...s
 	h.t.Helper()
 	a, err := h.request(h.t.Context(), 0, application, method, body)
 	if err != nil || a.status != status {
-		h.t.Errorf("%s %s: %d %s, %v", method, body, a.status, a.body, err)
+		h.t.Errorf("%s %s = %d %s, %v; want the given error status", method, body, a.status, a.body, err)
 	}
 	for _, w := range words {
 		if !strings.Contains(string(a.body), w) {
@@ -286,7 +286,7 @@ func (h *house) follows(id string) {
 		}
 		for _, e := range next.Events {
 			if e.ID != id || e.EventID == "" || e.Tags["order"] != "77" {
-				h.t.Errorf("%+v", e)
+				h.t.Errorf("event = %+v, want the message's ID, an event ID and tag order=77", e)
 			}
 			seen = append(seen, e.Event)
 		}
@@ -309,7 +309,7 @@ func (h *house) finds(id string) {
 	}
 	m := must[shown](h, "shop", "MessageShow", `{"id":"`+id+`"}`).Message
 	if m.State != "ended" || len(m.Recipients) != 1 || m.Recipients[0].State != "delivered" {
-		h.t.Errorf("%+v", m)
+		h.t.Errorf("MessageShow = %+v, want ended with one delivered recipient", m)
 	}
 	h.refused("crm", "MessageShow", `{"id":"`+id+`"}`, http.StatusNotFound)
 	type found struct {
@@ -350,7 +350,7 @@ func (h *house) suppresses() {
 	must[struct{}](h, "shop", "SuppressionAdd", `{"address":"Max@y.example","why":"has asked for it"}`)
 	both := must[sent](h, "shop", "MessageSend", `{"from":"a@x.example","to":["max@Y.example","b@y.example"],"text":"x"}`)
 	if both.ID == "" || !slices.Equal(both.Suppressed, []string{"max@y.example"}) {
-		h.t.Errorf("%+v", both)
+		h.t.Errorf("MessageSend = %+v, want an ID and max@y.example suppressed", both)
 	}
 	const toMax = `{"from":"a@x.example","to":["max@y.example"],"text":"x"}`
 	h.refused("shop", "MessageSend", toMax, http.StatusBadRequest, "failed_precondition", "suppressed")
@@ -380,7 +380,7 @@ func (h *house) sendsRaw() {
 	defer h.mu.Unlock()
 	text := h.got[len(h.got)-1]
 	if strings.Contains(text, "Bcc") || !strings.Contains(text, "\r\nMessage-ID: <") || !strings.Contains(text, "\r\n\r\n.dots\r\n..\r\n") {
-		h.t.Errorf("%q", text)
+		h.t.Errorf("delivered text = %q, want no Bcc, a Message-ID and intact dots", text)
 	}
 }
 
@@ -525,7 +525,7 @@ func TestOneCopyEach(t *testing.T) {
 			}
 			var s sent
 			if a.status != http.StatusOK || json.Unmarshal(a.body, &s) != nil {
-				t.Errorf("%d: %d %s", i, a.status, a.body)
+				t.Errorf("request %d = %d %s, want 200 with JSON", i, a.status, a.body)
 			}
 			mu.Lock()
 			defer mu.Unlock()

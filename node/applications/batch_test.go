@@ -38,7 +38,7 @@ func TestBatchesAndLaterMail(t *testing.T) {
 		return string(h.refused("shop", "MessageCount", `{"query":"tag:campaign=spring","by_tag":"variant"}`, http.StatusOK).body) == want
 	})
 	if h.with("Subject: For Ann <b>\r\n") != 1 || h.with("Dear Ann &lt;b&gt;") != 1 || h.with("To: <ann@y.example>\r\n") != 1 || h.with("max@") != 0 {
-		t.Errorf("%q", h.got)
+		t.Errorf("delivered %q, want one personalized message for Ann and none for max", h.got)
 	}
 	h.refused("crm", "MessageCount", `{}`, http.StatusOK, `"groups":[]`)
 	h.refused("shop", "MessageCancel", `{"id":"`+first.Results[0].ID+`"}`, http.StatusBadRequest, "has already completed")

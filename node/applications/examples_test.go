@@ -38,7 +38,7 @@ func TestExamplesOfTheAPI(t *testing.T) {
 		out, err := cmd.CombinedOutput()
 		var answer map[string]any
 		if err != nil || json.Unmarshal(out, &answer) != nil || bytes.Contains(out, []byte(`"code"`)) || len(answer) == 0 {
-			t.Errorf("%s\n%s, %v", script, out, err)
+			t.Errorf("example %s\nprinted %s, %v; want a successful JSON response", script, out, err)
 		}
 		ran[block[1]]++
 	}
@@ -47,6 +47,6 @@ func TestExamplesOfTheAPI(t *testing.T) {
 	}
 	document, err := exec.CommandContext(t.Context(), "curl", "-sS", h.urls[0]+"/v1/openapi.json").Output()
 	if err != nil || !json.Valid(document) || !bytes.Contains(document, []byte("/v1/MessageSend")) {
-		t.Errorf("%.200s, %v", document, err)
+		t.Errorf("GET /v1/openapi.json = %.200s, %v; want JSON with MessageSend", document, err)
 	}
 }

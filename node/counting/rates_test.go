@@ -387,7 +387,7 @@ func TestRatesWrittenWrongly(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := config.Load(wrong, ""); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "wrong.yaml:7:") {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("Load with %s = %v, want the matching error at wrong.yaml:7", text, err)
 		}
 	}
 }
@@ -420,7 +420,7 @@ func TestFailuresStop(t *testing.T) {
 		t.Error(got)
 	}
 	if n, err := r.by.resetCounts(t.Context(), "", "ann@corp.example"); n != 2 || err != nil {
-		t.Errorf("%d, %v", n, err)
+		t.Errorf("resetCounts() = %d, %v; want 2, nil", n, err)
 	}
 	if got := r.says(dialogue.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Error(got)

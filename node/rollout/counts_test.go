@@ -22,7 +22,7 @@ func TestWhenAPushIsTakenBack(t *testing.T) {
 		refused := outcomes{Refused: x.bad, Taken: x.good}.exceededLimit(api.Shares{Refused: share})
 		deferred := outcomes{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.Shares{Undelivered: share})
 		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
-			t.Errorf("%+v: %q, %q", x, refused, deferred)
+			t.Errorf("exceededLimit for %+v = %q, %q; want a reason only if back is set", x, refused, deferred)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestADamagedNoteIsNoEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := r.lastApplied(); got.Number != want {
-			t.Errorf("%q: %+v", text, got)
+			t.Errorf("lastApplied() with %q = %+v, want number %d", text, got, want)
 		}
 	}
 }

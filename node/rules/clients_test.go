@@ -11,7 +11,7 @@ func TestNameClients(t *testing.T) {
 		"transports: [{name: out, smtp: {helo: 'client.name != \"\" ? client.name : \"a\"'}}]\n": true,
 	} {
 		if got := NameClients(load(t, t.TempDir(), more)); got != want {
-			t.Errorf("%s: %t", more, got)
+			t.Errorf("NameClients(%s) = %t, want %t", more, got, want)
 		}
 	}
 }

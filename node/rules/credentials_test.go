@@ -29,6 +29,6 @@ func TestUnread(t *testing.T) {
 		f.View.Passwords + ": line 3: write NAME:HASH; openssl passwd -6 makes a hash",
 	}
 	if got := Unread(f); !slices.Equal(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("Unread() = %q, want %q", got, want)
 	}
 }

@@ -49,7 +49,7 @@ logins:
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
 		if got, err := logins.Check(ctx, all, name, password); err != nil || got != want {
-			t.Errorf("%s: %q, %v", name, got, err)
+			t.Errorf("Check(%s) = %q, %v; want %q", name, got, err, want)
 		}
 	}
 	logins := known(t, l, load(t, t.TempDir(), rows))
@@ -64,7 +64,7 @@ logins:
 		want          bool
 	}{{"ann", "corp.example", true}, {"ann", "else.example", false}, {"bob@corp.example", "else.example", true}} {
 		if may, err := logins.MaySend(t.Context(), all, x.login, mail.Address{Local: "a", Domain: x.domain}); may != x.want || err != nil {
-			t.Errorf("%+v: %t, %v", x, may, err)
+			t.Errorf("MaySend(%+v) = %t, %v; want the case's want field", x, may, err)
 		}
 	}
 	old := l.open["boxes"].BackEnd

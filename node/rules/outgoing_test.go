@@ -68,7 +68,7 @@ func TestSecrets(t *testing.T) {
 	}
 	if len(r.SRS.Secrets) != 2 || string(r.SRS.Secrets[0]) != "new" || r.SRS.MaxAge != 21 || r.SRS.Length != 4 || r.SRS.SHA1 ||
 		string(r.BATV.Keys[3]) != "new" || r.BATV.Key != 3 || r.BATV.Days != 7 || r.Check != nil {
-		t.Errorf("%+v %+v", r.SRS, r.BATV)
+		t.Errorf("SRS, BATV = %+v, %+v; want the configured secrets and the defaults", r.SRS, r.BATV)
 	}
 	for change, want := range map[string]string{
 		"secret: none": "6:36: read the key", "secret: open": "chmod 600", "secret: empty": "the file contains no secret", "keys: {3: open}": "chmod 600",
@@ -81,7 +81,7 @@ func TestSecrets(t *testing.T) {
 			old += "}"
 		}
 		if _, err := Returns(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v", change, err)
+			t.Errorf("Returns() with %s = %v, want an error with %q", change, err, want)
 		}
 	}
 	if r, err := Returns(load(t, dir, "")); r != nil || err != nil {
@@ -108,7 +108,7 @@ func TestKeysAreReadWithTheFile(t *testing.T) {
 		f := load(t, dir, `dkim: [{name: x, selector: '"s"', key: '`+key+"'}]\n")
 		_, err := Outgoing(f, Keys(slog.New(slog.DiscardHandler)), nil)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Outgoing() with key %s = %v, want error text %q", key, err, want)
 		}
 	}
 }

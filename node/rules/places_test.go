@@ -143,7 +143,7 @@ func TestStrangersSayNothingToRouters(t *testing.T) {
 	facts := policy.Facts{Rcpt: mail.Address{Local: "stranger@ext.example,x", Domain: "old.example"}}
 	d := s.table.Route(t.Context(), route.Request{Facts: &facts})
 	if len(d.Into) != 1 || d.Into[0].Address.String() != `"stranger@ext.example,x"@new.example` {
-		t.Errorf("%+v", d)
+		t.Errorf("Route() = %+v, want one address with a quoted local part", d)
 	}
 	facts = policy.Facts{Rcpt: mail.Address{Local: "..", Domain: "old.example"}, Size: 9}
 	if d := s.table.Route(t.Context(), route.Request{Facts: &facts}); d.Kind != route.Fail || d.Reply.Code != 553 {

@@ -40,7 +40,7 @@ routers: [{name: out, hosts: [smtp.example:25]}]
 		}
 		f, err := config.Load(path, "")
 		if err != nil {
-			t.Fatalf("%s: %v", part, err)
+			t.Fatalf("Load with %s: %v", part, err)
 		}
 		got := Exposed(f)
 		if want == "" && len(got) > 0 || want != "" && (len(got) != 1 || !strings.Contains(got[0], want) || !strings.Contains(got[0], "mode 644")) || strings.Contains(strings.Join(got, ""), "hush") {
@@ -85,6 +85,6 @@ lookups:
 		t.Fatal(err)
 	}
 	if got := Secrets(f); len(got) != 1 || !strings.Contains(got[0], "b.more:2:") || strings.Contains(got[0], "hush") {
-		t.Errorf("%q", got)
+		t.Errorf("Secrets() = %q, want one warning at b.more:2 without the secret", got)
 	}
 }

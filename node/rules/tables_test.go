@@ -69,7 +69,7 @@ func TestTablesOfFiles(t *testing.T) {
 	}
 	facts := policy.Facts{ClientIP: netip.MustParseAddr("10.1.2.3"), Rcpt: mail.Address{Local: "x", Domain: "corp.example"}}
 	if holds, err := condition.Eval(&facts); !holds || err != nil {
-		t.Errorf("%t, %v", holds, err)
+		t.Errorf("Eval() = %t, %v; want true, nil", holds, err)
 	}
 	second, err := d.Open(loaded(t, dir, map[string]string{"shapes": "/^a/ other\n"}))
 	if err != nil {
@@ -82,7 +82,7 @@ func TestTablesOfFiles(t *testing.T) {
 	_, err = d.Open(loaded(t, dir, map[string]string{"shapes": "/^a(?=b)/ c\n", "virtual": "", "nets": "corp.example\n"}))
 	var faults config.Faults
 	if !errors.As(err, &faults) || len(faults) != 2 {
-		t.Fatalf("%v", err)
+		t.Fatalf("error = %v, want 2 config.Faults", err)
 	}
 	for _, want := range []string{"shapes:1:1: invalid regular expression", `nets:1:1: "corp.example" is not a valid network`} {
 		if !strings.Contains(err.Error(), want) {

@@ -35,7 +35,7 @@ func TestTransports(t *testing.T) {
 	f.Transports = append(f.Transports[:1:1], f.Transports[7:]...)
 	list, err := Transports(f)
 	if err != nil || list["ok"].Local == nil || list["f"].Local == nil || list["e"].Local != nil || !list["e"].SMTP.LMTP {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("Transports() = %+v, %v; want ok and f local, and e over LMTP", list, err)
 	}
 	if DefaultPort(f, "e") != 24 || DefaultPort(f, "") != 25 {
 		t.Error("ports")

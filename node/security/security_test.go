@@ -67,7 +67,7 @@ func TestPoliciesAreNotes(t *testing.T) {
 	p.Store(t.Context(), "example.com", want)
 	got, ok := p.Load(t.Context(), "example.com")
 	if diff := cmp.Diff(want, got); !ok || diff != "" {
-		t.Errorf("%t %s", ok, diff)
+		t.Errorf("cached policy: found = %t, want true; diff (-want +got): %s", ok, diff)
 	}
 	if err := q.Note(t.Context(), "mta-sts/broken.example", "nonsense", time.Time{}); err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestOneNodeReportsADay(t *testing.T) {
 	n2.Publish(t.Context(), day+1, "example.com", counts(100))
 	got, all := n2.Collect(t.Context(), day)
 	if diff := cmp.Diff(map[string]tlsrpt.Counts{"example.com": counts(7)}, got); !all || diff != "" {
-		t.Errorf("%t %s", all, diff)
+		t.Errorf("Collect(): all = %t, want true; diff (-want +got): %s", all, diff)
 	}
 	if got, all := n1.Collect(t.Context(), day); !all || len(got) != 0 {
 		t.Errorf("both report: %v", got)
@@ -119,7 +119,7 @@ func TestReportsGoThroughTheQueue(t *testing.T) {
 	})
 	if err != nil || found == nil || !found.Envelope.TLSOptional || found.Envelope.From.String() != "reports@relay.example" ||
 		found.Envelope.Recipients[0].Address.String() != "tls@example.com" {
-		t.Errorf("%v %+v", err, found)
+		t.Errorf("got %v, %+v; want a TLS-optional report to tls@example.com", err, found)
 	}
 	for _, bad := range [][2]string{{"nobody", "a b@"}, {"a@b.example", "a b@@"}} {
 		if err := s.submitReport(t.Context(), bad[0], bad[1], nil); err == nil {

@@ -21,7 +21,7 @@ func TestUnixSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("%v, %v", info, err)
+		t.Errorf("Stat(socket) = %v, %v; want mode 0600", info, err)
 	}
 	if _, err := open(path); err == nil || !strings.Contains(err.Error(), "in use by another process") {
 		t.Errorf("a living socket: %v", err)
@@ -79,7 +79,7 @@ func TestSystemdsSockets(t *testing.T) {
 	}
 	for names, want := range map[string]string{"a:b": "no socket named smtp (found: a, b)", "smtp:smtp": "several sockets named smtp"} {
 		if out, err := child("smtp", names).CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
-			t.Errorf("%s: %v, %s", names, err, out)
+			t.Errorf("child with sockets %s = %v, %s; want output with %q", names, err, out, want)
 		}
 	}
 	if _, err := Opener(&config.File{})("systemd:smtp"); err == nil || !strings.Contains(err.Error(), "systemd passed no sockets") {
@@ -94,7 +94,7 @@ func TestSystemdsSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if said, err := io.ReadAll(conn); err != nil || string(said) != "220 here" {
-		t.Errorf("%q, %v", said, err)
+		t.Errorf("read %q, %v; want \"220 here\"", said, err)
 	}
 	if err := cmd.Wait(); err != nil {
 		t.Error(err)

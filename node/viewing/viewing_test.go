@@ -28,7 +28,7 @@ func TestSessionsGoByTLS(t *testing.T) {
 		w := httptest.NewRecorder()
 		door.Enter(w, httptest.NewRequest(http.MethodGet, door.Link("lena", access.Look), nil))
 		if c := w.Result().Cookies(); len(c) != 1 || c[0].Secure != x.secure || !c[0].HttpOnly || c[0].SameSite != http.SameSiteStrictMode {
-			t.Errorf("%+v: %v", x.View, c)
+			t.Errorf("cookies for %+v = %v, want one HttpOnly, SameSite=Strict cookie, Secure only with HTTPS", x.View, c)
 		}
 	}
 }

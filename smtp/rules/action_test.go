@@ -76,16 +76,16 @@ func TestMailIsLed(t *testing.T) {
 		{Name: "end", Do: policy.Accept},
 	}, policy.Facts{Rcpt: mail.Address{Local: "a@b,c", Domain: "corp.example"}})
 	if len(o.Said) != 3 || o.Said[0].Copies[0] != (mail.Address{Local: "a@b,c", Domain: "archive.example"}) || o.Said[1].To[0].Local != "ann" {
-		t.Errorf("%+v", o.Said)
+		t.Errorf("Said = %+v, want 3 effects, with a copy to the archive and a redirect to ann", o.Said)
 	}
 	if got := o.Vars.Get(policy.FilterVar); got != "smtp:[127.0.0.1]:10025" || o.Do != policy.Accept {
-		t.Errorf("%q, %s", got, o.Do)
+		t.Errorf("filter, verdict = %q, %s; want smtp:[127.0.0.1]:10025, accept", got, o.Do)
 	}
 	_, err := Decide([]Rule{{Name: "x", Verdict: b.text(`"REDIRECT nobody"`)}}, &policy.Facts{}, nil)
 	if err == nil || !strings.Contains(err.Error(), `REDIRECT: "nobody" is no address`) {
 		t.Error(err)
 	}
 	if len(o.Notes) != 1 || o.Notes[0].Text != "odd" || !o.Notes[0].Warn {
-		t.Errorf("%+v", o.Notes)
+		t.Errorf("Notes = %+v, want one warning \"odd\"", o.Notes)
 	}
 }

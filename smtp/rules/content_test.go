@@ -104,7 +104,7 @@ func TestOthersGetIt(t *testing.T) {
 		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever},
 	}
 	if err != nil || !reflect.DeepEqual(j.Letter.Recipients, want) {
-		t.Errorf("%+v, %v", j.Letter.Recipients, err)
+		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
 	if _, err := Judge(t.Context(), rules, &policy.Facts{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is no address`) {

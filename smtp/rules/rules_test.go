@@ -131,7 +131,7 @@ func TestFieldsOfStrangersStayOne(t *testing.T) {
 	f := policy.Facts{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
 	for _, field := range b.decide(rules, f).Said[0].Handling.Add {
 		if strings.ContainsAny(field, "\r\n") {
-			t.Errorf("%q", field)
+			t.Errorf("added field = %q, want a single line", field)
 		}
 	}
 	rules[0].Effects.Add = []Field{{Written: b.template("${client.helo}: x")}}

@@ -165,7 +165,7 @@ func TestNoLoginInTheClear(t *testing.T) {
 		}
 		replies, _ := talk(hello4+"AUTH PLAIN "+in64("\x00ann\x00sesame")+"\r\nMAIL FROM:<a@x> AUTH=<>\r\n", 100, o)
 		if got := codes(replies); got != "220 250 "+x.want || strings.Contains(replies, "AUTH") {
-			t.Errorf("%+v: %s\n%s", x, got, replies)
+			t.Errorf("case %+v: codes = %s, want the case's codes and no AUTH offer\n%s", x, got, replies)
 		}
 	}
 	if len(d.asked) != 0 {

@@ -91,13 +91,13 @@ func TestABackupIsLookedInto(t *testing.T) {
 	ctx := t.Context()
 	all, err := b.Summary(ctx)
 	if err != nil || all.Open.Total != 2 || all.Ended != 1 || len(all.Shards) != 2 || all.Kept["configuration"] != 1 {
-		t.Errorf("%+v, %v", all, err)
+		t.Errorf("Summary() = %+v, %v; want 2 queued, 1 completed, 2 shards, 1 configuration", all, err)
 	}
 	for selection, want := range map[api.Selection]mail.MessageID{
 		{OlderThan: time.Hour}: old, {Domain: "two.example"}: young, {If: "age < duration('1h')"}: young,
 	} {
 		if l, err := b.List(ctx, api.ListRequest{Selection: selection, Limit: 10}); err != nil || len(l.Messages) != 1 || l.Messages[0].ID != want {
-			t.Errorf("%+v: %+v, %v", selection, l, err)
+			t.Errorf("List(%+v) = %+v, %v; want only the matching message", selection, l, err)
 		}
 	}
 	if show, err := b.Show(ctx, api.ShowRequest{ID: gone}); err != nil || show.Message != nil || len(show.History) != 2 || show.History[1].By != "ann" {
@@ -105,7 +105,7 @@ func TestABackupIsLookedInto(t *testing.T) {
 	}
 	var text strings.Builder
 	if err := b.Text(ctx, young, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
-		t.Errorf("%q, %v", text.String(), err)
+		t.Errorf("Text() = %q, %v; want the stored content", text.String(), err)
 	}
 	for _, id := range []mail.MessageID{gone, mail.NewMessageID(made, 9, [5]byte{}), mail.NewMessageID(made, 1, [5]byte{})} {
 		if err := b.Text(ctx, id, io.Discard); !errors.Is(err, queue.ErrNotFound) {

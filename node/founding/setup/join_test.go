@@ -82,22 +82,22 @@ func TestJoinedNodeIsConfiguredAsTheOthers(t *testing.T) {
 			t.Errorf("%s: DSN is offered to %q", address, net)
 		}
 		if l := f.Listeners[1]; l.Security() != "require" || l.TLS.Min != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.Message != 5_000_000 {
-			t.Errorf("%+v", l)
+			t.Errorf("listener 1 = %+v, want the member's TLS, banner and size settings", l)
 		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient || l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
 			t.Errorf("submission %+v, priority %q, release %+v", s, l.Priority, l.FutureRelease)
 		}
 		if l := f.Listeners[2]; !l.Local() {
-			t.Errorf("%+v", l)
+			t.Errorf("listener 2 = %+v, want a local listener", l)
 		}
 		if f.Node != "n4" || f.Hostname != "n4.example.com" || time.Duration(f.Cluster.Heartbeat) != 2*time.Second || f.Cluster.LogKeep != 2e9 || f.Cluster.Zone != "ber" || len(f.Cluster.Members) != 4 {
-			t.Errorf("%+v", f)
+			t.Errorf("configuration = %+v, want n4 with the cluster's settings and 4 members", f)
 		}
 		if f.Listeners[0].Address != want[0] || f.Admin.Listen != want[1] || f.Cluster.Listen != address || f.Routers[0].Name != "smarthost" {
 			t.Errorf("at %s: listeners %+v, admin %s", address, f.Listeners, f.Admin.Listen)
 		}
 		first, err := ReadFirstStart(filepath.Dir(path), "n4")
 		if err != nil || !first.Joining || first.Cluster != "c1" || first.Incarnations["n4"] != j.Incarnation || first.Members["n2"] == "" {
-			t.Errorf("%+v, %v", first, err)
+			t.Errorf("ReadFirstStart() = %+v, %v; want n4 joining c1", first, err)
 		}
 		if again, err := j.write(); err != nil || again != filepath.Join(p.Dir, "n4-2", configFile) {
 			t.Errorf("beside a folder of that name: %s, %v", again, err)
@@ -184,7 +184,7 @@ func TestTooLongAConfigurationIsSaidToBeMissing(t *testing.T) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil || !strings.Contains(string(text), "from another node") {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("configuration = %s, %v; want a hint to copy from another node", text, err)
 	}
 	if _, err := config.Load(path, ""); err == nil || !strings.Contains(err.Error(), "postmaster is missing") {
 		t.Errorf("it loads: %v", err)

@@ -46,7 +46,7 @@ func TestMachine(t *testing.T) {
 				t.Errorf("it listens on %s", f.Listeners[1].Address)
 			}
 			if f.Hostname != m.Hostname || f.User != m.User || f.Data != filepath.Join(m.State, "data") {
-				t.Errorf("%s, %s, %s", f.Hostname, f.User, f.Data)
+				t.Errorf("hostname, user, data = %s, %s, %s; want those of the Machine", f.Hostname, f.User, f.Data)
 			}
 			if _, err := m.Write(); !errors.Is(err, ErrExists) {
 				t.Errorf("a second time: %v", err)

@@ -24,7 +24,7 @@ func TestAJoinThatWasCutOffIsRepeated(t *testing.T) {
 	refused := func(what string) {
 		t.Helper()
 		if a, err := Rejoin(t.Context(), f, "v", 1); err == nil || !strings.Contains(err.Error(), "quorumta serve") {
-			t.Errorf("%s: %+v, %v", what, a, err)
+			t.Errorf("%s: Rejoin() = %+v, %v; want an error suggesting quorumta serve", what, a, err)
 		}
 	}
 	refused("a founder")
@@ -37,7 +37,7 @@ func TestAJoinThatWasCutOffIsRepeated(t *testing.T) {
 	}
 	a, err := Rejoin(t.Context(), f, "v", 1)
 	if err != nil || a.Cluster != "c" || a.Incarnation != "i" || len(a.Members) != 3 {
-		t.Errorf("%+v, %v", a, err)
+		t.Errorf("Rejoin() = %+v, %v; want cluster c, incarnation i, 3 members", a, err)
 	}
 	if err := os.MkdirAll(filepath.Join(f.Data, "log"), 0o700); err != nil {
 		t.Fatal(err)

@@ -48,7 +48,7 @@ func TestNodesTrustEachOtherAndNotTheMailCertificate(t *testing.T) {
 	}
 	for _, name := range []string{"n1/n1", "n2/n2", "n3/n3", "admin/admin"} {
 		if err := verify(name); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("verify(%s) = %v, want nil", name, err)
 		}
 	}
 	if verify("n1/mx") == nil {
@@ -88,7 +88,7 @@ func TestFirstStartNamesAllMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f.Node != n.Name || len(f.Incarnations) != 3 || len(f.Cluster) != 32 {
-			t.Errorf("%s: %+v", n.Name, f)
+			t.Errorf("first-start file of %s = %+v, want its name, a cluster ID and 3 incarnations", n.Name, f)
 		}
 		seen[n.Name] = f
 	}
@@ -153,7 +153,7 @@ func TestAnotherAuthorityStays(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := Write(Plan{Dir: dir, Nodes: OnOneHost(1, "127.0.0.1", 7900), Domain: "localdomain", Now: time.Now()}); !errors.Is(err, ErrExists) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Write() with existing %s = %v, want ErrExists", name, err)
 		}
 		files, _ := os.ReadDir(dir)
 		if text, err := os.ReadFile(path); string(text) != "theirs" || len(files) != 1 {
@@ -176,7 +176,7 @@ func TestStrangersLeadNowhereInside(t *testing.T) {
 		}
 		r := f.Routers[len(f.Routers)-1]
 		if r.MX == nil || len(r.IgnoreTargetHosts) != 1 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("last router = %+v, want MX with one ignore_target_hosts entry", r)
 		}
 		for addr, want := range map[string]bool{
 			"127.0.0.1": true, "::1": true, "10.1.2.3": true, "172.31.0.1": true, "192.168.1.1": true, "169.254.169.254": true, "::ffff:10.0.0.1": true,
@@ -209,7 +209,7 @@ func TestPlanWithFiveNodes(t *testing.T) {
 		t.Errorf("%d replicas bear %d losses", f.Cluster.Replicas, p.Bears())
 	}
 	if f.Listeners[0].Certificate != "public" || f.TLS.ACME.HTTP != ":80" || !slices.Contains(f.ACME.Certificates[0].Names, "n5.corp.example") {
-		t.Errorf("%+v, %+v, %+v", f.Listeners[0], f.TLS, f.ACME)
+		t.Errorf("listener, TLS, ACME = %+v, %+v, %+v; want a public ACME certificate for n5", f.Listeners[0], f.TLS, f.ACME)
 	}
 	for nodes, want := range map[int]int{1: 0, 2: 0, 3: 1, 4: 1, 7: 2} {
 		if p.Nodes = OnOneHost(nodes, "127.0.0.1", 7900); p.Bears() != want {
@@ -256,6 +256,6 @@ func TestASingleNodeMayHaveMailboxes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := f.Routers; len(r) != 5 || r[0].Name != "aliases" || r[1].Name != "accounts" {
-		t.Errorf("%+v", r)
+		t.Errorf("routers = %+v, want 5, starting with aliases and accounts", r)
 	}
 }

@@ -49,7 +49,7 @@ func TestCASigns(t *testing.T) {
 		names := []string{kind + "-1.corp.example", kind + "-2.corp.example"}
 		text, err := o.obtainCertificate(ctx, names)
 		if err != nil {
-			t.Errorf("%s: %v", kind, err)
+			t.Errorf("obtainCertificate() with %s: %v", kind, err)
 			continue
 		}
 		pair, err := tls.X509KeyPair(text, text)
@@ -75,7 +75,7 @@ func TestChallengesEnd(t *testing.T) {
 	}
 	for path, want := range map[string]bool{"/old": false, "/0": false, "/1000": true} {
 		if _, ok := a.find(func(c *challenge) bool { return c.Path == path }); ok != want {
-			t.Errorf("%s: %v", path, ok)
+			t.Errorf("find(%s) = %v, want the opposite", path, ok)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func TestCASaysToComeAgain(t *testing.T) {
 			_, err = o.obtainCertificate(ctx, []string{"mx.corp.example"})
 		}
 		if err == nil || ctx.Err() != nil || !strings.Contains(withRetryTime(err, time.Now()).Error(), x.want) {
-			t.Errorf("%s %d: %v, %v", x.at, x.status, err, ctx.Err())
+			t.Errorf("at %s with status %d: error %v, context %v; want a prompt error with the expected text", x.at, x.status, err, ctx.Err())
 		}
 		if after := requestedDelay(err, time.Now()); after.Round(time.Minute) != time.Hour {
 			t.Errorf("%s %d: again after %s; %v", x.at, x.status, after, err)
@@ -115,13 +115,13 @@ func TestPauses(t *testing.T) {
 		{0, 30 * day, time.Hour, time.Hour}, {20, time.Hour, 2 * day, 2 * day}, {20, 30 * day, time.Hour, longestPause},
 	} {
 		if got := retryPause(x.tries, x.left, x.later); got != x.want {
-			t.Errorf("%+v: %s", x, got)
+			t.Errorf("retryPause(%+v) = %s, want the case's want field", x, got)
 		}
 	}
 	now := time.Now()
 	for text, want := range map[string]time.Duration{"": 0, "soon": 0, "-5": 0, "120": 2 * time.Minute, "999999999": maxRetryAfter, now.Add(time.Hour).UTC().Format(http.TimeFormat): time.Hour} {
 		if got := retryAfter(http.Header{"Retry-After": {text}}, now); got.Round(time.Minute) != want {
-			t.Errorf("%q: %s", text, got)
+			t.Errorf("retryAfter(%q) = %s, want %s", text, got, want)
 		}
 	}
 }

@@ -196,7 +196,7 @@ func shown(t *testing.T, config *tls.Config, asked string) string {
 	out, err := exec.Command("openssl", append([]string{"s_client", "-connect", listener.Addr().String()}, name...)...).Output()
 	block, _ := pem.Decode(out)
 	if err != nil || block == nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("command returned %v: %s; want PEM output", err, out)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

@@ -167,7 +167,7 @@ func TestATokenIsReadAsItIsWritten(t *testing.T) {
 	c := found(t)
 	got, err := token.Parse(" " + c.token.String() + "\n")
 	if err != nil || got != c.token {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("token.Parse() = %v, %v; want the original token", got, err)
 	}
 	for _, bad := range []string{"", "qt1.", c.token.String()[:60], "qt2." + c.token.String()[4:], c.token.String() + "A"} {
 		if _, err := token.Parse(bad); !errors.Is(err, token.ErrText) {
@@ -185,7 +185,7 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a.Name != "n2" || !a.Witness || a.Cluster != "c1" || a.Members["n2"] != "127.0.0.1:7904" || a.Pattern.Domain != "example.com" {
-		t.Errorf("%+v", a)
+		t.Errorf("answer = %+v, want witness n2 in cluster c1", a)
 	}
 	if len(c.joined) != 1 || c.joined[0].Incarnation != "i-" || c.joined[0].Level != 1 {
 		t.Errorf("joined: %+v", c.joined)
@@ -263,7 +263,7 @@ func TestACertificateBringsAWipedNodeBack(t *testing.T) {
 	c.members["n3"] = "127.0.0.1:7903"
 	answer, err := c.apply(a)
 	if err != nil || answer.Cluster != "c1" || answer.Certificate != "" || answer.Members["n3"] == "" {
-		t.Errorf("%+v, %v", answer, err)
+		t.Errorf("apply() = %+v, %v; want cluster c1 with n3 and no new certificate", answer, err)
 	}
 	if m := c.joined[0]; m.Certified != "first" || m.Issued == 0 {
 		t.Errorf("the certificate that counts: %+v", m)

@@ -178,6 +178,6 @@ func TestADamagedRing(t *testing.T) {
 	}
 	r, err := Open(dir, "ca.pem", "ca.key")
 	if !errors.Is(err, ErrDamaged) || r == nil || !r.Signs() {
-		t.Errorf("%+v, %v", r, err)
+		t.Errorf("Open() = %+v, %v; want a signing Ring and ErrDamaged", r, err)
 	}
 }

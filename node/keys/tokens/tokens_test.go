@@ -167,7 +167,7 @@ func TestBrokenServer(t *testing.T) {
 			b.worksFor(life-10*time.Second, one, two)
 			for _, k := range []*Keeper{one, two} {
 				if list := k.List(); !strings.Contains(list[0].Summary(time.Now()), "is good until") || !strings.Contains(list[0].Error, want) {
-					t.Errorf("%+v", list)
+					t.Errorf("List() = %+v, want a valid token with the renewal error", list)
 				}
 			}
 			time.Sleep(20 * time.Second)
@@ -180,7 +180,7 @@ func TestBrokenServer(t *testing.T) {
 			time.Sleep(longestPause + oauth.Timeout)
 			b.works(one, two)
 			if list := two.List(); list[0].Error != "" {
-				t.Errorf("%+v", list)
+				t.Errorf("List() = %+v, want no error", list)
 			}
 		})
 	}

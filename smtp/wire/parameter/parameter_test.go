@@ -59,7 +59,7 @@ func TestPriority(t *testing.T) {
 	offers := Offers{Priority: true}
 	for said, want := range map[string]mail.Priority{"MT-PRIORITY=-9": -9, "mt-priority=0": 0, "SIZE=1 MT-PRIORITY=9": 9} {
 		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.Priority != want {
-			t.Errorf("%s: %d, %v", said, wishes.Priority, refused)
+			t.Errorf("Mail(%s): Priority = %d, %v; want %d", said, wishes.Priority, refused, want)
 		}
 	}
 	for _, said := range []string{"MT-PRIORITY=10", "MT-PRIORITY=-10", "MT-PRIORITY=300", "MT-PRIORITY=x", "MT-PRIORITY=+1", "MT-PRIORITY"} {
@@ -106,7 +106,7 @@ func TestBy(t *testing.T) {
 		"BY=-60;N HOLDUNTIL=" + now.Add(-time.Second).Format(time.RFC3339): in(-time.Minute, false, false), // both have passed on the way
 	} {
 		if _, wishes, refused := Mail(said, offers, now); refused != nil || wishes.DeliverBy != want {
-			t.Errorf("%s: %+v, %v", said, wishes.DeliverBy, refused)
+			t.Errorf("Mail(%s): DeliverBy = %+v, %v; want %+v", said, wishes.DeliverBy, refused, want)
 		}
 		wantReply(t, said[strings.Index(strings.ToUpper(said), "BY"):], Offers{}, "555 5.5.4")
 	}
