@@ -8,9 +8,9 @@ import (
 	"quorumta/internal/config/value"
 )
 
-// TestANodeThatOthersDoNotFindIsTold: an address that all have, and a name that means the same, are
+// TestListenAddressMismatchWarns: an address that all have, and a name that means the same, are
 // no other address.
-func TestANodeThatOthersDoNotFindIsTold(t *testing.T) {
+func TestListenAddressMismatchWarns(t *testing.T) {
 	for _, x := range []struct {
 		listen, told string
 		differ       bool

@@ -50,7 +50,7 @@ func TestConnectionsAreRefused(t *testing.T) {
 }
 
 // Who has to wait for its greeting and does not is a program that listens to nobody.
-func TestHastyClientsAreRefused(t *testing.T) {
+func TestEarlyTalkersAreRejected(t *testing.T) {
 	h := met(t, smtp.Decision{Delay: 2 * time.Second}, nil)
 	patient, hasty := h.dial(), h.dial()
 	began := time.Now()
@@ -66,7 +66,7 @@ func TestHastyClientsAreRefused(t *testing.T) {
 }
 
 // Rules about recipients have the message go to others in their place, or beside them.
-func TestRecipientsAreLedElsewhere(t *testing.T) {
+func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
@@ -106,7 +106,7 @@ func TestRecipientsAreLedElsewhere(t *testing.T) {
 
 // What rules say of a connection holds for all its mail, what they say of a recipient for
 // that one.
-func TestWhatRulesSayIsRecorded(t *testing.T) {
+func TestRuleEffectsAreRecorded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(context.Context, *smtp.Mail) (smtp.Decision, error) {
 			vars := mail.Vars{{Name: "from", Text: "outside"}}

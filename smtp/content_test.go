@@ -36,7 +36,7 @@ const spam = "From: Eve <eve@example.net>\r\nSubject: viagra\r\n\r\nx\r\n"
 
 // Each recipient is decided alone, and the content has one reply: refused for one it is refused
 // for all, and what one does not want another may get.
-func TestContentIsDecidedForEach(t *testing.T) {
+func TestContentRulesRunPerRecipient(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
 		isSpam := `header["Subject"].contains("viagra") && from.domain == "example.net"`
@@ -85,7 +85,7 @@ func TestContentIsDecidedForEach(t *testing.T) {
 
 // What was set for a recipient is there when the content is, and others may get the message
 // in its place.
-func TestContentKnowsWhatWasSet(t *testing.T) {
+func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
 		text := func(s string) *policy.Template {

@@ -14,9 +14,9 @@ import (
 	"quorumta/smtp"
 )
 
-// TestSubmittedAgain: who has logged in, and who is named, gets the first id when the message
+// TestResubmissionIsDeduplicated: who has logged in, and who is named, gets the first id when the message
 // comes again. Others have sent two messages.
-func TestSubmittedAgain(t *testing.T) {
+func TestResubmissionIsDeduplicated(t *testing.T) {
 	dir := t.TempDir()
 	local, off := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	h := open(t, func(o *smtp.Options) {
@@ -67,9 +67,9 @@ func TestSubmittedAgain(t *testing.T) {
 	}
 }
 
-// TestSubmittedAgainThroughAMilter: a message is the same one when its client sends the same,
+// TestResubmissionThroughMilterIsDeduplicated: a message is the same one when its client sends the same,
 // whatever a milter has made of it, each time anew.
-func TestSubmittedAgainThroughAMilter(t *testing.T) {
+func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	var looks atomic.Int32
 	f := &seeing{find: func(*filter.Mail, string) (filter.Finding, error) {
 		body := fmt.Sprintf("body %d\r\n%s", looks.Add(1), strings.Repeat("of a milter\r\n", 10_000))

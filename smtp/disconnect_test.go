@@ -11,9 +11,9 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// TestWorkEndsWithTheClient: whoever decides about a message stops once its client has hung up,
+// TestDisconnectCancelsWork: whoever decides about a message stops once its client has hung up,
 // and can read no more of it.
-func TestWorkEndsWithTheClient(t *testing.T) {
+func TestDisconnectCancelsWork(t *testing.T) {
 	for name, secure := range map[string]*tls.Config{
 		"clear": nil, "TLS 1.2": {InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}, "TLS 1.3": {InsecureSkipVerify: true},
 	} {

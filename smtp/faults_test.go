@@ -18,7 +18,7 @@ import (
 	"quorumta/smtp"
 )
 
-func TestWithoutMajorityMailIsA451(t *testing.T) {
+func TestNoQuorumYields451(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		// A queue whose node does not run has no shard that takes mail.
 		quiet := slog.New(slog.DiscardHandler)

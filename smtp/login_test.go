@@ -124,7 +124,7 @@ func TestRulesKnowNamesOfAccounts(t *testing.T) {
 }
 
 // A login ends on an open connection too: the message under way goes on, and the next one does not.
-func TestLoginTakenAway(t *testing.T) {
+func TestRevokedLoginEndsSession(t *testing.T) {
 	gone := &atomic.Bool{}
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
@@ -353,7 +353,7 @@ func TestLocalClientsAreTheirAccounts(t *testing.T) {
 	}
 }
 
-func TestListenersOfTheirOwn(t *testing.T) {
+func TestPerListenerOptionsApply(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners = append(o.Listeners, smtp.Listener{
 			Name: "odd", Address: "127.0.0.1:0", Extensions: map[string]string{"DSN": "off"},

@@ -9,7 +9,7 @@ import (
 	"quorumta/queue/event"
 )
 
-func TestField(t *testing.T) {
+func TestReceivedFieldFormat(t *testing.T) {
 	at := time.Date(2026, 11, 3, 8, 5, 0, 0, time.FixedZone("", 3600))
 	one := []mail.Recipient{{Address: mail.Address{Local: "b c", Domain: "example.org"}}}
 	for _, c := range []struct {

@@ -14,7 +14,7 @@ import (
 
 // Rules that are tried on past mail get the answers that the DNS and the filters gave then, and what the
 // header had. Nobody is asked again, and what was not kept is named.
-func TestReplayAnswersFromTheRecord(t *testing.T) {
+func TestReplayUsesRecordedInputs(t *testing.T) {
 	env, err := policy.New(policy.Names{Filters: []string{"look"}})
 	if err != nil {
 		t.Fatal(err)

@@ -49,7 +49,7 @@ func (c *client) from(sender, want string) string {
 
 // Rules decide by who vouches for a message, which then says it once, and nobody else in our
 // name.
-func TestRulesAskWhoVouches(t *testing.T) {
+func TestRulesReadSenderAuthentication(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		vouched(t, o, "false")
 		o.Policy.Content = smtp.ContentRules{
@@ -75,7 +75,7 @@ func TestRulesAskWhoVouches(t *testing.T) {
 }
 
 // Without a rule that asks, the field is written for whom the configuration says.
-func TestVouchersAreWritten(t *testing.T) {
+func TestAuthenticationResultsAreAdded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		vouched(t, o, `sender.local == "a"`)
 	})

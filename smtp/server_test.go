@@ -81,7 +81,7 @@ func TestRelayingIsRefused(t *testing.T) {
 	}
 }
 
-func TestPostmasterIsAlwaysTaken(t *testing.T) {
+func TestPostmasterIsAlwaysAccepted(t *testing.T) {
 	owner := mail.Address{Local: "ops", Domain: "corp.example"}
 	h := open(t, func(o *smtp.Options) { o.Postmaster = owner })
 	for _, to := range []string{"postmaster", "PostMaster", "postmaster@relay1.example.com"} {
@@ -103,7 +103,7 @@ func TestPostmasterIsAlwaysTaken(t *testing.T) {
 	c.command("RCPT TO:<postmaster@elsewhere.example>", "550 5.7.1")
 }
 
-func TestPolicyErrorIsA4yz(t *testing.T) {
+func TestPolicyErrorYields4xx(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy = testPolicy(t, `1 / message.size > 0`) })
 	c := h.dial()
 	c.hear("220")
@@ -382,9 +382,9 @@ func TestConnectionLimits(t *testing.T) {
 	first.gone()
 }
 
-// TestTurnedAwayUnderTLS: who is one too many hears it under TLS, too, over
+// TestConnectionRejectionIsSentOverTLS: who is one too many hears it under TLS, too, over
 // all and from one address, and who draws it out is cut off.
-func TestTurnedAwayUnderTLS(t *testing.T) {
+func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS, o.Listeners[0].TLS = serverTLS(t), smtp.TLSImplicit
 		o.Limits.PerClient, o.Limits.Connections = 1, 3
@@ -412,9 +412,9 @@ func TestTurnedAwayUnderTLS(t *testing.T) {
 	first.command("QUIT", "221")
 }
 
-// TestLittleMemory: who comes while memory is short is turned away, who is
+// TestMemoryPressureRejectsConnections: who comes while memory is short is turned away, who is
 // there is served, slowly.
-func TestLittleMemory(t *testing.T) {
+func TestMemoryPressureRejectsConnections(t *testing.T) {
 	var pressed atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Pressed = pressed.Load })
 	c := h.dial()
@@ -437,8 +437,8 @@ func TestLittleMemory(t *testing.T) {
 	h.dial().hear("220")
 }
 
-// TestFewFiles: who comes while too many files are open is turned away.
-func TestFewFiles(t *testing.T) {
+// TestDescriptorShortageRejectsConnections: who comes while too many files are open is turned away.
+func TestDescriptorShortageRejectsConnections(t *testing.T) {
 	var crowded atomic.Bool
 	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return crowded.Load() } })
 	c := h.dial()
@@ -452,8 +452,8 @@ func TestFewFiles(t *testing.T) {
 	h.dial().hear("220")
 }
 
-// TestLimitsExchanged: connections that begin are bound by the new limits.
-func TestLimitsExchanged(t *testing.T) {
+// TestLimitsCanBeReplaced: connections that begin are bound by the new limits.
+func TestLimitsCanBeReplaced(t *testing.T) {
 	h := open(t, nil)
 	old := h.dial()
 	old.hear("220")
@@ -497,7 +497,7 @@ func TestDrain(t *testing.T) {
 	h.ended <- nil
 }
 
-func TestDrainCutsOffInTheEnd(t *testing.T) {
+func TestDrainClosesConnectionsAtDeadline(t *testing.T) {
 	h := open(t, nil)
 	c := h.dial()
 	c.hear("220")

@@ -128,7 +128,7 @@ func TestStageChangesTheHeader(t *testing.T) {
 }
 
 // What is stored is what came: the changes are beside it.
-func TestStageLeavesWhatIsStored(t *testing.T) {
+func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 	h := open(t, func(o *smtp.Options) { o.Policy.Content = marks("viagra") })
 	c := h.dial()
 	c.hear("220")
@@ -189,7 +189,7 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 
 // A stage that cannot tell, or not in time, has the client come again. What can never
 // be read is refused.
-func TestStageThatFails(t *testing.T) {
+func TestFailingStageDefersMail(t *testing.T) {
 	for name, x := range map[string]struct {
 		stage stage
 		want  string
@@ -264,7 +264,7 @@ func TestHeaderChangesWaitForTheUpgrade(t *testing.T) {
 }
 
 // A stage about recipients has no content, and what it does not accept is refused.
-func TestStageAboutRecipients(t *testing.T) {
+func TestCustomStageDecidesRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.Mail) (smtp.Decision, error) {
 			if _, err := m.Content(); err == nil {

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestWhatComesBackSuppresses: an application hears of bounces and complaints that come when its
+// TestFeedbackSuppressesRecipients: an application hears of bounces and complaints that come when its
 // message has ended, and those who are gone or have complained get no more.
-func TestWhatComesBackSuppresses(t *testing.T) {
+func TestFeedbackSuppressesRecipients(t *testing.T) {
 	h := inHouse(t, 1, ", suppress: 90d")
 	const letter = `{"from":"billing@shop.example","to":["gone@x.example","full@x.example","list@x.example","angry@x.example"],"text":"x"}`
 	id := must[sent](h, "shop", "MessageSend", letter).ID

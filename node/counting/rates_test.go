@@ -178,7 +178,7 @@ func (dead) Waits() bool                                        { return true }
 
 // What is above a limit is refused, held or discarded, as the rate says; what another rate has
 // refused does not count.
-func TestWhatIsAbove(t *testing.T) {
+func TestExceededLimitAppliesVerdict(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+`rates:
   - {name: held, if: sender.domain == "held.example", messages: 1/1h, do: hold}
   - {name: dropped, if: sender.domain == "dropped.example", recipients: 1/1h, do: discard}
@@ -295,7 +295,7 @@ func TestFailedLoginsBar(t *testing.T) {
 
 // Strangers' guesses do not lock out an account where it has logged in before, and who has guessed at the
 // view is barred here.
-func TestGuessesOfOthersBarNobody(t *testing.T) {
+func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := received(t, f)
 	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
@@ -363,7 +363,7 @@ func TestGreylist(t *testing.T) {
 }
 
 // What is written wrongly is told with its place.
-func TestRatesWrittenWrongly(t *testing.T) {
+func TestInvalidRatesAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	load(t, dir, "")
 	for text, want := range map[string]string{

@@ -7,7 +7,7 @@ import (
 	"quorumta/internal/admin/api"
 )
 
-func TestWhenAPushIsTakenBack(t *testing.T) {
+func TestFailureRatesTriggerRollback(t *testing.T) {
 	for _, x := range []struct {
 		before, foretold float64
 		bad, good        int

@@ -8,7 +8,7 @@ import (
 )
 
 // A damaged note does not keep a node from what is pushed.
-func TestADamagedNoteIsNoEnd(t *testing.T) {
+func TestDamagedAppliedFileIsTolerated(t *testing.T) {
 	r := &Rollout{o: Options{Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}}
 	file := filepath.Join(r.o.Data, takenFile)
 	for text, want := range map[string]uint64{`{"number":7}`: 7, `{"number":7`: 0, "\x00\x00\x00": 0} {

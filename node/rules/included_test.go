@@ -9,9 +9,9 @@ import (
 	"quorumta/internal/config"
 )
 
-// TestIncludedFilesAreReadOver: what an alias includes is told when it is not there or
+// TestIncludedFilesAreValidated: what an alias includes is told when it is not there or
 // cannot be read, and so is a file that has nothing.
-func TestIncludedFilesAreReadOver(t *testing.T) {
+func TestIncludedFilesAreValidated(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"aliases": "# lists\nstaff: :include:" + dir + "/staff\nnews: :include:" + dir + "/gone\n",

@@ -134,8 +134,8 @@ var attacks = []string{
 	"\U000F002C\U000F0040ext.example",
 }
 
-// TestStrangersSayNothingToRouters: an address is one address in every place.
-func TestStrangersSayNothingToRouters(t *testing.T) {
+// TestUntrustedInputCannotControlRouters: an address is one address in every place.
+func TestUntrustedInputCannotControlRouters(t *testing.T) {
 	s := newStrangers(t)
 	for _, local := range attacks {
 		s.try(t, mail.Address{Local: local, Domain: "old.example"}, local)

@@ -53,7 +53,7 @@ func open(t *testing.T) *queue.Queue {
 	return q
 }
 
-func TestPoliciesAreNotes(t *testing.T) {
+func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 	q := open(t)
 	p := stsCache{q}
 	if _, ok := p.Load(t.Context(), "example.com"); ok {

@@ -42,7 +42,7 @@ func TestPlannedAbsenceIsNoAlarm(t *testing.T) {
 }
 
 // A dead node that is being removed must not be started.
-func TestNobodyIsToldToStartWhatIsRemoved(t *testing.T) {
+func TestAlertForLeavingNodeSuggestsNoRestart(t *testing.T) {
 	nodes := []cluster.NodeStatus{{Name: "n1", Alive: true}, {Name: "n2", Alive: true}, {Name: "n3", Boot: 1, Leaving: true}}
 	if all := (downSince{}).alarms(nodes, time.Now()); len(all) != 1 || strings.Contains(all[0].Do, "Restart") {
 		t.Errorf("alarms() = %+v, want one alert that does not suggest a restart", all)

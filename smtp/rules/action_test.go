@@ -64,9 +64,9 @@ func TestFinal(t *testing.T) {
 	}
 }
 
-// TestMailIsLed: what an administrator has written names addresses and hosts; what strangers write
+// TestTableActionsRedirectMail: what an administrator has written names addresses and hosts; what strangers write
 // is a part of them.
-func TestMailIsLed(t *testing.T) {
+func TestTableActionsRedirectMail(t *testing.T) {
 	b := newBench(t)
 	o := b.decide([]Rule{
 		{Name: "copy", Verdict: b.text(`"BCC " + rcpt.local + "@archive.example"`)},

@@ -94,7 +94,7 @@ func TestOneReplyForAll(t *testing.T) {
 
 // Whoever comes in a recipient's place has its wishes, and its sender knows the address in a
 // report. A copy is no matter of the sender's.
-func TestOthersGetIt(t *testing.T) {
+func TestContentRulesRedirectAndCopy(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{{Name: "move", Effects: Effects{To: b.template("new@example.org"), Copy: b.template("${rcpt.local}@archive.example")}}}
 	l := Letter{Recipients: []mail.Recipient{{Address: mail.Address{Local: "a@b,c", Domain: "example.org"}, Notify: mail.NotifySuccess}}}
@@ -114,7 +114,7 @@ func TestOthersGetIt(t *testing.T) {
 
 // A rule that asks for nothing of the recipient is asked once, and again where other variables
 // were set; what it has to note is noted once.
-func TestRulesAreAskedOnce(t *testing.T) {
+func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{
 		{Name: "all", If: b.condition(`client.helo == "x"`), Do: policy.Reject, Try: true},

@@ -125,7 +125,7 @@ func TestVerdictsAddFields(t *testing.T) {
 }
 
 // What a stranger says stays within the field that an operator has written.
-func TestFieldsOfStrangersStayOne(t *testing.T) {
+func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	b := newBench(t)
 	rules := []Rule{{Name: "mark", Effects: Effects{Add: []Field{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
 	f := policy.Facts{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}

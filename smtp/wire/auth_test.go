@@ -114,7 +114,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-func TestNoPasswordIsNotAsked(t *testing.T) {
+func TestEmptyPasswordIsNotChecked(t *testing.T) {
 	d := &doorman{}
 	d.logIn(t, hello4+"AUTH PLAIN "+in64("\x00ann\x00")+"\r\nAUTH PLAIN "+in64("\x00\x00sesame")+"\r\n", 100)
 	if len(d.asked) != 0 {
@@ -122,7 +122,7 @@ func TestNoPasswordIsNotAsked(t *testing.T) {
 	}
 }
 
-func TestGuessingEnds(t *testing.T) {
+func TestRepeatedFailedLoginsCloseConnection(t *testing.T) {
 	wrong := "AUTH PLAIN " + in64("\x00ann\x00guess") + "\r\n"
 	replies, _, took := new(doorman).logIn(t, hello4+strings.Repeat(wrong, 9), 1<<20)
 	if got := codes(replies); got != "220 250 535/5.7.8 535/5.7.8 535/5.7.8 535/5.7.8 421/4.7.0" {

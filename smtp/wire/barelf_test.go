@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestMendedLines(t *testing.T) {
+func TestBareLFIsNormalized(t *testing.T) {
 	old := func(s string) string { return strings.ReplaceAll(s, "\r\n", "\n") }
 	for _, d := range []dialogue{
 		{"LF everywhere", old(begin4 + "DATA\r\nSubject: x\r\n\r\n..a\r\n.\r\n" + another), opened + "354 250/2.0.0" + second, []string{"Subject: x\r\n\r\n.a\r\n", "second\r\n"}},

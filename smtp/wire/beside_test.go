@@ -48,10 +48,10 @@ func FuzzBesideTextproto(f *testing.F) {
 	})
 }
 
-// TestBesidePostfix sends the same octets to a real Postfix, which takes bare
+// TestRepliesComparedWithPostfix sends the same octets to a real Postfix, which takes bare
 // line feeds for line ends: where we refuse nothing, it takes the same content,
 // and sees no message that we do not see.
-func TestBesidePostfix(t *testing.T) {
+func TestRepliesComparedWithPostfix(t *testing.T) {
 	postfix := smtptest.Postfix(t, "")
 	const streams = 100
 	ours, clean, sent := map[int][]string{}, map[int]bool{}, 0

@@ -89,7 +89,7 @@ func TestExtensions(t *testing.T) {
 	}
 }
 
-func TestSessionPanicIsA4yz(t *testing.T) {
+func TestSessionPanicYields4xx(t *testing.T) {
 	replies, _ := talk(hello4+"MAIL FROM:<panic@example.org>\r\nNOOP\r\n", 100, testOptions(&recorder{}))
 	if got := codes(replies); got != "220 250 421/4.3.0" {
 		t.Errorf("got %s", got)

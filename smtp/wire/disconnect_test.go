@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// TestWhoHasMoreToSayIsThere: a client that has sent QUIT already may close its side, and waits for
+// TestClientWithPendingInputIsNotDisconnected: a client that has sent QUIT already may close its side, and waits for
 // our replies.
-func TestWhoHasMoreToSayIsThere(t *testing.T) {
+func TestClientWithPendingInputIsNotDisconnected(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

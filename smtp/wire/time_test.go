@@ -103,7 +103,7 @@ func TestContentMayTakeLongButNotForEver(t *testing.T) {
 	})
 }
 
-func TestDrainWakesWhoWaits(t *testing.T) {
+func TestDrainInterruptsIdleConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, c := newPeer(t, testOptions(&recorder{}))
 		p.write(hello4)

@@ -77,8 +77,8 @@ func write(t *testing.T, sections ...*section) string {
 	return path
 }
 
-// TestABackupIsLookedInto: messages, history and text are as of when it was made.
-func TestABackupIsLookedInto(t *testing.T) {
+// TestBackupCanBeInspected: messages, history and text are as of when it was made.
+func TestBackupCanBeInspected(t *testing.T) {
 	one, two := &section{shard: 1}, &section{shard: 2}
 	old := one.accept(t, 5*time.Hour, "one.example", "hello\r\n", false)
 	young := two.accept(t, time.Minute, "two.example", "Subject: x\r\n\r\nyou\r\n", false)
@@ -114,9 +114,9 @@ func TestABackupIsLookedInto(t *testing.T) {
 	}
 }
 
-// TestADamagedBackupIsToldSo: wherever an octet is wrong the summary says so, and no answer comes
+// TestDamagedBackupIsReported: wherever an octet is wrong the summary says so, and no answer comes
 // of what is damaged; one that is cut short cannot be opened.
-func TestADamagedBackupIsToldSo(t *testing.T) {
+func TestDamagedBackupIsReported(t *testing.T) {
 	s := &section{shard: 1}
 	id := s.accept(t, time.Hour, "one.example", "hello\r\n", false)
 	path := write(t, s)

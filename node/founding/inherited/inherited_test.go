@@ -28,7 +28,7 @@ func keep(t *testing.T, m control.Map, all []savedItem) (kept []string) {
 	return kept
 }
 
-func TestAllIsKeptAgainInItsOrder(t *testing.T) {
+func TestItemsAreRestoredInOrder(t *testing.T) {
 	first := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}
 	held := map[uint64][]byte{}
 	for i, text := range []string{"configuration 1", "acme/account a", "configuration 2", "configuration 3"} {

@@ -45,7 +45,7 @@ func stands(t *testing.T, dir string) map[string]string {
 
 // However far settle came before it was cut off, there is no "id" beside other
 // data than its own, and a second call ends well.
-func TestSettleCutOffAnywhere(t *testing.T) {
+func TestInstallResumesAfterInterruption(t *testing.T) {
 	old := []string{"ballast", "log", "map", "spool", "state", "id"}
 	built := []string{"log", "map", "marks", "state", "id"}
 	for step := range len(old) + 1 + len(built) {
@@ -102,7 +102,7 @@ func cut(t *testing.T, data string, old, built []string, steps int) {
 
 // Where what the old cluster kept cannot be written, nothing takes its place without it: the next
 // try begins anew.
-func TestNothingIsFinishedWithoutWhatWasKept(t *testing.T) {
+func TestFinishRequiresInheritedItems(t *testing.T) {
 	data := t.TempDir()
 	r, err := newDataBuilder(&config.File{Data: data, Node: "n1"}, "c", "i")
 	if err != nil {

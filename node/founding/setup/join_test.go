@@ -171,7 +171,7 @@ func TestJoinedConfigurationIsAsPrivateAsTheOther(t *testing.T) {
 	}
 }
 
-func TestTooLongAConfigurationIsSaidToBeMissing(t *testing.T) {
+func TestOversizedConfigurationIsReportedMissing(t *testing.T) {
 	p := plan(t)
 	if err := Write(p); err != nil {
 		t.Fatal(err)

@@ -97,7 +97,7 @@ func TestFirstStartNamesAllMembers(t *testing.T) {
 	}
 }
 
-func TestWhatDiffersFoundsAnotherCluster(t *testing.T) {
+func TestDifferentSettingsYieldDifferentClusterIDs(t *testing.T) {
 	file := func(shards, replicas int) *config.File {
 		return &config.File{Cluster: config.Cluster{Shards: shards, Replicas: replicas}}
 	}
@@ -163,7 +163,7 @@ func TestAnotherAuthorityStays(t *testing.T) {
 }
 
 // What strangers name as their mail host is not looked for inside.
-func TestStrangersLeadNowhereInside(t *testing.T) {
+func TestGeneratedRouterIgnoresInternalAddresses(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "192.0.2.1"} {
 		p := plan(t)
 		p.Smarthost, p.Nodes = "", OnHosts(map[string]string{"n1": host}, []string{"n1"}, 7900)

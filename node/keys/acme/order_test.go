@@ -63,7 +63,7 @@ func TestCASigns(t *testing.T) {
 	}
 }
 
-func TestChallengesEnd(t *testing.T) {
+func TestChallengesExpire(t *testing.T) {
 	var a responder
 	now := time.Now()
 	a.add(challenge{Path: "/old"}, now.Add(-2*challengeLife))

@@ -62,7 +62,7 @@ func busyCA(t *testing.T, at string, status int, retry, body string) *acme.Clien
 
 // A CA that says to come again in an hour has the order fail at once, wherever it says so, and the
 // next one is placed then.
-func TestCASaysToComeAgain(t *testing.T) {
+func TestOrderHonorsRetryAfter(t *testing.T) {
 	const limited = `{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many certificates"}`
 	for _, x := range []struct {
 		at     string

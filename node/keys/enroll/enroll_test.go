@@ -207,7 +207,7 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 	}
 }
 
-func TestWhoIsNotLetIn(t *testing.T) {
+func TestInvalidJoinRequestsAreRejected(t *testing.T) {
 	c := found(t)
 	other, foreign := c.authority("other")
 	if err := other.Issue(c.dir, control.Certificate{Name: "stranger"}, []string{"n1"}, time.Now()); err != nil {

@@ -33,7 +33,7 @@ func issued(t *testing.T) (dir string, ca *authority.Authority, pair tls.Certifi
 
 // What the cluster gave counts, also after a restart, until the configuration has another
 // certificate.
-func TestWhatTheClusterGaveCounts(t *testing.T) {
+func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 	dir, _, configured := issued(t)
 	data := t.TempDir()
 	open := func() *Ring {
