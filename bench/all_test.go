@@ -7,7 +7,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// The run that the docs keep can judge every cell, and a cell that was not measured is named.
+// The published run has every cell, and checkAllMeasured names a cell that lacks a round.
 func TestTheKeptRunHasEveryCell(t *testing.T) {
 	kept, err := readEarlierResults("../docs/internals/performance/all.json")
 	if err != nil {
@@ -23,6 +23,6 @@ func TestTheKeptRunHasEveryCell(t *testing.T) {
 		t.Error(err)
 	}
 	if err := checkAllMeasured([]work.Plan{p}, kept[1:]); err == nil || !strings.Contains(err.Error(), "10 KB × 50: 2 of 3 rounds") {
-		t.Errorf("without a result: %v", err)
+		t.Errorf("checkAllMeasured without the first result = %v, want an error about 2 of 3 rounds", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"quorumta/bench/work"
 )
 
-// TestMain lets the floor start its processes from the test's program.
+// TestMain lets the baseline relay run its nodes from the test binary.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == floor.Command {
 		main()
@@ -23,12 +23,12 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// smallest is a grid of one cell, for a moment.
+// smallest returns flags for one small, short cell.
 func smallest(out string) gridFlags {
 	return gridFlags{Sizes: []int{1000}, Sessions: []int{3}, Carry: []int{10}, For: time.Second, Drain: 20 * time.Second, Rounds: 1, Out: out}
 }
 
-// readReport reads what a comparison left, with its drawings.
+// readReport reads a comparison's JSON report and checks that its plots exist.
 func readReport(t *testing.T, out string) work.Report {
 	t.Helper()
 	var r work.Report
@@ -47,7 +47,7 @@ func readReport(t *testing.T, out string) work.Report {
 	return r
 }
 
-// What is measured arrives, once, and has a price.
+// The baseline relay delivers every message once and reports its cost.
 func TestFloorCommand(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "floor")
 	if err := (&floorCmd{gridFlags: smallest(out)}).Run(t.Context()); err != nil {
@@ -55,15 +55,15 @@ func TestFloorCommand(t *testing.T) {
 	}
 	r := readReport(t, out)
 	if len(r.Results) != 1 || len(r.Medians) != 1 {
-		t.Fatalf("%d results, %d medians", len(r.Results), len(r.Medians))
+		t.Fatalf("got %d results and %d medians, want 1 of each", len(r.Results), len(r.Medians))
 	}
 	got := r.Results[0]
 	if got.Accepted == 0 || !got.Complete() || got.RelayRate <= 0 || got.CPU() <= 0 || len(got.Parts) != 3 || len(got.Histogram) == 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("result = %+v, want complete delivery with rates, CPU time, a histogram and 3 parts", got)
 	}
 }
 
-// After full speed a cell is done again at a share of what was relayed, and stays apart.
+// With Plan.Then, a cell is repeated at a fraction of the relay rate and reported separately.
 func TestACellIsDoneAgainAtAShare(t *testing.T) {
 	p := smallest("").plan()
 	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []subject.Kind{floor.Kind(false)}, 0.1, "floor"
@@ -73,11 +73,11 @@ func TestACellIsDoneAgainAtAShare(t *testing.T) {
 	}
 	medians := work.Medians(all)
 	if len(medians) != 2 || medians[0].Cell.Rate != 0 || medians[1].Cell.Rate != 0.1*all[0].RelayRate || medians[1].Accepted >= medians[0].Accepted {
-		t.Errorf("%+v", medians)
+		t.Errorf("medians = %+v, want a full-speed cell and a smaller one at a tenth of its relay rate", medians)
 	}
 }
 
-// Each subcommand's smallest case on a cluster of one node.
+// Runs the smallest case of each subcommand on a one-node cluster.
 func TestCommandsOnOneNode(t *testing.T) {
 	binary := testenv.Binary(t)
 	out := filepath.Join(t.TempDir(), "docs", "out")
@@ -87,7 +87,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
-			t.Errorf("%+v", r)
+			t.Errorf("relay result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})
 	t.Run("accept", func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || r.Delivered != 0 || r.AcceptRate <= 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("accept result = %+v, want accepted mail and no deliveries", r)
 		}
 	})
 	t.Run("submit", func(t *testing.T) {
@@ -103,15 +103,15 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
-			t.Errorf("%+v", r)
+			t.Errorf("submit result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})
-	t.Run("checked", func(t *testing.T) { // fails where a message lacks a trace of what looks at it
+	t.Run("checked", func(t *testing.T) { // Run fails if a message was not checked
 		if err := (&checkedCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
-			t.Errorf("%+v", r)
+			t.Errorf("checked result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})
 	t.Run("depth", func(t *testing.T) {
@@ -128,10 +128,10 @@ func TestCommandsOnOneNode(t *testing.T) {
 		var r recoveryReport
 		text, err := os.ReadFile(out + "r.json")
 		if err != nil || json.Unmarshal(text, &r) != nil {
-			t.Fatalf("%v: %s", err, text)
+			t.Fatalf("cannot read the recovery report: %v: %s", err, text)
 		}
 		if len(r.Recoveries) != 1 || r.Recoveries[0].Delivered != 50 || r.Recoveries[0].Accepted < 0 {
-			t.Errorf("%+v", r.Recoveries)
+			t.Errorf("recoveries = %+v, want one with 50 deliveries and an accepted probe", r.Recoveries)
 		}
 	})
 }

@@ -32,6 +32,7 @@ type loadFlags struct {
 	JSON           bool          `help:"Print the report as JSON."`
 }
 
+// options converts the flags to load.Options with the given Record callback.
 func (f loadFlags) options(record func(load.Record)) load.Options {
 	return load.Options{
 		Targets: f.Targets, Sessions: f.Sessions, Rate: f.Rate, Duration: f.For, Count: f.Count,

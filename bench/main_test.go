@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Straight from load to sink, nothing is lost but what the sink drops.
+// With the load sent directly to the sink, the verdict fails only if the sink drops mail.
 func TestRunPassesVerdict(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		address := testenv.Address(t).String()
@@ -19,12 +19,12 @@ func TestRunPassesVerdict(t *testing.T) {
 			Settle:    100 * time.Millisecond,
 		}
 		if err := c.Run(t.Context()); !errors.Is(err, want) {
-			t.Errorf("dropping one in %d: %v, want %v", drop, err, want)
+			t.Errorf("Run with --drop %d = %v, want %v", drop, err, want)
 		}
 	}
 }
 
-// The same through files.
+// The verdict is the same when the records pass through files.
 func TestVerdictReadsFiles(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		dir := t.TempDir()
@@ -39,7 +39,7 @@ func TestVerdictReadsFiles(t *testing.T) {
 		}
 		v := verdictCmd{Load: []string{records}, Sink: []string{seen}}
 		if err := v.Run(); !errors.Is(err, want) {
-			t.Errorf("dropping one in %d: %v, want %v", drop, err, want)
+			t.Errorf("verdict with --drop %d = %v, want %v", drop, err, want)
 		}
 	}
 }

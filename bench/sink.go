@@ -25,6 +25,7 @@ type sinkFlags struct {
 	Limit   int           `help:"How many pairs of message and recipient to remember; 0: 4,000,000." default:"0"`
 }
 
+// options converts the flags to sink.Options.
 func (f sinkFlags) options() sink.Options {
 	return sink.Options{Listen: f.Listen, Limit: f.Limit, Mode: sink.Mode{
 		Action: sink.Action(f.Action), Percent: f.Percent, Stage: f.Stage, Count: f.Counted,

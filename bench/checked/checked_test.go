@@ -8,7 +8,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// What clients send is signed so that the site's DNS vouches for it.
+// The clients' DKIM signature verifies against the site's DNS.
 func TestSigned(t *testing.T) {
 	s, err := New(t.TempDir(), "127.0.0.1:0")
 	if err != nil {
@@ -23,16 +23,16 @@ func TestSigned(t *testing.T) {
 	results, err := dkim.VerifyWithOptions(strings.NewReader(fields+"X-Other: 1\r\n"+from+"\r\n"+body), &dkim.VerifyOptions{LookupTXT: func(name string) ([]string, error) {
 		answer, err := dns.Exchange(new(dns.Msg).SetQuestion(dns.Fqdn(name), dns.TypeTXT), s.DNS)
 		if err != nil || len(answer.Answer) != 1 {
-			t.Fatalf("%s: %v, %v", name, answer, err)
+			t.Fatalf("TXT query for %s = %v, %v, want one record", name, answer, err)
 		}
 		return []string{strings.Join(answer.Answer[0].(*dns.TXT).Txt, "")}, nil
 	}})
 	if err != nil || len(results) != 1 || results[0].Err != nil {
-		t.Errorf("%+v, %v", results, err)
+		t.Errorf("DKIM verification = %+v, %v, want one valid signature", results, err)
 	}
 }
 
-// A relay that leaves something out is found.
+// A message without a required authentication result fails the verdict.
 func TestVerdict(t *testing.T) {
 	s := &Site{Domain: "relay.bench.example"}
 	whole := "DKIM-Signature: d=relay.bench.example\r\nAuthentication-Results: x; spf=pass; dkim=pass; dmarc=pass\r\nX-Bench-Milter: 1\r\n"
@@ -42,6 +42,6 @@ func TestVerdict(t *testing.T) {
 	}
 	s.Look([]byte(strings.Replace(whole, "dmarc=pass", "dmarc=none", 1)))
 	if err := s.Verdict(); err == nil || !strings.Contains(err.Error(), "of 2 messages arrived 1 without dmarc=pass;") {
-		t.Error(err)
+		t.Errorf("Verdict() = %v, want an error about 1 of 2 messages without dmarc=pass", err)
 	}
 }

@@ -28,6 +28,7 @@ const (
 	authorSelector = "load"
 )
 
+// newAuthor generates the DKIM key of the clients' domain.
 func newAuthor() (*author, error) {
 	key, err := rsa.GenerateKey(rand.Reader, rsaBits)
 	if err != nil {

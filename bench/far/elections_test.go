@@ -7,7 +7,7 @@ import (
 	"quorumta/bench/proc"
 )
 
-// A new term counts once, and only a fault or a move explains it.
+// Each new term counts once, and is explained only by a fault or a leadership transfer.
 func TestElectionsHaveACause(t *testing.T) {
 	struck := time.Now()
 	healed := struck.Add(time.Minute)
@@ -22,14 +22,14 @@ func TestElectionsHaveACause(t *testing.T) {
 	got := w.elections(struck, healed, true, "n1", []move{{Time: healed.Add(time.Second), Shard: 1, To: "n1"}})
 	want := []string{"its leader was gone", "", "the lead was moved"}
 	if len(got) != len(want) {
-		t.Fatalf("%v", got)
+		t.Fatalf("elections = %v, want 3", got)
 	}
 	for i, e := range got {
 		if e.Cause != want[i] {
-			t.Errorf("%v, want %q", e, want[i])
+			t.Errorf("election %v, want the cause %q", e, want[i])
 		}
 	}
 	if n := (Report{Elections: got}).Groundless(); n != 1 {
-		t.Errorf("%d without cause", n)
+		t.Errorf("Groundless() = %d, want 1", n)
 	}
 }

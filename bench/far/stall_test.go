@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A leader that got neither its disk nor a processor explains the election that follows, and no
-// other.
+// A leader's stall explains only the election that directly follows it.
 func TestAStallExplainsAnElection(t *testing.T) {
 	now := time.Now()
 	all := []Election{
@@ -18,7 +17,7 @@ func TestAStallExplainsAnElection(t *testing.T) {
 	attributeToStalls(all, []stall{{Time: now, Node: "n1", Slow: true}})
 	for i, e := range all {
 		if (e.Cause != "") != (i == 0) {
-			t.Errorf("%d: %v", i, e)
+			t.Errorf("election %d = %v, want a cause only for election 0", i, e)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestALeaderIsKilled(t *testing.T) {
 	}
 	r := report.Results[0]
 	if !report.OK() || r.Acknowledged == 0 || len(r.Restarted) != 1 || r.Restarted[0] != r.Victim {
-		t.Errorf("%+v\n%s", r, &text)
+		t.Errorf("result = %+v, want OK with acknowledged mail and only the victim restarted\n%s", r, &text)
 	}
 }
 
@@ -45,23 +45,23 @@ func TestSeedRepeatsTheSequence(t *testing.T) {
 		want := Names()
 		slices.Sort(want)
 		if !slices.Equal(names, want) {
-			t.Fatalf("not every fault once: %s", text)
+			t.Fatalf("sequence = %s, want every fault exactly once", text)
 		}
 		return text
 	}
 	one, again := order(1), order(1)
 	if one != again {
-		t.Error("one seed, two sequences")
+		t.Error("the same seed produced different sequences")
 	}
 	if one == order(2) {
-		t.Error("two seeds, one sequence")
+		t.Error("different seeds produced the same sequence")
 	}
 }
 
 func TestAnUnknownFaultIsRefused(t *testing.T) {
 	_, err := Run(t.Context(), Options{Faults: []string{"earthquake"}}, func(string) {})
 	if err == nil || !strings.Contains(err.Error(), "kill-leader") {
-		t.Errorf("%v, want one that names the faults", err)
+		t.Errorf("Run with an unknown fault = %v, want an error that lists the faults", err)
 	}
 }
 
@@ -72,11 +72,11 @@ func TestAPlainBedLeavesOutWhatItLacks(t *testing.T) {
 	}
 	for _, r := range report.Results {
 		if r.Skipped == "" {
-			t.Errorf("%s was not left out", r.Fault)
+			t.Errorf("%s ran on a plain testbed, want it skipped", r.Fault)
 		}
 	}
 	if !report.OK() {
-		t.Error("what is left out is a failure")
+		t.Error("OK() = false for skipped faults, want true")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestNothingRunsAfterTheContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Run(ctx, Options{Plain: true}, func(string) {}); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("Run with a canceled context = %v, want context.Canceled", err)
 	}
 }
 
@@ -99,10 +99,10 @@ func TestAResultIsOKOnlyIfThePromiseWasKept(t *testing.T) {
 	}
 	for what, r := range bad {
 		if r.OK() || (Report{Results: []Result{{}, r}}).OK() {
-			t.Errorf("%s: ok", what)
+			t.Errorf("%s: OK() = true, want false", what)
 		}
 	}
 	if !(Result{Outcome: Outcome{Transient: 5, Unknown: 5, SecondCopies: 5, InDoubt: 5}}).OK() {
-		t.Error("refusals for now and copies in doubt: not ok")
+		t.Error("OK() = false with only deferrals and in-doubt duplicates, want true")
 	}
 }

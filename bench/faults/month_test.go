@@ -19,11 +19,11 @@ func TestAMonthBeginsWithTheUpgrade(t *testing.T) {
 	}
 	one := order(1)
 	if one[0] != "upgraded" || one[len(one)-1] != "recovered" || !slices.Equal(one, order(1)) || slices.Equal(one, order(2)) {
-		t.Errorf("seed 1: %v\nseed 2: %v", one, order(2))
+		t.Errorf("want reproducible, distinct sequences from upgraded to recovered, got\nseed 1: %v\nseed 2: %v", one, order(2))
 	}
 	for name := range expectations {
 		if !slices.Contains(one, name) {
-			t.Errorf("something is expected of %s, which is no part of a month", name)
+			t.Errorf("expectations has an entry for %s, which is not in the month scenario", name)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestWhatAMonthDemands(t *testing.T) {
 	} {
 		c.result.Unmet = expectations[c.fault].unmet(c.result)
 		if got := strings.Join(c.result.Unmet, "; "); got != c.unmet || c.result.OK() != (c.unmet == "") {
-			t.Errorf("%s, %+v: %q, want %q", c.fault, c.result, got, c.unmet)
+			t.Errorf("%s: unmet(%+v) = %q, want %q", c.fault, c.result, got, c.unmet)
 		}
 	}
 }
@@ -66,10 +66,10 @@ func TestAlarmsAreReadOnce(t *testing.T) {
 	names := map[string]bool{}
 	read, err := readAlarms(path, 0, names)
 	if err != nil || read != int64(text.Len()) || len(names) != 2 || !names["QuorumtaNodeDown"] || !names["QuorumtaDiskFull"] {
-		t.Fatalf("%d of %d bytes, %v, %v", read, text.Len(), names, err)
+		t.Fatalf("readAlarms read %d of %d bytes and returned %v, %v, want all bytes, QuorumtaNodeDown and QuorumtaDiskFull", read, text.Len(), names, err)
 	}
 	clear(names)
 	if _, err := readAlarms(path, read, names); err != nil || len(names) > 0 {
-		t.Errorf("read again: %v, %v", names, err)
+		t.Errorf("second readAlarms = %v, %v, want no alerts", names, err)
 	}
 }

@@ -26,6 +26,7 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	return r.hold(ctx)
 }
 
+// killLeader kills a random node that leads a shard.
 func killLeader(ctx context.Context, r *round) error {
 	v, err := r.pickLeader(ctx)
 	if err != nil {
@@ -34,6 +35,7 @@ func killLeader(ctx context.Context, r *round) error {
 	return kill(ctx, r, v)
 }
 
+// killFollower kills a random node after transferring its shard leaderships.
 func killFollower(ctx context.Context, r *round) error {
 	v, err := r.pickFollower(ctx)
 	if err != nil {
@@ -42,6 +44,7 @@ func killFollower(ctx context.Context, r *round) error {
 	return kill(ctx, r, v)
 }
 
+// killMajority kills a random majority of the nodes.
 func killMajority(ctx context.Context, r *round) error {
 	return kill(ctx, r, r.pickMembers(r.majority())...)
 }

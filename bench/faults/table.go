@@ -116,6 +116,7 @@ func allFaults() []fault {
 // Names returns the names of all faults.
 func Names() []string { return namesOf(allFaults()) }
 
+// namesOf returns the names of faults.
 func namesOf(faults []fault) (names []string) {
 	for _, f := range faults {
 		names = append(names, f.name)

@@ -19,16 +19,16 @@ func TestReadContent(t *testing.T) {
 			r := bufio.NewReaderSize(strings.NewReader(text+"QUIT\r\n"), size)
 			got, err := readContent(r)
 			if err != nil || string(got) != text {
-				t.Errorf("%q in pieces of %d: %q, %v", text, size, got, err)
+				t.Errorf("readContent(%q) with a %d-byte buffer = %q, %v, want the input", text, size, got, err)
 			}
 			if line, _ := r.ReadString('\n'); line != "QUIT\r\n" {
-				t.Errorf("%q: then %q", text, line)
+				t.Errorf("the line after %q is %q, want QUIT", text, line)
 			}
 		}
 	}
 }
 
-// Three nodes in this process carry everything to the next hop, once.
+// Three in-process nodes deliver every message to the next hop.
 func TestFloorRelays(t *testing.T) {
 	hop, err := work.NewHop(sink.Mode{})
 	if err != nil {
@@ -67,7 +67,7 @@ func TestFloorRelays(t *testing.T) {
 		}
 	}
 	if want := int64(2 * 300 * 50_000); logged < want {
-		t.Errorf("the logs have %d bytes, two copies are %d", logged, want)
+		t.Errorf("the journals have %d bytes, want at least %d for two copies", logged, want)
 	}
 	cancel()
 	for range members {

@@ -80,6 +80,7 @@ func (f *floor) Start(ctx context.Context) error {
 	return nil
 }
 
+// Stop implements subject.Subject.
 func (f *floor) Stop() error {
 	var errs []error
 	for _, g := range f.groups {
@@ -95,6 +96,8 @@ func (f *floor) Stop() error {
 	return errors.Join(errs...)
 }
 
+// Addresses implements subject.Subject.
 func (f *floor) Addresses() []string { return f.smtp }
 
+// Groups implements subject.Subject.
 func (f *floor) Groups() []*measure.Group { return f.groups }

@@ -15,7 +15,7 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// What is written is a whole backup, whose messages have ended when they are to have.
+// Write produces a valid backup in which each message is completed on the right day.
 func TestWrite(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	until := time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
@@ -29,7 +29,7 @@ func TestWrite(t *testing.T) {
 	}
 	defer file.Close()
 	if _, sections, err := backup.Verify(file); err != nil || len(sections) != o.Shards {
-		t.Fatal(sections, err)
+		t.Fatalf("Verify = %v, %v, want %d sections", sections, err, o.Shards)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		t.Fatal(err)
@@ -47,11 +47,11 @@ func TestWrite(t *testing.T) {
 		ended += read(t, shard)
 	}
 	if ended != o.Messages {
-		t.Errorf("%d messages have ended", ended)
+		t.Errorf("the backup has %d completed messages, want 1000", ended)
 	}
 }
 
-// read counts the messages of a shard.
+// countCompleted checks a shard's history and returns its number of messages.
 func read(t *testing.T, shard io.Reader) (ended int) {
 	rows := &memory.Rows{}
 	pairs := stream.NewReader(shard)
@@ -62,13 +62,13 @@ func read(t *testing.T, shard io.Reader) (ended int) {
 		t.Fatal(err)
 	}
 	if days := state.Days(rows); len(days) != 4 || state.Count(rows) != (state.Counts{}) {
-		t.Errorf("days %v, %+v", days, state.Count(rows))
+		t.Errorf("days = %v and counts = %+v, want 4 days and an empty queue", days, state.Count(rows))
 	}
 	for _, day := range state.Days(rows) {
 		state.Ended(rows, day, "", "~", func(p state.Past) bool {
 			history := p.History()
 			if born, ok := history[0].Event.(*event.Accepted); !ok || len(history) < 3 || keys.DayOf(p.Last()) != day || born.ID != p.ID {
-				t.Errorf("%s on day %d: %v", p.ID, day, history)
+				t.Errorf("history of %s on day %d = %v, want its acceptance and at least 2 more events, ending that day", p.ID, day, history)
 			}
 			ended++
 			return true

@@ -17,7 +17,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// need skips where something is missing, and fails where it must not be.
+// need skips the test if missing is not nil, or fails it when running as root in CI.
 func need(t *testing.T, missing error) {
 	t.Helper()
 	if missing == nil {
@@ -45,7 +45,7 @@ func newDisk(t *testing.T) *Disk {
 	return d
 }
 
-// write writes a file, synced or not.
+// write writes a small file and optionally syncs it.
 func write(d *Disk, name string, sync bool) error {
 	f, err := os.Create(filepath.Join(d.Dir, name))
 	if err != nil {
@@ -64,17 +64,17 @@ func TestWhatWasSyncedSurvivesAFailedDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := write(d, "later", true); err == nil {
-		t.Error("written to a disk that has failed")
+		t.Error("write succeeded after Fail, want an error")
 	}
 	if err := d.Remount(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(filepath.Join(d.Dir, "synced"))
 	if string(text) != "text" {
-		t.Errorf("what was synced is now %q", text)
+		t.Errorf("the synced file contains %q, want its original text", text)
 	}
 	if _, err := os.Stat(filepath.Join(d.Dir, "not")); err == nil {
-		t.Error("what was not synced is there")
+		t.Error("the unsynced file survived Fail")
 	}
 }
 
@@ -96,7 +96,7 @@ func TestADiskComesBackThoughANamespaceKeepsIt(t *testing.T) {
 	if _, err := in.Write([]byte{'x'}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := out.Read(make([]byte, 1)); err != nil { // it is in its namespace now
+	if _, err := out.Read(make([]byte, 1)); err != nil { // the process has entered its namespace
 		t.Fatal(err)
 	}
 	if err := errors.Join(write(d, "synced", true), d.Fail(), d.Remount(t.Context())); err != nil {
@@ -104,7 +104,7 @@ func TestADiskComesBackThoughANamespaceKeepsIt(t *testing.T) {
 	}
 	text, err := os.ReadFile(filepath.Join(d.Dir, "synced"))
 	if string(text) != "text" {
-		t.Errorf("what was synced is now %q: %v", text, err)
+		t.Errorf("the synced file contains %q (%v), want its original text", text, err)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestAFullDiskHasNoRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join(d.Dir, "x"), make([]byte, 1<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("writing to a full disk: %v", err)
+		t.Errorf("write to a full disk = %v, want ENOSPC", err)
 	}
 	if err := errors.Join(d.Empty(), d.Empty()); err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestAFrozenDiskHangs(t *testing.T) {
 	go func() { written <- write(d, "x", true) }()
 	select {
 	case err := <-written:
-		t.Errorf("written to a frozen disk: %v", err)
+		t.Errorf("write to a frozen disk returned %v, want it to block", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	if err := d.Thaw(); err != nil {
@@ -156,19 +156,19 @@ func TestASlowDiskIsSlow(t *testing.T) {
 		}
 		return time.Since(from)
 	}
-	took() // the first writes make the file system's own
+	took() // the first writes initialize file system metadata
 	if err := d.Slow(20); err != nil {
 		t.Fatal(err)
 	}
 	if slow := took(); slow < 300*time.Millisecond {
-		t.Errorf("five syncs at 20 writes a second took %v", slow)
+		t.Errorf("five syncs at 20 writes a second took %v, want at least 300 ms", slow)
 	}
 	if err := d.Quick(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// The test's own binary tells the time when it is asked to.
+// TestMain makes the test binary print its time for each input line if TELL_TIME is set.
 func TestMain(m *testing.M) {
 	if os.Getenv("TELL_TIME") == "" {
 		os.Exit(m.Run())
@@ -200,7 +200,7 @@ func TestSetClockMovesTheWallClockAlone(t *testing.T) {
 		t.Helper()
 		fmt.Fprintln(in)
 		if !lines.Scan() {
-			t.Fatal("the process tells no time")
+			t.Fatal("the child process did not print its time")
 		}
 		var wall int64
 		fmt.Sscan(lines.Text(), &wall, &since)
@@ -213,7 +213,7 @@ func TestSetClockMovesTheWallClockAlone(t *testing.T) {
 		}
 		ahead, since := ask()
 		if ahead < offset-2 || ahead > offset+2 || since > 60 {
-			t.Errorf("moved by %d: it is %d s ahead after %d s", offset, ahead, since)
+			t.Errorf("after SetClock(%d s), the wall clock is %d s ahead and the monotonic clock shows %d s", offset, ahead, since)
 		}
 	}
 	in.Close()
@@ -221,7 +221,7 @@ func TestSetClockMovesTheWallClockAlone(t *testing.T) {
 		t.Error(err)
 	}
 	if err := SetClock(cmd.Process.Pid, 0); err == nil {
-		t.Error("set the clock of process " + strconv.Itoa(cmd.Process.Pid) + ", which is gone")
+		t.Error("SetClock succeeded for the exited process " + strconv.Itoa(cmd.Process.Pid))
 	}
 }
 
@@ -240,19 +240,19 @@ func TestNamesLeadToTheHostUntilTheyAreLost(t *testing.T) {
 	}
 	mx, err := ask("sink.example.", dns.TypeMX)
 	if err != nil || len(mx.Answer) != 1 {
-		t.Fatalf("%v, %v", mx, err)
+		t.Fatalf("MX query = %v, %v, want one record", mx, err)
 	}
 	a, err := ask(mx.Answer[0].(*dns.MX).Mx, dns.TypeA)
 	if err != nil || len(a.Answer) != 1 || !a.Answer[0].(*dns.A).A.Equal(host.AsSlice()) {
-		t.Errorf("%v, %v", a, err)
+		t.Errorf("A query = %v, %v, want the host's address", a, err)
 	}
 	none, err := ask("mx.sink.example.", dns.TypeAAAA)
 	if err != nil || len(none.Answer) != 0 || none.Rcode != dns.RcodeSuccess {
-		t.Errorf("%v, %v", none, err)
+		t.Errorf("AAAA query = %v, %v, want an empty answer", none, err)
 	}
 	n.Lose()
 	if m, err := ask("sink.example.", dns.TypeMX); err == nil {
-		t.Errorf("lost, it answers %v", m)
+		t.Errorf("query after Lose = %v, want a timeout", m)
 	}
 	n.Find()
 	if _, err := ask("sink.example.", dns.TypeMX); err != nil {

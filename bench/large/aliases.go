@@ -51,6 +51,7 @@ func aliasReloadScenario(lines, reloads int) scenario {
 	}
 }
 
+// aliasFile returns the path of the alias file.
 func (b *testbed) aliasFile() string { return filepath.Join(b.dir, "aliases") }
 
 // aliasTarget returns the address to which the given round's alias file redirects the background mail.

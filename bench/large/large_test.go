@@ -9,7 +9,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-// Each case is done, small, beside other mail that arrives, too.
+// A small version of each scenario completes, and the background mail arrives.
 func TestSmallCases(t *testing.T) {
 	binary := testenv.Binary(t)
 	c := Command{Binary: binary, Lists: []int{300}, Messages: 2, Size: 1_000_000, Domains: 60, Aliases: 1000, Reloads: 2, Wait: time.Minute}
@@ -22,22 +22,22 @@ func TestSmallCases(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r) != 4 || strings.Count(text.String(), "\n") != 7 {
-		t.Errorf("%d rows", len(r))
+		t.Errorf("got %d rows, want 4 rows printed as 7 lines", len(r))
 	}
 	for _, row := range r {
-		// How slow a busy machine is says nothing; what it leaves undone does.
+		// Check completion only, since timing is unreliable on a busy machine.
 		if row.Fault != "" || row.Took <= 0 || row.Memory == 0 || row.Beside.Sent == 0 || row.Beside.Refused != 0 || row.Beside.Slowest <= 0 {
-			t.Errorf("%+v", row)
+			t.Errorf("row = %+v, want a completed scenario with measurements and no refused background mail", row)
 		}
 	}
 	t.Logf("\n%s", &text)
 }
 
-// What took too long, needed too much, or kept other mail from going is not good.
+// A row fails if it exceeds a time or memory limit or delays background mail.
 func TestGood(t *testing.T) {
 	good := Row{Took: time.Second, May: time.Minute, Memory: 100 * megabyte, Beside: Beside{Sent: 4, Slowest: time.Second / 10}}
 	if !good.OK() || !(Report{good}).OK() {
-		t.Error("a good row is none")
+		t.Error("OK() = false for a row within all limits")
 	}
 	for name, spoil := range map[string]func(*Row){
 		"too long":    func(r *Row) { r.Took = time.Hour },
@@ -50,10 +50,10 @@ func TestGood(t *testing.T) {
 		bad := good
 		spoil(&bad)
 		if bad.OK() || (Report{good, bad}).OK() {
-			t.Errorf("%s: %+v is good", name, bad)
+			t.Errorf("%s: OK() = true for %+v, want false", name, bad)
 		}
 	}
 	if (Report{}).OK() {
-		t.Error("nothing measured is good")
+		t.Error("OK() = true for an empty report, want false")
 	}
 }

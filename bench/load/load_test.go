@@ -45,7 +45,7 @@ func runLoad(t *testing.T, o Options) (Report, []Record) {
 	return l.Run(t.Context()), all
 }
 
-// A dead node and one that refuses cost tries, not messages.
+// Dead and deferring nodes cause retries but lose no messages.
 func TestNextTarget(t *testing.T) {
 	alive := startSink(t, sink.Mode{})
 	refusing := startSink(t, sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
@@ -58,13 +58,13 @@ func TestNextTarget(t *testing.T) {
 		t.Fatalf("acknowledged %d of 300: %+v", report.Acknowledged, report)
 	}
 	if report.Targets[0].Broken == 0 || report.Targets[1].Refused == 0 || report.Targets[2].Acknowledged != 300 {
-		t.Fatalf("per target: %+v", report.Targets)
+		t.Fatalf("targets = %+v, want broken connections, refusals and 300 acknowledged, in that order", report.Targets)
 	}
 	if len(report.Refusals) == 0 || report.Refusals[0].At.IsZero() {
 		t.Fatalf("refusals are not listed")
 	}
 	if s := alive.Stats(); s.Messages != 300 || s.Copies != 300 || s.Foreign != 0 {
-		t.Fatalf("the sink counted %+v", s)
+		t.Fatalf("sink stats = %+v, want 300 messages without duplicates", s)
 	}
 }
 
@@ -88,20 +88,20 @@ func TestClasses(t *testing.T) {
 		}
 		for _, r := range records {
 			if r.Class != c.class || r.Stage != c.stage || r.Target != s.Address() {
-				t.Errorf("%+v: %+v", c.mode, r)
+				t.Errorf("mode %+v: record = %+v, want class %s at stage %s", c.mode, r, c.class, c.stage)
 			}
 		}
 	}
 }
 
-// A hung node (the port is open, nothing comes) is given up after
-// ConnectTimeout, and the run ends though nobody answers.
+// A node that accepts connections but never responds is abandoned after ConnectTimeout, and the run still
+// ends.
 func TestSilentTarget(t *testing.T) {
 	s := startSink(t, sink.Mode{Action: sink.Silent})
 	report, records := runLoad(t, Options{Targets: []string{s.Address()}, Sessions: 2, Count: 2,
 		ConnectTimeout: 20 * time.Millisecond, Duration: 200 * time.Millisecond})
 	if len(records) != 2 || report.Unsent != 2 {
-		t.Fatalf("%+v", records)
+		t.Fatalf("records = %+v, want 2 unsent messages", records)
 	}
 }
 
@@ -110,15 +110,15 @@ func TestRateIsKept(t *testing.T) {
 	began := time.Now()
 	report, _ := runLoad(t, Options{Targets: []string{s.Address()}, Sessions: 5, Count: 101, Rate: 400})
 	if took := time.Since(began); took < 250*time.Millisecond {
-		t.Fatalf("101 messages at 400/s took %s", took)
+		t.Fatalf("101 messages at 400/s took %s, want at least 250 ms", took)
 	}
 	if report.Acknowledged != 101 {
-		t.Fatalf("%+v", report)
+		t.Fatalf("report = %+v, want 101 acknowledged", report)
 	}
 }
 
-// script is a dialler to a server that answers the n-th line, and the content
-// as one, with the n-th reply.
+// script returns a dialer for a fake server that sends the replies in order. Between replies it reads one
+// command, or the content after a 354.
 func script(replies ...string) func(context.Context, string) (net.Conn, error) {
 	return func(context.Context, string) (net.Conn, error) {
 		here, there := net.Pipe()
@@ -150,12 +150,12 @@ func TestWithoutPipelining(t *testing.T) {
 		Dial: script("220 hello\r\n", "250-x\r\n250 SIZE\r\n", "250 ok\r\n", "250 ok\r\n", "550 no\r\n", "354 go\r\n",
 			"250 2.0.0 Ok: queued as abc\r\n")})
 	if r := records[0]; r.Class != Acknowledged || r.QueueID != "abc" || !slices.Equal(r.Refused, r.To[1:]) {
-		t.Fatalf("%+v", r)
+		t.Fatalf("record = %+v, want acknowledged as abc with the second recipient refused", r)
 	}
 }
 
 func TestContentIsMail(t *testing.T) {
-	for size := 400; size < 400+lineLength; size++ { // wherever a line is cut
+	for size := 400; size < 400+lineLength; size++ { // cut the last line at every position
 		o, err := Options{Targets: []string{"x"}, Size: size, Recipients: 3}.withDefaults()
 		if err != nil {
 			t.Fatal(err)
@@ -184,7 +184,7 @@ func TestHistogram(t *testing.T) {
 	for q, want := range map[float64]float64{0.5: 500, 0.95: 950, 0.99: 990, 1: 1000} {
 		got := float64(h.quantile(q).Milliseconds())
 		if got < want*0.99 || got > want*1.07 {
-			t.Errorf("quantile %g is %g ms", q, got)
+			t.Errorf("quantile(%g) = %g ms, want about %g", q, got, want)
 		}
 	}
 }
@@ -194,7 +194,7 @@ func TestQueueID(t *testing.T) {
 		"2.0.0 Ok: queued as 01abc": "01abc", "OK id=1xyz-0001": "1xyz-0001", "2.0.0 Ok": "",
 	} {
 		if got := queueID(text); got != want {
-			t.Errorf("%q: %q", text, got)
+			t.Errorf("queueID(%q) = %q, want %q", text, got, want)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// What a grandchild used counts when it has ended, and Kill leaves nobody.
+// An exited grandchild's usage is counted, and Close leaves no processes or cgroup.
 func TestGroupCountsDescendants(t *testing.T) {
 	g := NewGroup("test")
 	file := filepath.Join(t.TempDir(), "data")
@@ -35,11 +35,11 @@ func TestGroupCountsDescendants(t *testing.T) {
 	}
 	<-done
 	if g.dir != "" && exists(g.dir) {
-		t.Errorf("%s is left", g.dir)
+		t.Errorf("cgroup %s still exists after Close", g.dir)
 	}
 }
 
-// Without control groups the tree below what was started is the group.
+// Without cgroups, the group is the tree of started processes.
 func TestGroupWithoutControlGroup(t *testing.T) {
 	g := &Group{name: "plain"}
 	cmd := exec.Command("sh", "-c", "sleep 60 & sleep 60")
@@ -64,7 +64,7 @@ func waitFor(t *testing.T, yes func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !yes(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("it does not happen")
+			t.Fatal("timed out waiting for the condition")
 		}
 	}
 }

@@ -13,13 +13,13 @@ ESTAB 0 0 127.0.0.1:7901 127.0.0.1:5000 users:(("q",pid=7,fd=41)) bbr bytes_sent
 	addresses := []string{"127.0.0.1:7901"}
 	got := parseTraffic(after, addresses).Since(parseTraffic(before, addresses))
 	if len(got) != 1 || got[7] != 53 {
-		t.Errorf("%v, want 53 bytes of process 7", got)
+		t.Errorf("Since = %v, want 53 bytes for process 7", got)
 	}
 }
 
 func TestParsePage(t *testing.T) {
 	p := parsePage("# HELP a b\na{x=\"1 2\"} 3\na{x=\"2\"} 4\nb 1.5e+06\n")
 	if p["a"] != 7 || p["b"] != 1.5e6 {
-		t.Errorf("%v", p)
+		t.Errorf("parsePage = %v, want a=7 and b=1.5e6", p)
 	}
 }

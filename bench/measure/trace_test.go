@@ -27,7 +27,7 @@ func TestReadSyncs(t *testing.T) {
 	} {
 		got, err := readSyncs(strings.NewReader(strings.TrimSpace(c.trace)))
 		if err != nil || got != c.want {
-			t.Errorf("%s: %+v, %v, want %+v", name, got, err, c.want)
+			t.Errorf("%s: readSyncs = %+v, %v, want %+v", name, got, err, c.want)
 		}
 	}
 }

@@ -119,6 +119,7 @@ func readStat(pid int) (stat, error) {
 	return s, nil
 }
 
+// procFile returns the path /proc/PID/name.
 func procFile(pid int, name string) string { return "/proc/" + strconv.Itoa(pid) + "/" + name }
 
 // ioField returns a value from /proc/PID/io, or 0 if it cannot be read.

@@ -13,7 +13,7 @@ func TestALineKeepsTheOrder(t *testing.T) {
 		sent := now.Add(time.Duration(i) * time.Millisecond)
 		due, ok := l.schedule(1500, sent)
 		if !ok || due.Before(last) || due.Sub(sent) < l.Delay || due.Sub(sent) > l.Delay+l.Jitter {
-			t.Fatalf("packet %d arrives after %v (%v), the one before after %v", i, due.Sub(sent), ok, last.Sub(sent))
+			t.Fatalf("packet %d arrives after %v (ok %v) and its predecessor after %v, want them in order and within the delay range", i, due.Sub(sent), ok, last.Sub(sent))
 		}
 		last = due
 	}
@@ -34,7 +34,7 @@ func TestAThinLineDropsWhatItCannotHold(t *testing.T) {
 		}
 	}
 	if taken != 21 {
-		t.Errorf("took %d packets at once, want 200 ms of them and the one that goes beyond", taken)
+		t.Errorf("accepted %d packets at once, want 21 (200 ms plus the one that exceeds it)", taken)
 	}
 	if due, ok := l.schedule(1500, now.Add(time.Minute)); !ok || due.Sub(now.Add(time.Minute)) > 11*time.Millisecond {
 		t.Error("the line is still busy after a minute")

@@ -12,16 +12,15 @@ import (
 	"quorumta/bench/submission"
 )
 
-// Every configuration says where mail is taken and where it goes, and leaves no
-// blank unfilled.
+// Every configuration template renders completely.
 func TestConfigurationsAreWhole(t *testing.T) {
 	s, address, err := newSettings(subject.Place{Dir: t.TempDir(), Hop: "127.0.0.77:2626"})
 	if err != nil || s.HopHost != "127.0.0.77" || s.HopPort != "2626" || s.Host+":"+s.Port != address {
-		t.Fatalf("%+v at %s, %v", s, address, err)
+		t.Fatalf("newSettings = %+v, %s, %v, want the hop and listen addresses split into host and port", s, address, err)
 	}
 	files, err := fs.Glob(config, "config/*")
 	if err != nil || len(files) < 10 {
-		t.Fatalf("%v, %v", files, err)
+		t.Fatalf("Glob = %v, %v, want at least 10 templates", files, err)
 	}
 	for _, file := range files {
 		name := filepath.Base(file)
@@ -34,12 +33,12 @@ func TestConfigurationsAreWhole(t *testing.T) {
 		}
 		text, err := os.ReadFile(filepath.Join(s.Dir, name))
 		if err != nil || len(text) == 0 || strings.Contains(string(text), "{{") || strings.Contains(string(text), "<no value>") {
-			t.Errorf("%s is\n%s\n%v", name, text, err)
+			t.Errorf("%s is empty or has unfilled placeholders:\n%s\n%v", name, text, err)
 		}
 	}
 }
 
-// Postfix asks its helpers, and has them ask the site's DNS.
+// Postfix is configured to use its helpers, and they use the site's DNS server.
 func TestPostfixChecks(t *testing.T) {
 	site, err := checked.New(t.TempDir(), "127.0.0.1:0")
 	if err != nil {
@@ -61,7 +60,7 @@ func TestPostfixChecks(t *testing.T) {
 	}
 }
 
-// Postfix is told as many rules as a cluster, over the same tables.
+// Postfix and the cluster get the same number of rules and the same tables.
 func TestBothHaveTheRules(t *testing.T) {
 	site, err := submission.New(t.TempDir())
 	if err != nil {
@@ -77,7 +76,7 @@ func TestBothHaveTheRules(t *testing.T) {
 	}
 	ours := string(site.Configure([]byte("\nnets:\nlisteners:\n  - {tls: offer}\npolicy:\n  rcpt: []\nrouters: []\n")))
 	if n, m := strings.Count(string(postfix), "\n  check_"), strings.Count(ours, "    - {name: r"); n != 200 || m != 200 {
-		t.Errorf("%d and %d rules", n, m)
+		t.Errorf("Postfix has %d rules and the cluster %d, want 200 each", n, m)
 	}
 	tables := 0
 	for _, kind := range []string{"nets", "senders", "recipients", "hosts"} {
@@ -85,24 +84,24 @@ func TestBothHaveTheRules(t *testing.T) {
 		for _, file := range files {
 			tables++
 			if !strings.Contains(string(postfix), ":"+file+",") || !strings.Contains(ours, "file: "+file+"}") {
-				t.Errorf("%s is not asked by both", file)
+				t.Errorf("table %s is not used by both configurations", file)
 			}
 		}
 	}
 	if tables != 10 || !strings.Contains(ours, "tls: require, logins: [people]") {
-		t.Errorf("%d tables, and\n%s", tables, ours)
+		t.Errorf("got %d tables, want 10 and a listener that requires TLS and logins:\n%s", tables, ours)
 	}
 }
 
 func TestUnknownPeer(t *testing.T) {
 	if _, err := Install(t.Context(), t.TempDir(), "sendmail"); err == nil || !strings.Contains(err.Error(), "postfix") {
-		t.Errorf("%v: names of peers are expected", err)
+		t.Errorf("Install of an unknown MTA = %v, want an error that lists the supported ones", err)
 	}
 }
 
-// What would be below its own layer cannot be a room.
+// A sandbox cannot be inside a directory that it overlays.
 func TestRoomsLieElsewhere(t *testing.T) {
 	if _, err := openSandbox(t.Context(), "/var/tmp/rooms", installScript, "none"); err == nil {
-		t.Error("a room under /var was opened")
+		t.Error("openSandbox under /var succeeded, want an error")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// wellFormed reads the drawing as XML to its end.
+// wellFormed checks that text is valid XML without NaN or infinite coordinates.
 func wellFormed(t *testing.T, text string) {
 	t.Helper()
 	d := xml.NewDecoder(strings.NewReader(text))
@@ -20,11 +20,11 @@ func wellFormed(t *testing.T, text string) {
 			break
 		}
 		if err != nil {
-			t.Fatalf("%v in\n%s", err, text)
+			t.Fatalf("invalid XML: %v in\n%s", err, text)
 		}
 	}
 	if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") {
-		t.Errorf("a place that is none in\n%s", text)
+		t.Errorf("NaN or infinite coordinate in\n%s", text)
 	}
 }
 
@@ -56,8 +56,8 @@ func TestBars(t *testing.T) {
 		t.Fatal(err)
 	}
 	wellFormed(t, out.String())
-	if n := strings.Count(out.String(), "<rect"); n != 2+3+2 { // paper and frame, bars, legend
-		t.Errorf("%d rectangles", n)
+	if n := strings.Count(out.String(), "<rect"); n != 2+3+2 { // background and frame, bars, legend
+		t.Errorf("got %d rectangles, want 7", n)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestAxis(t *testing.T) {
 	} {
 		a := newAxis(c.values, c.log)
 		if a.from != c.from || math.Abs(a.to-c.to) > 1e-9 || len(a.ticks()) != c.ticks {
-			t.Errorf("%v: %+v with ticks %v", c.values, a, a.ticks())
+			t.Errorf("newAxis(%v) = %+v with ticks %v, want %g to %g with %d ticks", c.values, a, a.ticks(), c.from, c.to, c.ticks)
 		}
 	}
 }

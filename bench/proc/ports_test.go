@@ -2,10 +2,10 @@ package proc
 
 import "testing"
 
-// Clusters whose nodes do not run yet keep their ports.
+// Reserved port ranges do not overlap, even before any node listens.
 func TestClaimsAreApart(t *testing.T) {
 	taken := map[int]bool{}
-	for range 25 { // most likely two of them draw one base, and other tests keep room
+	for range 25 { // enough to make a collision likely, while leaving ranges for other tests
 		c, err := reservePorts(3)
 		if err != nil {
 			t.Fatal(err)
@@ -22,7 +22,7 @@ func TestClaimsAreApart(t *testing.T) {
 		}
 	}
 	if _, err := reservePorts(maxNodes + 1); err == nil {
-		t.Error("more nodes than ports")
+		t.Error("reservePorts(maxNodes+1) succeeded, want an error")
 	}
 }
 

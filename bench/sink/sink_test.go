@@ -44,7 +44,7 @@ func dial(t *testing.T, s *Sink) (net.Conn, *bufio.Reader) {
 	return nc, bufio.NewReader(nc)
 }
 
-// exchange sends text and returns the codes of as many replies.
+// exchange sends text and returns the codes of the given number of replies.
 func exchange(t *testing.T, nc net.Conn, r *bufio.Reader, text string, replies int) string {
 	t.Helper()
 	if _, err := io.WriteString(nc, text); err != nil {
@@ -69,22 +69,22 @@ func TestCopiesAreCounted(t *testing.T) {
 	s := start(t, Options{})
 	nc, r := dial(t, s)
 	if got := exchange(t, nc, r, "EHLO me\r\n", 2); got != "220 250" {
-		t.Fatal(got)
+		t.Fatalf("replies to EHLO = %s, want 220 250", got)
 	}
 	for range 2 {
 		if got := exchange(t, nc, r, pipelined, 4); got != "250 250 250 354" {
-			t.Fatal(got)
+			t.Fatalf("replies to the envelope = %s, want 250 250 250 354", got)
 		}
-		// The id below the header, and after a stuffed dot, is none.
+		// An ID in the body, after a stuffed dot, is ignored.
 		if got := exchange(t, nc, r, "Subject: x\r\nx-BENCH-id: run-7\r\n\r\n..\r\nX-Bench-ID: run-8\r\n.\r\n", 1); got != "250" {
-			t.Fatal(got)
+			t.Fatalf("reply to the final dot = %s, want 250", got)
 		}
 	}
 	if got := exchange(t, nc, r, "MAIL FROM:<>\r\nRCPT TO:<r1@x.example>\r\nBDAT 25\r\nX-Bench-ID: elsewhere\r\n\r\nBDAT 3 LAST\r\nx\r\n", 4); got != "250 250 250 250" {
-		t.Fatal(got)
+		t.Fatalf("replies to the BDAT transaction = %s, want 250 250 250 250", got)
 	}
 	if got := exchange(t, nc, r, pipelined+"no id\r\n\r\n.\r\n", 5); got != "250 250 250 354 250" {
-		t.Fatal(got)
+		t.Fatalf("replies to a message without an ID = %s, want 250 250 250 354 250", got)
 	}
 	seen := map[string]int{}
 	s.Each(func(v Seen) error {
@@ -96,7 +96,7 @@ func TestCopiesAreCounted(t *testing.T) {
 		t.Fatalf("seen %v, want %v", seen, want)
 	}
 	if st := s.Stats(); st.Messages != 3 || st.Recipients != 3 || st.Copies != 5 || st.Foreign != 1 {
-		t.Fatalf("%+v", st)
+		t.Fatalf("Stats() = %+v, want 3 messages, 3 recipients, 5 copies and 1 foreign", st)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestModesAtRunTime(t *testing.T) {
 		}
 		res.Body.Close()
 		if res.StatusCode != status {
-			t.Fatalf("mode %s: %s", mode, res.Status)
+			t.Fatalf("POST /mode %s = %s, want %d", mode, res.Status, status)
 		}
 	}
 	nc, r := dial(t, s)
@@ -131,11 +131,11 @@ func TestModesAtRunTime(t *testing.T) {
 			text = pipelined
 		}
 		if got := exchange(t, nc, r, text, len(strings.Fields(c.codes))); got != c.codes {
-			t.Fatalf("%s: %s", c.mode, got)
+			t.Fatalf("replies in mode %s = %s, want %s", c.mode, got, c.codes)
 		}
 	}
 	if st := s.Stats(); st.Messages != 1 || st.Dropped != 1 || st.Deferred != 3 || st.Rejected != 1 {
-		t.Fatalf("%+v", st)
+		t.Fatalf("Stats() = %+v, want 1 message, 1 dropped, 3 deferred and 1 rejected", st)
 	}
 	post(`{"action":"sleep"}`, http.StatusBadRequest)
 	post(`{"aktion":"defer"}`, http.StatusBadRequest)
@@ -143,10 +143,10 @@ func TestModesAtRunTime(t *testing.T) {
 	post(`{"action":"close","count":true}`, http.StatusOK)
 	exchange(t, nc, r, message, 4)
 	if _, err := r.ReadByte(); err == nil {
-		t.Fatal("an answer though the connection was to be closed")
+		t.Fatal("got a reply in Close mode, want a closed connection")
 	}
 	if st := s.Stats(); st.Copies != 4 || st.Closed != 1 {
-		t.Fatalf("%+v", st)
+		t.Fatalf("Stats() = %+v, want 4 copies and 1 closed", st)
 	}
 }
 
@@ -155,25 +155,25 @@ func TestSilentAndRefuse(t *testing.T) {
 	held, r := dial(t, s)
 	held.SetDeadline(time.Now().Add(50 * time.Millisecond))
 	if _, err := r.ReadByte(); err == nil {
-		t.Fatal("a silent sink greets")
+		t.Fatal("the sink sent a greeting in Silent mode")
 	}
 	if err := s.SetMode(Mode{Action: Refuse}); err != nil {
 		t.Fatal(err)
 	}
 	held.SetDeadline(time.Now().Add(5 * time.Second))
 	if _, err := r.ReadByte(); err == nil {
-		t.Fatal("a refusing sink keeps connections")
+		t.Fatal("the sink kept a connection open in Refuse mode")
 	}
 	if nc, err := net.Dial("tcp", s.Address()); err == nil {
 		nc.Close()
-		t.Fatal("a refusing sink listens")
+		t.Fatal("the sink accepted a connection in Refuse mode")
 	}
 	if err := s.SetMode(Mode{}); err != nil {
 		t.Fatal(err)
 	}
 	nc, r := dial(t, s)
 	if got := exchange(t, nc, r, "NOOP\r\n", 2); got != "220 250" {
-		t.Fatal(got)
+		t.Fatalf("replies after leaving Refuse mode = %s, want 220 250", got)
 	}
 }
 
@@ -184,14 +184,14 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	y.count("r-0", "n2", []string{"a@b"}, 1)
 	if st := y.snapshot(); st.Overflow != 7 || st.Recipients != 3 || st.Copies != 4 {
-		t.Fatalf("%+v", st)
+		t.Fatalf("stats = %+v, want 7 overflows, 3 recipients and 4 copies", st)
 	}
 	z := newTally(3)
 	for i := range 10 {
 		z.count(fmt.Sprintf("id%d", i), "n1", []string{fmt.Sprintf("u%d@b", i)}, 1)
 	}
 	if len(z.list) > 4 || len(z.seen) > 4 || z.snapshot().Overflow == 0 {
-		t.Fatalf("%d names, %d pairs", len(z.list), len(z.seen))
+		t.Fatalf("the tally has %d names and %d pairs, want at most 4 each and an overflow", len(z.list), len(z.seen))
 	}
 }
 
@@ -205,9 +205,9 @@ func TestResultLines(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(b.String()), "\n")
 	var first, second Line
 	if len(lines) != 2 || json.Unmarshal([]byte(lines[0]), &first) != nil || json.Unmarshal([]byte(lines[1]), &second) != nil {
-		t.Fatalf("%q", lines)
+		t.Fatalf("WriteTo wrote %q, want 2 JSON lines", lines)
 	}
 	if first.Sink.Bytes != 5 || second.ID != "r-1" || second.Helo != "n1" || second.Copies != 1 || time.Since(second.First) > time.Minute {
-		t.Fatalf("%q", lines)
+		t.Fatalf("WriteTo wrote %q, want 5 bytes and one recent copy of r-1 from n1", lines)
 	}
 }

@@ -21,7 +21,7 @@ func TestDiskBound(t *testing.T) {
 	} {
 		r := Report{Acts: []Act{{At: at(10), Back: at(20)}}, Samples: Sizes{{At: at(0)}, c.sample, {At: at(30)}}}
 		if r.findClosest(logKeep, shards); r.Disk.OK() != c.want {
-			t.Errorf("%s: %+v", name, r.Disk)
+			t.Errorf("%s: OK() = %v for %+v, want %v", name, r.Disk.OK(), r.Disk, c.want)
 		}
 	}
 	if (DiskReport{Final: 2, FinalLimit: 1}).OK() {
@@ -32,7 +32,7 @@ func TestDiskBound(t *testing.T) {
 func TestNoRestartFallsIntoTheLongOutage(t *testing.T) {
 	plan := Options{Nodes: 3, For: 30 * time.Minute, Every: 4 * time.Minute, Down: 10 * time.Minute}.outages()
 	if len(plan) != 5 || plan[2].lasts != 10*time.Minute {
-		t.Fatalf("the plan is %+v", plan)
+		t.Fatalf("outages() = %+v, want 5 with the long one third", plan)
 	}
 	for i, next := range plan[1:] {
 		if next.at <= plan[i].at+plan[i].lasts {

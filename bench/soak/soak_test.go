@@ -23,14 +23,13 @@ func TestAMomentsSoak(t *testing.T) {
 	if err := r.Print(&text); err != nil {
 		t.Fatal(err)
 	}
-	// How much a busy machine refuses says nothing; what it loses does.
+	// Check only for loss, since a busy machine may refuse mail.
 	if !r.Verdict.OK() || r.Differences != 0 || len(r.Acts) == 0 || r.Acknowledged < 100 {
-		t.Errorf("%+v\n%s", r, &text)
+		t.Errorf("report = %+v, want a passing verdict, equal replicas, restarts and at least 100 messages\n%s", r, &text)
 	}
 }
 
-// A node that is ended may turn its own sessions away, by 421 or by its end, and
-// nobody else's.
+// A planned stop explains only 421 replies and broken connections, on that node and at that time.
 func TestRefusalsExplained(t *testing.T) {
 	at := func(s int) time.Time { return time.Date(2026, 1, 1, 0, 0, s, 0, time.UTC) }
 	r := Report{Acts: []Act{{Node: "n1", At: at(10), Back: at(14)}}}
@@ -47,7 +46,7 @@ func TestRefusalsExplained(t *testing.T) {
 		"after":        {load.Refusal{At: at(18)}, "n1", false},
 	} {
 		if got := r.explained(c.refusal, c.node); got != c.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: explained = %v, want %v", name, got, c.want)
 		}
 	}
 }
@@ -60,9 +59,9 @@ func TestLevel(t *testing.T) {
 		stays = append(stays, Size{Memory: 100, Goroutines: 50 + i*10})
 	}
 	if !level.Level() || grows.Level() || stays.Level() {
-		t.Error(level.Level(), grows.Level(), stays.Level())
+		t.Errorf("Level() = %v for stable usage, %v for growing memory and %v for growing goroutines, want true, false, false", level.Level(), grows.Level(), stays.Level())
 	}
 	if got := grows.Third(0).Memory; got != 900 {
-		t.Error(got)
+		t.Errorf("Third(0).Memory = %d, want 900", got)
 	}
 }

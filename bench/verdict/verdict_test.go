@@ -14,7 +14,7 @@ import (
 	"quorumta/bench/verdict"
 )
 
-// run sends 200 messages straight into a sink and judges.
+// run sends 200 messages directly to a sink and returns the verdict.
 func run(t *testing.T, mode sink.Mode) verdict.Verdict {
 	t.Helper()
 	s, err := sink.Listen(sink.Options{Listen: "127.0.0.1:0", Mode: mode})
@@ -54,7 +54,7 @@ func run(t *testing.T, mode sink.Mode) verdict.Verdict {
 func TestNothingLost(t *testing.T) {
 	v := run(t, sink.Mode{})
 	if !v.OK() || v.Delivered != 400 || v.Acknowledged != 400 || v.Messages[load.Acknowledged] != 200 {
-		t.Fatalf("a faultless sink is judged %+v", v)
+		t.Fatalf("verdict = %+v, want OK with all 400 recipients delivered", v)
 	}
 }
 
@@ -63,21 +63,21 @@ func TestNothingLost(t *testing.T) {
 func TestDroppedMessageFails(t *testing.T) {
 	v := run(t, sink.Mode{DropEvery: 150})
 	if v.OK() || v.Lost != 2 {
-		t.Fatalf("one dropped message of two recipients is judged %+v", v)
+		t.Fatalf("verdict = %+v, want a failure with 2 lost recipients", v)
 	}
 	var table strings.Builder
 	if err := v.Print(&table); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(table.String(), "verdict: FAIL") || !strings.Contains(table.String(), "lost: ") {
-		t.Fatalf("the table does not say so:\n%s", &table)
+		t.Fatalf("the printed verdict does not report the loss:\n%s", &table)
 	}
 }
 
 func TestDeferredArrivingIsUnexpected(t *testing.T) {
 	v := run(t, sink.Mode{Action: sink.Defer})
 	if !v.OK() || v.Messages[load.Transient] != 200 {
-		t.Fatalf("deferred and not seen is judged %+v", v)
+		t.Fatalf("verdict = %+v, want OK with 200 deferred messages", v)
 	}
 	j := verdict.NewJudge(verdict.Doubts{})
 	j.Seen(sink.Seen{ID: "x-1", Recipient: "a@b", Copies: 1})
@@ -85,14 +85,14 @@ func TestDeferredArrivingIsUnexpected(t *testing.T) {
 	j.Seen(sink.Seen{ID: "y-2", Recipient: "a@b", Copies: 1})
 	j.Record(load.Record{ID: "x-1", Class: load.Transient, To: []string{"a@b"}})
 	if v := j.Verdict(); v.Unexpected != 2 || v.OtherRuns != 1 || v.OK() {
-		t.Fatalf("a refused message and one without record, arrived, are judged %+v", v)
+		t.Fatalf("verdict = %+v, want a failure with 2 unexpected deliveries and 1 from another run", v)
 	}
 }
 
 func TestUnknownRecovered(t *testing.T) {
 	v := run(t, sink.Mode{Action: sink.Close, Count: true, Percent: 50})
 	if !v.OK() || v.Recovered == 0 || v.Recovered != 2*v.Messages[load.Unknown] {
-		t.Fatalf("taken without an answer is judged %+v", v)
+		t.Fatalf("verdict = %+v, want OK with all recipients of unknown messages recovered", v)
 	}
 }
 
@@ -122,13 +122,13 @@ func TestSecondCopies(t *testing.T) {
 			j.Record(load.Record{ID: "x-2", QueueID: c.queueID, Class: class, To: []string{"a@b"}, At: time.Now()})
 			v := j.Verdict()
 			if v.OutsideDoubt != c.outside || v.SecondCopies != int64(c.copies-1) || v.OK() != (c.outside == 0) {
-				t.Fatalf("judged %+v", v)
+				t.Fatalf("verdict = %+v, want %d duplicates, %d of them outside doubt", v, c.copies-1, c.outside)
 			}
 		})
 	}
 }
 
-// What was refused may arrive if the relay says so itself.
+// Deferred mail may be delivered if the relay reports it as in doubt.
 func TestRefusedAndInDoubt(t *testing.T) {
 	for copies, unexpected := range map[int]int64{1: 0, 2: 1} {
 		d, err := verdict.ReadDoubts(strings.NewReader(`{"event":"accepted","id":"q2","header_id":"<x-2@bench.example>"}
@@ -140,7 +140,7 @@ func TestRefusedAndInDoubt(t *testing.T) {
 		j.Seen(sink.Seen{ID: "x-2", Recipient: "a@b", Copies: copies})
 		j.Record(load.Record{ID: "x-2", Class: load.Transient, To: []string{"a@b"}})
 		if v := j.Verdict(); v.Unexpected != unexpected || v.OK() != (unexpected == 0) {
-			t.Errorf("%d copies: %+v", copies, v)
+			t.Errorf("verdict for %d copies = %+v, want %d unexpected", copies, v, unexpected)
 		}
 	}
 }

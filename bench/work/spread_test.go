@@ -18,12 +18,12 @@ func TestJudge(t *testing.T) {
 		{[]float64{110, 120, 130}, nil, ""},
 	} {
 		if got := Judge(x.now, x.before); got != x.want {
-			t.Errorf("%v beside %v: %q, not %q", x.now, x.before, got, x.want)
+			t.Errorf("Judge(%v, %v) = %q, want %q", x.now, x.before, got, x.want)
 		}
 	}
 }
 
-// A run on a machine of half the speed is judged by its ratios, and a cell with a rate by its cost.
+// A run on a machine of half the speed is compared by ratios, and a fixed-rate cell by CPU cost.
 func TestStanding(t *testing.T) {
 	full, paced := Cell{Size: 1000, Sessions: 5}, Cell{Size: 1000, Sessions: 5, With: "equal load"}
 	run := func(peer, ours, cpu float64) (all []Result) {
@@ -49,7 +49,7 @@ func TestStanding(t *testing.T) {
 		"equal load 250 (250 to 250) for a second of CPU 0.50 (0.50 to 0.50) - 2.00 (2.00 to 2.00) slower",
 	} {
 		if !strings.Contains(words, want) {
-			t.Errorf("no %q in\n%s", want, &out)
+			t.Errorf("the output lacks %q:\n%s", want, &out)
 		}
 	}
 }

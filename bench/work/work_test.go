@@ -13,8 +13,8 @@ func result(subject string, c Cell, rate, p99 float64) Result {
 		Parts: []Part{{CPU: 1, Memory: 1e6, Processes: 1}, {CPU: 2, Memory: 1e6, Processes: 1}}}
 }
 
-// Medians are by cell and subject, each figure's own, the fastest first; the
-// rate that was drawn anew in a round does not make a cell of its own.
+// Medians are computed per cell, subject and metric, fastest subject first. A rate that differs between rounds
+// does not create a new cell.
 func TestMedians(t *testing.T) {
 	ten := Cell{Size: 10_000, Sessions: 50, PerConnection: 100, Rate: 70}
 	later := ten
@@ -25,20 +25,20 @@ func TestMedians(t *testing.T) {
 		result("b", later, 320, 3), result("a", one, 5, 5),
 	})
 	if len(got) != 3 || got[0].Subject != "b" || got[1].Subject != "a" || got[2].Cell != one {
-		t.Fatalf("%+v", got)
+		t.Fatalf("Medians = %+v, want b, a, and then the second cell", got)
 	}
 	if got[0].RelayRate != 310 || got[1].RelayRate != 120 || got[1].Latency.P99 != 7 || got[1].Round != 3 || got[1].Cell != ten {
-		t.Errorf("%+v", got[:2])
+		t.Errorf("Medians = %+v, want relay rates 310 and 120, and for a p99 of 7 over 3 rounds", got[:2])
 	}
 	if got[1].CPU() != 3 || got[1].Memory() != 2e6 || got[1].Processes() != 2 || got[1].Accepted != 30 {
-		t.Errorf("sums: %+v", got[1])
+		t.Errorf("median of a = %+v, want 3 ms of CPU, 2 MB, 2 processes and 30 accepted", got[1])
 	}
 	var b bytes.Buffer
 	if err := Print(&b, got, "a"); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(b.String(), "2.58") { // 310 by 120
-		t.Errorf("no share of a in\n%s", b.String())
+	if !strings.Contains(b.String(), "2.58") { // 310 / 120
+		t.Errorf("the ratio 2.58 is missing from\n%s", b.String())
 	}
 }
 
@@ -50,7 +50,7 @@ func TestCellsHaveNames(t *testing.T) {
 		"1234 B × 1 at 1000/s": {Size: 1234, Sessions: 1, PerConnection: 2, Rate: 1000},
 	} {
 		if c.String() != want {
-			t.Errorf("%q, want %q", c, want)
+			t.Errorf("String() = %q, want %q", c, want)
 		}
 	}
 }

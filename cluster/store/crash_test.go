@@ -20,8 +20,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Power is lost at many moments of a history. Nothing that was synced is
-// missing, what survives has no gap, and the state is that of its index.
+// Power fails at many points of a history. No synced data is lost, the log has no gaps, and the state matches
+// its applied index.
 func TestCrashLosesNothingSynced(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
@@ -85,14 +85,14 @@ func checkCrashed(t *testing.T, fs vfs.FS, first, last, flushed uint64) {
 	st := stateOf(t, s)
 	applied, _ := st.Applied()
 	if applied < flushed || applied > last {
-		t.Fatalf("applied is %d, flushed was %d of %d", applied, flushed, last)
+		t.Fatalf("applied index is %d, want between the flushed %d and the last %d", applied, flushed, last)
 	}
 	if applied > 0 && st.Chain() != chainOf(applied) {
-		t.Fatal("the chain is of another index")
+		t.Fatal("Chain() does not match the applied index")
 	}
 	pairs := viewed(st)
 	if uint64(len(pairs)) != applied {
-		t.Fatalf("%d effects of %d entries", len(pairs), applied)
+		t.Fatalf("the state has %d rows, want %d", len(pairs), applied)
 	}
 	for i := range applied {
 		if _, ok := pairs[fmt.Sprintf("%08d", i+1)]; !ok {
@@ -110,7 +110,7 @@ func markOf(t testing.TB, s *Store) *Mark {
 	return m
 }
 
-// install receives a snapshot and restores it, as raft and the group do.
+// install receives a snapshot and restores it, as Raft and the group do.
 func install(s *Store, b []byte) error {
 	st, err := s.State(1, "c1")
 	if err != nil {
@@ -133,7 +133,7 @@ func install(s *Store, b []byte) error {
 	return restoreReceived(st, n)
 }
 
-// restoreReceived is what a start does.
+// restoreReceived restores a pending snapshot, as a node does at startup.
 func restoreReceived(st *State, n *Snapshots) error {
 	id, _, _, ok := n.Received()
 	if !ok {
@@ -149,8 +149,8 @@ func restoreReceived(st *State, n *Snapshots) error {
 	return n.Restored(id)
 }
 
-// Power is lost at each write of an installation. Afterwards the state is the
-// old or the new one, or the received data is there to restore it.
+// Power fails at each write of a snapshot installation. Afterward the state is the old or the new one, or can
+// be restored from the received data.
 func TestCrashWhileInstalling(t *testing.T) {
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
@@ -171,7 +171,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 		n := snapshotsOf(t, s)
 		_, _, _, received := n.Received()
 		if st.Restoring() && !received {
-			t.Fatalf("crash %d: the state is lost", i)
+			t.Fatalf("crash %d: the state is half restored and no received snapshot exists", i)
 		}
 		if err := restoreReceived(st, n); err != nil {
 			t.Fatalf("crash %d: %v", i, err)
@@ -186,17 +186,18 @@ func TestCrashWhileInstalling(t *testing.T) {
 				news++
 			}
 		default:
-			t.Fatalf("crash %d: applied %d, received %v, files %q", i, index, received, files(t, s))
+			t.Fatalf("crash %d: applied %d, received %v, files %q, want the old or the new state", i, index, received, files(t, s))
 		}
 		shut(t, s)
 	}
 	t.Logf("%d left the old state, %d restored again, %d had the new one", olds, again, news)
 	if olds == 0 || again == 0 || news == 0 {
-		t.Errorf("the crashes miss a phase: %d %d %d", olds, again, news)
+		t.Errorf("the crashes left %d old, %d pending and %d new states, want some of each", olds, again, news)
 	}
 }
 
-// broken is a store whose files fail once it is switched on.
+// broken opens a store whose matching file operations fail once fault is switched on. fatal returns the number
+// of calls to Options.Fatal.
 func broken(t *testing.T, mem vfs.FS, when errorfs.Predicate) (s *Store, fault *errorfs.Toggle, fatal func() int) {
 	t.Helper()
 	fault = &errorfs.Toggle{Injector: errorfs.ErrInjected.If(when)}
@@ -204,7 +205,7 @@ func broken(t *testing.T, mem vfs.FS, when errorfs.Predicate) (s *Store, fault *
 	o := options(t, errorfs.Wrap(mem, fault))
 	o.Fatal = func(err error) { calls <- err }
 	return openWith(t, o), fault, func() int {
-		select { // a store is dead a moment before it says so
+		select { // the store is marked dead just before Fatal is called
 		case <-calls:
 			return 1 + len(calls)
 		case <-time.After(time.Minute):
@@ -235,8 +236,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 		}
 		group.Go(func() {
 			for i := uint64(1); ; i++ {
-				// Pebble ends the process when it fails while it changes WALs, which
-				// a test would not survive: the first 256 KiB go into one.
+				// Pebble exits the process if a WAL switch fails, so stay within the first WAL's 256 KiB.
 				if err := l.StoreLog(newEntry(i, 1, 200)); err != nil {
 					return
 				}
@@ -256,7 +256,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 	crashed := mem.CrashClone(vfs.CrashCloneCfg{})
 	fault.Off()
 	if n := fatal(); n != 1 || s.Err() == nil {
-		t.Errorf("fatal was called %d times: %v", n, s.Err())
+		t.Errorf("Fatal was called %d times and Err() = %v, want one call and an error", n, s.Err())
 	}
 	l := logOf(t, s)
 	put(stateOf(t, s), 1, "a", "1")
@@ -268,11 +268,11 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 		"raise":  stateOf(t, s).RaiseApplied(9, 9),
 	} {
 		if !errors.Is(err, ErrDead) {
-			t.Errorf("%s on a dead store: %v", what, err)
+			t.Errorf("%s on a dead store = %v, want ErrDead", what, err)
 		}
 	}
 	if i, _ := stateOf(t, s).Applied(); i != 0 {
-		t.Error("a dead store applies")
+		t.Error("a dead store applied an entry")
 	}
 	_ = s.Close() // must return
 	s = open(t, crashed)
@@ -283,7 +283,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 			t.Fatal(err)
 		}
 		if last, _ := l.LastIndex(); last < acked[shard].Load() {
-			t.Errorf("shard %d: %d was acknowledged, %d is there", shard, acked[shard].Load(), last)
+			t.Errorf("shard %d: entry %d was acknowledged, but the log ends at %d", shard, acked[shard].Load(), last)
 		}
 	}
 }
@@ -294,10 +294,10 @@ func TestFailedFlushIsFatal(t *testing.T) {
 	put(st, 1, "a", "1")
 	fault.On()
 	if err, n := s.FlushState(), fatal(); !errors.Is(err, ErrDead) || n != 1 {
-		t.Errorf("flush: %v, fatal was called %d times", err, n)
+		t.Errorf("FlushState() = %v with %d calls to Fatal, want ErrDead and one call", err, n)
 	}
 	if st.Durable() != 0 {
-		t.Error("what was not flushed counts as durable")
+		t.Error("Durable() advanced although the flush failed")
 	}
 	fault.Off()
 	_ = s.Close() // must return
@@ -322,11 +322,11 @@ func TestOpenNamesTheDamagedFile(t *testing.T) {
 	o := options(t, fs)
 	o.Fatal = func(error) {}
 	if _, err := Open(o); err == nil || !bytes.Contains([]byte(err.Error()), []byte(names[i])) {
-		t.Errorf("got %v", err)
+		t.Errorf("Open without a MANIFEST = %v, want an error that names it", err)
 	}
 }
 
-// Everything runs in virtual time, and nothing outlives Close.
+// The store works in virtual time, and no goroutine outlives Close.
 func TestInBubble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewCrashableMem()
@@ -343,20 +343,20 @@ func TestInBubble(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if l.Oldest() != 0 || st.Oldest() != 0 {
-			t.Error("an idle store waits for something")
+			t.Error("Oldest() is not 0 on an idle store")
 		}
 		k := create(t, n, 200)
 		if err := k.Close(); err != nil {
 			t.Fatal(err)
 		}
 		if _, b := readAll(t, n, k.ID()); len(b) == 0 {
-			t.Error("no stream")
+			t.Error("the snapshot stream is empty")
 		}
 		shut(t, s)
 	})
 }
 
-// A write that hangs is seen, with its age.
+// Oldest reports the age of a hung write.
 func TestOldest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
@@ -375,13 +375,13 @@ func TestOldest(t *testing.T) {
 		go func() { done <- l.StoreLog(newEntry(2, 1, 1)) }()
 		time.Sleep(3 * time.Second)
 		if d := time.Duration(l.Oldest()); d != 3*time.Second {
-			t.Errorf("oldest is %v", d)
+			t.Errorf("Oldest() = %v, want 3s", d)
 		}
 		if last, _ := l.LastIndex(); last != 1 {
-			t.Error("an entry is shown before it is synced")
+			t.Error("LastIndex includes an entry that is not synced")
 		}
 		if err := l.GetLog(2, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Errorf("got %v", err)
+			t.Errorf("GetLog of an unsynced entry = %v, want ErrLogNotFound", err)
 		}
 		hang.Store(false)
 		close(release)
@@ -389,13 +389,13 @@ func TestOldest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if l.Oldest() != 0 {
-			t.Error("it is over")
+			t.Error("Oldest() is not 0 after the write has finished")
 		}
 		shut(t, s)
 	})
 }
 
-// Pebble opens a log whose newest WAL was cut, without a word; the mark tells.
+// Pebble silently opens a log whose newest WAL is truncated, but the mark reveals the loss.
 func TestMarkTellsALostTail(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
@@ -424,11 +424,11 @@ func TestMarkTellsALostTail(t *testing.T) {
 	defer shut(t, s)
 	last, _ := logOf(t, s).LastIndex()
 	if _, marked := markOf(t, s).Value(); last >= 100 || marked != 100 {
-		t.Errorf("the log ends at %d, the mark says %d", last, marked)
+		t.Errorf("the log ends at %d and the mark is %d, want a log below the mark of 100", last, marked)
 	}
 }
 
-// cut takes the last third of a WAL away.
+// cut removes the last third of a WAL.
 func cut(t *testing.T, fs vfs.FS, path string) {
 	t.Helper()
 	f, err := fs.Open(path)
@@ -443,7 +443,7 @@ func cut(t *testing.T, fs vfs.FS, path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b = bytes.TrimRight(b, "\x00") // what was not written yet
+	b = bytes.TrimRight(b, "\x00") // drop the zeros written ahead
 	if _, err := f.Write(b[:len(b)*2/3]); err != nil {
 		t.Fatal(err)
 	}
@@ -452,7 +452,7 @@ func cut(t *testing.T, fs vfs.FS, path string) {
 	}
 }
 
-// All of it on a real file system.
+// Exercises the log, mark, state and snapshots on a real file system.
 func TestOnDisk(t *testing.T) {
 	b, want := streamOf(t, 105, 1)
 	o := options(t, vfs.Default)
@@ -468,10 +468,10 @@ func TestOnDisk(t *testing.T) {
 	s = openWith(t, o)
 	defer shut(t, s)
 	if first, _ := logOf(t, s).FirstIndex(); first != 201 {
-		t.Errorf("the log begins at %d", first)
+		t.Errorf("FirstIndex() = %d, want 201", first)
 	}
 	if _, i := markOf(t, s).Value(); i != 300 {
-		t.Errorf("the mark is %d", i)
+		t.Errorf("the mark is %d, want 300", i)
 	}
 	if d := cmp.Diff(want, viewed(stateOf(t, s))); d != "" {
 		t.Error(d)
@@ -479,15 +479,15 @@ func TestOnDisk(t *testing.T) {
 	n := snapshotsOf(t, s)
 	list, err := n.List()
 	if err != nil || len(list) != 1 {
-		t.Fatalf("%d snapshots: %v", len(list), err)
+		t.Fatalf("List() returned %d snapshots, %v, want 1", len(list), err)
 	}
 	if _, again := readAll(t, n, list[0].ID); !bytes.Equal(again, b) {
-		t.Error("the stream has changed")
+		t.Error("the snapshot stream differs from the installed one")
 	}
 }
 
-// What is stored to be synced soon is read at once, and is not said to be synced
-// before it is; what is synced then survives, with all before it.
+// Entries from StoreSoon are readable at once, but are reported as synced only after the sync. Then they
+// survive a crash, with all earlier entries.
 func TestStoreSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
@@ -517,10 +517,10 @@ func TestStoreSoon(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		if last, _ := l.LastIndex(); last != 5 || l.GetLog(4, new(raft.Log)) != nil {
-			t.Errorf("the log ends at %d for readers", last)
+			t.Errorf("LastIndex() = %d, want 5 with all entries readable", last)
 		}
 		if l.Synced() != 1 || done.Load() != 0 || len(awaited) != 0 || time.Duration(l.Oldest()) != 3*time.Second {
-			t.Errorf("synced up to %d, %d times done, %d times awaited, since %v", l.Synced(), done.Load(), len(awaited), time.Duration(l.Oldest()))
+			t.Errorf("during the sync: Synced() = %d, %d done calls, %d finished waits, Oldest() = %v, want 1, 0, 0, 3s", l.Synced(), done.Load(), len(awaited), time.Duration(l.Oldest()))
 		}
 		lastAfterCrash(t, mem, 1)
 		hang.Store(false)
@@ -532,25 +532,24 @@ func TestStoreSoon(t *testing.T) {
 		}
 		synctest.Wait()
 		if l.Synced() != math.MaxUint64 || done.Load() != 2 || l.Oldest() != 0 {
-			t.Errorf("synced up to %d, %d times done", l.Synced(), done.Load())
+			t.Errorf("after the sync: Synced() = %d with %d done calls, want MaxUint64, 2 and no write in progress", l.Synced(), done.Load())
 		}
 		lastAfterCrash(t, mem, 5)
 		shut(t, s)
 	})
 }
 
-// lastAfterCrash checks where the log ends that is left when the power fails now.
+// lastAfterCrash checks the last index that would survive a power failure now.
 func lastAfterCrash(t *testing.T, fs *vfs.MemFS, want uint64) {
 	t.Helper()
 	s := open(t, fs.CrashClone(vfs.CrashCloneCfg{}))
 	defer shut(t, s)
 	if last, _ := logOf(t, s).LastIndex(); last != want {
-		t.Errorf("after a crash the log ends at %d, not %d", last, want)
+		t.Errorf("after a crash the log ends at %d, want %d", last, want)
 	}
 }
 
-// A sync that fails after the append has returned is the end of the store, and of
-// those who wait for it.
+// A sync that fails after StoreSoon has returned fails the store and its waiters.
 func TestStoreSoonFails(t *testing.T) {
 	var fails atomic.Bool
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -565,14 +564,14 @@ func TestStoreSoonFails(t *testing.T) {
 	s := openWith(t, o)
 	l := logOf(t, s)
 	fails.Store(true)
-	for i := range uint64(2) { // the second comes when the store is dead
-		_ = l.StoreSoon(entries(1+i, 1+i, 1, 10), func() { t.Error("it is said to be synced") })
+	for i := range uint64(2) { // the second append finds the store dead
+		_ = l.StoreSoon(entries(1+i, 1+i, 1, 10), func() { t.Error("done was called although the sync failed") })
 		if err := l.Await(1 + i); err == nil || s.Err() == nil {
-			t.Errorf("%v, the store says %v", err, s.Err())
+			t.Errorf("Await = %v and Err() = %v, want errors from both", err, s.Err())
 		}
 	}
 	if <-fatal == nil {
-		t.Error("the failure has no cause")
+		t.Error("Fatal was called with nil")
 	}
 	_ = s.Close()
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// image is the files of a store at one moment.
+// image holds the contents of a store's files, by path.
 type image map[string][]byte
 
-// imageOf reads a directory and all below it.
+// imageOf adds all files under dir to an image.
 func imageOf(t testing.TB, fs vfs.FS, dir string, into image) image {
 	t.Helper()
 	names, err := fs.List(dir)
@@ -51,7 +51,7 @@ func imageOf(t testing.TB, fs vfs.FS, dir string, into image) image {
 	return into
 }
 
-// disk is a file system that holds the image.
+// disk returns an in-memory file system with the image's files.
 func (i image) disk(t testing.TB) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -71,7 +71,7 @@ func (i image) disk(t testing.TB) *vfs.MemFS {
 	return fs
 }
 
-// kindOf is what a file is, "" where it has no content or is none of ours.
+// kindOf classifies a file by its path. It returns "" for files without store data.
 func kindOf(p string) string {
 	dir, name := path.Split(p)
 	switch {
@@ -89,7 +89,7 @@ func kindOf(p string) string {
 	return ""
 }
 
-// kinds are the files of each kind, in order.
+// kinds returns the sorted kinds of the non-empty files, and the sorted paths of each kind.
 func (i image) kinds() (names []string, files map[string][]string) {
 	files = map[string][]string{}
 	for p, b := range i {
@@ -105,11 +105,11 @@ func (i image) kinds() (names []string, files map[string][]string) {
 	return names, files
 }
 
-// contents is what a store says, as one text a shard.
+// contents describes each shard's data as text.
 type contents map[uint16]string
 
-// read opens the store and reads all of it, as a node would, and refuses what its
-// groups would refuse. Whatever the store's Fatal is told is an error too.
+// read opens the store and reads all of it, with the checks that a node and its groups would make. Errors
+// passed to Fatal are returned too.
 func read(t testing.TB, fs vfs.FS) (got contents, err error) {
 	t.Helper()
 	o := options(t, fs)
@@ -137,7 +137,7 @@ func read(t testing.TB, fs vfs.FS) (got contents, err error) {
 
 func readShard(s *Store, shard uint16) (text string, err error) {
 	defer func() {
-		if p := recover(); p != nil { // a state that cannot be read
+		if p := recover(); p != nil { // reading a damaged state panics
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
@@ -184,9 +184,8 @@ func readShard(s *Store, shard uint16) (text string, err error) {
 	return b.String(), s.Err()
 }
 
-// storedBefore writes a store with all kinds of files: tables and blobs and a WAL in
-// both halves of their lives, a marker, a received snapshot, votes, a log that was
-// cut at both ends.
+// storedBefore builds a store with every kind of file: tables, blob files, WALs, a marker, a received
+// snapshot, votes, and logs truncated at either end. It returns images after a clean close and after a crash.
 func storedBefore(t testing.TB) (closed, crashed image) {
 	t.Helper()
 	b, _ := streamOf(t, 100, 1)
@@ -245,7 +244,7 @@ func storedBefore(t testing.TB) (closed, crashed image) {
 	return imageOf(t, fs, "data", image{}), crashed
 }
 
-// shardOf is the stream as another shard would send it.
+// shardOf returns a snapshot stream for the given shard.
 func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 	t.Helper()
 	s := open(t, vfs.NewMem())
@@ -258,8 +257,7 @@ func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 	return streamed(t, st)
 }
 
-// settle waits until the marks are on disk, as they are 100 ms after the last
-// write.
+// settle waits until the marks are on disk, about 100 ms after the last write.
 func settle(t testing.TB, s *Store) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
@@ -267,12 +265,12 @@ func settle(t testing.TB, s *Store) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatal("the marks are never written")
+			t.Fatal("timed out waiting for the marks to be written")
 		}
 	}
 }
 
-// damage is something that happens to a file.
+// damage describes a corruption of a file.
 type damage struct {
 	how string // "flip", "zero" or "cut"
 	at  int
@@ -281,7 +279,7 @@ type damage struct {
 
 func (d damage) do(b []byte) []byte {
 	b = bytes.Clone(b)
-	at := d.at % max(1, len(bytes.TrimRight(b, "\x00"))) // behind it are the zeros ahead of a WAL
+	at := d.at % max(1, len(bytes.TrimRight(b, "\x00"))) // skip the zeros written ahead in a WAL
 	switch d.how {
 	case "flip":
 		b[at] ^= 1 << (d.bit % 8)
@@ -293,8 +291,8 @@ func (d damage) do(b []byte) []byte {
 	return b
 }
 
-// judge says what is wrong with what a store makes of a damaged file: it may tell
-// what it was told, or fail with words, nothing else.
+// judge damages a file and checks that the store either returns the original data or fails with an error that
+// names the file. It reports whether the store failed.
 func judge(t testing.TB, img image, want contents, file string, d damage) (refused bool) {
 	t.Helper()
 	damaged := image{}
@@ -321,8 +319,8 @@ func judge(t testing.TB, img image, want contents, file string, d damage) (refus
 	return false
 }
 
-// Whatever byte of whatever file is flipped, zeroed or missing: what is read is
-// what was written, or there is an error that names the file.
+// Whichever byte of any file is flipped, zeroed or cut off, a read returns what was written or an error that
+// names the file.
 func TestDamageIsNeverServed(t *testing.T) {
 	closed, crashed := storedBefore(t)
 	want, err := read(t, closed.disk(t))
@@ -332,7 +330,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 	for name, img := range map[string]image{"closed": closed, "crashed": crashed} {
 		t.Run(name, func(t *testing.T) {
 			if got, err := read(t, img.disk(t)); err != nil || got[1] != want[1] || got[2] != want[2] {
-				t.Fatalf("undamaged: %v\n%v", err, got)
+				t.Fatalf("reading the undamaged image: %v\n%v", err, got)
 			}
 			rng := rand.New(rand.NewPCG(3, 14))
 			names, files := img.kinds()
@@ -342,7 +340,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 					file := files[kind][rng.IntN(len(files[kind]))]
 					d := damage{how, rng.IntN(len(img[file])), byte(rng.IntN(8))}
 					for strings.HasPrefix(kind, "marks") && img[file][d.at] == 0 {
-						d.at = rng.IntN(len(img[file])) // most of it is empty
+						d.at = rng.IntN(len(img[file])) // most of the file is zeros
 					}
 					tried++
 					if judge(t, img, want, file, d) {
@@ -355,9 +353,8 @@ func TestDamageIsNeverServed(t *testing.T) {
 	}
 }
 
-// What a read has found damaged costs one shard: the next start refuses it, and
-// Drop gives its place to a new replica. The others, and their compactions, are
-// not concerned.
+// Damage found by a read affects one shard: the next start refuses it, and Drop makes way for a new replica.
+// Other shards and their compactions are unaffected.
 func TestDamagedShardIsRefusedAndMadeAnew(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind string
@@ -382,7 +379,7 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 		}
 	}
 	want := viewed(replicaOf(t, s, 2).state)
-	// The tables of the second shard, which was flushed apart from the others.
+	// Find the table of shard 1, which was flushed separately.
 	tables, err := s.state.SSTables()
 	if err != nil {
 		t.Fatal(err)
@@ -409,22 +406,22 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 	o.Fatal = func(err error) { fatal <- err }
 	s = openWith(t, o)
 	if _, err := readShard(s, 1); err == nil || !strings.Contains(err.Error(), file) {
-		t.Fatalf("the damage was not found, or has no name: %v", err)
+		t.Fatalf("readShard = %v, want an error that names the damaged file", err)
 	}
-	select { // work in the background may have found it first, and notes it before it stops the node
+	select { // background work may find the damage first, and records it before calling Fatal
 	case <-fatal:
 	case <-time.After(time.Minute):
-		t.Fatal("the node is not told to stop")
+		t.Fatal("Fatal was not called")
 	}
-	_ = s.Close() // a dead store may say so
+	_ = s.Close() // a dead store may return an error
 
 	s = open(t, fs)
 	defer shut(t, s)
 	if err := s.Damaged(1); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), file) {
-		t.Errorf("the next start: %v", err)
+		t.Errorf("Damaged(1) after a restart = %v, want ErrDamaged with the file name", err)
 	}
 	if _, err := tryReplica(s, 1); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a damaged replica was opened: %v", err)
+		t.Errorf("opening the damaged replica = %v, want ErrDamaged", err)
 	}
 	everything := func() error {
 		return errors.Join(s.verifyShard(0), s.verifyShard(2))
@@ -439,13 +436,12 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 	r.empty(t)
 	r.fill(t)
 	if got := viewed(replicaOf(t, s, 2).state); len(got) != len(want) {
-		t.Errorf("the other shard has %d keys of %d", len(got), len(want))
+		t.Errorf("the other shard has %d keys, want %d", len(got), len(want))
 	}
 }
 
-// A compaction that finds damage in a table of several shards stops the node; the
-// next start finds out whose it is and goes on with the others, and compactions
-// stop nobody any more.
+// A compaction that finds damage in a table of several shards stops the node. The next start identifies the
+// affected shard and runs the others, and later compactions do not stop it.
 func TestDamageFoundByACompaction(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -480,12 +476,12 @@ func TestDamageFoundByACompaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err == nil {
-		t.Fatal("the damage was not found")
+		t.Fatal("Compact succeeded on a damaged table")
 	}
 	if err := <-fatal; !strings.Contains(err.Error(), file) {
-		t.Errorf("the file has no name: %v", err)
+		t.Errorf("Fatal got %v, want an error that names the file", err)
 	}
-	_ = s.Close() // a dead store may say so
+	_ = s.Close() // a dead store may return an error
 
 	s = open(t, fs)
 	var damaged []uint16
@@ -496,24 +492,23 @@ func TestDamageFoundByACompaction(t *testing.T) {
 				t.Error(err)
 			}
 		} else if n := len(viewed(replicaOf(t, s, shard).state)); n < 2000 {
-			t.Errorf("shard %d has %d keys", shard, n)
+			t.Errorf("shard %d has %d keys, want at least 2000", shard, n)
 		}
 	}
 	if len(damaged) != 1 {
-		t.Fatalf("damaged are %v", damaged)
+		t.Fatalf("damaged shards = %v, want exactly one", damaged)
 	}
 	_ = s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false) // finds it again
 	if err := s.Drop(damaged[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.state.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
-		t.Errorf("after it was dropped: %v", err)
+		t.Errorf("Compact after Drop: %v", err)
 	}
 	shut(t, s)
 }
 
-// blobBehind is the blob file that was written with a table: the one with the
-// next number.
+// blobBehind returns the blob file written with a table, which has the next higher number.
 func blobBehind(t testing.TB, fs vfs.FS, table string) string {
 	t.Helper()
 	names, err := fs.List("data/state")
@@ -530,7 +525,7 @@ func blobBehind(t testing.TB, fs vfs.FS, table string) string {
 	return ""
 }
 
-// A vote that was lost with the end of the log is missed, though no entry is.
+// A vote lost with the end of the WAL is detected even if no entry was lost.
 func TestLostVoteIsMissed(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
@@ -558,15 +553,16 @@ func TestLostVoteIsMissed(t *testing.T) {
 	s = open(t, damaged.disk(t))
 	defer shut(t, s)
 	if last, _ := logOf(t, s).LastIndex(); last != 9 {
-		t.Errorf("the log ends at %d", last)
+		t.Errorf("the log ends at %d, want 9", last)
 	}
 	if _, err := s.Mark(1); !errors.Is(err, ErrForgotten) {
-		t.Errorf("got %v", err)
+		t.Errorf("Mark(1) = %v, want ErrForgotten", err)
 	}
 }
 
-// FuzzDamage goes on where TestDamageIsNeverServed ends:
-// go test -fuzz FuzzDamage -fuzztime 5m ./cluster/store
+// FuzzDamage extends TestDamageIsNeverServed. Run it with:
+//
+//	go test -fuzz FuzzDamage -fuzztime 5m ./cluster/store
 func FuzzDamage(f *testing.F) {
 	closed, crashed := storedBefore(f)
 	want, err := read(f, closed.disk(f))

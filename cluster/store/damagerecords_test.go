@@ -20,16 +20,16 @@ func TestNotes(t *testing.T) {
 	}
 	n := damageRecords{fs: fs, dir: "notes"}
 	if _, ok := n.read("1"); ok || n.exist() || n.remove("1") != nil {
-		t.Error("there is a note")
+		t.Error("an empty directory has a record, or removing a missing one failed")
 	}
 	if err := n.write("1", "one"); err != nil {
 		t.Fatal(err)
 	}
 	n.fs = fs.CrashClone(vfs.CrashCloneCfg{})
 	if text, ok := n.read("1"); !ok || text != "one" || !n.exist() {
-		t.Errorf("got %q, %v", text, ok)
+		t.Errorf("read after a crash = %q, %v, want the record", text, ok)
 	}
 	if err := n.remove("1"); err != nil || n.exist() {
-		t.Errorf("it is still there: %v", err)
+		t.Errorf("remove = %v, want nil and no remaining records", err)
 	}
 }

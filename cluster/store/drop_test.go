@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// replica is everything of one shard.
+// replica holds all parts of one shard.
 type replica struct {
 	log   *Log
 	state *State
@@ -59,23 +59,23 @@ func (r replica) fill(t testing.TB) {
 	}
 }
 
-// empty checks that nothing is known of the shard.
+// empty checks that the shard has no data.
 func (r replica) empty(t testing.TB) {
 	t.Helper()
 	if index, _ := r.log.Tail(); index != 0 {
-		t.Errorf("the log ends at %d", index)
+		t.Errorf("the log ends at %d, want an empty log", index)
 	}
 	if _, err := r.log.Get([]byte("CurrentTerm")); err == nil {
-		t.Error("the term is known")
+		t.Error("CurrentTerm is still set")
 	}
 	if index, _ := r.state.Applied(); index != 0 || len(viewed(r.state)) != 0 {
-		t.Errorf("the state is at %d", index)
+		t.Errorf("the state has applied %d or has rows, want an empty state", index)
 	}
 	if index, _ := r.snaps.Label(); index != 0 {
-		t.Errorf("there is a snapshot at %d", index)
+		t.Errorf("there is a snapshot at %d, want none", index)
 	}
 	if _, index := r.mark.Value(); index != 0 {
-		t.Errorf("the mark is %d", index)
+		t.Errorf("the mark is %d, want 0", index)
 	}
 }
 
@@ -96,11 +96,11 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 		"raise":  old.state.RaiseApplied(50, 3),
 	} {
 		if !errors.Is(err, ErrDropped) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s after Drop = %v, want ErrDropped", what, err)
 		}
 	}
 	if err := old.mark.Lower(3, 50); err == nil {
-		t.Error("a dropped mark was written")
+		t.Error("Lower succeeded on a dropped mark")
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 	again := replicaOf(t, s, 1)
@@ -113,13 +113,13 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 	for _, shard := range []uint16{0, 2} {
 		r := replicaOf(t, s, shard)
 		if index, _ := r.log.Tail(); index != 50 {
-			t.Errorf("the log of shard %d ends at %d", shard, index)
+			t.Errorf("the log of shard %d ends at %d, want 50", shard, index)
 		}
 		if label, _ := r.snaps.Label(); label != 30 {
-			t.Errorf("the snapshot of shard %d is at %d", shard, label)
+			t.Errorf("the snapshot of shard %d is at %d, want 30", shard, label)
 		}
 		if _, index := r.mark.Value(); index != 50 {
-			t.Errorf("the mark of shard %d is %d", shard, index)
+			t.Errorf("the mark of shard %d is %d, want 50", shard, index)
 		}
 	}
 	if d := cmp.Diff(want, viewed(replicaOf(t, s, 2).state)); d != "" {
@@ -127,7 +127,7 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 	}
 }
 
-// Who reads a state while its shard is dropped reads on what was there.
+// An open view keeps its data when the shard is dropped.
 func TestViewsOutliveTheDrop(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -139,14 +139,14 @@ func TestViewsOutliveTheDrop(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := v.SHA256(); got != want {
-		t.Errorf("the view was %x and is %x", want, got)
+		t.Errorf("Drop changed the view's digest from %x to %x", want, got)
 	}
 	v.Close()
 	replicaOf(t, s, 1).empty(t)
 }
 
-// Power is lost at each write of a Drop. What is left is whole, gone, or a
-// replica whose log lies below its mark; another Drop ends it.
+// Power fails at each write of a Drop. The replica is then intact, gone, or refused, for example because its
+// log is below its mark. Another Drop completes the deletion.
 func TestCrashWhileDropping(t *testing.T) {
 	power := newPowerCuts()
 	s := open(t, power.fs)
@@ -165,7 +165,7 @@ func TestCrashWhileDropping(t *testing.T) {
 			_, marked := r.mark.Value()
 			applied, _ := r.state.Applied()
 			switch {
-			case last == 50 && marked == 50 && applied == 40: // whole
+			case last == 50 && marked == 50 && applied == 40: // intact
 			case last < marked:
 				refused++
 			default:
@@ -182,12 +182,11 @@ func TestCrashWhileDropping(t *testing.T) {
 		shut(t, s)
 	}
 	if refused == 0 {
-		t.Error("no crash came in the middle")
+		t.Error("no crash left a partly dropped replica")
 	}
 }
 
-// A shard whose snapshot label, mark and received data are damaged can be
-// dropped, and begins anew.
+// A shard with a damaged snapshot label and mark can be dropped and recreated.
 func TestDropOfADamagedShard(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -195,7 +194,7 @@ func TestDropOfADamagedShard(t *testing.T) {
 	shut(t, s)
 	names, err := fs.List("data/snapshots/1")
 	if err != nil || len(names) != 1 {
-		t.Fatal(names, err)
+		t.Fatalf("snapshot files = %q, %v, want one", names, err)
 	}
 	for _, path := range []string{"data/snapshots/1/" + names[0], "data/marks/marks"} {
 		overwrite(t, fs, path, func(b []byte) []byte {
@@ -221,7 +220,7 @@ func TestDropOfADamagedShard(t *testing.T) {
 	}
 }
 
-// overwrite replaces a file by what f makes of it.
+// overwrite replaces a file's contents with f's result.
 func overwrite(t testing.TB, fs vfs.FS, path string, f func([]byte) []byte) {
 	t.Helper()
 	old, err := fs.Open(path)

@@ -114,7 +114,7 @@ func (m *mailShard) checkLive(state *State) {
 	m.t.Helper()
 	for key, want := range m.live {
 		if got, _ := state.Get([]byte(key)); !bytes.Equal(got, want) {
-			m.t.Errorf("%s has %d bytes, want %d", key, len(got), len(want))
+			m.t.Errorf("%s has %d bytes, want the original %d", key, len(got), len(want))
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestAnIdleStoreIsNotWritten(t *testing.T) {
 		before := writes.Load()
 		reclaimFor(s, 10*time.Minute, func() {})
 		if n := writes.Load() - before; n > 0 {
-			t.Errorf("%d writes in ten idle minutes", n)
+			t.Errorf("%d writes in ten idle minutes, want none", n)
 		}
 	})
 }
@@ -269,7 +269,7 @@ func TestABusyStoreIsReclaimed(t *testing.T) {
 			busy.remove(busy.accept(800_000))
 			<-turn
 			if size := s.large.Files.Size(); size > 8<<20 {
-				t.Fatalf("the bulk files take %d bytes", size)
+				t.Fatalf("the bulk files take %d bytes, want at most 8 MiB", size)
 			}
 			time.Sleep(499 * time.Millisecond)
 		}

@@ -7,8 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Data in an older format of the library stay in it until an upgrade is finished, and go
-// over to the newer one while the store is in use.
+// New files use the first format, and Raise upgrades an open store.
 func TestRaiseTheFormatOfFiles(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -26,7 +25,7 @@ func TestRaiseTheFormatOfFiles(t *testing.T) {
 	}
 }
 
-// What is written follows the finished upgrades, not the library.
+// The file format follows the finalized cluster format version, not the Pebble version.
 func TestTheFormatWaitsForTheUpgrade(t *testing.T) {
 	all := []format{{0, 24}, {9, 26}, {12, 27}}
 	for level, want := range map[int]pebble.FormatMajorVersion{0: 24, 8: 24, 9: 26, 11: 26, 12: 27, 99: 27} {
@@ -34,8 +33,8 @@ func TestTheFormatWaitsForTheUpgrade(t *testing.T) {
 			t.Errorf("level %d: format %d, want %d", level, got, want)
 		}
 	}
-	// Nodes of the first version that named its format have this one on disk.
+	// Nodes of the first version that pinned the format have this one on disk.
 	if got := formatAt(0); got != 24 {
-		t.Errorf("the first format is %d", got)
+		t.Errorf("formatAt(0) = %d, want 24", got)
 	}
 }

@@ -15,13 +15,13 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// founding is how the members of another cluster begin.
+// founding returns the bootstrap parameters of another cluster.
 func founding(lineage byte) Founding {
 	return Founding{Cluster: "c2", Configuration: configuration, Lineage: [16]byte{lineage}}
 }
 
-// A backup of one cluster begins another: same mail, own identity, and a log
-// that nobody can replay onto nothing.
+// A backup of one cluster bootstraps another, with the same mail, its own identity, and a log that starts
+// after a snapshot.
 func TestFoundFromABackup(t *testing.T) {
 	from := open(t, vfs.NewMem())
 	defer shut(t, from)
@@ -40,7 +40,7 @@ func TestFoundFromABackup(t *testing.T) {
 	}
 	_, sections, err := backup.Verify(bytes.NewReader(file.Bytes()))
 	if err != nil || len(sections) != 1 {
-		t.Fatal(sections, err)
+		t.Fatalf("Verify = %v, %v, want one section", sections, err)
 	}
 	in, err := backup.NewReader(bytes.NewReader(file.Bytes()))
 	if err != nil {
@@ -60,7 +60,7 @@ func TestFoundFromABackup(t *testing.T) {
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 	if err := s.Found(3, f, section); !errors.Is(err, ErrNotEmpty) {
-		t.Errorf("twice: %v", err)
+		t.Errorf("second Found = %v, want ErrNotEmpty", err)
 	}
 	shut(t, s)
 	s = open(t, crashed)
@@ -70,10 +70,10 @@ func TestFoundFromABackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	if sum(st) != sections[0].Digest || st.Lineage() != f.Lineage || st.Restoring() {
-		t.Error("the state is another")
+		t.Error("the state's digest or lineage is wrong, or its restore is unfinished")
 	}
 	if index, term := st.Applied(); index != 40 || term != 3 {
-		t.Errorf("applied is %d of term %d", index, term)
+		t.Errorf("Applied() = %d, %d, want 40, 3", index, term)
 	}
 	snaps, err := s.Snapshots(3, st)
 	if err != nil {
@@ -81,28 +81,27 @@ func TestFoundFromABackup(t *testing.T) {
 	}
 	list, err := snaps.List()
 	if err != nil || len(list) != 1 || list[0].Index != 40 || !cmp.Equal(list[0].Configuration, configuration) {
-		t.Errorf("snapshots are %v: %v", list, err)
+		t.Errorf("List() = %v, %v, want one snapshot at 40 with the initial configuration", list, err)
 	}
 	l, err := s.Log(3)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if tm, err := l.GetUint64([]byte("CurrentTerm")); tm != 3 || err != nil {
-		t.Errorf("the term is %d: %v", tm, err)
+		t.Errorf("CurrentTerm = %d, %v, want 3", tm, err)
 	}
 	if _, err := s.State(3, "c1"); !errors.Is(err, ErrForeign) {
-		t.Errorf("the old cluster: %v", err)
+		t.Errorf("State with the old cluster ID = %v, want ErrForeign", err)
 	}
 }
 
-// Power is lost at each write while a backup is restored. The shard is whole
-// afterwards, or is refused, or has nothing; and it can be restored again.
+// Power fails at each write of Found. The shard is then complete, refused or empty, and can be restored again.
 func TestCrashWhileFounding(t *testing.T) {
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
 	s := open(t, power.fs)
 	clones := power.during(t, func() error { return s.Found(1, founding(7), bytes.NewReader(b)) })
-	clones = append(clones, power.mem.CrashClone(vfs.CrashCloneCfg{})) // what is founded stays
+	clones = append(clones, power.mem.CrashClone(vfs.CrashCloneCfg{})) // a completed Found is durable
 	shut(t, s)
 	var nothing, refused, whole int
 	for _, clone := range clones {
@@ -120,13 +119,13 @@ func TestCrashWhileFounding(t *testing.T) {
 			t.Fatal(err)
 		case index == 100 && cmp.Equal(want, viewed(st)):
 			if label, _ := n.Label(); label != 100 {
-				t.Fatal("there is no snapshot")
+				t.Fatal("the restored shard has no snapshot at 100")
 			}
 			whole++
 		case index == 0 && len(viewed(st)) == 0: // restoring, or untouched
 			nothing++
 		default:
-			t.Fatalf("applied is %d", index)
+			t.Fatalf("applied index is %d, want a complete or an empty state", index)
 		}
 		if err := s.Found(1, founding(7), bytes.NewReader(b)); err != nil && !errors.Is(err, ErrNotEmpty) {
 			t.Fatal(err)
@@ -135,12 +134,12 @@ func TestCrashWhileFounding(t *testing.T) {
 	}
 	t.Logf("%d crashes left nothing, %d half, %d all", nothing, refused, whole)
 	if nothing == 0 || refused == 0 || whole == 0 {
-		t.Error("the crashes miss a phase")
+		t.Error("the crashes did not produce empty, refused and complete shards")
 	}
 }
 
-// What is cut or flipped founds nothing: the shard has no snapshot, so that its
-// start is refused, and a good stream may follow.
+// A truncated or corrupt stream creates no snapshot, so the shard is refused at startup. A valid stream can
+// still be restored.
 func TestFoundRefusesADamagedStream(t *testing.T) {
 	good, want := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
@@ -154,18 +153,18 @@ func TestFoundRefusesADamagedStream(t *testing.T) {
 			b[at] ^= 1 << rng.IntN(8)
 		}
 		if err := s.Found(1, founding(1), bytes.NewReader(b)); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
-			t.Fatalf("damage %d: %v", i, err)
+			t.Fatalf("damage %d: Found = %v, want ErrBad or ErrForeign", i, err)
 		}
 	}
 	if err := s.Found(2, founding(1), bytes.NewReader(good)); !errors.Is(err, ErrForeign) {
-		t.Errorf("another shard: %v", err)
+		t.Errorf("Found with another shard's stream = %v, want ErrForeign", err)
 	}
 	st, err := s.State(1, "c2")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !st.Restoring() || files(t, s) != "" {
-		t.Errorf("a damaged backup has made a snapshot: files %q", files(t, s))
+		t.Errorf("after a damaged stream, snapshot files = %q, want none and an unfinished restore", files(t, s))
 	}
 	if err := s.Found(1, founding(2), io.Reader(bytes.NewReader(good))); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// folded is the entry that is folded now, as Raft and the fold hand it on.
+// useEntry reads the entry at index and passes it to u.From, as the state machine does.
 func folded(t testing.TB, l *Log, u *Update, index uint64) *raft.Log {
 	t.Helper()
 	e := new(raft.Log)
@@ -26,7 +26,7 @@ func folded(t testing.TB, l *Log, u *Update, index uint64) *raft.Log {
 	return e
 }
 
-// largeFiles are the files of large values.
+// largeFiles returns the names of the bulk files.
 func largeFiles(t testing.TB, s *Store) (names []string) {
 	t.Helper()
 	all, err := s.o.FS.List(s.path("bulk"))
@@ -41,8 +41,8 @@ func largeFiles(t testing.TB, s *Store) (names []string) {
 	return names
 }
 
-// mailbox writes entries of large mail, of which one in ten stays, and cuts the log
-// behind them.
+// mailbox appends and applies large messages, of which one in ten stays queued, and periodically compacts the
+// log.
 func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
 	t.Helper()
 	for i := from; i <= to; i++ {
@@ -62,27 +62,26 @@ func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
 	}
 }
 
-// Large values are written once, and their files go when the log has gone on. What
-// waits for longer stays, also after a crash.
+// Bulk files are removed once the log is compacted. Values that are still queued survive, also after a crash.
 func TestLargeValuesAreTidiedUp(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	l, st := logOf(t, s), stateOf(t, s)
 	mailbox(t, s, l, st, 1, 400) // 40 MB
 	if files := largeFiles(t, s); len(files) > 8 {
-		t.Errorf("%d files of a megabyte are left: %v", len(files), files)
+		t.Errorf("%d bulk files remain, want at most 8: %v", len(files), files)
 	}
 	for range 2 {
 		kept := 0
 		for key, value := range viewed(st) {
 			var i uint64
 			if _, err := fmt.Sscanf(key, "%d", &i); err != nil || !bytes.Equal([]byte(value), newEntry(i, 1, 100_000).Data[1000:]) {
-				t.Errorf("key %s has %d bytes, %v", key, len(value), err)
+				t.Errorf("key %s has %d bytes (%v), want its original value", key, len(value), err)
 			}
 			kept++
 		}
 		if applied, _ := st.Applied(); kept < int(applied/10) || kept > int(applied/10)+2 {
-			t.Errorf("%d of %d values are there", kept, applied)
+			t.Errorf("%d of %d values remain, want about a tenth", kept, applied)
 		}
 		crashed := fs.CrashClone(vfs.CrashCloneCfg{})
 		shut(t, s)
@@ -92,7 +91,7 @@ func TestLargeValuesAreTidiedUp(t *testing.T) {
 	shut(t, s)
 }
 
-// Who has begun to read sees what was there to the end.
+// An open view can still read values that are deleted later.
 func TestAViewKeepsLargeValues(t *testing.T) { synctest.Test(t, viewKeepsLargeValues) }
 
 func viewKeepsLargeValues(t *testing.T) {
@@ -104,16 +103,15 @@ func viewKeepsLargeValues(t *testing.T) {
 	defer v.Close()
 	mailbox(t, s, l, st, 16, 200)
 	if _, ok := viewed(st)["00000015"]; ok {
-		t.Fatal("it was not deleted")
+		t.Fatal("the key still exists in the current state")
 	}
 	if value, ok := v.Get([]byte("00000015")); !ok || !bytes.Equal(value, newEntry(15, 1, 100_000).Data[1000:]) {
-		t.Errorf("%d bytes, %v", len(value), ok)
+		t.Errorf("View.Get returned %d bytes, %v, want the deleted value", len(value), ok)
 	}
 }
 
-// Rows may reach the disk without the data they refer to when the power fails: the log
-// then ends before them, and goes on from there. Where they had been synced the mark
-// tells that something is missing.
+// After a power failure, rows may be on disk without their bulk data. The log is then truncated before them
+// and continues from there. If they had been synced, the mark reveals the loss.
 func TestTheLogEndsBeforeDataThatAreLost(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -122,25 +120,25 @@ func TestTheLogEndsBeforeDataThatAreLost(t *testing.T) {
 	m.Raise(1, 5)
 	shut(t, s)
 	overwrite(t, fs, s.path("bulk", largeFiles(t, s)[0]), func(b []byte) []byte {
-		return append(b[:160_000], make([]byte, 40_000)...) // from within the fourth on
+		return append(b[:160_000], make([]byte, 40_000)...) // lose everything from within the fourth entry
 	})
 	s = open(t, fs)
 	defer shut(t, s)
 	l = logOf(t, s)
 	if end, _ := l.Tail(); end != 3 {
-		t.Fatalf("the log ends at %d", end)
+		t.Fatalf("the log ends at %d, want 3", end)
 	}
 	if _, index := markOf(t, s).Value(); index != 5 {
-		t.Errorf("the mark is at %d", index)
+		t.Errorf("the mark is at %d, want 5", index)
 	}
 	store(t, l, entries(4, 6, 2, 50_000)...)
 	var e raft.Log
 	if err := l.GetLog(4, &e); err != nil || e.Term != 2 {
-		t.Errorf("entry 4 is of term %d, %v", e.Term, err)
+		t.Errorf("entry 4 has term %d (%v), want 2", e.Term, err)
 	}
 }
 
-// The log tells which large values it needs, whatever is cut from it and comes instead.
+// OldestRef stays correct as entries are deleted and replaced.
 func TestWhatALogNeeds(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -155,7 +153,7 @@ func TestWhatALogNeeds(t *testing.T) {
 			}
 		}
 		if err != nil || got != want {
-			t.Errorf("it needs entry %d first, %v, want %d", got, err, want)
+			t.Errorf("OldestRef refers to entry %d (%v), want %d", got, err, want)
 		}
 	}
 	store(t, l, entries(1, 10, 1, 100)...)
@@ -177,7 +175,7 @@ func TestWhatALogNeeds(t *testing.T) {
 	needs(3)
 }
 
-// The sum of large data goes with the entry, so that those who get it need not compute it.
+// The checksum of large data is sent with the entry, so that followers need not compute it.
 func TestTheSumGoesWithTheEntry(t *testing.T) {
 	leader, follower := open(t, vfs.NewMem()), open(t, vfs.NewMem())
 	defer shut(t, follower)
@@ -188,19 +186,19 @@ func TestTheSumGoesWithTheEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	ref, _ := logOf(t, leader).RefOf(sent)
-	sent.Data[7] ^= 1 // on its way
+	sent.Data[7] ^= 1 // corrupt it in transit
 	l := logOf(t, follower)
 	store(t, l, sent)
 	got, ok := l.RefOf(sent)
 	if !ok || rows.SumOf(got) != rows.SumOf(ref) {
-		t.Fatalf("it was computed again: %x, not %x", got, ref)
+		t.Fatalf("the follower's reference is %x, want the checksum of the leader's %x", got, ref)
 	}
 	if whole, err := follower.large.Files.Whole(got); whole || err != nil {
-		t.Errorf("what was changed on its way is whole: %v", err)
+		t.Errorf("Whole of corrupted data returned true or failed: %v", err)
 	}
 }
 
-// Older programs know no large values: none are kept apart until that is allowed.
+// Older binaries cannot read bulk files, so none is written until Options.Apart allows it.
 func TestNothingIsKeptApartBeforeItMay(t *testing.T) {
 	o := options(t, vfs.NewMem())
 	allowed := false
@@ -210,16 +208,16 @@ func TestNothingIsKeptApartBeforeItMay(t *testing.T) {
 	l := logOf(t, s)
 	store(t, l, newEntry(1, 1, 100_000))
 	if files := largeFiles(t, s); len(files) > 0 {
-		t.Errorf("there are %v", files)
+		t.Errorf("bulk files = %v, want none", files)
 	}
 	allowed = true
 	store(t, l, newEntry(2, 1, 100_000))
 	if files := largeFiles(t, s); len(files) != 1 {
-		t.Errorf("there are %v", files)
+		t.Errorf("bulk files = %v, want one", files)
 	}
 }
 
-// A large value that is damaged is never served: it is as damage of the Pebbles.
+// Verification reports a damaged bulk value as damage to the shard, without failing the store.
 func TestADamagedLargeValueStopsTheNode(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -237,12 +235,11 @@ func TestADamagedLargeValueStopsTheNode(t *testing.T) {
 	defer func() { _ = s.Close() }()
 	err := s.verifyShard(1)
 	if !errors.Is(err, rows.ErrDamaged) || !errors.Is(err, ErrDamaged) || failed != nil {
-		t.Errorf("verify: %v, failed %v", err, failed)
+		t.Errorf("verifyShard = %v and Fatal got %v, want ErrDamaged and no call", err, failed)
 	}
 }
 
-// What was cut from the beginning of a log may return when the power fails: its large
-// values are there then, or it stays cut.
+// A deleted log prefix may reappear after a power failure, but only if its bulk data still exists.
 func TestACutThatReturnsHasItsLargeValues(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
@@ -253,13 +250,13 @@ func TestACutThatReturnsHasItsLargeValues(t *testing.T) {
 	if err := l.DeleteRange(1, 70); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.collect(t.Context(), movePolicy{}); err != nil { // nothing else is written to the log
+	if err := s.collect(t.Context(), movePolicy{}); err != nil { // nothing else syncs the log
 		t.Fatal(err)
 	}
 	if files := largeFiles(t, s); files[0] == "000001.bulk" {
-		t.Fatalf("nothing was removed: %v", files)
+		t.Fatalf("collect did not remove the first file: %v", files)
 	}
-	if err := s.syncDir(s.path("bulk")); err != nil { // as it is some time
+	if err := s.syncDir(s.path("bulk")); err != nil { // make the removal durable, as it eventually would be
 		t.Fatal(err)
 	}
 	crashed := fs.CrashClone(vfs.CrashCloneCfg{})
@@ -270,7 +267,7 @@ func TestACutThatReturnsHasItsLargeValues(t *testing.T) {
 	first, _ := l.FirstIndex()
 	last, _ := l.Tail()
 	if last != 90 {
-		t.Fatalf("the log is [%d, %d]", first, last)
+		t.Fatalf("the log is [%d, %d], want it to end at 90", first, last)
 	}
 	for i := first; i <= last; i++ {
 		var e raft.Log

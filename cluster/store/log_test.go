@@ -107,16 +107,16 @@ func randomHistory(t *testing.T, seed uint64) {
 				want[last] = logs[len(logs)-1]
 			}
 			store(t, l, logs...)
-		case op == 5 && len(want) > 1: // the end
+		case op == 5 && len(want) > 1: // truncate the tail
 			lo := first + 1 + uint64(rng.IntN(len(want)-1))
 			drop(lo, last)
 			last = lo - 1
 			term++
-		case op == 6 && len(want) > 1: // the beginning
+		case op == 6 && len(want) > 1: // compact the head
 			hi := first + uint64(rng.IntN(len(want)-1))
 			drop(first, hi)
 			first = hi + 1
-		case op == 7 && rng.IntN(4) == 0: // everything; the next comes after a gap
+		case op == 7 && rng.IntN(4) == 0: // delete everything and continue after a gap
 			drop(first, last)
 			last += uint64(rng.IntN(50))
 			first = last + 1
@@ -140,10 +140,10 @@ func TestLogRefusesWhatItCannotKeep(t *testing.T) {
 		t.Error("an entry after a gap was stored")
 	}
 	if err := l.DeleteRange(6, 8); err == nil {
-		t.Error("the middle was deleted")
+		t.Error("DeleteRange succeeded in the middle of the log")
 	}
 	if err := l.DeleteRange(1, 4); err != nil {
-		t.Errorf("deleting nothing: %v", err)
+		t.Errorf("DeleteRange before the first entry: %v", err)
 	}
 }
 
@@ -152,10 +152,10 @@ func TestLogStableStore(t *testing.T) {
 	s := open(t, fs)
 	l := logOf(t, s)
 	if _, err := l.Get([]byte("k")); err == nil || err.Error() != "not found" {
-		t.Errorf("absent key: %v", err)
+		t.Errorf("Get of a missing key = %v, want not found", err)
 	}
 	if _, err := l.GetUint64([]byte("k")); err == nil || err.Error() != "not found" {
-		t.Errorf("absent number: %v", err)
+		t.Errorf("GetUint64 of a missing key = %v, want not found", err)
 	}
 	if err := errors.Join(l.Set([]byte("k"), []byte("v")), l.SetUint64([]byte("n"), 42)); err != nil {
 		t.Fatal(err)
@@ -165,17 +165,17 @@ func TestLogStableStore(t *testing.T) {
 	defer shut(t, s)
 	l = logOf(t, s)
 	if v, err := l.Get([]byte("k")); err != nil || string(v) != "v" {
-		t.Errorf("got %q, %v", v, err)
+		t.Errorf("Get(k) = %q, %v, want v", v, err)
 	}
 	if n, err := l.GetUint64([]byte("n")); err != nil || n != 42 {
-		t.Errorf("got %d, %v", n, err)
+		t.Errorf("GetUint64(n) = %d, %v, want 42", n, err)
 	}
 	other, err := s.Log(2)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := other.Get([]byte("k")); err == nil {
-		t.Error("shards share their keys")
+		t.Error("shard 2 can read a key of shard 1")
 	}
 }
 
@@ -185,7 +185,7 @@ func TestLogEntriesWithin(t *testing.T) {
 	defer func() { shut(t, s) }()
 	l := logOf(t, s)
 	if n := l.EntriesWithin(1 << 20); n != 1 {
-		t.Errorf("empty log: %d", n)
+		t.Errorf("EntriesWithin on an empty log = %d, want 1", n)
 	}
 	const size = 10 << 10
 	for i := uint64(1); i <= 1000; i += 10 {
@@ -196,7 +196,7 @@ func TestLogEntriesWithin(t *testing.T) {
 		got, want := l.EntriesWithin(bytes), max(uint64(bytes/size), 1)
 		want = min(want, all)
 		if got+30 < want || got > want+30 || got < 1 || got > all {
-			t.Errorf("%d bytes: %d entries, want about %d", bytes, got, want)
+			t.Errorf("EntriesWithin(%d) = %d, want about %d", bytes, got, want)
 		}
 	}
 	round := func(all uint64) {
@@ -221,12 +221,11 @@ func TestLogEntriesWithin(t *testing.T) {
 	store(t, l, entries(901, 1000, 2, size)...)
 	round(700)
 	if got := l.Size(); got < 100*size || got > 101*size {
-		t.Errorf("size since opening is %d", got)
+		t.Errorf("Size() = %d, want the size of about 100 entries", got)
 	}
 }
 
-// Raft's snapshot goroutine deletes from the beginning, or all it saw, while
-// its main goroutine appends.
+// Raft's snapshot goroutine deletes a prefix, or all entries that it saw, while its main goroutine appends.
 func TestLogIsCutWhileItGrows(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -264,8 +263,8 @@ func TestLogIsCutWhileItGrows(t *testing.T) {
 	check(t, logOf(t, s), want)
 }
 
-// A process that ends while Raft notes a vote has not given it. It must not give the vote of
-// an earlier term again either, to a candidate that lacks entries.
+// A crash between the two writes of a vote leaves no vote. In particular, an earlier term's vote must not be
+// granted again to a candidate that lacks entries.
 func TestAVoteThatWasCutOffIsNone(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	l, err := s.Log(1)
@@ -278,7 +277,7 @@ func TestAVoteThatWasCutOffIsNone(t *testing.T) {
 	err = errors.Join(
 		l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 4}}),
 		l.SetUint64([]byte("LastVoteTerm"), 3), l.Set([]byte("LastVoteCand"), []byte("n2")),
-		l.SetUint64([]byte("CurrentTerm"), 5), l.SetUint64([]byte("LastVoteTerm"), 5)) // for n3, and the power fails
+		l.SetUint64([]byte("CurrentTerm"), 5), l.SetUint64([]byte("LastVoteTerm"), 5)) // a vote for n3, interrupted by a power failure
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -299,10 +298,10 @@ func TestAVoteThatWasCutOffIsNone(t *testing.T) {
 		}
 	}
 	if ask(1, 1); answer.Granted {
-		t.Error("a candidate that lacks an entry has the vote")
+		t.Error("the vote was granted to a candidate that lacks an entry")
 	}
 	if ask(2, 4); !answer.Granted {
-		t.Error("a candidate that lacks nothing does not have the vote")
+		t.Error("the vote was denied to an up-to-date candidate")
 	}
 	if err := r.Shutdown().Error(); err != nil {
 		t.Error(err)

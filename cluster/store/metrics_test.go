@@ -38,7 +38,7 @@ func TestPublishMetrics(t *testing.T) {
 		}
 	}
 	if len(names) < 8 || wal < 5000 {
-		t.Errorf("%d bytes of WAL in %v", wal, names)
+		t.Errorf("got %d WAL bytes and the metrics %v, want at least 5000 bytes and 8 metrics", wal, names)
 	}
 	if err := stop(); err != nil {
 		t.Fatal(err)

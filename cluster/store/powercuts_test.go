@@ -9,11 +9,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// powerCuts is a disk in memory that keeps what a loss of power would leave before each write: none,
-// half or all of what is not synced, in turn.
+// powerCuts is an in-memory disk that records, before each write, what a power failure would leave. It keeps
+// none, half and all of the unsynced data in turn.
 type powerCuts struct {
 	mem *vfs.MemFS
-	fs  vfs.FS // is mem, with the cuts
+	fs  vfs.FS // mem, with the recording
 
 	mu   sync.Mutex // guards the rest
 	on   bool
@@ -37,7 +37,7 @@ func (p *powerCuts) cut(op errorfs.Op) error {
 	return nil
 }
 
-// during returns the disks that are left where power is lost while the work is done.
+// during runs work and returns the disks left by a power failure at each of its writes.
 func (p *powerCuts) during(t *testing.T, work func() error) []*vfs.MemFS {
 	t.Helper()
 	p.mu.Lock()

@@ -15,7 +15,7 @@ import (
 	"quorumta/cluster/store/stream"
 )
 
-// filled is a state with pairs of many sizes.
+// filled commits pairs of many sizes to st.
 func filled(t testing.TB, st *State, applied uint64, seed uint64) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 2))
@@ -32,7 +32,7 @@ func filled(t testing.TB, st *State, applied uint64, seed uint64) {
 	u.Commit(applied, 3, chainOf(applied))
 }
 
-// streamed is a state as a snapshot stream.
+// streamed returns a state's snapshot stream.
 func streamed(t testing.TB, st *State) []byte {
 	t.Helper()
 	v := st.View()
@@ -43,12 +43,12 @@ func streamed(t testing.TB, st *State) []byte {
 		t.Fatal(err)
 	}
 	if size, err := v.Size(); err != nil || size != n || int64(b.Len()) != n {
-		t.Fatalf("size %d, written %d, got %d: %v", size, n, b.Len(), err)
+		t.Fatalf("Size() = %d, WriteTo returned %d and wrote %d bytes (%v), want all equal", size, n, b.Len(), err)
 	}
 	return b.Bytes()
 }
 
-// streamOf is the stream of a state that was filled.
+// streamOf returns the stream and the contents of a newly filled state.
 func streamOf(t testing.TB, applied, seed uint64) ([]byte, map[string]string) {
 	t.Helper()
 	s := open(t, vfs.NewMem())
@@ -73,7 +73,7 @@ func TestRestore(t *testing.T) {
 		}
 		i, tm := st.Applied()
 		if i != 100 || tm != 3 || st.Chain() != chainOf(100) || st.Durable() != 100 || st.Restoring() {
-			t.Errorf("applied %d of term %d, durable %d, restoring %v", i, tm, st.Durable(), st.Restoring())
+			t.Errorf("applied %d of term %d, durable %d, restoring %v, want 100, 3, 100, false and the stream's chain", i, tm, st.Durable(), st.Restoring())
 		}
 		shut(t, s)
 		s = open(t, fs)
@@ -95,12 +95,12 @@ func TestRestoreLeavesANewerState(t *testing.T) {
 		t.Error(d)
 	}
 	if i, _ := st.Applied(); i != 101 || st.Restoring() || st.Durable() != 101 {
-		t.Errorf("applied is %d, durable %d", i, st.Durable())
+		t.Errorf("applied %d and durable %d, want 101 for both", i, st.Durable())
 	}
 	bad := bytes.Clone(b)
 	bad[len(bad)-1] ^= 1
 	if err := st.Restore(bytes.NewReader(bad)); !errors.Is(err, stream.ErrBad) || len(viewed(st)) != 1 {
-		t.Errorf("got %v", err)
+		t.Errorf("Restore of a damaged older stream = %v, want ErrBad and an unchanged state", err)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestRestoreRefusesAForeignStream(t *testing.T) {
 		}
 		put(st, 1, "a", "1")
 		if err := st.Restore(bytes.NewReader(b)); !errors.Is(err, ErrForeign) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Restore from another %s = %v, want ErrForeign", name, err)
 		}
 		if len(viewed(st)) != 1 || st.Restoring() {
 			t.Errorf("%s: the state has changed", name)
@@ -126,8 +126,8 @@ func TestRestoreRefusesAForeignStream(t *testing.T) {
 	}
 }
 
-// A stream that is cut short or changed anywhere is refused, and the state
-// stays "restoring", empty to its readers, until one is whole.
+// A truncated or corrupt stream is rejected. The state stays in the restoring phase, and appears empty, until
+// a valid one is restored.
 func TestRestoreRefusesADamagedStream(t *testing.T) {
 	good, want := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
@@ -152,16 +152,16 @@ func TestRestoreRefusesADamagedStream(t *testing.T) {
 			r = io.MultiReader(bytes.NewReader(good), strings.NewReader("x"))
 		}
 		if err := st.Restore(r); !errors.Is(err, stream.ErrBad) && !errors.Is(err, ErrForeign) {
-			t.Fatalf("damage %d at %d: %v", i, at, err)
+			t.Fatalf("damage %d at %d: Restore = %v, want ErrBad or ErrForeign", i, at, err)
 		}
 		if st.Restoring() {
 			if n, _ := st.Applied(); n != 0 || len(viewed(st)) != 0 {
-				t.Fatalf("half a state is shown, applied %d", n)
+				t.Fatalf("a partly restored state is visible, with applied index %d", n)
 			}
 		}
 	}
 	if !st.Restoring() {
-		t.Error("no damage was found late")
+		t.Error("no damage was detected after the restore had started")
 	}
 	if err := st.Restore(bytes.NewReader(good)); err != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func TestStreamIsOfOneMoment(t *testing.T) {
 	}
 	filled(t, st, 11, 9)
 	if _, err := v.WriteTo(&b); err != nil || int64(b.Len()) != size {
-		t.Fatalf("%d bytes instead of %d: %v", b.Len(), size, err)
+		t.Fatalf("WriteTo wrote %d bytes, want %d: %v", b.Len(), size, err)
 	}
 	other := open(t, vfs.NewMem())
 	defer shut(t, other)
@@ -195,6 +195,6 @@ func TestStreamIsOfOneMoment(t *testing.T) {
 		t.Fatal(err)
 	}
 	if sum(to) != want {
-		t.Error("the digests differ")
+		t.Error("the restored state's digest differs from the view's")
 	}
 }

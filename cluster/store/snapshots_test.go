@@ -36,7 +36,7 @@ func create(t testing.TB, n *Snapshots, index uint64) raft.SnapshotSink {
 	return k
 }
 
-// receive gives a snapshot its data, in pieces.
+// receive writes a snapshot's data in small pieces and closes the sink.
 func receive(t testing.TB, n *Snapshots, index uint64, b []byte) (string, error) {
 	t.Helper()
 	k := create(t, n, index)
@@ -46,7 +46,7 @@ func receive(t testing.TB, n *Snapshots, index uint64, b []byte) (string, error)
 	return k.ID(), k.Close()
 }
 
-// files are the names in the shard's directory.
+// files returns the extensions of the files in shard 1's snapshot directory.
 func files(t testing.TB, s *Store) string {
 	t.Helper()
 	names, err := s.o.FS.List(s.path("snapshots", "1"))
@@ -68,7 +68,7 @@ func readAll(t testing.TB, n *Snapshots, id string) (*raft.SnapshotMeta, []byte)
 	}
 	b, err := io.ReadAll(r)
 	if err = errors.Join(err, r.Close()); err != nil || int64(len(b)) != meta.Size {
-		t.Fatalf("%d bytes instead of %d: %v", len(b), meta.Size, err)
+		t.Fatalf("read %d bytes, want %d: %v", len(b), meta.Size, err)
 	}
 	return meta, b
 }
@@ -79,10 +79,10 @@ func TestMarker(t *testing.T) {
 	st, n := stateOf(t, s), snapshotsOf(t, s)
 	filled(t, st, 10, 1)
 	if err := create(t, n, 11).Close(); err == nil {
-		t.Error("a marker ahead of what is durable was made")
+		t.Error("a marker beyond the durable index was created")
 	}
 	if i, _ := n.Label(); i != 0 || files(t, s) != "" {
-		t.Errorf("label %d, files %q", i, files(t, s))
+		t.Errorf("label is %d and files are %q, want none", i, files(t, s))
 	}
 	if err := errors.Join(st.RaiseApplied(12, 3), s.FlushState(), create(t, n, 11).Close(), create(t, n, 12).Close()); err != nil {
 		t.Fatal(err)
@@ -93,18 +93,18 @@ func TestMarker(t *testing.T) {
 	defer shut(t, s)
 	st, n = stateOf(t, s), snapshotsOf(t, s)
 	if i, tm := n.Label(); i != 12 || tm != 3 || files(t, s) != "label" {
-		t.Errorf("label %d of term %d, files %q", i, tm, files(t, s))
+		t.Errorf("label is %d of term %d and files are %q, want 12, 3 and only a label", i, tm, files(t, s))
 	}
 	if _, _, _, ok := n.Received(); ok {
-		t.Error("a marker counts as received")
+		t.Error("Received() reports a marker")
 	}
 	list, err := n.List()
 	if err != nil || len(list) != 1 {
-		t.Fatalf("%d snapshots: %v", len(list), err)
+		t.Fatalf("List() returned %d snapshots, %v, want 1", len(list), err)
 	}
 	meta, b := readAll(t, n, list[0].ID)
 	if meta.Index != 12 || meta.Term != 3 || meta.ConfigurationIndex != 1 || !cmp.Equal(meta.Configuration, configuration) {
-		t.Errorf("meta is %+v", meta)
+		t.Errorf("metadata = %+v, want index 12, term 3 and the original configuration", meta)
 	}
 	other := open(t, vfs.NewMem())
 	defer shut(t, other)
@@ -147,7 +147,7 @@ func TestReceived(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A marker that was under way when the snapshot arrived does not hide it.
+	// A marker that was in progress when the snapshot arrived does not replace it.
 	if err := create(t, n, 0).Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -156,10 +156,10 @@ func TestReceived(t *testing.T) {
 	st, n := stateOf(t, s), snapshotsOf(t, s)
 	got, index, term, ok := n.Received()
 	if got != id || index != 100 || term != 3 || !ok {
-		t.Fatalf("received %q %d %d %v", got, index, term, ok)
+		t.Fatalf("Received() = %q, %d, %d, %v, want the snapshot at 100 of term 3", got, index, term, ok)
 	}
 	if err := n.Restored(id); err == nil {
-		t.Error("the data of a snapshot that is not in the state was given up")
+		t.Error("Restored succeeded before the snapshot was restored")
 	}
 	if _, data := readAll(t, n, id); !bytes.Equal(data, b) {
 		t.Error("the data has changed")
@@ -172,17 +172,17 @@ func TestReceived(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, _, ok := n.Received(); ok {
-		t.Error("a restored snapshot is to be restored again")
+		t.Error("Received() still reports a restored snapshot")
 	}
 	shut(t, s) // before Restored
 	s = open(t, fs)
 	defer shut(t, s)
 	st, n = stateOf(t, s), snapshotsOf(t, s)
 	if files(t, s) != "label" {
-		t.Errorf("files are %q", files(t, s))
+		t.Errorf("files are %q, want only a label", files(t, s))
 	}
 	if i, _ := n.Label(); i != 100 {
-		t.Errorf("label is %d", i)
+		t.Errorf("label is %d, want 100", i)
 	}
 	if d := cmp.Diff(want, viewed(st)); d != "" {
 		t.Error(d)
@@ -210,7 +210,7 @@ func TestReceivedRefusesWhatIsWrong(t *testing.T) {
 		"behind label": {101, good, snapshot.ErrBehind},
 	} {
 		if _, err := receive(t, n, c.index, c.data); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: receive = %v, want %v", name, err, c.want)
 		}
 		if f := files(t, s); f != "" {
 			t.Errorf("%s: files %q are left", name, f)
@@ -221,7 +221,7 @@ func TestReceivedRefusesWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := errors.Join(k.Cancel(), k.Cancel(), k.Close()); err != nil || files(t, s) != "" {
-		t.Errorf("cancelled: %v, files %q", err, files(t, s))
+		t.Errorf("Cancel = %v and files are %q, want nil and none", err, files(t, s))
 	}
 	if err := create(t, n, 5).Cancel(); err != nil {
 		t.Error(err)
@@ -253,7 +253,7 @@ func TestSnapshotsRemoveLeftovers(t *testing.T) {
 	defer shut(t, s)
 	snapshotsOf(t, s)
 	if f := files(t, s); f != "label" {
-		t.Errorf("files are %q", f)
+		t.Errorf("files are %q, want only a label", f)
 	}
 }
 
@@ -266,23 +266,23 @@ func TestSnapshotsRefuseAnotherLineage(t *testing.T) {
 	if err := errors.Join(s.FlushState(), create(t, n, 10).Close()); err != nil {
 		t.Fatal(err)
 	}
-	// The same state as a new lineage: a restored backup.
+	// Give the same state a new lineage, as for a restored backup.
 	b = renamed(t, b, 8)
 	if err := st.Restore(bytes.NewReader(b)); err != nil {
 		t.Fatal(err)
 	}
 	if i, _ := st.Applied(); i != 8 || st.Lineage() != [16]byte{1} {
-		t.Errorf("applied is %d", i)
+		t.Errorf("applied index is %d, want 8 with the new lineage", i)
 	}
 	shut(t, s)
 	s = open(t, fs)
 	defer shut(t, s)
 	if _, err := s.Snapshots(1, stateOf(t, s)); !errors.Is(err, snapshot.ErrLineage) {
-		t.Errorf("got %v", err)
+		t.Errorf("Snapshots = %v, want ErrLineage", err)
 	}
 }
 
-// renamed is a stream with another lineage and applied index.
+// renamed returns a copy of a stream with another lineage and applied index.
 func renamed(t testing.TB, b []byte, applied uint64) []byte {
 	t.Helper()
 	in := stream.NewReader(bytes.NewReader(b))
@@ -302,7 +302,7 @@ func renamed(t testing.TB, b []byte, applied uint64) []byte {
 	return out.Bytes()
 }
 
-// slowLabels is a file system that makes no label until it is let.
+// slowLabels is a file system that blocks the creation of a label until let is closed.
 type slowLabels struct {
 	vfs.FS
 	came, let chan struct{}
@@ -316,8 +316,8 @@ func (s slowLabels) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	return s.FS.Create(name, c)
 }
 
-// Every append that a follower takes reads the label. It does not wait while the next label is
-// written, and gets none that is not durable.
+// A follower reads the label on every append. That read neither waits for a label being written nor sees one
+// that is not durable.
 func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
 	disk := slowLabels{vfs.NewMem(), make(chan struct{}), make(chan struct{})}
 	s := open(t, disk)
@@ -333,16 +333,16 @@ func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
 	select {
 	case index := <-read:
 		if index != 0 {
-			t.Errorf("label %d before it is durable", index)
+			t.Errorf("Label() = %d before it is durable, want 0", index)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("the reader waits for the disk")
+		t.Error("Label() blocked while a label was being written")
 	}
 	close(disk.let)
 	if err := <-closed; err != nil {
 		t.Fatal(err)
 	}
 	if index, _ := n.Label(); index != 12 {
-		t.Errorf("label %d when it is durable", index)
+		t.Errorf("Label() = %d after Close, want 12", index)
 	}
 }

@@ -17,7 +17,7 @@ type getter interface {
 	Scan(lo, hi []byte, f func(key, value []byte) bool)
 }
 
-// all is everything that a reader shows.
+// all returns all pairs that g can read.
 func all(g getter) map[string]string {
 	m := map[string]string{}
 	last := ""
@@ -32,7 +32,7 @@ func all(g getter) map[string]string {
 	return m
 }
 
-// viewed is everything in the state.
+// viewed returns all pairs in a view of the state.
 func viewed(st *State) map[string]string {
 	v := st.View()
 	defer v.Close()
@@ -45,7 +45,7 @@ func sum(st *State) [32]byte {
 	return v.SHA256()
 }
 
-// put commits one pair as the entry.
+// put commits one pair as the entry at index.
 func put(st *State, index uint64, key, value string) {
 	u := st.Update()
 	u.Set([]byte(key), []byte(value))
@@ -67,15 +67,15 @@ func TestUpdateReadsItsOwnWrites(t *testing.T) {
 	u.Set([]byte("c"), []byte("3"))
 	u.Delete([]byte("a"))
 	if _, ok := u.Get([]byte("a")); ok {
-		t.Error("a deleted key is read")
+		t.Error("Get returned a deleted key")
 	}
 	if d := cmp.Diff(map[string]string{"b": "2", "c": "3"}, all(u)); d != "" {
 		t.Error(d)
 	}
 	if d := cmp.Diff(map[string]string{"a": "1", "b": "2"}, viewed(st)); d != "" {
-		t.Errorf("others see the batch: %s", d)
+		t.Errorf("a view sees uncommitted changes: %s", d)
 	}
-	// A scan may change what it walks over.
+	// A scan's callback may modify the keys being scanned.
 	u.Scan(nil, nil, func(k, v []byte) bool {
 		u.Set(append([]byte("x"), k...), v)
 		u.Delete(k)
@@ -96,13 +96,13 @@ func TestUpdateReadsItsOwnWrites(t *testing.T) {
 		defer u.Discard()
 		defer func() {
 			if recover() == nil {
-				t.Error("an entry was committed out of order")
+				t.Error("Commit with a lower index did not panic")
 			}
 		}()
 		u.Commit(2, 1, chainOf(2))
 	}()
 	if i, _ := st.Applied(); i != 3 || st.Chain() != chainOf(3) {
-		t.Errorf("applied is %d", i)
+		t.Errorf("applied index is %d, want 3 with its chain", i)
 	}
 }
 
@@ -111,13 +111,13 @@ func TestStateBelongsToOneClusterAndShard(t *testing.T) {
 	s := open(t, fs)
 	put(stateOf(t, s), 1, "a", "1")
 	if _, err := s.State(1, "c2"); !errors.Is(err, ErrForeign) {
-		t.Errorf("while open: %v", err)
+		t.Errorf("State with another cluster ID = %v, want ErrForeign", err)
 	}
 	shut(t, s)
 	s = open(t, fs)
 	defer shut(t, s)
 	if _, err := s.State(1, "c2"); !errors.Is(err, ErrForeign) {
-		t.Errorf("after opening: %v", err)
+		t.Errorf("State with another cluster ID after reopening = %v, want ErrForeign", err)
 	}
 	if d := cmp.Diff(map[string]string{"a": "1"}, viewed(stateOf(t, s))); d != "" {
 		t.Error(d)
@@ -127,7 +127,7 @@ func TestStateBelongsToOneClusterAndShard(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(viewed(two)) != 0 {
-		t.Error("shards share their keys")
+		t.Error("shard 2 can read keys of shard 1")
 	}
 }
 
@@ -140,10 +140,10 @@ func TestViewStaysAsItWas(t *testing.T) {
 	defer v.Close()
 	put(st, 6, "a", "2")
 	if b, ok := v.Get([]byte("a")); !ok || string(b) != "1" {
-		t.Errorf("got %q", b)
+		t.Errorf("View.Get = %q, want the old value 1", b)
 	}
 	if i, _ := v.Applied(); i != 5 || v.Chain() != chainOf(5) {
-		t.Errorf("applied is %d", i)
+		t.Errorf("the view's applied index is %d, want 5 with its chain", i)
 	}
 }
 
@@ -157,16 +157,16 @@ func TestRaiseApplied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if i, tm := st.Applied(); i != 7 || tm != 2 || st.Durable() != 7 {
-		t.Errorf("applied is %d of term %d, durable %d", i, tm, st.Durable())
+		t.Errorf("applied %d of term %d, durable %d, want 7, 2, 7", i, tm, st.Durable())
 	}
 	if st.Chain() != chainOf(5) || sum(st) != before {
-		t.Error("the digests have changed")
+		t.Error("RaiseApplied changed the digests")
 	}
 	shut(t, s)
 	s = open(t, fs)
 	defer shut(t, s)
 	if i, tm := stateOf(t, s).Applied(); i != 7 || tm != 2 {
-		t.Errorf("after opening: applied is %d of term %d", i, tm)
+		t.Errorf("after reopening, Applied() = %d, %d, want 7, 2", i, tm)
 	}
 }
 
@@ -219,7 +219,7 @@ func history(t *testing.T, seed uint64, batch func(int) int, restarts bool) [32]
 	return sum(st)
 }
 
-// What a view has applied is what it shows, also while another goroutine commits.
+// A view's data matches its applied index, even during concurrent commits.
 func TestViewsAgreeWithTheirHead(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -247,7 +247,7 @@ func TestViewsAgreeWithTheirHead(t *testing.T) {
 	}
 }
 
-// What is gone is not told from memory.
+// A view of a dropped shard does not use the stale in-memory head.
 func TestViewOfADroppedShardIsEmpty(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -259,6 +259,6 @@ func TestViewOfADroppedShardIsEmpty(t *testing.T) {
 	v := st.View()
 	defer v.Close()
 	if index, _ := v.Applied(); index != 0 {
-		t.Errorf("the view of a dropped shard has applied %d", index)
+		t.Errorf("the view of a dropped shard has applied %d, want 0", index)
 	}
 }

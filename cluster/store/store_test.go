@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// options are those of a store in memory that must not fail.
+// options returns the options of a test store that must not fail.
 func options(t testing.TB, fs vfs.FS) Options {
 	return Options{
 		Dir:         "data",
@@ -24,7 +24,7 @@ func options(t testing.TB, fs vfs.FS) Options {
 	}
 }
 
-// open opens a store that the test closes; it may be closed before.
+// open opens a store, which the caller must close.
 func open(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
 	return openWith(t, options(t, fs))
@@ -64,7 +64,7 @@ func stateOf(t testing.TB, s *Store) *State {
 	return st
 }
 
-// newEntry is an entry whose data tells its index and term.
+// newEntry returns an entry whose data is derived from its index and term.
 func newEntry(index, term uint64, size int) *raft.Log {
 	data := make([]byte, size)
 	for i := range data {
@@ -88,7 +88,7 @@ func store(t testing.TB, l *Log, logs ...*raft.Log) {
 	}
 }
 
-// Memtables and cache stay within what they are given, however much is written.
+// Memtables and cache stay within MemoryBytes, however much is written.
 func TestMemoryIsBounded(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -98,18 +98,18 @@ func TestMemoryIsBounded(t *testing.T) {
 		put(st, i, string(rune(i)), string(make([]byte, 200<<10)))
 		u := s.Usage()
 		if total := int64(u.Log.Memtables+u.State.Memtables) + u.Cache; total > s.o.MemoryBytes {
-			t.Fatalf("%d bytes after entry %d: %+v", total, i, u)
+			t.Fatalf("%d bytes of memory after entry %d exceed MemoryBytes: %+v", total, i, u)
 		}
 	}
 	if err := s.FlushState(); err != nil {
 		t.Fatal(err)
 	}
 	if u := s.Usage(); u.State.Flushed == 0 || u.State.WAL != 0 || u.Large < 30<<20 || u.Log.WAL == 0 || u.Log.Disk == 0 {
-		t.Errorf("usage is %+v", u)
+		t.Errorf("Usage() = %+v, want a flushed state without WAL, a log with WAL, and 30 MiB of bulk files", u)
 	}
 }
 
-// A disk that is full costs the ballast, and what has no room is written.
+// On a full disk the ballast is deleted and the write succeeds.
 func TestFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	var full atomic.Bool
@@ -125,16 +125,16 @@ func TestFullDisk(t *testing.T) {
 	l := logOf(t, s)
 	store(t, l, newEntry(1, 1, 1000))
 	if u := s.Usage(); u.Full != 0 || u.Reserve < 100<<20 {
-		t.Errorf("usage is %+v", u)
+		t.Errorf("Usage() = %+v, want no full disk and a reserve of at least 100 MiB", u)
 	}
 	full.Store(true)
 	store(t, l, entries(2, 20, 1, 100_000)...)
 	if u := s.Usage(); u.Full == 0 || s.Err() != nil {
-		t.Errorf("full %d times: %v", u.Full, s.Err())
+		t.Errorf("Full = %d and Err() = %v, want at least 1 and nil", u.Full, s.Err())
 	}
 }
 
-// A store that cannot write what its log has replayed says so, and loses nothing by that.
+// Open fails if it cannot flush the replayed WAL, and no data is lost.
 func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
 	for _, file := range []string{".sst", "MANIFEST"} {
 		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
@@ -152,12 +152,12 @@ func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
 				})))
 				o.Fatal = func(error) {}
 				if _, err := Open(o); !errors.Is(err, cause) {
-					t.Fatalf("it ends with %v", err)
+					t.Fatalf("Open = %v, want %v", err, cause)
 				}
 				s = open(t, mem.CrashClone(vfs.CrashCloneCfg{}))
 				defer shut(t, s)
 				if last, _ := logOf(t, s).LastIndex(); last != 5 {
-					t.Errorf("the log ends at %d", last)
+					t.Errorf("the log ends at %d, want 5", last)
 				}
 			})
 		}

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// modelled is a state beside the rows that it is to have.
+// modelled pairs a state with a map of its expected rows.
 type modelled struct {
 	t     *rapid.T
 	fs    *vfs.MemFS
@@ -22,7 +22,7 @@ type modelled struct {
 
 func key(t *rapid.T) string { return fmt.Sprintf("k%02d", rapid.IntRange(0, 20).Draw(t, "key")) }
 
-// update changes some rows, and commits or gives up.
+// update makes random changes and then commits or discards them.
 func (m *modelled) update() {
 	u := m.st.Update()
 	want := maps.Clone(m.want)
@@ -36,7 +36,7 @@ func (m *modelled) update() {
 			maps.DeleteFunc(want, func(has, _ string) bool { return has >= k && has < to })
 		case 1:
 			if d := cmp.Diff(want, all(u)); d != "" {
-				m.t.Fatalf("the update reads %s", d)
+				m.t.Fatalf("Scan differs from the model (-want +got):\n%s", d)
 			}
 		case 2, 3, 4, 5:
 			u.Delete([]byte(k))
@@ -62,7 +62,7 @@ func (m *modelled) update() {
 	m.want = want
 }
 
-// What updates have changed is read by all, whatever the Pebble was told of it.
+// Readers see all committed changes, whether they are buffered or in Pebble.
 func TestUpdatesAndTheirReaders(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &modelled{t: rt, fs: vfs.NewMem(), want: map[string]string{}}

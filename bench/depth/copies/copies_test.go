@@ -53,13 +53,13 @@ func (m memory) fold(t *testing.T, groups ...event.Group) {
 	t.Helper()
 	for _, r := range state.Fold(m, m, 1, 4, event.Entry{Term: 4, Groups: groups}) {
 		if !r.OK() {
-			t.Fatal(r)
+			t.Fatalf("Fold returned %v, want success", r)
 		}
 	}
 }
 
-// life is what becomes of the n-th kind of message under an id: it is claimed
-// and put off. Kinds have a number of recipients and a due time of their own.
+// messageEvents returns the events of a message that is accepted, claimed and deferred. n determines its size,
+// recipient count and due time.
 func life(n uint64, id mail.MessageID) []event.Group {
 	text := bytes.Repeat([]byte{'a' + byte(n)}, 100*int(n+1))
 	a := &event.Accepted{
@@ -80,7 +80,7 @@ func life(n uint64, id mail.MessageID) []event.Group {
 	}
 }
 
-// source is a state as a backup takes it.
+// source adapts a state to backup.Source.
 type source struct {
 	header stream.Header
 	memory
@@ -94,7 +94,7 @@ func (s source) WriteTo(w io.Writer) (int64, error) {
 	return out.Close()
 }
 
-// save makes a backup of a shard.
+// save writes a backup with one shard per state and returns its path.
 func save(t *testing.T, states ...memory) string {
 	t.Helper()
 	var b bytes.Buffer
@@ -114,7 +114,7 @@ func save(t *testing.T, states ...memory) string {
 	return path
 }
 
-// load reads a backup, which must be whole.
+// load verifies a backup and returns its states.
 func load(t *testing.T, path string) (out []memory) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -148,7 +148,7 @@ func load(t *testing.T, path string) (out []memory) {
 	}
 }
 
-// The copies are, row by row, what folding so many messages would have left.
+// The copies equal, row for row, the result of applying as many messages.
 func TestCopiesAreAsIfFolded(t *testing.T) {
 	var small []memory
 	for shard := range uint16(2) {
@@ -167,7 +167,7 @@ func TestCopiesAreAsIfFolded(t *testing.T) {
 		want := memory{}
 		state.Open(got, "", func(id mail.MessageID) bool {
 			if id.Shard() != uint16(i+1) {
-				t.Errorf("shard %d has %s of shard %d", i+1, id, id.Shard())
+				t.Errorf("shard %d contains message %s, which belongs to shard %d", i+1, id, id.Shard())
 			}
 			m, _ := state.Load(got, id)
 			for _, g := range life(m.Accepted.Submitter.Seq, id) {
@@ -181,7 +181,7 @@ func TestCopiesAreAsIfFolded(t *testing.T) {
 		}
 	}
 	if total != 201 {
-		t.Errorf("%d messages", total)
+		t.Errorf("the backup has %d messages, want 201", total)
 	}
 }
 
@@ -192,12 +192,12 @@ func TestOnlyMessagesAtRestAreCopied(t *testing.T) {
 	ended.fold(t, life(0, id)[0], event.Group{ID: id, At: epoch, Events: []event.Event{&event.Removed{By: "op"}}})
 	for name, m := range map[string]memory{"in flight": flying, "ended": ended, "empty": {}} {
 		if err := Multiply(save(t, m), filepath.Join(t.TempDir(), "many"), 10); err == nil {
-			t.Errorf("%s: it was copied", name)
+			t.Errorf("%s: Multiply succeeded, want an error", name)
 		}
 	}
 }
 
-// Whatever is missing from a backup is noticed.
+// Truncation before the trailer is detected.
 func TestCutBackup(t *testing.T) {
 	m := memory{}
 	m.fold(t, life(0, mail.NewMessageID(epoch, 1, [5]byte{1}))...)
@@ -211,7 +211,7 @@ func TestCutBackup(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := readBackup(small); err == nil {
-			t.Errorf("cut at %d of %d: it was read", n, len(whole))
+			t.Errorf("readBackup succeeded on %d of %d bytes, want an error", n, len(whole))
 		}
 	}
 }

@@ -23,12 +23,12 @@ func TestQuantiles(t *testing.T) {
 		{hundred, Times{100, 50.5, 99, 100}},
 	} {
 		if got := NewTimes(c.times); got != c.want {
-			t.Errorf("%v, want %v", got, c.want)
+			t.Errorf("NewTimes = %v, want %v", got, c.want)
 		}
 	}
 }
 
-// two are the reports of two seeds: one round was broken off, one is left out.
+// twoReports returns the reports of two seeds, with one aborted and one skipped round.
 func two() []faults.Report {
 	return []faults.Report{
 		{Seed: 1, Nodes: 3, Rate: 50, For: 15, Results: []faults.Result{
@@ -46,17 +46,17 @@ func two() []faults.Report {
 func TestRowsSumUp(t *testing.T) {
 	rows := Of(two()...)
 	if len(rows) != 2 || rows[0].Fault != "cut-off" || rows[1].Fault != "kill-leader" {
-		t.Fatalf("%+v", rows)
+		t.Fatalf("rows = %+v, want cut-off and kill-leader", rows)
 	}
 	k := rows[1]
 	if k.Rounds != 3 || k.NotOK != 1 || k.Acknowledged != 2210 || k.SecondCopies != 3 {
-		t.Errorf("%+v", k)
+		t.Errorf("kill-leader row = %+v, want 3 rounds, 1 failed, 2210 acknowledged and 3 duplicates", k)
 	}
 	if k.Gap.Count != 2 || k.Gap.Worst != 0.4 || k.Takeover.Median != 1.5 {
-		t.Errorf("gap %+v, takeover %+v", k.Gap, k.Takeover)
+		t.Errorf("gap = %+v and takeover = %+v, want 2 gaps of at most 0.4 and a median takeover of 1.5", k.Gap, k.Takeover)
 	}
 	if rows[0].Takeover.Count != 0 {
-		t.Errorf("a takeover that was not seen: %+v", rows[0].Takeover)
+		t.Errorf("cut-off takeover = %+v, want no samples", rows[0].Takeover)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestMarkdown(t *testing.T) {
 		"- seed 2, `kill-leader`: no leader\n",
 	} {
 		if !strings.Contains(text.String(), want) {
-			t.Errorf("%q is not in\n%s", want, &text)
+			t.Errorf("Markdown output lacks %q:\n%s", want, &text)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestMarkdown(t *testing.T) {
 func TestThousands(t *testing.T) {
 	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567"} {
 		if got := thousands(n); got != want {
-			t.Errorf("%s, want %s", got, want)
+			t.Errorf("thousands = %s, want %s", got, want)
 		}
 	}
 }

@@ -18,11 +18,11 @@ import (
 
 var made = time.Date(2026, 11, 23, 15, 0, 0, 0, time.UTC)
 
-// fake is a state of a number of pairs.
+// fake is a Source with the given number of pairs.
 type fake struct {
 	header stream.Header
 	pairs  int
-	wrong  func([]byte) []byte // nil: nothing is
+	wrong  func([]byte) []byte // corrupts the stream, if not nil
 }
 
 func (f fake) bytes() []byte {
@@ -78,7 +78,7 @@ func TestBackupIsReadAsWritten(t *testing.T) {
 			t.Error(d)
 		}
 		if h != (Header{Cluster: "c1", Made: made}) {
-			t.Errorf("header is %+v", h)
+			t.Errorf("header = %+v, want cluster c1 and the creation time", h)
 		}
 		in, err := NewReader(bytes.NewReader(b))
 		if err != nil {
@@ -93,26 +93,26 @@ func TestBackupIsReadAsWritten(t *testing.T) {
 				continue // left unread
 			}
 			if section, err := io.ReadAll(r); err != nil || !bytes.Equal(section, s.(fake).bytes()) {
-				t.Errorf("section %d: %v", i, err)
+				t.Errorf("section %d differs from its source (error: %v)", i, err)
 			}
 		}
 		if _, err := in.Next(); !errors.Is(err, io.EOF) {
-			t.Errorf("behind the last: %v", err)
+			t.Errorf("Next after the last section = %v, want io.EOF", err)
 		}
 	}
 }
 
-// What the cluster keeps beside its shards is in the header. A backup without it is one that older
-// programs read, too.
+// Cluster metadata is stored in the header. A backup without it keeps version 1, which older binaries can
+// read.
 func TestWhatIsKeptBesideTheShards(t *testing.T) {
 	plain, _ := write(t, shard(1, 2))
 	if plain[5] != plainVersion {
-		t.Errorf("version %d", plain[5])
+		t.Errorf("a backup without metadata has version %d, want 1", plain[5])
 	}
 	for _, kept := range []string{"", "a configuration"} {
 		h, sections, err := Verify(bytes.NewReader(writeKept(t, kept, shard(1, 2))))
 		if err != nil || h.Kept != kept || len(sections) != 1 {
-			t.Errorf("%q: %+v, %d sections, %v", kept, h, len(sections), err)
+			t.Errorf("Verify with metadata %q = %+v, %d sections, %v, want that metadata and 1 section", kept, h, len(sections), err)
 		}
 	}
 }
@@ -123,12 +123,12 @@ func writeKept(t *testing.T, kept string, s Source) []byte {
 	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made, Kept: kept})
 	_, err := w.Add(s)
 	if _, bad := w.Close(); err != nil || bad != nil {
-		t.Fatal(err, bad)
+		t.Fatalf("Add = %v and Close = %v, want no errors", err, bad)
 	}
 	return b.Bytes()
 }
 
-// Every byte of a backup counts, and every length.
+// Any changed byte or changed length is detected.
 func TestDamagedBackupIsRefused(t *testing.T) {
 	good, _ := write(t, shard(1, 2), shard(2, 4))
 	refuseDamaged(t, good)
@@ -141,16 +141,16 @@ func refuseDamaged(t *testing.T, good []byte) {
 		b := bytes.Clone(good)
 		b[i] ^= 0x04
 		if _, _, err := Verify(bytes.NewReader(b)); err == nil {
-			t.Errorf("byte %d changed: it was taken", i)
+			t.Errorf("Verify accepted a change to byte %d", i)
 		} else if i != 5 && i != 4 && !errors.Is(err, ErrBad) {
-			t.Errorf("byte %d changed: %v", i, err)
+			t.Errorf("Verify with byte %d changed = %v, want ErrBad", i, err)
 		}
 		if _, _, err := Verify(bytes.NewReader(good[:i])); !errors.Is(err, ErrBad) {
-			t.Errorf("cut at %d: %v", i, err)
+			t.Errorf("Verify of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
 	if _, _, err := Verify(bytes.NewReader(append(bytes.Clone(good), 0))); !errors.Is(err, ErrBad) {
-		t.Errorf("longer: %v", err)
+		t.Errorf("Verify with an extra byte = %v, want ErrBad", err)
 	}
 }
 
@@ -170,10 +170,10 @@ func TestNoBackupIsMadeOfWhatCannotBeRestored(t *testing.T) {
 			_, err = w.Add(s)
 		}
 		if err == nil {
-			t.Errorf("%s: it was added", name)
+			t.Errorf("%s: Add succeeded, want an error", name)
 		}
 		if _, err := w.Close(); err == nil {
-			t.Errorf("%s: the error was forgotten", name)
+			t.Errorf("%s: Close succeeded after a failed Add", name)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func TestDestinationFails(t *testing.T) {
 		w := NewWriter(t.Context(), &failing{after}, Options{Cluster: "c1", Made: made})
 		_, err := w.Add(shard(1, 300))
 		if _, closing := w.Close(); err == nil || closing == nil {
-			t.Fatalf("after %d bytes: %v, %v", after, err, closing)
+			t.Fatalf("destination failing after %d bytes: Add = %v and Close = %v, want errors from both", after, err, closing)
 		}
 	}
 }
@@ -206,13 +206,13 @@ func TestRateAndContext(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d, want := time.Since(start), time.Duration(section.Size)*time.Second/100_000; d < want*3/4 || d > want*5/4 {
-			t.Errorf("%d bytes took %v", section.Size, d)
+			t.Errorf("%d bytes took %v, want about 100,000 bytes per second", section.Size, d)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		w = NewWriter(ctx, io.Discard, Options{Cluster: "c1", Made: made, Rate: 1000})
 		if _, err := w.Add(shard(1, 1000)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("Add past the deadline = %v, want DeadlineExceeded", err)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestLineage(t *testing.T) {
 	for _, cluster := range []string{"c1", "c2"} {
 		for _, s := range sections {
 			if l := Lineage(cluster, s); seen[l] || l != Lineage(cluster, s) {
-				t.Error("a lineage is used twice, or drawn")
+				t.Error("Lineage is zero, repeated or not deterministic")
 			} else {
 				seen[l] = true
 			}

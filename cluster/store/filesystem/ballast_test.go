@@ -35,17 +35,16 @@ func TestBallastIsKept(t *testing.T) {
 	for _, n := range []int64{5<<20 + 7, 3 << 20, 3 << 20} {
 		open(t, fs, n)
 		if size(fs) != n {
-			t.Errorf("%d bytes instead of %d", size(fs), n)
+			t.Errorf("the ballast has %d bytes, want %d", size(fs), n)
 		}
 	}
 	open(t, fs, 0)
 	if size(fs) != -1 {
-		t.Error("it was not removed")
+		t.Error("the ballast still exists with Bytes set to 0")
 	}
 }
 
-// A full disk or quota costs the ballast, and the write succeeds. It is made again when
-// there is room.
+// On a full disk or quota, the ballast is deleted and the write succeeds. It is recreated once there is space.
 func TestFullDisk(t *testing.T) {
 	for _, why := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		synctest.Test(t, func(t *testing.T) { fillUp(t, why) })
@@ -68,22 +67,22 @@ func fillUp(t *testing.T, why error) {
 	}
 	armed.Store(true)
 	if n, err := f.Write([]byte("an outcome")); n != 10 || err != nil {
-		t.Errorf("%d bytes: %v", n, err)
+		t.Errorf("Write = %d, %v, want 10, nil", n, err)
 	}
 	if size(mem) != -1 || b.Full() != 1 {
-		t.Errorf("the ballast has %d bytes, full %d times", size(mem), b.Full())
+		t.Errorf("the ballast has size %d and Full() = %d, want it deleted and 1", size(mem), b.Full())
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(refillEvery)
 	if !b.Lacking() || size(mem) != -1 {
-		t.Error("the disk has room while it is full")
+		t.Error("the ballast was recreated while the disk was full")
 	}
 	armed.Store(false)
 	time.Sleep(refillEvery)
 	if b.Lacking() || size(mem) != 1<<20 {
-		t.Errorf("there is room, and the ballast has %d bytes", size(mem))
+		t.Errorf("with free space the ballast has %d bytes, want 1 MiB and Lacking() false", size(mem))
 	}
 }
 
@@ -96,9 +95,9 @@ func TestNoRoomForBallast(t *testing.T) {
 	}))
 	open(t, fs, 1<<20)
 	if size(fs) != -1 {
-		t.Error("half a ballast is kept")
+		t.Error("a partly written ballast was kept")
 	}
 	if _, err := fs.Stat("ballast"); err == nil || errors.Is(err, syscall.ENOSPC) {
-		t.Error(err)
+		t.Errorf("Stat(ballast) = %v, want a not-exist error", err)
 	}
 }

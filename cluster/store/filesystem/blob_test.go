@@ -9,8 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// The node hears that a blob file cannot be written, and has time to end, before
-// Pebble does: Pebble panics.
+// A failed blob file write is reported early enough for the node to exit before Pebble sees it and panics.
 func TestAFailedBlobIsReportedBeforePebbleIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fault := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Writes)}
@@ -28,18 +27,18 @@ func TestAFailedBlobIsReportedBeforePebbleIsTold(t *testing.T) {
 		}
 		table, blob := create("1.sst"), create("2.blob")
 		if told != 0 {
-			t.Error("told of a write that went well")
+			t.Error("a successful write was reported as failed")
 		}
 		fault.On()
 		if err := table.Sync(); err == nil || told != 0 {
-			t.Errorf("a table: %v, told %d times; Pebble does that", err, told)
+			t.Errorf("Sync of a table = %v with %d reports, want an error and no report", err, told)
 		}
 		began := time.Now()
 		if err := blob.Sync(); err == nil || told != 1 {
-			t.Errorf("a blob file: %v, told %d times", err, told)
+			t.Errorf("Sync of a blob file = %v with %d reports, want an error and 1 report", err, told)
 		}
 		if held := time.Since(began); held != blobFailureDelay {
-			t.Errorf("Pebble is told after %v", held)
+			t.Errorf("the error was returned after %v, want blobFailureDelay", held)
 		}
 	})
 }

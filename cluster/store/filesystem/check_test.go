@@ -17,7 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/wal"
 )
 
-// quiet is a Pebble's log.
+// quiet is a Pebble logger that discards messages and panics on Fatalf.
 type quiet struct{}
 
 func (quiet) Infof(string, ...any)  {}
@@ -26,8 +26,8 @@ func (quiet) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf(format, args...))
 }
 
-// crashed is what a Pebble leaves that was cut off by a crash: a MANIFEST of
-// several edits, WALs that were not flushed yet, and what is known of it.
+// crashed returns the files of a crashed Pebble database, with a MANIFEST of several edits and unflushed WALs,
+// and its Known values.
 func crashed(t *testing.T) (*vfs.MemFS, Known) {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
@@ -37,7 +37,7 @@ func crashed(t *testing.T) (*vfs.MemFS, Known) {
 	stop := make(chan struct{})
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
-			<-stop // no flush ends
+			<-stop // block all flushes
 		}
 		return nil
 	}))
@@ -67,7 +67,7 @@ func crashed(t *testing.T) (*vfs.MemFS, Known) {
 		}
 		return db
 	}
-	for range 2 { // the first WAL of all is of an older format
+	for range 2 { // the very first WAL has an older format
 		db := start()
 		write(t, db, 5)
 		if err := errors.Join(db.Flush(), db.Close()); err != nil {
@@ -97,7 +97,7 @@ func write(t *testing.T, db *pebble.DB, n int) {
 	}
 }
 
-// files are the paths that begin or end so, ascending.
+// files returns the sorted paths with the given prefix and suffix.
 func files(t *testing.T, fs vfs.FS, prefix, suffix string) (paths []string) {
 	t.Helper()
 	names, err := fs.List("db")
@@ -138,8 +138,7 @@ func replace(t *testing.T, fs vfs.FS, path string, b []byte) {
 	}
 }
 
-// Every byte of a MANIFEST counts up to the length that was synced, and what is
-// torn behind it does not.
+// Damage to any byte of a MANIFEST within its synced length is detected. A torn tail beyond it is ignored.
 func TestManifest(t *testing.T) {
 	fs, known := crashed(t)
 	path := slices.Max(files(t, fs, "MANIFEST-", ""))
@@ -152,9 +151,9 @@ func TestManifest(t *testing.T) {
 		replace(t, fs, path, b)
 		switch err := Check(fs, "db", known); {
 		case !refused && err != nil:
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Check = %v, want nil", what, err)
 		case refused && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path)):
-			t.Errorf("%s: it was taken: %v", what, err)
+			t.Errorf("%s: Check = %v, want ErrDamaged with the path", what, err)
 		}
 	}
 	check("whole", good, false)
@@ -166,13 +165,12 @@ func TestManifest(t *testing.T) {
 	}
 	check("torn behind it", append(bytes.Clone(good), good[:40]...), false)
 	check("torn behind it", append(bytes.Clone(good), 1, 2, 3), false)
-	known.Manifest.Number-- // the node ended before the new one was noted
+	known.Manifest.Number-- // the node crashed before recording the new MANIFEST
 	check("newer than known", good[:len(good)-1], false)
 	check("newer than known, without a beginning", good[:9], true)
 }
 
-// A WAL that was closed has an end; the newest may lack it, but has no damage
-// before what it says to have synced.
+// A closed WAL must be intact and have its trailer. The newest one may be truncated.
 func TestWALs(t *testing.T) {
 	fs, known := crashed(t)
 	// Pebble deletes flushed WALs in the background, so one from before the last start may be
@@ -182,7 +180,7 @@ func TestWALs(t *testing.T) {
 		return uint64(number) < known.WAL
 	})
 	if len(wals) < 2 {
-		t.Fatalf("WALs are %q", wals)
+		t.Fatalf("WALs are %q, want at least 2", wals)
 	}
 	check := func() error { return Check(fs, "db", known) }
 	if err := check(); err != nil {
@@ -191,7 +189,7 @@ func TestWALs(t *testing.T) {
 	named := func(what, path string) {
 		t.Helper()
 		if err := check(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: Check = %v, want ErrDamaged with the path", what, err)
 		}
 	}
 	older, newest := wals[0], wals[len(wals)-1]
@@ -208,9 +206,9 @@ func TestWALs(t *testing.T) {
 		replace(t, fs, older, b)
 		named(fmt.Sprintf("older changed at %d", at), older)
 	}
-	known.WAL++ // all that it has was flushed, and it waits to be deleted
+	known.WAL++ // the damaged WAL is now flushed and only awaits deletion
 	if err := check(); err != nil {
-		t.Errorf("of no concern: %v", err)
+		t.Errorf("Check with a damaged obsolete WAL = %v, want nil", err)
 	}
 	known.WAL--
 	replace(t, fs, older, good)
@@ -218,12 +216,12 @@ func TestWALs(t *testing.T) {
 	for n := 0; n < len(good); n += 97 {
 		replace(t, fs, newest, good[:n])
 		if err := check(); err != nil {
-			t.Fatalf("newest cut at %d: %v", n, err)
+			t.Fatalf("Check with the newest WAL truncated at %d = %v, want nil", n, err)
 		}
 	}
 }
 
-// A blob file without a proper end cannot be opened.
+// A blob file with a damaged footer cannot be opened.
 func TestBlobs(t *testing.T) {
 	mem := vfs.NewMem()
 	o := &pebble.Options{FS: mem, FormatMajorVersion: pebble.FormatNewest, Logger: quiet{}}
@@ -259,11 +257,11 @@ func TestBlobs(t *testing.T) {
 		b[len(b)-1-i] ^= 8
 		replace(t, mem, blobs[0], b)
 		if err := open(); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), blobs[0]) {
-			t.Errorf("byte %d from its end changed: %v", i, err)
+			t.Errorf("Open with byte %d from the end changed = %v, want ErrDamaged with the path", i, err)
 		}
 		replace(t, mem, blobs[0], good[:i])
 		if err := open(); !errors.Is(err, ErrDamaged) {
-			t.Errorf("%d bytes: %v", i, err)
+			t.Errorf("Open of a %d-byte blob file = %v, want ErrDamaged", i, err)
 		}
 	}
 }
@@ -277,6 +275,6 @@ func TestNewStore(t *testing.T) {
 		t.Error(err)
 	}
 	if err := Check(fs, "db", Known{Manifest: Length{Number: 3, Bytes: 9}}); !errors.Is(err, ErrDamaged) {
-		t.Errorf("an emptied store: %v", err)
+		t.Errorf("Check of an emptied store = %v, want ErrDamaged", err)
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// What was synced is there after each of several power cuts in a row, with new WALs and
-// with those that are used again, whether there was room for the zeros or not.
+// Synced data survives repeated power failures, with new and recycled WALs, whether or not there was space for
+// the zeros.
 func TestPowerCuts(t *testing.T) {
 	var reused, cramped atomic.Int64
 	for seed := range uint64(12) {
@@ -81,6 +81,6 @@ func TestPowerCuts(t *testing.T) {
 		}
 	}
 	if reused.Load() == 0 || cramped.Load() == 0 {
-		t.Errorf("%d WALs were used again, and %d times there was no room: the test shows less than it says", reused.Load(), cramped.Load())
+		t.Errorf("%d WALs were recycled and %d writes found the disk full, want both cases covered", reused.Load(), cramped.Load())
 	}
 }

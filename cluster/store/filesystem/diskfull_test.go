@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// Pebble repeats a flush that finds no room about once a second, not as fast as it can.
+// On a full disk, Pebble retries a flush about once a second instead of in a tight loop.
 func TestAFlushWithoutRoomIsNotRepeatedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -40,7 +40,7 @@ func TestAFlushWithoutRoomIsNotRepeatedAtOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := b.Full(); n < 5 || n > 20 {
-			t.Errorf("the flush found no room %d times in 10 s", n)
+			t.Errorf("the flush found the disk full %d times in 10 s, want 5 to 20", n)
 		}
 		if err := db.Close(); err != nil {
 			t.Fatal(err)
@@ -48,8 +48,8 @@ func TestAFlushWithoutRoomIsNotRepeatedAtOnce(t *testing.T) {
 	})
 }
 
-// What has to be written waits for room once the store is open, until the process is to end. Tables
-// do not wait, for Pebble begins them again.
+// After Wait, writes block on a full disk until there is space or Hurry is called. Tables and snapshot data
+// fail instead, because their writers retry.
 func TestWritesWaitForRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
@@ -75,7 +75,7 @@ func TestWritesWaitForRoom(t *testing.T) {
 		}
 		full.Store(true)
 		if took, err := write("1.log"); err == nil || took != 0 {
-			t.Errorf("a store that is being opened waits for %v: %v", took, err)
+			t.Errorf("a write before Wait took %v and returned %v, want an immediate error", took, err)
 		}
 		b.Wait()
 		for name := range files {
@@ -83,14 +83,14 @@ func TestWritesWaitForRoom(t *testing.T) {
 			time.AfterFunc(time.Hour, func() { full.Store(false) })
 			took, err := write(name)
 			if waits := took >= time.Hour; waits == writerRetries(name) || waits != (err == nil) {
-				t.Errorf("%s waits for %v: %v", name, took, err)
+				t.Errorf("writing %s took %v and returned %v, want a wait and success unless its writer retries", name, took, err)
 			}
 			time.Sleep(2 * time.Hour)
 		}
 		full.Store(true)
 		time.AfterFunc(time.Minute, b.Hurry)
 		if took, err := write("1.log"); !errors.Is(err, syscall.ENOSPC) || took != time.Minute {
-			t.Errorf("it ends after %v: %v", took, err)
+			t.Errorf("with Hurry after a minute, the write took %v and returned %v, want 1m and ENOSPC", took, err)
 		}
 	})
 }

@@ -13,8 +13,7 @@ import (
 	"quorumta/cluster/store/rows"
 )
 
-// A blob file of the log leaves the page cache when it is complete, and reads
-// back as it was written.
+// A completed blob file is evicted from the page cache and reads back intact.
 func TestBlobFilesLeaveThePageCache(t *testing.T) {
 	dir := t.TempDir()
 	skipWithoutPages(t, dir)
@@ -43,7 +42,7 @@ func TestBlobFilesLeaveThePageCache(t *testing.T) {
 	}
 }
 
-// resident is how many pages of the file are in memory.
+// resident returns the number of the file's pages in the page cache.
 func resident(t *testing.T, path string) (pages int) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -78,7 +77,7 @@ func mincore(m, in []byte) error {
 	return nil
 }
 
-// What the logs append is not in the page cache: it would push out what is read.
+// Bulk file appends bypass the page cache, where they would displace useful pages.
 func TestLargeValuesPassThePageCache(t *testing.T) {
 	dir := t.TempDir()
 	skipWithoutPages(t, dir)
@@ -97,14 +96,14 @@ func TestLargeValuesPassThePageCache(t *testing.T) {
 		}
 	}
 	if got := resident(t, filepath.Join(dir, "000001.bulk")); got > 0 {
-		t.Errorf("%d pages are in the page cache", got)
+		t.Errorf("%d pages are in the page cache, want 0", got)
 	}
 	if err := files.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// skipWithoutPages skips the test where pages cannot be let go of.
+// skipWithoutPages skips the test on a file system whose pages cannot be evicted.
 func skipWithoutPages(t *testing.T, dir string) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil || fs.Type == unix.TMPFS_MAGIC {

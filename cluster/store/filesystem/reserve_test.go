@@ -13,8 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestNoMoreFiles: the storage gets its file when others have used up all, and waits where the
-// reserve is not enough.
+// When descriptors run out, storage uses its reserve, and waits once that is empty.
 func TestNoMoreFiles(t *testing.T) {
 	for _, why := range []error{syscall.EMFILE, syscall.ENFILE} {
 		synctest.Test(t, func(t *testing.T) { useUp(t, why) })
@@ -32,7 +31,7 @@ func useUp(t *testing.T, why error) {
 	})), slog.New(slog.DiscardHandler))
 	kept := func() int { return len(fs.(reservingFS).reserve.kept) }
 	if kept() != reserved {
-		t.Fatalf("%d files are kept", kept())
+		t.Fatalf("the reserve has %d descriptors, want it full", kept())
 	}
 	create := func() error {
 		f, err := fs.Create("a", vfs.WriteCategoryUnspecified)
@@ -43,24 +42,24 @@ func useUp(t *testing.T, why error) {
 	}
 	refusals = 3
 	if err := create(); err != nil || kept() != reserved-3 {
-		t.Errorf("a file: %v, and %d are kept", err, kept())
+		t.Errorf("Create after 3 failures = %v with %d in reserve, want success and 3 fewer", err, kept())
 	}
 	refusals = reserved + 50
 	began := time.Now()
 	if err := create(); err != nil || time.Since(began) == 0 || kept() != 0 {
-		t.Errorf("one that has to wait: %v after %v, and %d are kept", err, time.Since(began), kept())
+		t.Errorf("Create beyond the reserve = %v after %v with %d in reserve, want success after a wait and 0", err, time.Since(began), kept())
 	}
 	time.Sleep(refillInterval)
 	if _, err := fs.List(""); err != nil || kept() != reserved {
-		t.Errorf("%v, and %d files are kept when there are some again", err, kept())
+		t.Errorf("List = %v with %d in reserve, want the reserve refilled", err, kept())
 	}
 	refusals = 1 << 30
 	if err := create(); !errors.Is(err, why) {
-		t.Errorf("when there are none for long: %v", err)
+		t.Errorf("Create with lasting exhaustion = %v, want the original error", err)
 	}
 }
 
-// TestReusedFileWaits: it has got its new name when no file can be opened.
+// ReuseForWrite recovers if it runs out of descriptors after renaming the file.
 func TestReusedFileWaits(t *testing.T) {
 	dir := t.TempDir()
 	refused := false
@@ -77,14 +76,14 @@ func TestReusedFileWaits(t *testing.T) {
 	}
 	f, err := fs.ReuseForWrite(from, to, vfs.WriteCategoryUnspecified)
 	if err != nil || !refused {
-		t.Fatal(err)
+		t.Fatalf("ReuseForWrite = %v with refused = %v, want success after one refusal", err, refused)
 	}
 	if err := f.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// reuses renames a file, and fails to open it.
+// reuses is a file system whose ReuseForWrite renames the file and then fails to open it.
 type reuses struct {
 	vfs.FS
 	why func() error

@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Syncs of WALs are timed, also of one that is used again, and no others.
+// Syncs of new and recycled WALs are timed, and those of other files are not.
 func TestSyncsOfWALsAreTimed(t *testing.T) {
 	syncs := 0
 	fs := TimeSyncs(vfs.NewMem(), func(time.Duration) { syncs++ })

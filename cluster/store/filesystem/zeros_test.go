@@ -10,8 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A WAL has its bytes, and behind them nothing but zeros, always; other files
-// have their bytes alone.
+// A WAL always contains its data followed only by zeros. Other files get no zeros.
 func TestZerosGoAhead(t *testing.T) {
 	for _, name := range []string{"000002.log", "000002.sst"} {
 		path := filepath.Join(t.TempDir(), name)
@@ -38,7 +37,7 @@ func TestZerosGoAhead(t *testing.T) {
 			if name == "000002.sst" || info.Size() == size {
 				continue
 			}
-			size = info.Size() // there are new zeros
+			size = info.Size() // new zeros were written
 			got, err := os.ReadFile(path)
 			if err != nil || !bytes.HasPrefix(got, written) || len(bytes.Trim(got[len(written):], "\x00")) > 0 {
 				t.Fatalf("at %d bytes %s does not read back what was written, and zeros (%v)", len(written), name, err)
@@ -49,7 +48,7 @@ func TestZerosGoAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 		if ahead := info.Size() > int64(len(written)); ahead != (name == "000002.log") {
-			t.Errorf("%s has %d bytes, %d were written", name, info.Size(), len(written))
+			t.Errorf("%s has %d bytes for %d written, want extra zeros only in a WAL", name, info.Size(), len(written))
 		}
 		if err := f.Close(); err != nil {
 			t.Fatal(err)

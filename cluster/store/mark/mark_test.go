@@ -16,7 +16,7 @@ import (
 func open(t testing.TB, fs vfs.FS) *File {
 	t.Helper()
 	f, err := Open(Options{FS: fs, Path: "marks", Log: slog.New(slog.DiscardHandler), Fail: func(err error) error {
-		t.Errorf("failed: %v", err)
+		t.Errorf("Fail was called: %v", err)
 		return err
 	}})
 	if err != nil {
@@ -76,7 +76,7 @@ func TestRaiseFollowsWithinLag(t *testing.T) {
 		want(t, m, 1, 7)
 		m.Raise(1, 8)
 		lost := fs.CrashClone(vfs.CrashCloneCfg{})
-		shut(t, f) // writes what was raised
+		shut(t, f) // writes the raised mark
 		f = open(t, fs)
 		want(t, shard(t, f, 1), 1, 8)
 		shut(t, f)
@@ -87,7 +87,7 @@ func TestRaiseFollowsWithinLag(t *testing.T) {
 	})
 }
 
-// scribble writes into the file.
+// scribble overwrites part of the mark file.
 func scribble(t *testing.T, fs vfs.FS, offset int64, b []byte) {
 	t.Helper()
 	f, err := fs.OpenReadWrite("marks", vfs.WriteCategoryUnspecified)
@@ -136,10 +136,10 @@ func TestDamageIsAnError(t *testing.T) {
 	f = open(t, fs)
 	defer shut(t, f)
 	if _, err := f.Shard(1, false); !errors.Is(err, ErrDamaged) {
-		t.Errorf("damaged: %v", err)
+		t.Errorf("Shard with both slots damaged = %v, want ErrDamaged", err)
 	}
 	if _, err := f.Shard(2, true); !errors.Is(err, ErrDamaged) {
-		t.Errorf("missing: %v", err)
+		t.Errorf("Shard with an expected mark missing = %v, want ErrDamaged", err)
 	}
 	want(t, shard(t, f, 3), 0, 0)
 }
@@ -162,16 +162,16 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 		synctest.Wait()
 		broken.Off()
 		if err := m.Lower(1, 2); err == nil || len(fails) != 1 {
-			t.Errorf("lowered after %v: %v", fails, err)
+			t.Errorf("after the failures %v, Lower = %v, want one failure and an error", fails, err)
 		}
 		want(t, m, 0, 0)
 		if err := f.Close(); err == nil {
-			t.Error("closing hides the failure")
+			t.Error("Close succeeded after a failed write")
 		}
 	})
 }
 
-// A slot of the first version has no ballots.
+// A version 1 slot has no ballots.
 func TestFirstVersionIsRead(t *testing.T) {
 	b := append(make([]byte, 0, size), magic...)
 	b = binary.BigEndian.AppendUint16(b, 1)
@@ -183,11 +183,11 @@ func TestFirstVersionIsRead(t *testing.T) {
 	for _, slot := range [][]byte{b, append(b, make([]byte, size-len(b))...)} {
 		seq, v, ok := decode(slot, 7)
 		if !ok || seq != 5 || v != (value{term: 3, index: 99}) {
-			t.Errorf("got %d, %+v, %v", seq, v, ok)
+			t.Errorf("decode = %d, %+v, %v, want sequence 5, term 3 and index 99", seq, v, ok)
 		}
 	}
 	if _, _, ok := decode(b, 8); ok {
-		t.Error("another shard's slot was taken")
+		t.Error("decode accepted another shard's slot")
 	}
 }
 
@@ -195,7 +195,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(encode(7, 9, value{1, 2, 3}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if _, v, ok := decode(b, 7); !ok && v != (value{}) {
-			t.Error("a value without a slot")
+			t.Error("decode returned a value for an invalid slot")
 		}
 	})
 }

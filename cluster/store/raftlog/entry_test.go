@@ -24,29 +24,29 @@ func TestRecentKeepsTheNewestBytes(t *testing.T) {
 	var r recent
 	r.Add(entries(1, 100, 1, 1000), 10_200)
 	if _, ok := r.Get(90); ok {
-		t.Error("an old entry is kept")
+		t.Error("entry 90 is cached beyond the size limit")
 	}
 	if e, ok := r.Get(100); !ok || e.Index != 100 {
-		t.Error("the newest entry is not kept")
+		t.Error("the newest entry is not cached")
 	}
 	r.Cut(95, 98)
 	if _, ok := r.Get(99); ok {
-		t.Error("a cut entry is kept")
+		t.Error("entry 99 is cached after Cut(95, 98)")
 	}
 	if _, ok := r.Get(94); ok {
-		t.Error("a cut entry is kept")
+		t.Error("entry 94 is cached after Cut(95, 98)")
 	}
 	r.Add(entries(99, 99, 2, 10), 10_200)
 	if e, ok := r.Get(99); !ok || e.Term != 2 {
-		t.Error("the new entry is not kept")
+		t.Error("the replacement for entry 99 is not cached")
 	}
 	r.Add(entries(200, 201, 2, 10), 10_200)
 	if _, ok := r.Get(99); ok {
-		t.Error("there is a gap")
+		t.Error("entry 99 is still cached after an append with a gap")
 	}
 	r.Cut(300, 400)
 	if r.bytes != 0 || len(r.entries) != 0 {
-		t.Errorf("%d bytes in %d entries are left", r.bytes, len(r.entries))
+		t.Errorf("%d bytes in %d entries remain, want an empty cache", r.bytes, len(r.entries))
 	}
 }
 

@@ -20,8 +20,8 @@ func pebbleOf(t *testing.T) *pebble.DB {
 	return db
 }
 
-// What is new and goes again is never written, in whatever updates it came and went; what
-// the Pebble may have is deleted there.
+// A row that is inserted and deleted again is never written, even across updates. A row that may be in Pebble
+// is deleted there.
 func TestWhatComesAndGoesIsNotWritten(t *testing.T) {
 	db := pebbleOf(t)
 	var all Changes
@@ -50,17 +50,17 @@ func TestWhatComesAndGoesIsNotWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if value, changed := all.Get([]byte("old")); !changed || value != nil || batch.Count() != 1 {
-		t.Errorf("%d rows are written, %q, %v", batch.Count(), value, changed)
+		t.Errorf("the batch has %d operations and Get(old) = %q, %v, want only the deletion of old", batch.Count(), value, changed)
 	}
 	all.Delete([]byte("old"))
 	all.Clear()
 	if all.Size() != 0 {
-		t.Errorf("%d bytes are left", all.Size())
+		t.Errorf("Size() after Clear = %d, want 0", all.Size())
 	}
 }
 
-// A piece of an entry keeps all of it in memory, until the last one goes or too many
-// entries are kept: then the pieces of the older ones refer to the files.
+// A slice keeps its whole entry in memory. When too many entries are held, Shed replaces the slices of the
+// older ones with bulk file references.
 func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 	fs := vfs.NewMem()
 	files, err := OpenFiles(fs, "", 0, 1000)
@@ -87,10 +87,10 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 	all.Delete(key(3, 0))
 	all.Delete(key(3, 1))
 	if all.Shed(r, 15*(1<<20+128<<10)); all.data < 15<<20 {
-		t.Fatalf("%d bytes of 15 entries are left where they have room", all.data)
+		t.Fatalf("Shed within the limit left %d bytes, want all 15 entries", all.data)
 	}
 	if all.Shed(r, 8<<20); all.data > 4<<20 || all.data < 2<<20 {
-		t.Errorf("%d bytes are left", all.data)
+		t.Errorf("Shed to 8 MiB left %d bytes, want 2 to 4 MiB", all.data)
 	}
 	for entry := range 16 {
 		row, _ := all.Get(key(entry, 1))
@@ -98,10 +98,10 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 			continue
 		}
 		if _, refers := r.Ref(row); refers != (entry < 13) {
-			t.Errorf("entry %d: a piece refers to the files: %v", entry, refers)
+			t.Errorf("entry %d: stored by reference = %v, want true only below entry 13", entry, refers)
 		}
 		if got, err := r.Value(row); err != nil || !bytes.Equal(got, value(entry, 1)) {
-			t.Errorf("entry %d: a piece has %d bytes, %v", entry, len(got), err)
+			t.Errorf("entry %d: Value returned %d bytes, %v, want the original value", entry, len(got), err)
 		}
 	}
 	db := pebbleOf(t)
@@ -118,11 +118,11 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 		}
 	}
 	if listed != 30 {
-		t.Errorf("%d of 30 rows are listed that refer to the files", listed)
+		t.Errorf("%d rows are listed as references, want 30", listed)
 	}
 }
 
-// An entry leaves the files' memory with its last piece, and can still be read.
+// An entry is evicted from the cache when its last slice is deleted, and can still be read from disk.
 func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
 	files := open(t, vfs.NewMem())
 	defer files.Close()
@@ -136,7 +136,7 @@ func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
 		all.Append(&c)
 		all.Release(files)
 		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*minReferenced) {
-			t.Fatalf("%d entries of %d bytes are kept, want %d", len(files.recent.values), files.recent.bytes, kept)
+			t.Fatalf("the cache has %d entries of %d bytes, want %d entries", len(files.recent.values), files.recent.bytes, kept)
 		}
 	}
 	step(2, func(c *Changes) {
@@ -151,12 +151,12 @@ func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
 		c.Delete([]byte("at once"))
 	})
 	if _, kept := files.recent.get(refs[0]); !kept {
-		t.Error("an entry is forgotten whose mail waits")
+		t.Error("an entry that is still in use was evicted")
 	}
 	step(0, func(c *Changes) { c.Delete([]byte("second")) })
 	for i, ref := range refs {
 		if got, err := files.Read(ref); err != nil || !bytes.Equal(got, entries[i]) {
-			t.Errorf("entry %d: %d bytes, %v", i, len(got), err)
+			t.Errorf("entry %d: Read returned %d bytes, %v, want the original value", i, len(got), err)
 		}
 	}
 }

@@ -240,6 +240,7 @@ func (f *Files) startFileLocked() error {
 	return nil
 }
 
+// path returns the path of the bulk file with the given number.
 func (f *Files) path(number uint64) string { return f.fs.PathJoin(f.dir, fileName(number)) }
 
 // Read returns a value, possibly from the cache. The caller must not modify it. Any error other than

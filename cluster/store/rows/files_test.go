@@ -53,7 +53,7 @@ func sumsOf(values [][]byte) (sums []uint64) {
 	return sums
 }
 
-// hold has nobody sync from now on, when the last sync has ended.
+// hold waits for the running sync to end and prevents any further ones.
 func hold(t *sharedSync) {
 	for {
 		t.mu.Lock()
@@ -76,7 +76,7 @@ func TestValuesAreReadAsTheyWere(t *testing.T) {
 	for range 2 {
 		for i, want := range [][]byte{value(10, 'a'), nil, value(5000, 'b')} {
 			if got, err := f.Read(refs[i]); err != nil || !bytes.Equal(got, want) {
-				t.Errorf("value %d: %d bytes, %v", i, len(got), err)
+				t.Errorf("value %d: Read returned %d bytes, %v, want the original value", i, len(got), err)
 			}
 		}
 		if err := f.Close(); err != nil {
@@ -85,20 +85,20 @@ func TestValuesAreReadAsTheyWere(t *testing.T) {
 		f = open(t, fs)
 	}
 	if next := put(t, f, []byte("c"))[0]; FileOf(next) <= FileOf(refs[0]) {
-		t.Errorf("a file of before is written again: %v", next)
+		t.Errorf("an append after reopening went to an old file: %v", next)
 	}
 	if full := sealedNumbers(f); !slices.Equal(full, []uint64{1}) {
-		t.Errorf("full are %v", full)
+		t.Errorf("sealed files = %v, want [1]", full)
 	}
 	if err := errors.Join(f.Remove(1), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := open(t, fs).Read(refs[0]); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a value of a file that is gone: %v", err)
+		t.Errorf("Read from a removed file = %v, want ErrDamaged", err)
 	}
 }
 
-// The newest values are in memory. What is on disk is told from there alone.
+// Read serves the newest values from the cache, whereas Whole always checks the disk.
 func TestTheNewestValuesAreInMemory(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
@@ -111,21 +111,21 @@ func TestTheNewestValuesAreInMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := f.Read(old[1]); err != nil || !bytes.Equal(got, value(100, 'b')) {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Read of a cached value = %q, %v, want the original value", got, err)
 	}
 	if whole, err := f.Whole(old[1]); whole || err != nil {
-		t.Errorf("whole %v, %v", whole, err)
+		t.Errorf("Whole of a damaged value = %v, %v, want false, nil", whole, err)
 	}
 	next := put(t, f, value(minFileSize/2-50, 'c'))
 	if _, err := f.Read(old[1]); !errors.Is(err, ErrDamaged) {
-		t.Errorf("it is in memory behind %d bytes: %v", minFileSize/2, err)
+		t.Errorf("Read after %d newer bytes = %v, want ErrDamaged from disk", minFileSize/2, err)
 	}
 	if got, err := f.Read(next[0]); err != nil || len(got) != minFileSize/2-50 || f.recent.bytes > minFileSize/2 {
-		t.Errorf("%d bytes of %d, %v", len(got), f.recent.bytes, err)
+		t.Errorf("Read returned %d bytes with %d cached (%v), want the whole value and a cache within its limit", len(got), f.recent.bytes, err)
 	}
 }
 
-// What was synced survives; what was not is there or damaged, and never another value.
+// Synced values survive a power failure. Unsynced ones are intact or reported as damaged, but never wrong.
 func TestPowerLoss(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
@@ -139,23 +139,23 @@ func TestPowerLoss(t *testing.T) {
 	for seed := range uint64(40) {
 		after := open(t, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(seed, 0))}))
 		if got, err := after.Read(synced[0]); err != nil || !bytes.Equal(got, value(9000, 'a')) {
-			t.Fatalf("what was synced: %d bytes, %v", len(got), err)
+			t.Fatalf("Read of a synced value returned %d bytes, %v, want it intact", len(got), err)
 		}
 		for i, ref := range refs {
 			got, err := after.Read(ref)
 			if errors.Is(err, ErrDamaged) {
 				lost++
 			} else if err != nil || !bytes.Equal(got, value(9000, "bc"[i])) {
-				t.Fatalf("value %d: %d bytes, %v", i, len(got), err)
+				t.Fatalf("unsynced value %d: Read returned %d bytes, %v, want it intact or ErrDamaged", i, len(got), err)
 			}
 		}
 	}
 	if lost == 0 {
-		t.Error("nothing was lost: the test shows nothing")
+		t.Error("no crash lost a value, so the test covers nothing")
 	}
 }
 
-// Nothing is removed that somebody has just appended and not referred to yet.
+// A file is not reported as sealed while an append to it may still be unreferenced.
 func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	big := value(minFileSize, 'x')
@@ -165,17 +165,17 @@ func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
 	}
 	put(t, f, []byte("in the next file"))
 	if full := sealedNumbers(f); len(full) != 0 {
-		t.Errorf("full are %v while somebody waits", full)
+		t.Errorf("sealed files = %v during a pending append, want none", full)
 	}
 	if err := synced(); err != nil {
 		t.Fatal(err)
 	}
 	if full := sealedNumbers(f); !slices.Equal(full, []uint64{1}) {
-		t.Errorf("full are %v", full)
+		t.Errorf("sealed files = %v, want [1]", full)
 	}
 }
 
-// What follows in the next file is not on disk before what comes before it.
+// Syncing a value also makes the earlier values in the previous file durable.
 func TestTheOrderHoldsAcrossFiles(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
@@ -186,10 +186,10 @@ func TestTheOrderHoldsAcrossFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if next := put(t, f, []byte("next"))[0]; FileOf(next) == FileOf(refs[0]) {
-		t.Fatal("there is no next file")
+		t.Fatal("the append did not start a new file")
 	}
 	if whole, err := open(t, fs.CrashClone(vfs.CrashCloneCfg{})).Whole(refs[0]); !whole || err != nil {
-		t.Errorf("whole %v, %v", whole, err)
+		t.Errorf("Whole of the earlier value = %v, %v, want true, nil", whole, err)
 	}
 }
 
@@ -205,7 +205,7 @@ func TestSyncsAreShared(t *testing.T) {
 	failed := errors.New("broken")
 	first := syncs.request(sync)
 	<-begun
-	// These ask while the first is under way, which may not have what they have written.
+	// These requests arrive during the first sync, which may not cover their writes.
 	second, third := syncs.request(sync), syncs.request(sync)
 	end <- nil
 	if err := first(); err != nil {
@@ -214,7 +214,7 @@ func TestSyncsAreShared(t *testing.T) {
 	<-begun
 	end <- failed
 	if err := errors.Join(second(), third()); n != 2 || !errors.Is(err, failed) {
-		t.Errorf("%d syncs, %v", n, err)
+		t.Errorf("got %d syncs and %v, want 2 syncs and the second one's error", n, err)
 	}
 }
 
@@ -225,12 +225,12 @@ func TestPieces(t *testing.T) {
 	for _, piece := range [][]byte{whole, whole[3:5], whole[9:], whole[2:6][1:], whole[3:5:5]} {
 		r, ok := sliceRef(ref, whole, piece)
 		if got, err := f.Stored(r); !ok || err != nil || !bytes.Equal(got, piece) {
-			t.Errorf("piece %q: %q, %v, %v", piece, got, ok, err)
+			t.Errorf("slice %q was read back as %q (ok %v, error %v)", piece, got, ok, err)
 		}
 	}
 	for _, other := range [][]byte{nil, whole[2:2], []byte("3"), bytes.Clone(whole)} {
 		if r, ok := sliceRef(ref, whole, other); ok {
-			t.Errorf("%q is at %v", other, r)
+			t.Errorf("sliceRef(%q) = %v, want false for a non-subslice", other, r)
 		}
 	}
 }
@@ -240,16 +240,16 @@ func TestForms(t *testing.T) {
 	r := makeRef(7, 8, 9, 10)
 	held := m.reference(r)
 	if got, ok := m.parse(held); !ok || got != r {
-		t.Errorf("%v, %v", got, ok)
+		t.Errorf("parse = %v, %v, want the original reference", got, ok)
 	}
 	for _, other := range [][]byte{nil, held[1:], append(held, 0), tag{}.reference(r)} {
 		if _, ok := m.parse(other); ok {
-			t.Errorf("%x is a reference", other)
+			t.Errorf("parse accepted %x as a reference", other)
 		}
 	}
 }
 
-// Whoever may have read before a moment has ended when the epoch is two later.
+// All reads in progress at some moment have ended two epochs later.
 func TestPins(t *testing.T) {
 	var p Readers
 	var reading sync.WaitGroup
@@ -266,7 +266,7 @@ func TestPins(t *testing.T) {
 				for range 3 {
 					mu.Lock()
 					if gone[seen] {
-						t.Errorf("%d went while it was read", seen)
+						t.Errorf("version %d was removed while it was being read", seen)
 					}
 					mu.Unlock()
 				}
@@ -277,7 +277,7 @@ func TestPins(t *testing.T) {
 	old, since := -1, uint64(0)
 	for n := 0; len(gone) < 100; n++ {
 		mu.Lock()
-		if old < 0 { // nobody who begins from here on sees it
+		if old < 0 { // readers that start from now on do not see it
 			old, current = current, n+1
 			since = p.Epoch()
 		}
@@ -291,7 +291,7 @@ func TestPins(t *testing.T) {
 	reading.Wait()
 }
 
-// Past the page cache and through it values are what they were, wherever they lie in memory.
+// Values read back intact after direct and buffered writes, at any memory alignment.
 func TestValuesOnADisk(t *testing.T) {
 	dir := t.TempDir()
 	f, err := OpenFiles(vfs.Default, dir, 0, 1000)
@@ -317,20 +317,20 @@ func TestValuesOnADisk(t *testing.T) {
 			appended[ref] = values[i]
 		}
 		passed = passed || f.newest.direct != nil
-		if n == 150 && f.newest.direct != nil { // as a full disk would
+		if n == 150 && f.newest.direct != nil { // make direct writes fail, as a full disk would
 			failed = f.newest
 			_ = failed.direct.Close()
 		}
 	}
 	if f.newest.direct != nil || f.newest == failed {
-		t.Error("what failed once is tried again, or its file is written in both ways")
+		t.Error("direct writes or their file are still in use after a failure")
 	}
 	if failed != nil && failed.unsynced != 0 {
-		t.Errorf("%d appends are owed for ever, and their file never goes", failed.unsynced)
+		t.Errorf("the failed file has %d unsynced appends, want 0 so that it can be removed", failed.unsynced)
 	}
 	for ref, want := range appended {
 		if got, err := f.Stored(ref); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("%d bytes of %d, %v", len(got), len(want), err)
+			t.Fatalf("Stored returned %d bytes, want the original %d: %v", len(got), len(want), err)
 		}
 	}
 	if !passed {
@@ -338,8 +338,8 @@ func TestValuesOnADisk(t *testing.T) {
 	}
 }
 
-// A file that nobody needs any more is written again under another number. What it had is
-// nobody's value, also where the power fails before the new one is synced.
+// An obsolete file is reused under a new number. Its old contents are never returned as a value, even if power
+// fails before the new ones are synced.
 func TestFilesAreWrittenAgain(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
@@ -355,7 +355,7 @@ func TestFilesAreWrittenAgain(t *testing.T) {
 	size := f.Size()
 	again := put(t, f, value(9000, 'c'))
 	if got := f.Size(); got >= size {
-		t.Errorf("%d bytes are %d: the spare file was not used", size, got)
+		t.Errorf("Size() went from %d to %d: the spare file was not used", size, got)
 	}
 	hold(&f.newest.syncs)
 	lost, _, err := appendTo(f, value(9000, 'd'))
@@ -365,18 +365,18 @@ func TestFilesAreWrittenAgain(t *testing.T) {
 	for seed := range uint64(20) {
 		after := open(t, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(seed, 0))}))
 		if got, err := after.Read(again[0]); err != nil || !bytes.Equal(got, value(9000, 'c')) {
-			t.Fatalf("what was synced: %d bytes, %v", len(got), err)
+			t.Fatalf("Read of a synced value returned %d bytes, %v, want it intact", len(got), err)
 		}
 		if _, err := after.Read(old[0]); !errors.Is(err, ErrDamaged) {
-			t.Fatalf("what was removed: %v", err)
+			t.Fatalf("Read of a removed value = %v, want ErrDamaged", err)
 		}
 		if got, err := after.Read(lost[0]); !errors.Is(err, ErrDamaged) && !bytes.Equal(got, value(9000, 'd')) {
-			t.Fatalf("what was not synced: %d bytes, %v", len(got), err)
+			t.Fatalf("Read of an unsynced value returned %d bytes, %v, want it intact or ErrDamaged", len(got), err)
 		}
 	}
 }
 
-// No more files are kept than become free at once.
+// At most maxSpares obsolete files are kept.
 func TestFewFilesAreSpare(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
@@ -389,11 +389,11 @@ func TestFewFilesAreSpare(t *testing.T) {
 		}
 	}
 	if names, err := fs.List("bulk"); err != nil || len(names) != maxSpares+1 {
-		t.Errorf("%d files, %v", len(names), err)
+		t.Errorf("the directory has %d files (%v), want maxSpares+1", len(names), err)
 	}
 }
 
-// A long queue has more files than a process may have open.
+// Only a few files stay open, since a long queue has more than the process has descriptors.
 func TestFewFilesStayOpen(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	f.maxOpen = 4
@@ -412,7 +412,7 @@ func TestFewFilesStayOpen(t *testing.T) {
 		return n
 	}
 	if n := count(); n > f.maxOpen+1 {
-		t.Errorf("%d are open after appends", n)
+		t.Errorf("%d files are open after appends, want at most 5", n)
 	}
 	owed, synced, err := appendTo(f, value(minFileSize, 'z'))
 	if err != nil {
@@ -424,20 +424,20 @@ func TestFewFilesStayOpen(t *testing.T) {
 		reading.Go(func() {
 			for i, r := range refs {
 				if got, err := f.Stored(r); err != nil || !bytes.Equal(got, value(minFileSize, byte('a'+i))) {
-					t.Errorf("value %d: %d bytes, %v", i, len(got), err)
+					t.Errorf("value %d: Stored returned %d bytes, %v, want the original value", i, len(got), err)
 				}
 			}
 		})
 	}
 	reading.Wait()
-	if n := count(); n > f.maxOpen+1+4 { // readers have theirs
-		t.Errorf("%d are open after reading", n)
+	if n := count(); n > f.maxOpen+1+4 { // plus one per reader
+		t.Errorf("%d files are open after reading, want at most 9", n)
 	}
 	if err := synced(); err != nil {
-		t.Errorf("a file is closed before it is synced: %v", err)
+		t.Errorf("the sync of a pending append failed: %v", err)
 	}
 	if whole, err := f.Whole(owed[0]); !whole || err != nil {
-		t.Errorf("whole %v, %v", whole, err)
+		t.Errorf("Whole of the pending append = %v, %v, want true, nil", whole, err)
 	}
 }
 

@@ -69,6 +69,7 @@ func Restoring(b *pebble.Batch, shard uint16, begins bool) error {
 	return errors.Join(b.Set(key, nil, nil), b.DeleteRange(from, to, nil))
 }
 
+// encode returns the head in its on-disk format.
 func (h Head) encode() []byte {
 	b := make([]byte, 0, headFixed+len(h.Cluster))
 	b = append(b, headVersion)
@@ -79,6 +80,7 @@ func (h Head) encode() []byte {
 	return append(b, h.Cluster...)
 }
 
+// decodeHead is the inverse of Head.encode.
 func decodeHead(b []byte) (Head, error) {
 	switch {
 	case len(b) > 0 && b[0] != headVersion:

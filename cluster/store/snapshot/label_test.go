@@ -29,7 +29,7 @@ func FuzzDecode(f *testing.F) {
 		summed := binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 		for _, b := range [][]byte{b, summed} {
 			if l, err := decode(b); (l == nil) != (err != nil) {
-				t.Fatalf("%v, %v", l, err)
+				t.Fatalf("decode = %v, %v, want either a label or an error", l, err)
 			}
 		}
 	})

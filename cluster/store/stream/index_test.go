@@ -7,26 +7,25 @@ import (
 	"testing"
 )
 
-// TestPairsAreFoundInAFile: an index has the pairs that the whole stream has, whatever frame they
-// are in.
+// An index finds the pairs of a stream in whichever frame they are.
 func TestPairsAreFoundInAFile(t *testing.T) {
 	for _, values := range [][]int{nil, {0}, {frameFull, frameFull, 1}, make([]int, 40_000), {1, frameFull, 9, 9}} {
 		b := encoded(t, Header{Cluster: "c1", Shard: 7}, values...)
 		x, err := NewIndex(bytes.NewReader(b), int64(len(b)))
 		if err != nil || x.Shard != 7 {
-			t.Fatalf("%+v, %v", x, err)
+			t.Fatalf("NewIndex = %+v, %v, want an index of shard 7", x, err)
 		}
 		for i, want := range values {
 			if i > 3 && i%977 != 0 {
 				continue
 			}
 			if v, ok := x.Get(fmt.Appendf(nil, "%08d", i)); !ok || len(v) != want {
-				t.Fatalf("pair %d of %d: %d bytes, %v", i, len(values), len(v), ok)
+				t.Fatalf("Get of pair %d of %d returned %d bytes, %v, want its value", i, len(values), len(v), ok)
 			}
 		}
 		for _, missing := range []string{"", "0", "000000001", "z"} {
 			if v, ok := x.Get([]byte(missing)); ok {
-				t.Errorf("%q is there: %q", missing, v)
+				t.Errorf("Get(%q) = %q, want no value", missing, v)
 			}
 		}
 		n := 0
@@ -40,13 +39,12 @@ func TestPairsAreFoundInAFile(t *testing.T) {
 	}
 }
 
-// TestAnIndexSeesWhatIsCutShort: where a stream is cut it has no index, and what is damaged in a
-// frame is no answer.
+// NewIndex rejects a truncated stream, and Get panics on a damaged frame.
 func TestAnIndexSeesWhatIsCutShort(t *testing.T) {
 	good := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
 	for i := range good {
 		if _, err := NewIndex(bytes.NewReader(good[:i]), int64(i)); !errors.Is(err, ErrBad) {
-			t.Errorf("cut at %d: %v", i, err)
+			t.Errorf("NewIndex of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
 	bad := bytes.Clone(good)
@@ -57,9 +55,9 @@ func TestAnIndexSeesWhatIsCutShort(t *testing.T) {
 	}
 	defer func() {
 		if err, ok := recover().(error); !ok || !errors.Is(err, ErrBad) {
-			t.Errorf("got %v", err)
+			t.Errorf("Get panicked with %v, want ErrBad", err)
 		}
 	}()
 	x.Get([]byte("00000001"))
-	t.Error("a damaged frame is an answer")
+	t.Error("Get returned data from a damaged frame")
 }

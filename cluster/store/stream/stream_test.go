@@ -22,7 +22,7 @@ func encoded(t testing.TB, h Header, values ...int) []byte {
 	}
 	n, err := w.Close()
 	if err != nil || n != int64(b.Len()) || n != size.Total() {
-		t.Fatalf("%d bytes, told %d and %d: %v", b.Len(), n, size.Total(), err)
+		t.Fatalf("wrote %d bytes, but Close returned %d and Sizer %d (%v)", b.Len(), n, size.Total(), err)
 	}
 	return b.Bytes()
 }
@@ -44,26 +44,26 @@ func TestStreamIsReadAsWritten(t *testing.T) {
 			return nil
 		})
 		if err != nil || !cmp.Equal(values, got) {
-			t.Errorf("%d pairs of %d: %v", len(got), len(values), err)
+			t.Errorf("Body returned %d pairs (want %d), wrong lengths or an error: %v", len(got), len(values), err)
 		}
 	}
 }
 
-// Every byte of a stream counts.
+// Any changed byte or changed length is detected.
 func TestEveryByteIsChecked(t *testing.T) {
 	good := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
 	for i := range good {
 		b := bytes.Clone(good)
 		b[i] ^= 0x10
 		if err := verify(b); !errors.Is(err, ErrBad) {
-			t.Errorf("byte %d changed: %v", i, err)
+			t.Errorf("verify with byte %d changed = %v, want ErrBad", i, err)
 		}
 		if err := verify(good[:i]); !errors.Is(err, ErrBad) {
-			t.Errorf("cut at %d: %v", i, err)
+			t.Errorf("verify of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
 	if err := verify(append(bytes.Clone(good), 0)); !errors.Is(err, ErrBad) {
-		t.Errorf("longer: %v", err)
+		t.Errorf("verify with an extra byte = %v, want ErrBad", err)
 	}
 	if err := verify(good); err != nil {
 		t.Error(err)
@@ -82,17 +82,17 @@ func TestKeysMustAscend(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := verify(b.Bytes()); !errors.Is(err, ErrBad) {
-		t.Errorf("got %v", err)
+		t.Errorf("verify with a repeated key = %v, want ErrBad", err)
 	}
 }
 
 func TestWriterRefusesWhatNoReaderTakes(t *testing.T) {
 	w := NewWriter(&bytes.Buffer{}, Header{})
 	if err := w.Pair([]byte("k"), make([]byte, frameMax)); err == nil {
-		t.Error("a huge pair was written")
+		t.Error("Pair accepted an oversized value")
 	}
 	if _, err := w.Close(); err == nil {
-		t.Error("the error was forgotten")
+		t.Error("Close succeeded after a failed Pair")
 	}
 }
 
@@ -113,7 +113,7 @@ func FuzzReader(f *testing.F) {
 		if err := verify(b); err != nil && !errors.Is(err, ErrBad) {
 			t.Fatal(err)
 		}
-		// The pairs of a frame whose checksum happens to agree.
+		// Also parse b as a frame whose checksum happens to match.
 		r := NewReader(nil)
 		if err := r.parseFrame(b, func(_, _ []byte) error { return nil }); err != nil && !errors.Is(err, ErrBad) {
 			t.Fatal(err)

@@ -20,12 +20,12 @@ func TestRate(t *testing.T) {
 			}
 		}
 		if d := time.Since(start); d < 9900*time.Millisecond || d > 10*time.Second || b.Len() != 10<<20 {
-			t.Errorf("%d bytes took %v", b.Len(), d)
+			t.Errorf("%d bytes took %v, want 10 MiB in about 10 s", b.Len(), d)
 		}
-		time.Sleep(time.Hour) // saves nothing up
+		time.Sleep(time.Hour) // idle time earns no credit
 		start = time.Now()
 		if _, err := w.Write(make([]byte, 3<<20)); err != nil || time.Since(start) < 2900*time.Millisecond {
-			t.Errorf("after a rest: %v, %v", time.Since(start), err)
+			t.Errorf("3 MiB after an idle hour took %v (%v), want about 3 s", time.Since(start), err)
 		}
 	})
 }
@@ -33,7 +33,7 @@ func TestRate(t *testing.T) {
 func TestNoRate(t *testing.T) {
 	var b bytes.Buffer
 	if n, err := NewWriter(t.Context(), &b, 0).Write(make([]byte, 1<<20)); n != 1<<20 || err != nil || b.Len() != n {
-		t.Errorf("%d bytes: %v", n, err)
+		t.Errorf("Write = %d, %v, want 1 MiB, nil", n, err)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestContextEndsIt(t *testing.T) {
 		defer cancel()
 		n, err := NewWriter(ctx, &bytes.Buffer{}, 1<<20).Write(make([]byte, 100<<20))
 		if !errors.Is(err, context.DeadlineExceeded) || n > 2<<20 {
-			t.Errorf("%d bytes: %v", n, err)
+			t.Errorf("Write = %d, %v, want at most 2 MiB and DeadlineExceeded", n, err)
 		}
 	})
 }

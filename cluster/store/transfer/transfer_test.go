@@ -40,7 +40,7 @@ func shut(t testing.TB, s *store.Store) {
 	}
 }
 
-// state is a state of values of the sizes.
+// state commits values of the given sizes and returns the state.
 func state(t testing.TB, s *store.Store, applied uint64, sizes ...int) *store.State {
 	t.Helper()
 	st, err := s.State(1, "c1")
@@ -60,7 +60,7 @@ func state(t testing.TB, s *store.Store, applied uint64, sizes ...int) *store.St
 	return st
 }
 
-// sizes make a stream of several chunks, with values above and below a frame.
+// sizes returns value sizes, above and below the frame size, that fill several chunks.
 func sizes() []int {
 	rng := rand.New(rand.NewPCG(7, 7))
 	n := []int{0, 1, 300 << 10, 2 << 20}
@@ -98,12 +98,12 @@ func TestChunksAreTheStream(t *testing.T) {
 		st := state(t, s, uint64(i+1), shape...)
 		want := stream(t, st)
 		m := pin(t, p, st, 1)
-		state(t, s, uint64(i+1), make([]int, 500)...) // what comes later does not matter
+		state(t, s, uint64(i+1), make([]int, 500)...) // later commits must not affect the pinned view
 		var got bytes.Buffer
 		for _, at := range rand.Perm(len(m.Chunks)) {
 			b, err := p.Chunk(1, m.ID, at)
 			if err != nil || int64(len(b)) != m.Chunks[at].Size {
-				t.Fatalf("chunk %d of %d: %d bytes, %v", at, len(m.Chunks), len(b), err)
+				t.Fatalf("chunk %d of %d: Chunk returned %d bytes, %v, want the manifest's size", at, len(m.Chunks), len(b), err)
 			}
 		}
 		for at := range m.Chunks {
@@ -117,14 +117,14 @@ func TestChunksAreTheStream(t *testing.T) {
 			t.Errorf("shape %d: %d bytes in %d chunks, want %d", i, got.Len(), len(m.Chunks), len(want))
 		}
 		if i == 5 && len(m.Chunks) < 5 {
-			t.Errorf("%d chunks test little", len(m.Chunks))
+			t.Errorf("the largest shape has only %d chunks, want at least 5", len(m.Chunks))
 		}
 		if _, err := p.Chunk(1, m.ID, len(m.Chunks)); !errors.Is(err, transfer.ErrBad) {
-			t.Errorf("beyond the last: %v", err)
+			t.Errorf("Chunk beyond the last = %v, want ErrBad", err)
 		}
 		p.Close()
 		if _, err := p.Chunk(1, m.ID, 0); !errors.Is(err, transfer.ErrReleased) {
-			t.Errorf("after Close: %v", err)
+			t.Errorf("Chunk after Close = %v, want ErrReleased", err)
 		}
 		u := st.Update()
 		u.DeleteRange(nil, nil)
@@ -144,24 +144,24 @@ func TestManifestIsReadAsWritten(t *testing.T) {
 	}
 	got, err := transfer.Decode(b)
 	if d := cmp.Diff(m, got); err != nil || d != "" {
-		t.Error(err, d)
+		t.Errorf("Decode error = %v, diff (-want +got):\n%s", err, d)
 	}
 	if !transfer.IsManifest(b) || transfer.IsManifest(stream(t, state(t, s, 9))) {
-		t.Error("a manifest is not told from a stream")
+		t.Error("IsManifest does not distinguish a manifest from a stream")
 	}
 	for i := range b {
 		bad := bytes.Clone(b)
 		bad[i] ^= 0x40
 		if _, err := transfer.Decode(bad); !errors.Is(err, transfer.ErrBad) {
-			t.Errorf("byte %d changed: %v", i, err)
+			t.Errorf("Decode with byte %d changed = %v, want ErrBad", i, err)
 		}
 		if _, err := transfer.Decode(b[:i]); !errors.Is(err, transfer.ErrBad) {
-			t.Errorf("cut at %d: %v", i, err)
+			t.Errorf("Decode of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
 }
 
-// One view serves all that its label suffices for, and whoever begins again.
+// One pinned view serves all requests for an index that it has applied.
 func TestPinsAreShared(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -176,27 +176,27 @@ func TestPinsAreShared(t *testing.T) {
 	group.Wait()
 	for _, id := range ids {
 		if id != ids[0] {
-			t.Error("a view was pinned twice")
+			t.Error("concurrent calls to Pin returned different views")
 		}
 	}
 	state(t, s, 6, 1)
 	if m := pin(t, p, st, 4); m.ID != ids[0] {
-		t.Error("an older label wants no newer view")
+		t.Error("Pin for an older index replaced the view")
 	}
 	m := pin(t, p, st, 6)
 	if m.ID == ids[0] || m.Header.Applied != 6 {
-		t.Error("a view behind the label was given")
+		t.Error("Pin returned a view that has not applied the requested index")
 	}
 	if _, err := p.Chunk(1, ids[0], 0); !errors.Is(err, transfer.ErrReleased) {
-		t.Errorf("the old view: %v", err)
+		t.Errorf("Chunk of the replaced view = %v, want ErrReleased", err)
 	}
 	p.Release(1, ids[0])
 	if _, err := p.Chunk(1, m.ID, 0); err != nil {
-		t.Errorf("another's release: %v", err)
+		t.Errorf("Chunk after releasing another ID = %v, want nil", err)
 	}
 	p.Release(1, m.ID)
 	if _, err := p.Chunk(1, m.ID, 0); !errors.Is(err, transfer.ErrReleased) {
-		t.Errorf("released: %v", err)
+		t.Errorf("Chunk after Release = %v, want ErrReleased", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestPinsAreReleasedByTime(t *testing.T) {
 		}
 		time.Sleep(transfer.Idle + time.Second)
 		if _, err := p.Chunk(1, m.ID, 0); !errors.Is(err, transfer.ErrReleased) {
-			t.Errorf("idle: %v", err)
+			t.Errorf("Chunk after Idle = %v, want ErrReleased", err)
 		}
 		m = pin(t, p, st, 5)
 		end := time.Now().Add(transfer.Life + time.Second)
@@ -226,7 +226,7 @@ func TestPinsAreReleasedByTime(t *testing.T) {
 			_, err = p.Chunk(1, m.ID, 0)
 		}
 		if !errors.Is(err, transfer.ErrReleased) {
-			t.Errorf("at the end of its life: %v", err)
+			t.Errorf("Chunk after Life = %v, want ErrReleased", err)
 		}
 	})
 }
@@ -240,19 +240,19 @@ func TestPinMayBeGivenUp(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.Pin(ctx, 1, 5, 1000, func() transfer.View { return st.View() }); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("Pin past the deadline = %v, want DeadlineExceeded", err)
 		}
 		go func() {
 			time.Sleep(time.Second)
 			p.Close()
 		}()
 		if _, err := p.Pin(t.Context(), 1, 5, 1<<20, func() transfer.View { return st.View() }); !errors.Is(err, transfer.ErrReleased) {
-			t.Errorf("closed while it was measured: %v", err)
+			t.Errorf("Pin interrupted by Close = %v, want ErrReleased", err)
 		}
 	})
 }
 
-// fetch brings over what is missing, up to most chunks, through power losses.
+// fetch downloads up to most missing chunks, and finishes the download if it is complete.
 func fetch(p *transfer.Pins, d *transfer.Download, m *transfer.Manifest, most int) error {
 	for range most {
 		i, ok := d.Next()
@@ -270,8 +270,8 @@ func fetch(p *transfer.Pins, d *transfer.Download, m *transfer.Manifest, most in
 	return nil
 }
 
-// A state goes to another member in pieces, with losses of power, flipped bytes
-// and the rest of an older transfer in the way; then it is installed.
+// A snapshot is downloaded in chunks despite power failures, a wrong chunk and the remains of an older
+// transfer, and is then installed.
 func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 	from := open(t, vfs.NewMem())
 	defer shut(t, from)
@@ -292,7 +292,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 			t.Fatal(err)
 		}
 		fs, path := n.Incoming()
-		if round == 0 { // an older, longer one
+		if round == 0 { // leave an older, longer download
 			f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 			if err != nil {
 				t.Fatal(err)
@@ -307,10 +307,10 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := d.Add([]byte("something else")); !errors.Is(err, transfer.ErrBad) {
-			t.Fatalf("a wrong chunk: %v", err)
+			t.Fatalf("Add of a wrong chunk = %v, want ErrBad", err)
 		}
 		if err := d.Finish(); round < 3 && !errors.Is(err, transfer.ErrBad) {
-			t.Fatalf("not whole: %v", err)
+			t.Fatalf("Finish of an incomplete download = %v, want ErrBad", err)
 		}
 		if err := fetch(p, d, m, 2); err != nil {
 			t.Fatal(err)
@@ -326,7 +326,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 				to = open(t, mem)
 			}
 			if round > 200 {
-				t.Fatal("it never ends")
+				t.Fatal("the download did not finish in 200 rounds")
 			}
 			continue
 		}
@@ -334,14 +334,14 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(stream(t, sender), stream(t, st)) {
-			t.Error("the states differ")
+			t.Error("the restored state differs from the sender's")
 		}
 		break
 	}
 	shut(t, to)
 }
 
-// install is what the group does when the manifest comes through Raft.
+// install does what the group does when it receives the manifest through Raft.
 func install(n *store.Snapshots, m *transfer.Manifest) error {
 	k, err := n.Create(1, 50, 3, raft.Configuration{}, 1, nil)
 	if err != nil {
@@ -389,7 +389,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := transfer.Decode(b)
 		if (m == nil) != (err != nil) {
-			t.Fatal(m, err)
+			t.Fatalf("Decode = %v, %v, want either a manifest or an error", m, err)
 		}
 	})
 }
