@@ -8,7 +8,7 @@ import (
 )
 
 // The published run has every cell, and checkAllMeasured names a cell that lacks a round.
-func TestTheKeptRunHasEveryCell(t *testing.T) {
+func TestPublishedRunHasEveryCell(t *testing.T) {
 	kept, err := readEarlierResults("../docs/internals/performance/all.json")
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ func TestFloorCommand(t *testing.T) {
 }
 
 // With Plan.Then, a cell is repeated at a fraction of the relay rate and reported separately.
-func TestACellIsDoneAgainAtAShare(t *testing.T) {
+func TestCellIsRepeatedAtReducedRate(t *testing.T) {
 	p := smallest("").plan()
 	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []subject.Kind{floor.Kind(false)}, 0.1, "floor"
 	all, err := work.Compare(t.Context(), p)

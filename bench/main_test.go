@@ -10,7 +10,7 @@ import (
 )
 
 // With the load sent directly to the sink, the verdict fails only if the sink drops mail.
-func TestRunPassesVerdict(t *testing.T) {
+func TestRunFailsOnlyWhenMailIsLost(t *testing.T) {
 	for drop, want := range map[int64]error{0: nil, 60: errVerdict} {
 		address := testenv.Address(t).String()
 		c := runCmd{

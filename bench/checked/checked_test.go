@@ -9,7 +9,7 @@ import (
 )
 
 // The clients' DKIM signature verifies against the site's DNS.
-func TestSigned(t *testing.T) {
+func TestSignatureVerifiesAgainstSiteDNS(t *testing.T) {
 	s, err := New(t.TempDir(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +33,7 @@ func TestSigned(t *testing.T) {
 }
 
 // A message without a required authentication result fails the verdict.
-func TestVerdict(t *testing.T) {
+func TestVerdictDetectsUncheckedMessage(t *testing.T) {
 	s := &Site{Domain: "relay.bench.example"}
 	whole := "DKIM-Signature: d=relay.bench.example\r\nAuthentication-Results: x; spf=pass; dkim=pass; dmarc=pass\r\nX-Bench-Milter: 1\r\n"
 	s.Look([]byte(whole))

@@ -8,7 +8,7 @@ import (
 )
 
 // Each new term counts once, and is explained only by a fault or a leadership transfer.
-func TestElectionsHaveACause(t *testing.T) {
+func TestElectionsAreAttributedToCauses(t *testing.T) {
 	struck := time.Now()
 	healed := struck.Add(time.Minute)
 	w := &watcher{last: map[int]proc.Shard{}}

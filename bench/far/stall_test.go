@@ -6,7 +6,7 @@ import (
 )
 
 // A leader's stall explains only the election that directly follows it.
-func TestAStallExplainsAnElection(t *testing.T) {
+func TestStallExplainsElection(t *testing.T) {
 	now := time.Now()
 	all := []Election{
 		{From: "n1", at: now.Add(2 * time.Second)},

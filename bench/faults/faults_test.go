@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/test/testenv"
 )
 
-func TestALeaderIsKilled(t *testing.T) {
+func TestKillLeaderRoundPasses(t *testing.T) {
 	report, err := Run(t.Context(), Options{
 		Binary: testenv.Binary(t), Dir: t.TempDir(), Faults: []string{"kill-leader"}, Seed: 1, For: 5 * time.Second, Rate: 20, Plain: true,
 	}, func(line string) { t.Log(line) })
@@ -58,14 +58,14 @@ func TestSeedRepeatsTheSequence(t *testing.T) {
 	}
 }
 
-func TestAnUnknownFaultIsRefused(t *testing.T) {
+func TestUnknownFaultIsRejected(t *testing.T) {
 	_, err := Run(t.Context(), Options{Faults: []string{"earthquake"}}, func(string) {})
 	if err == nil || !strings.Contains(err.Error(), "kill-leader") {
 		t.Errorf("Run with an unknown fault = %v, want an error that lists the faults", err)
 	}
 }
 
-func TestAPlainBedLeavesOutWhatItLacks(t *testing.T) {
+func TestPlainTestbedSkipsUnsupportedFaults(t *testing.T) {
 	report, err := Run(t.Context(), Options{Faults: []string{"cut-off", "disk-full"}, Plain: true}, func(string) {})
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestAPlainBedLeavesOutWhatItLacks(t *testing.T) {
 	}
 }
 
-func TestNothingRunsAfterTheContext(t *testing.T) {
+func TestRunStopsWhenCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Run(ctx, Options{Plain: true}, func(string) {}); !errors.Is(err, context.Canceled) {
@@ -88,7 +88,7 @@ func TestNothingRunsAfterTheContext(t *testing.T) {
 	}
 }
 
-func TestAResultIsOKOnlyIfThePromiseWasKept(t *testing.T) {
+func TestResultIsOKOnlyIfGuaranteesHeld(t *testing.T) {
 	bad := map[string]Result{
 		"lost":        {Outcome: Outcome{Lost: 1}},
 		"5xx":         {Outcome: Outcome{Permanent: 1}},

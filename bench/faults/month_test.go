@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestAMonthBeginsWithTheUpgrade(t *testing.T) {
+func TestMonthBeginsWithUpgrade(t *testing.T) {
 	order := func(seed uint64) (names []string) {
 		for _, f := range (Options{Month: true, Seed: seed}).monthSequence() {
 			names = append(names, f.name)
@@ -28,7 +28,7 @@ func TestAMonthBeginsWithTheUpgrade(t *testing.T) {
 	}
 }
 
-func TestWhatAMonthDemands(t *testing.T) {
+func TestMonthReportsUnmetExpectations(t *testing.T) {
 	const closing, later = "10.0.0.1:25 mail: 421 4.3.2 closing", "10.0.0.1:25 dot: 451 4.3.0 try later"
 	for _, c := range []struct {
 		fault  string

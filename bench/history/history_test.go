@@ -16,7 +16,7 @@ import (
 )
 
 // Write produces a valid backup in which each message is completed on the right day.
-func TestWrite(t *testing.T) {
+func TestWriteProducesValidHistory(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backup")
 	until := time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
 	o := Options{Messages: 1000, Shards: 3, From: until.Add(-72 * time.Hour), Until: until}
@@ -44,7 +44,7 @@ func TestWrite(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ended += read(t, shard)
+		ended += countCompleted(t, shard)
 	}
 	if ended != o.Messages {
 		t.Errorf("the backup has %d completed messages, want 1000", ended)
@@ -52,7 +52,7 @@ func TestWrite(t *testing.T) {
 }
 
 // countCompleted checks a shard's history and returns its number of messages.
-func read(t *testing.T, shard io.Reader) (ended int) {
+func countCompleted(t *testing.T, shard io.Reader) (ended int) {
 	rows := &memory.Rows{}
 	pairs := stream.NewReader(shard)
 	if _, err := pairs.Header(); err != nil {

@@ -58,7 +58,7 @@ func write(d *Disk, name string, sync bool) error {
 	return errors.Join(err, f.Close())
 }
 
-func TestWhatWasSyncedSurvivesAFailedDisk(t *testing.T) {
+func TestSyncedDataSurvivesDiskFailure(t *testing.T) {
 	d := newDisk(t)
 	if err := errors.Join(write(d, "synced", true), write(d, "not", false), d.Fail()); err != nil {
 		t.Fatal(err)
@@ -78,7 +78,7 @@ func TestWhatWasSyncedSurvivesAFailedDisk(t *testing.T) {
 	}
 }
 
-func TestADiskComesBackThoughANamespaceKeepsIt(t *testing.T) {
+func TestRemountWhileAnotherNamespaceHoldsDisk(t *testing.T) {
 	d := newDisk(t)
 	keeper := exec.Command("unshare", "--mount", "cat")
 	in, err := keeper.StdinPipe()
@@ -108,7 +108,7 @@ func TestADiskComesBackThoughANamespaceKeepsIt(t *testing.T) {
 	}
 }
 
-func TestAFullDiskHasNoRoom(t *testing.T) {
+func TestFillCausesENOSPC(t *testing.T) {
 	d := newDisk(t)
 	if err := d.Fill(0); err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func TestAFullDiskHasNoRoom(t *testing.T) {
 	}
 }
 
-func TestAFrozenDiskHangs(t *testing.T) {
+func TestFreezeBlocksWrites(t *testing.T) {
 	d := newDisk(t)
 	if err := d.Freeze(); err != nil {
 		t.Fatal(err)
@@ -144,7 +144,7 @@ func TestAFrozenDiskHangs(t *testing.T) {
 	}
 }
 
-func TestASlowDiskIsSlow(t *testing.T) {
+func TestSlowThrottlesWrites(t *testing.T) {
 	d := newDisk(t)
 	need(t, ThrottleAvailable())
 	took := func() time.Duration {
@@ -180,7 +180,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func TestSetClockMovesTheWallClockAlone(t *testing.T) {
+func TestSetClockShiftsOnlyWallClock(t *testing.T) {
 	need(t, ClocksAvailable())
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), "TELL_TIME=1")
@@ -225,7 +225,7 @@ func TestSetClockMovesTheWallClockAlone(t *testing.T) {
 	}
 }
 
-func TestNamesLeadToTheHostUntilTheyAreLost(t *testing.T) {
+func TestNamesResolveExceptDuringOutage(t *testing.T) {
 	host := netip.MustParseAddr("10.1.2.3")
 	n, err := ServeNames("127.0.0.1:0", host)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // A small version of each scenario completes, and the background mail arrives.
-func TestSmallCases(t *testing.T) {
+func TestSmallScenariosComplete(t *testing.T) {
 	binary := testenv.Binary(t)
 	c := Command{Binary: binary, Lists: []int{300}, Messages: 2, Size: 1_000_000, Domains: 60, Aliases: 1000, Reloads: 2, Wait: time.Minute}
 	r, err := c.measure(t.Context())
@@ -34,7 +34,7 @@ func TestSmallCases(t *testing.T) {
 }
 
 // A row fails if it exceeds a time or memory limit or delays background mail.
-func TestGood(t *testing.T) {
+func TestRowIsOKOnlyWithinLimits(t *testing.T) {
 	good := Row{Took: time.Second, May: time.Minute, Memory: 100 * megabyte, Beside: Beside{Sent: 4, Slowest: time.Second / 10}}
 	if !good.OK() || !(Report{good}).OK() {
 		t.Error("OK() = false for a row within all limits")

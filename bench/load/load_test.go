@@ -46,7 +46,7 @@ func runLoad(t *testing.T, o Options) (Report, []Record) {
 }
 
 // Dead and deferring nodes cause retries but lose no messages.
-func TestNextTarget(t *testing.T) {
+func TestLoadFailsOverToNextTarget(t *testing.T) {
 	alive := startSink(t, sink.Mode{})
 	refusing := startSink(t, sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
 	dead := startSink(t, sink.Mode{Action: sink.Refuse})
@@ -68,7 +68,7 @@ func TestNextTarget(t *testing.T) {
 	}
 }
 
-func TestClasses(t *testing.T) {
+func TestOutcomesAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		mode  sink.Mode
 		class Class
@@ -96,7 +96,7 @@ func TestClasses(t *testing.T) {
 
 // A node that accepts connections but never responds is abandoned after ConnectTimeout, and the run still
 // ends.
-func TestSilentTarget(t *testing.T) {
+func TestSilentTargetTimesOut(t *testing.T) {
 	s := startSink(t, sink.Mode{Action: sink.Silent})
 	report, records := runLoad(t, Options{Targets: []string{s.Address()}, Sessions: 2, Count: 2,
 		ConnectTimeout: 20 * time.Millisecond, Duration: 200 * time.Millisecond})
@@ -105,7 +105,7 @@ func TestSilentTarget(t *testing.T) {
 	}
 }
 
-func TestRateIsKept(t *testing.T) {
+func TestRateIsLimited(t *testing.T) {
 	s := startSink(t, sink.Mode{})
 	began := time.Now()
 	report, _ := runLoad(t, Options{Targets: []string{s.Address()}, Sessions: 5, Count: 101, Rate: 400})
@@ -154,7 +154,7 @@ func TestWithoutPipelining(t *testing.T) {
 	}
 }
 
-func TestContentIsMail(t *testing.T) {
+func TestContentIsValidMail(t *testing.T) {
 	for size := 400; size < 400+lineLength; size++ { // cut the last line at every position
 		o, err := Options{Targets: []string{"x"}, Size: size, Recipients: 3}.withDefaults()
 		if err != nil {

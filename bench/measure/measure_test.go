@@ -54,7 +54,7 @@ func TestGroupWithoutControlGroup(t *testing.T) {
 	}
 }
 
-func TestSelf(t *testing.T) {
+func TestReadStatOfOwnProcess(t *testing.T) {
 	if _, err := readStat(os.Getpid()); err != nil {
 		t.Fatal(err)
 	}

@@ -123,7 +123,7 @@ func (l lab) dial(t *testing.T, within time.Duration) (net.Conn, error) {
 	return c, err
 }
 
-func TestAWayIsCutInOneDirection(t *testing.T) {
+func TestCutIsOneWay(t *testing.T) {
 	l := newLab(t)
 	if _, err := l.dial(t, 10*time.Second); err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestShapeDelaysUntilItIsStopped(t *testing.T) {
 	}
 }
 
-func TestShapeLoses(t *testing.T) {
+func TestShapeDropsPackets(t *testing.T) {
 	l := newLab(t)
 	stop, err := l.Shape(t.Context(), Shape{Loss: 1})
 	if err != nil {
@@ -202,7 +202,7 @@ func TestShapeLoses(t *testing.T) {
 	}
 }
 
-func TestSweepLeavesTheLiving(t *testing.T) {
+func TestSweepKeepsLiveLabs(t *testing.T) {
 	l := newLab(t)
 	if err := Sweep(); err != nil {
 		t.Fatal(err)

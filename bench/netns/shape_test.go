@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestALineKeepsTheOrder(t *testing.T) {
+func TestOrderedLinkKeepsPacketOrder(t *testing.T) {
 	now := time.Now()
 	l := line{Shape: Shape{Delay: 10 * time.Millisecond, Jitter: 50 * time.Millisecond, Ordered: true}}
 	last := now
@@ -19,7 +19,7 @@ func TestALineKeepsTheOrder(t *testing.T) {
 	}
 }
 
-func TestAThinLineDropsWhatItCannotHold(t *testing.T) {
+func TestRateLimitedLinkDropsOverflow(t *testing.T) {
 	now := time.Now()
 	l := line{Shape: Shape{Rate: 150_000}} // 100 packets a second
 	taken := 0

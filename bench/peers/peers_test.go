@@ -13,7 +13,7 @@ import (
 )
 
 // Every configuration template renders completely.
-func TestConfigurationsAreWhole(t *testing.T) {
+func TestTemplatesRenderCompletely(t *testing.T) {
 	s, address, err := newSettings(subject.Place{Dir: t.TempDir(), Hop: "127.0.0.77:2626"})
 	if err != nil || s.HopHost != "127.0.0.77" || s.HopPort != "2626" || s.Host+":"+s.Port != address {
 		t.Fatalf("newSettings = %+v, %s, %v, want the hop and listen addresses split into host and port", s, address, err)
@@ -39,7 +39,7 @@ func TestConfigurationsAreWhole(t *testing.T) {
 }
 
 // Postfix is configured to use its helpers, and they use the site's DNS server.
-func TestPostfixChecks(t *testing.T) {
+func TestPostfixUsesSiteHelpers(t *testing.T) {
 	site, err := checked.New(t.TempDir(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func TestPostfixChecks(t *testing.T) {
 }
 
 // Postfix and the cluster get the same number of rules and the same tables.
-func TestBothHaveTheRules(t *testing.T) {
+func TestPostfixAndClusterHaveSameRules(t *testing.T) {
 	site, err := submission.New(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -93,14 +93,14 @@ func TestBothHaveTheRules(t *testing.T) {
 	}
 }
 
-func TestUnknownPeer(t *testing.T) {
+func TestUnknownPeerIsRejected(t *testing.T) {
 	if _, err := Install(t.Context(), t.TempDir(), "sendmail"); err == nil || !strings.Contains(err.Error(), "postfix") {
 		t.Errorf("Install of an unknown MTA = %v, want an error that lists the supported ones", err)
 	}
 }
 
 // A sandbox cannot be inside a directory that it overlays.
-func TestRoomsLieElsewhere(t *testing.T) {
+func TestSandboxUnderOverlayIsRejected(t *testing.T) {
 	if _, err := openSandbox(t.Context(), "/var/tmp/rooms", installScript, "none"); err == nil {
 		t.Error("openSandbox under /var succeeded, want an error")
 	}

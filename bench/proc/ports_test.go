@@ -3,7 +3,7 @@ package proc
 import "testing"
 
 // Reserved port ranges do not overlap, even before any node listens.
-func TestClaimsAreApart(t *testing.T) {
+func TestPortRangesDoNotOverlap(t *testing.T) {
 	taken := map[int]bool{}
 	for range 25 { // enough to make a collision likely, while leaving ranges for other tests
 		c, err := reservePorts(3)
@@ -26,7 +26,7 @@ func TestClaimsAreApart(t *testing.T) {
 	}
 }
 
-func TestClosedClustersLeaveTheirPorts(t *testing.T) {
+func TestCloseReleasesPorts(t *testing.T) {
 	var all []*Cluster
 	for range 200 {
 		c, _, err := plan(Options{Nodes: 1})

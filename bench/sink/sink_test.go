@@ -195,7 +195,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestResultLines(t *testing.T) {
+func TestWriteToEmitsStatsAndDeliveries(t *testing.T) {
 	y := &Sink{tally: newTally(10)}
 	y.tally.count("r-1", "n1", []string{"a@b"}, 5)
 	var b strings.Builder

@@ -10,7 +10,7 @@ import (
 	"quorumta/bench/load"
 )
 
-func TestAMomentsSoak(t *testing.T) {
+func TestShortSoakLosesNoMail(t *testing.T) {
 	binary := testenv.Binary(t)
 	r, err := Run(t.Context(), Options{
 		Binary: binary, Dir: t.TempDir(), Nodes: 3, Rate: 40, Sessions: 2, For: 12 * time.Second, Every: 3 * time.Second,
@@ -51,7 +51,7 @@ func TestRefusalsExplained(t *testing.T) {
 	}
 }
 
-func TestLevel(t *testing.T) {
+func TestLevelDetectsGrowth(t *testing.T) {
 	var level, grows, stays Sizes
 	for i := range 30 {
 		level = append(level, Size{Memory: int64(min(i, 10)) * 100, Goroutines: 50})

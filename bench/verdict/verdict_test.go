@@ -89,14 +89,14 @@ func TestDeferredArrivingIsUnexpected(t *testing.T) {
 	}
 }
 
-func TestUnknownRecovered(t *testing.T) {
+func TestUnknownOutcomeCountsAsRecovered(t *testing.T) {
 	v := run(t, sink.Mode{Action: sink.Close, Count: true, Percent: 50})
 	if !v.OK() || v.Recovered == 0 || v.Recovered != 2*v.Messages[load.Unknown] {
 		t.Fatalf("verdict = %+v, want OK with all recipients of unknown messages recovered", v)
 	}
 }
 
-func TestSecondCopies(t *testing.T) {
+func TestDuplicatesRequireInDoubtEvent(t *testing.T) {
 	events := `{"event":"accepted","id":"q2","header_id":"<x-2@bench.example>"}
 {"event":"in_doubt","id":"q1","recipient":"A@b","node":"n1","term":3}
 {"event":"in_doubt","id":"q2","recipient":"a@b"}
@@ -129,7 +129,7 @@ func TestSecondCopies(t *testing.T) {
 }
 
 // Deferred mail may be delivered if the relay reports it as in doubt.
-func TestRefusedAndInDoubt(t *testing.T) {
+func TestDeferredMailMayArriveIfInDoubt(t *testing.T) {
 	for copies, unexpected := range map[int]int64{1: 0, 2: 1} {
 		d, err := verdict.ReadDoubts(strings.NewReader(`{"event":"accepted","id":"q2","header_id":"<x-2@bench.example>"}
 {"event":"in_doubt","id":"q2","recipient":"a@b"}`))

@@ -42,7 +42,7 @@ func TestMedians(t *testing.T) {
 	}
 }
 
-func TestCellsHaveNames(t *testing.T) {
+func TestCellString(t *testing.T) {
 	for want, c := range map[string]Cell{
 		"10 KB × 50":           {Size: 10_000, Sessions: 50, PerConnection: 100},
 		"1 MB × 1 new":         {Size: 1_000_000, Sessions: 1, PerConnection: 1},

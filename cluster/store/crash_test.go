@@ -43,7 +43,7 @@ func TestCrashLosesNothingSynced(t *testing.T) {
 					break
 				}
 				applied++
-				e := folded(t, l, u, applied)
+				e := useEntry(t, l, u, applied)
 				u.Set(fmt.Appendf(nil, "%08d", applied), e.Data[:min(rng.IntN(20_000), len(e.Data))])
 			}
 			u.Commit(applied, 1, chainOf(applied))
@@ -327,7 +327,7 @@ func TestOpenNamesTheDamagedFile(t *testing.T) {
 }
 
 // The store works in virtual time, and no goroutine outlives Close.
-func TestInBubble(t *testing.T) {
+func TestStoreRunsInVirtualTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewCrashableMem()
 		s := open(t, fs)
@@ -357,7 +357,7 @@ func TestInBubble(t *testing.T) {
 }
 
 // Oldest reports the age of a hung write.
-func TestOldest(t *testing.T) {
+func TestOldestReportsHungWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var hang atomic.Bool
@@ -396,7 +396,7 @@ func TestOldest(t *testing.T) {
 }
 
 // Pebble silently opens a log whose newest WAL is truncated, but the mark reveals the loss.
-func TestMarkTellsALostTail(t *testing.T) {
+func TestMarkDetectsLostTail(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	l, m := logOf(t, s), markOf(t, s)
@@ -453,7 +453,7 @@ func cut(t *testing.T, fs vfs.FS, path string) {
 }
 
 // Exercises the log, mark, state and snapshots on a real file system.
-func TestOnDisk(t *testing.T) {
+func TestStoreOnRealFileSystem(t *testing.T) {
 	b, want := streamOf(t, 105, 1)
 	o := options(t, vfs.Default)
 	o.Dir = t.TempDir()
@@ -488,7 +488,7 @@ func TestOnDisk(t *testing.T) {
 
 // Entries from StoreSoon are readable at once, but are reported as synced only after the sync. Then they
 // survive a crash, with all earlier entries.
-func TestStoreSoon(t *testing.T) {
+func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var hang atomic.Bool
@@ -550,7 +550,7 @@ func lastAfterCrash(t *testing.T, fs *vfs.MemFS, want uint64) {
 }
 
 // A sync that fails after StoreSoon has returned fails the store and its waiters.
-func TestStoreSoonFails(t *testing.T) {
+func TestFailedBackgroundSyncIsFatal(t *testing.T) {
 	var fails atomic.Bool
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if fails.Load() && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) {

@@ -355,7 +355,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 
 // Damage found by a read affects one shard: the next start refuses it, and Drop makes way for a new replica.
 // Other shards and their compactions are unaffected.
-func TestDamagedShardIsRefusedAndMadeAnew(t *testing.T) {
+func TestDamagedShardIsRefusedAndRebuilt(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind string
 		at   func(size int) int
@@ -526,7 +526,7 @@ func blobBehind(t testing.TB, fs vfs.FS, table string) string {
 }
 
 // A vote lost with the end of the WAL is detected even if no entry was lost.
-func TestLostVoteIsMissed(t *testing.T) {
+func TestLostVoteIsDetected(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	l := logOf(t, s)

@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-func TestNotes(t *testing.T) {
+func TestDamageRecordsAreDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	if err := fs.MkdirAll("notes", 0o700); err != nil {
 		t.Fatal(err)

@@ -81,7 +81,7 @@ func (m *mailShard) apply(data []byte, change func(u *Update, data []byte)) {
 	m.last++
 	store(m.t, m.log, &raft.Log{Index: m.last, Term: 1, Type: raft.LogCommand, Data: data})
 	u := m.state.Update()
-	change(u, folded(m.t, m.log, u, m.last).Data)
+	change(u, useEntry(m.t, m.log, u, m.last).Data)
 	u.Set(fmt.Appendf(nil, "x%08d", m.last), []byte("history"))
 	u.Commit(m.last, 1, chainOf(m.last))
 }

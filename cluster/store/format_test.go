@@ -8,7 +8,7 @@ import (
 )
 
 // New files use the first format, and Raise upgrades an open store.
-func TestRaiseTheFormatOfFiles(t *testing.T) {
+func TestRaiseUpgradesFileFormat(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	before := s.log.FormatMajorVersion()

@@ -22,7 +22,7 @@ func founding(lineage byte) Founding {
 
 // A backup of one cluster bootstraps another, with the same mail, its own identity, and a log that starts
 // after a snapshot.
-func TestFoundFromABackup(t *testing.T) {
+func TestBootstrapFromBackup(t *testing.T) {
 	from := open(t, vfs.NewMem())
 	defer shut(t, from)
 	r := replicaOf(t, from, 3)
@@ -96,7 +96,7 @@ func TestFoundFromABackup(t *testing.T) {
 }
 
 // Power fails at each write of Found. The shard is then complete, refused or empty, and can be restored again.
-func TestCrashWhileFounding(t *testing.T) {
+func TestCrashWhileBootstrapping(t *testing.T) {
 	b, want := streamOf(t, 100, 1)
 	power := newPowerCuts()
 	s := open(t, power.fs)
@@ -140,7 +140,7 @@ func TestCrashWhileFounding(t *testing.T) {
 
 // A truncated or corrupt stream creates no snapshot, so the shard is refused at startup. A valid stream can
 // still be restored.
-func TestFoundRefusesADamagedStream(t *testing.T) {
+func TestBootstrapRejectsDamagedStream(t *testing.T) {
 	good, want := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)

@@ -15,7 +15,7 @@ import (
 )
 
 // useEntry reads the entry at index and passes it to u.From, as the state machine does.
-func folded(t testing.TB, l *Log, u *Update, index uint64) *raft.Log {
+func useEntry(t testing.TB, l *Log, u *Update, index uint64) *raft.Log {
 	t.Helper()
 	e := new(raft.Log)
 	if err := l.GetLog(index, e); err != nil {
@@ -48,7 +48,7 @@ func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
 	for i := from; i <= to; i++ {
 		store(t, l, newEntry(i, 1, 100_000))
 		u := st.Update()
-		e := folded(t, l, u, i)
+		e := useEntry(t, l, u, i)
 		u.Set(fmt.Appendf(nil, "%08d", i), e.Data[1000:])
 		if i > 1 && i%10 != 1 {
 			u.Delete(fmt.Appendf(nil, "%08d", i-1))
@@ -63,7 +63,7 @@ func mailbox(t testing.TB, s *Store, l *Log, st *State, from, to uint64) {
 }
 
 // Bulk files are removed once the log is compacted. Values that are still queued survive, also after a crash.
-func TestLargeValuesAreTidiedUp(t *testing.T) {
+func TestBulkFilesAreReclaimed(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	l, st := logOf(t, s), stateOf(t, s)
@@ -112,7 +112,7 @@ func viewKeepsLargeValues(t *testing.T) {
 
 // After a power failure, rows may be on disk without their bulk data. The log is then truncated before them
 // and continues from there. If they had been synced, the mark reveals the loss.
-func TestTheLogEndsBeforeDataThatAreLost(t *testing.T) {
+func TestLogIsTruncatedAtLostBulkData(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	l, m := logOf(t, s), markOf(t, s)
@@ -139,7 +139,7 @@ func TestTheLogEndsBeforeDataThatAreLost(t *testing.T) {
 }
 
 // OldestRef stays correct as entries are deleted and replaced.
-func TestWhatALogNeeds(t *testing.T) {
+func TestOldestRefFollowsTruncation(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	l := logOf(t, s)
@@ -176,7 +176,7 @@ func TestWhatALogNeeds(t *testing.T) {
 }
 
 // The checksum of large data is sent with the entry, so that followers need not compute it.
-func TestTheSumGoesWithTheEntry(t *testing.T) {
+func TestChecksumTravelsWithEntry(t *testing.T) {
 	leader, follower := open(t, vfs.NewMem()), open(t, vfs.NewMem())
 	defer shut(t, follower)
 	defer shut(t, leader)
@@ -199,7 +199,7 @@ func TestTheSumGoesWithTheEntry(t *testing.T) {
 }
 
 // Older binaries cannot read bulk files, so none is written until Options.Apart allows it.
-func TestNothingIsKeptApartBeforeItMay(t *testing.T) {
+func TestBulkFilesAreUsedOnlyWhenAllowed(t *testing.T) {
 	o := options(t, vfs.NewMem())
 	allowed := false
 	o.Apart = func() bool { return allowed }
@@ -218,7 +218,7 @@ func TestNothingIsKeptApartBeforeItMay(t *testing.T) {
 }
 
 // Verification reports a damaged bulk value as damage to the shard, without failing the store.
-func TestADamagedLargeValueStopsTheNode(t *testing.T) {
+func TestVerifyDetectsDamagedBulkValue(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	l, st := logOf(t, s), stateOf(t, s)
@@ -240,7 +240,7 @@ func TestADamagedLargeValueStopsTheNode(t *testing.T) {
 }
 
 // A deleted log prefix may reappear after a power failure, but only if its bulk data still exists.
-func TestACutThatReturnsHasItsLargeValues(t *testing.T) {
+func TestEntriesRestoredByCrashKeepBulkData(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	l := logOf(t, s)

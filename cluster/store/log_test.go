@@ -131,7 +131,7 @@ func randomHistory(t *testing.T, seed uint64) {
 	check(t, l, want)
 }
 
-func TestLogRefusesWhatItCannotKeep(t *testing.T) {
+func TestLogRejectsGaps(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	l := logOf(t, s)
@@ -226,7 +226,7 @@ func TestLogEntriesWithin(t *testing.T) {
 }
 
 // Raft's snapshot goroutine deletes a prefix, or all entries that it saw, while its main goroutine appends.
-func TestLogIsCutWhileItGrows(t *testing.T) {
+func TestLogIsCompactedDuringAppends(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	l := logOf(t, s)

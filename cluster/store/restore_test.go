@@ -82,7 +82,7 @@ func TestRestore(t *testing.T) {
 	shut(t, s)
 }
 
-func TestRestoreLeavesANewerState(t *testing.T) {
+func TestRestoreKeepsNewerState(t *testing.T) {
 	b, _ := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
@@ -171,7 +171,7 @@ func TestRestoreRefusesADamagedStream(t *testing.T) {
 	}
 }
 
-func TestStreamIsOfOneMoment(t *testing.T) {
+func TestStreamIsConsistentSnapshot(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	st := stateOf(t, s)

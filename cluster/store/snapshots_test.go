@@ -73,7 +73,7 @@ func readAll(t testing.TB, n *Snapshots, id string) (*raft.SnapshotMeta, []byte)
 	return meta, b
 }
 
-func TestMarker(t *testing.T) {
+func TestMarkerStreamsLiveState(t *testing.T) {
 	fs := vfs.NewMem()
 	s := open(t, fs)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
@@ -117,7 +117,7 @@ func TestMarker(t *testing.T) {
 	}
 }
 
-func TestMarkerStreamMayBeGivenUp(t *testing.T) {
+func TestMarkerStreamCanBeClosedEarly(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
@@ -138,7 +138,7 @@ func TestMarkerStreamMayBeGivenUp(t *testing.T) {
 	}
 }
 
-func TestReceived(t *testing.T) {
+func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	b, want := streamOf(t, 105, 1)
 	fs := vfs.NewMem()
 	s := open(t, fs)
@@ -192,7 +192,7 @@ func TestReceived(t *testing.T) {
 	}
 }
 
-func TestReceivedRefusesWhatIsWrong(t *testing.T) {
+func TestInvalidReceivedSnapshotIsRejected(t *testing.T) {
 	good, _ := streamOf(t, 100, 1)
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)

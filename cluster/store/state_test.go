@@ -131,7 +131,7 @@ func TestStateBelongsToOneClusterAndShard(t *testing.T) {
 	}
 }
 
-func TestViewStaysAsItWas(t *testing.T) {
+func TestViewIgnoresLaterCommits(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	st := stateOf(t, s)

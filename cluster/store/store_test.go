@@ -110,7 +110,7 @@ func TestMemoryIsBounded(t *testing.T) {
 }
 
 // On a full disk the ballast is deleted and the write succeeds.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskUsesBallast(t *testing.T) {
 	mem := vfs.NewMem()
 	var full atomic.Bool
 	o := options(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {

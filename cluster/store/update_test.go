@@ -63,7 +63,7 @@ func (m *modelled) update() {
 }
 
 // Readers see all committed changes, whether they are buffered or in Pebble.
-func TestUpdatesAndTheirReaders(t *testing.T) {
+func TestUpdatesMatchModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := &modelled{t: rt, fs: vfs.NewMem(), want: map[string]string{}}
 		m.s = open(t, m.fs)

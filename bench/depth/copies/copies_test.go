@@ -49,7 +49,7 @@ func (m memory) DeleteRange(lo, hi []byte) {
 	maps.DeleteFunc(m, func(k string, _ []byte) bool { return k >= string(lo) && k < string(hi) })
 }
 
-func (m memory) fold(t *testing.T, groups ...event.Group) {
+func (m memory) apply(t *testing.T, groups ...event.Group) {
 	t.Helper()
 	for _, r := range state.Fold(m, m, 1, 4, event.Entry{Term: 4, Groups: groups}) {
 		if !r.OK() {
@@ -60,7 +60,7 @@ func (m memory) fold(t *testing.T, groups ...event.Group) {
 
 // messageEvents returns the events of a message that is accepted, claimed and deferred. n determines its size,
 // recipient count and due time.
-func life(n uint64, id mail.MessageID) []event.Group {
+func messageEvents(n uint64, id mail.MessageID) []event.Group {
 	text := bytes.Repeat([]byte{'a' + byte(n)}, 100*int(n+1))
 	a := &event.Accepted{
 		ID: id, Submitter: event.Submitter{Process: event.Process{Node: "n1", Boot: 7}, Seq: n},
@@ -149,12 +149,12 @@ func load(t *testing.T, path string) (out []memory) {
 }
 
 // The copies equal, row for row, the result of applying as many messages.
-func TestCopiesAreAsIfFolded(t *testing.T) {
+func TestCopiesMatchAppliedMessages(t *testing.T) {
 	var small []memory
 	for shard := range uint16(2) {
 		m := memory{}
 		for n := range uint64(4) {
-			m.fold(t, life(n, mail.NewMessageID(epoch.Add(time.Duration(n)), shard+1, [5]byte{byte(n)}))...)
+			m.apply(t, messageEvents(n, mail.NewMessageID(epoch.Add(time.Duration(n)), shard+1, [5]byte{byte(n)}))...)
 		}
 		small = append(small, m)
 	}
@@ -170,8 +170,8 @@ func TestCopiesAreAsIfFolded(t *testing.T) {
 				t.Errorf("shard %d contains message %s, which belongs to shard %d", i+1, id, id.Shard())
 			}
 			m, _ := state.Load(got, id)
-			for _, g := range life(m.Accepted.Submitter.Seq, id) {
-				want.fold(t, g)
+			for _, g := range messageEvents(m.Accepted.Submitter.Seq, id) {
+				want.apply(t, g)
 			}
 			total++
 			return true
@@ -185,11 +185,11 @@ func TestCopiesAreAsIfFolded(t *testing.T) {
 	}
 }
 
-func TestOnlyMessagesAtRestAreCopied(t *testing.T) {
+func TestMultiplyRequiresIdleQueuedMessages(t *testing.T) {
 	id := mail.NewMessageID(epoch, 1, [5]byte{1})
 	flying, ended := memory{}, memory{}
-	flying.fold(t, life(0, id)[:2]...)
-	ended.fold(t, life(0, id)[0], event.Group{ID: id, At: epoch, Events: []event.Event{&event.Removed{By: "op"}}})
+	flying.apply(t, messageEvents(0, id)[:2]...)
+	ended.apply(t, messageEvents(0, id)[0], event.Group{ID: id, At: epoch, Events: []event.Event{&event.Removed{By: "op"}}})
 	for name, m := range map[string]memory{"in flight": flying, "ended": ended, "empty": {}} {
 		if err := Multiply(save(t, m), filepath.Join(t.TempDir(), "many"), 10); err == nil {
 			t.Errorf("%s: Multiply succeeded, want an error", name)
@@ -198,9 +198,9 @@ func TestOnlyMessagesAtRestAreCopied(t *testing.T) {
 }
 
 // Truncation before the trailer is detected.
-func TestCutBackup(t *testing.T) {
+func TestTruncatedBackupIsRejected(t *testing.T) {
 	m := memory{}
-	m.fold(t, life(0, mail.NewMessageID(epoch, 1, [5]byte{1}))...)
+	m.apply(t, messageEvents(0, mail.NewMessageID(epoch, 1, [5]byte{1}))...)
 	small := save(t, m)
 	whole, err := os.ReadFile(small)
 	if err != nil {

@@ -29,7 +29,7 @@ func TestQuantiles(t *testing.T) {
 }
 
 // twoReports returns the reports of two seeds, with one aborted and one skipped round.
-func two() []faults.Report {
+func twoReports() []faults.Report {
 	return []faults.Report{
 		{Seed: 1, Nodes: 3, Rate: 50, For: 15, Results: []faults.Result{
 			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Outcome: faults.Outcome{Acknowledged: 1200, SecondCopies: 2}},
@@ -43,8 +43,8 @@ func two() []faults.Report {
 	}
 }
 
-func TestRowsSumUp(t *testing.T) {
-	rows := Of(two()...)
+func TestRowsAggregateRounds(t *testing.T) {
+	rows := Of(twoReports()...)
 	if len(rows) != 2 || rows[0].Fault != "cut-off" || rows[1].Fault != "kill-leader" {
 		t.Fatalf("rows = %+v, want cut-off and kill-leader", rows)
 	}
@@ -62,7 +62,7 @@ func TestRowsSumUp(t *testing.T) {
 
 func TestMarkdown(t *testing.T) {
 	var text bytes.Buffer
-	if err := Markdown(&text, two()...); err != nil {
+	if err := Markdown(&text, twoReports()...); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

@@ -104,7 +104,7 @@ func TestBackupIsReadAsWritten(t *testing.T) {
 
 // Cluster metadata is stored in the header. A backup without it keeps version 1, which older binaries can
 // read.
-func TestWhatIsKeptBesideTheShards(t *testing.T) {
+func TestMetadataRoundTrip(t *testing.T) {
 	plain, _ := write(t, shard(1, 2))
 	if plain[5] != plainVersion {
 		t.Errorf("a backup without metadata has version %d, want 1", plain[5])
@@ -154,7 +154,7 @@ func refuseDamaged(t *testing.T, good []byte) {
 	}
 }
 
-func TestNoBackupIsMadeOfWhatCannotBeRestored(t *testing.T) {
+func TestAddRejectsInvalidSource(t *testing.T) {
 	flipped := shard(1, 9)
 	flipped.wrong = func(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 	short := shard(1, 9)
@@ -187,7 +187,7 @@ func (f *failing) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestDestinationFails(t *testing.T) {
+func TestDestinationErrorIsReturned(t *testing.T) {
 	for after := 0; after < 3000; after += 101 {
 		w := NewWriter(t.Context(), &failing{after}, Options{Cluster: "c1", Made: made})
 		_, err := w.Add(shard(1, 300))
@@ -217,7 +217,7 @@ func TestRateAndContext(t *testing.T) {
 	})
 }
 
-func TestLineage(t *testing.T) {
+func TestLineageIsUniqueAndDeterministic(t *testing.T) {
 	_, sections := write(t, shard(1, 5), shard(2, 5))
 	seen := map[[16]byte]bool{{}: true}
 	for _, cluster := range []string{"c1", "c2"} {

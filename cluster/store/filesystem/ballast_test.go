@@ -30,7 +30,7 @@ func size(fs vfs.FS) int64 {
 	return info.Size()
 }
 
-func TestBallastIsKept(t *testing.T) {
+func TestBallastHasConfiguredSize(t *testing.T) {
 	fs := vfs.NewMem()
 	for _, n := range []int64{5<<20 + 7, 3 << 20, 3 << 20} {
 		open(t, fs, n)
@@ -45,7 +45,7 @@ func TestBallastIsKept(t *testing.T) {
 }
 
 // On a full disk or quota, the ballast is deleted and the write succeeds. It is recreated once there is space.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskDeletesAndRecreatesBallast(t *testing.T) {
 	for _, why := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		synctest.Test(t, func(t *testing.T) { fillUp(t, why) })
 	}
@@ -86,7 +86,7 @@ func fillUp(t *testing.T, why error) {
 	}
 }
 
-func TestNoRoomForBallast(t *testing.T) {
+func TestPartialBallastIsRemoved(t *testing.T) {
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileWrite {
 			return syscall.ENOSPC

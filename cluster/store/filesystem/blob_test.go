@@ -10,7 +10,7 @@ import (
 )
 
 // A failed blob file write is reported early enough for the node to exit before Pebble sees it and panics.
-func TestAFailedBlobIsReportedBeforePebbleIsTold(t *testing.T) {
+func TestBlobFailureIsReportedBeforePebbleSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fault := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Writes)}
 		told := 0

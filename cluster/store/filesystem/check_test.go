@@ -139,7 +139,7 @@ func replace(t *testing.T, fs vfs.FS, path string, b []byte) {
 }
 
 // Damage to any byte of a MANIFEST within its synced length is detected. A torn tail beyond it is ignored.
-func TestManifest(t *testing.T) {
+func TestCheckDetectsDamagedManifest(t *testing.T) {
 	fs, known := crashed(t)
 	path := slices.Max(files(t, fs, "MANIFEST-", ""))
 	good := content(t, fs, path)
@@ -171,7 +171,7 @@ func TestManifest(t *testing.T) {
 }
 
 // A closed WAL must be intact and have its trailer. The newest one may be truncated.
-func TestWALs(t *testing.T) {
+func TestCheckDetectsDamagedWAL(t *testing.T) {
 	fs, known := crashed(t)
 	// Pebble deletes flushed WALs in the background, so one from before the last start may be
 	// left. It is never replayed, and Check ignores it.
@@ -222,7 +222,7 @@ func TestWALs(t *testing.T) {
 }
 
 // A blob file with a damaged footer cannot be opened.
-func TestBlobs(t *testing.T) {
+func TestWatchRejectsDamagedBlobFooter(t *testing.T) {
 	mem := vfs.NewMem()
 	o := &pebble.Options{FS: mem, FormatMajorVersion: pebble.FormatNewest, Logger: quiet{}}
 	o.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
@@ -266,7 +266,7 @@ func TestBlobs(t *testing.T) {
 	}
 }
 
-func TestNewStore(t *testing.T) {
+func TestCheckDistinguishesNewFromEmptiedStore(t *testing.T) {
 	fs := vfs.NewMem()
 	if err := fs.MkdirAll("db", 0o700); err != nil {
 		t.Fatal(err)

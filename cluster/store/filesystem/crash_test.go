@@ -17,7 +17,7 @@ import (
 
 // Synced data survives repeated power failures, with new and recycled WALs, whether or not there was space for
 // the zeros.
-func TestPowerCuts(t *testing.T) {
+func TestSyncedDataSurvivesPowerFailures(t *testing.T) {
 	var reused, cramped atomic.Int64
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 1))

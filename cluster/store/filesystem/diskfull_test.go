@@ -16,7 +16,7 @@ import (
 )
 
 // On a full disk, Pebble retries a flush about once a second instead of in a tight loop.
-func TestAFlushWithoutRoomIsNotRepeatedAtOnce(t *testing.T) {
+func TestFlushOnFullDiskBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		full := errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -50,7 +50,7 @@ func TestAFlushWithoutRoomIsNotRepeatedAtOnce(t *testing.T) {
 
 // After Wait, writes block on a full disk until there is space or Hurry is called. Tables and snapshot data
 // fail instead, because their writers retry.
-func TestWritesWaitForRoom(t *testing.T) {
+func TestWritesWaitForFreeSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {

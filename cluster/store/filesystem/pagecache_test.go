@@ -78,7 +78,7 @@ func mincore(m, in []byte) error {
 }
 
 // Bulk file appends bypass the page cache, where they would displace useful pages.
-func TestLargeValuesPassThePageCache(t *testing.T) {
+func TestBulkWritesBypassPageCache(t *testing.T) {
 	dir := t.TempDir()
 	skipWithoutPages(t, dir)
 	files, err := rows.OpenFiles(vfs.Default, dir, 1<<30, 1000)

@@ -14,7 +14,7 @@ import (
 )
 
 // When descriptors run out, storage uses its reserve, and waits once that is empty.
-func TestNoMoreFiles(t *testing.T) {
+func TestReserveSurvivesDescriptorExhaustion(t *testing.T) {
 	for _, why := range []error{syscall.EMFILE, syscall.ENFILE} {
 		synctest.Test(t, func(t *testing.T) { useUp(t, why) })
 	}
@@ -60,7 +60,7 @@ func useUp(t *testing.T, why error) {
 }
 
 // ReuseForWrite recovers if it runs out of descriptors after renaming the file.
-func TestReusedFileWaits(t *testing.T) {
+func TestReuseForWriteRetriesAfterRename(t *testing.T) {
 	dir := t.TempDir()
 	refused := false
 	fs := Reserve(reuses{vfs.Default, func() error {

@@ -11,7 +11,7 @@ import (
 )
 
 // A WAL always contains its data followed only by zeros. Other files get no zeros.
-func TestZerosGoAhead(t *testing.T) {
+func TestWALIsZeroFilledAhead(t *testing.T) {
 	for _, name := range []string{"000002.log", "000002.sst"} {
 		path := filepath.Join(t.TempDir(), name)
 		f, err := WriteAhead(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)

@@ -100,7 +100,7 @@ func scribble(t *testing.T, fs vfs.FS, offset int64, b []byte) {
 	}
 }
 
-func TestTornWriteLeavesTheMarkBefore(t *testing.T) {
+func TestTornWriteKeepsPreviousMark(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
 	m := shard(t, f, 1)

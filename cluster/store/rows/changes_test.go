@@ -22,7 +22,7 @@ func pebbleOf(t *testing.T) *pebble.DB {
 
 // A row that is inserted and deleted again is never written, even across updates. A row that may be in Pebble
 // is deleted there.
-func TestWhatComesAndGoesIsNotWritten(t *testing.T) {
+func TestShortLivedRowsAreNotWritten(t *testing.T) {
 	db := pebbleOf(t)
 	var all Changes
 	step := func(change func(c *Changes)) {
@@ -61,7 +61,7 @@ func TestWhatComesAndGoesIsNotWritten(t *testing.T) {
 
 // A slice keeps its whole entry in memory. When too many entries are held, Shed replaces the slices of the
 // older ones with bulk file references.
-func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
+func TestShedReplacesOldSlicesWithReferences(t *testing.T) {
 	fs := vfs.NewMem()
 	files, err := OpenFiles(fs, "", 0, 1000)
 	if err != nil {
@@ -123,7 +123,7 @@ func TestPiecesOfOlderEntriesAreShed(t *testing.T) {
 }
 
 // An entry is evicted from the cache when its last slice is deleted, and can still be read from disk.
-func TestEntriesOfMailThatHasLeftAreForgotten(t *testing.T) {
+func TestReleaseEvictsUnusedEntries(t *testing.T) {
 	files := open(t, vfs.NewMem())
 	defer files.Close()
 	entries := [][]byte{value(2*minReferenced, 'a'), value(2*minReferenced, 'b')}

@@ -69,7 +69,7 @@ func hold(t *sharedSync) {
 
 func value(n int, b byte) []byte { return bytes.Repeat([]byte{b}, n) }
 
-func TestValuesAreReadAsTheyWere(t *testing.T) {
+func TestValuesRoundTrip(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
 	refs := put(t, f, value(10, 'a'), nil, value(5000, 'b'))
@@ -99,7 +99,7 @@ func TestValuesAreReadAsTheyWere(t *testing.T) {
 }
 
 // Read serves the newest values from the cache, whereas Whole always checks the disk.
-func TestTheNewestValuesAreInMemory(t *testing.T) {
+func TestNewestValuesAreCached(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
 	old := put(t, f, value(10, 'a'), value(100, 'b'))
@@ -126,7 +126,7 @@ func TestTheNewestValuesAreInMemory(t *testing.T) {
 }
 
 // Synced values survive a power failure. Unsynced ones are intact or reported as damaged, but never wrong.
-func TestPowerLoss(t *testing.T) {
+func TestPowerLossNeverYieldsWrongValue(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
 	synced := put(t, f, value(9000, 'a'))
@@ -156,7 +156,7 @@ func TestPowerLoss(t *testing.T) {
 }
 
 // A file is not reported as sealed while an append to it may still be unreferenced.
-func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
+func TestSealedOmitsUnsyncedFiles(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	big := value(minFileSize, 'x')
 	_, synced, err := appendTo(f, big)
@@ -176,7 +176,7 @@ func TestAFileIsFullWhenAllIsSynced(t *testing.T) {
 }
 
 // Syncing a value also makes the earlier values in the previous file durable.
-func TestTheOrderHoldsAcrossFiles(t *testing.T) {
+func TestSyncCoversEarlierFiles(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
 	put(t, f, []byte("first"))
@@ -218,7 +218,7 @@ func TestSyncsAreShared(t *testing.T) {
 	}
 }
 
-func TestPieces(t *testing.T) {
+func TestSliceRefAcceptsOnlySubslices(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	whole := []byte("0123456789")
 	ref := put(t, f, whole)[0]
@@ -235,7 +235,7 @@ func TestPieces(t *testing.T) {
 	}
 }
 
-func TestForms(t *testing.T) {
+func TestTagParsesOnlyItsOwnReferences(t *testing.T) {
 	m := tag{1, 2, 3}
 	r := makeRef(7, 8, 9, 10)
 	held := m.reference(r)
@@ -250,7 +250,7 @@ func TestForms(t *testing.T) {
 }
 
 // All reads in progress at some moment have ended two epochs later.
-func TestPins(t *testing.T) {
+func TestReadersEndWithinTwoEpochs(t *testing.T) {
 	var p Readers
 	var reading sync.WaitGroup
 	var mu sync.Mutex
@@ -292,7 +292,7 @@ func TestPins(t *testing.T) {
 }
 
 // Values read back intact after direct and buffered writes, at any memory alignment.
-func TestValuesOnADisk(t *testing.T) {
+func TestDirectAndBufferedWritesRoundTrip(t *testing.T) {
 	dir := t.TempDir()
 	f, err := OpenFiles(vfs.Default, dir, 0, 1000)
 	if err != nil {
@@ -340,7 +340,7 @@ func TestValuesOnADisk(t *testing.T) {
 
 // An obsolete file is reused under a new number. Its old contents are never returned as a value, even if power
 // fails before the new ones are synced.
-func TestFilesAreWrittenAgain(t *testing.T) {
+func TestSpareFilesAreReused(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	f := open(t, fs)
 	old := put(t, f, value(minFileSize, 'a'))
@@ -377,7 +377,7 @@ func TestFilesAreWrittenAgain(t *testing.T) {
 }
 
 // At most maxSpares obsolete files are kept.
-func TestFewFilesAreSpare(t *testing.T) {
+func TestSpareFilesAreLimited(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
 	for range maxSpares + 3 {
@@ -394,7 +394,7 @@ func TestFewFilesAreSpare(t *testing.T) {
 }
 
 // Only a few files stay open, since a long queue has more than the process has descriptors.
-func TestFewFilesStayOpen(t *testing.T) {
+func TestOpenFilesAreLimited(t *testing.T) {
 	f := open(t, vfs.NewMem())
 	f.maxOpen = 4
 	var refs []Ref

@@ -8,7 +8,7 @@ import (
 )
 
 // An index finds the pairs of a stream in whichever frame they are.
-func TestPairsAreFoundInAFile(t *testing.T) {
+func TestIndexFindsPairs(t *testing.T) {
 	for _, values := range [][]int{nil, {0}, {frameFull, frameFull, 1}, make([]int, 40_000), {1, frameFull, 9, 9}} {
 		b := encoded(t, Header{Cluster: "c1", Shard: 7}, values...)
 		x, err := NewIndex(bytes.NewReader(b), int64(len(b)))
@@ -40,7 +40,7 @@ func TestPairsAreFoundInAFile(t *testing.T) {
 }
 
 // NewIndex rejects a truncated stream, and Get panics on a damaged frame.
-func TestAnIndexSeesWhatIsCutShort(t *testing.T) {
+func TestIndexDetectsTruncationAndDamage(t *testing.T) {
 	good := encoded(t, Header{Cluster: "c1"}, 3, 0, 200)
 	for i := range good {
 		if _, err := NewIndex(bytes.NewReader(good[:i]), int64(i)); !errors.Is(err, ErrBad) {

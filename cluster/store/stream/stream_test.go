@@ -86,7 +86,7 @@ func TestKeysMustAscend(t *testing.T) {
 	}
 }
 
-func TestWriterRefusesWhatNoReaderTakes(t *testing.T) {
+func TestWriterRejectsOversizedPair(t *testing.T) {
 	w := NewWriter(&bytes.Buffer{}, Header{})
 	if err := w.Pair([]byte("k"), make([]byte, frameMax)); err == nil {
 		t.Error("Pair accepted an oversized value")

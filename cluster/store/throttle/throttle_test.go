@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestRate(t *testing.T) {
+func TestWriterLimitsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b bytes.Buffer
 		w := NewWriter(t.Context(), &b, 1<<20)
@@ -30,14 +30,14 @@ func TestRate(t *testing.T) {
 	})
 }
 
-func TestNoRate(t *testing.T) {
+func TestZeroRateIsUnlimited(t *testing.T) {
 	var b bytes.Buffer
 	if n, err := NewWriter(t.Context(), &b, 0).Write(make([]byte, 1<<20)); n != 1<<20 || err != nil || b.Len() != n {
 		t.Errorf("Write = %d, %v, want 1 MiB, nil", n, err)
 	}
 }
 
-func TestContextEndsIt(t *testing.T) {
+func TestWriterStopsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -90,7 +90,7 @@ func stream(t testing.TB, st *store.State) []byte {
 	return b.Bytes()
 }
 
-func TestChunksAreTheStream(t *testing.T) {
+func TestChunksReassembleToStream(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer shut(t, s)
 	for i, shape := range [][]int{nil, {5}, {1 << 20}, {1 << 20, 1}, {3 << 20, 3 << 20}, sizes()} {
@@ -200,7 +200,7 @@ func TestPinsAreShared(t *testing.T) {
 	}
 }
 
-func TestPinsAreReleasedByTime(t *testing.T) {
+func TestPinsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, vfs.NewMem())
 		defer shut(t, s)
@@ -231,7 +231,7 @@ func TestPinsAreReleasedByTime(t *testing.T) {
 	})
 }
 
-func TestPinMayBeGivenUp(t *testing.T) {
+func TestPinCanBeCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, vfs.NewMem())
 		defer shut(t, s)
