@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMain lets lines have a process of this program.
+// TestMain lets the shaper process run from the test binary.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == Command {
 		var c struct {
@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// lab is a laboratory of two hosts with an echo server on the second.
+// lab has two hosts, with an echo server on the second.
 type lab struct {
 	*Lab
 	address string
@@ -94,8 +94,8 @@ func echo(c net.Conn) {
 	}
 }
 
-// dial connects from the first host, at the socket's own pace: the net package
-// would do it on a thread of another host.
+// dial connects from the first host with a blocking socket, because package net might use a thread in another
+// namespace.
 func (l lab) dial(t *testing.T, within time.Duration) (net.Conn, error) {
 	t.Helper()
 	to := netip.MustParseAddrPort(l.address)
@@ -132,11 +132,11 @@ func TestCutIsOneWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.dial(t, 100*time.Millisecond); err == nil {
-		t.Error("connected though the first host is deaf")
+		t.Error("dial succeeded although packets to the first host are dropped")
 	}
 	direct, err := net.DialTimeout("tcp", l.address, 10*time.Second)
 	if err != nil {
-		t.Errorf("the second host does not hear the gateway: %v", err)
+		t.Errorf("the gateway cannot reach the second host: %v", err)
 	} else {
 		direct.Close()
 	}
@@ -144,7 +144,7 @@ func TestCutIsOneWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.dial(t, 5*time.Second); err != nil {
-		t.Errorf("after healing: %v", err)
+		t.Errorf("dial after Heal: %v", err)
 	}
 }
 
@@ -181,7 +181,7 @@ func TestShapeDelaysUntilItIsStopped(t *testing.T) {
 		quickest = min(quickest, trip())
 	}
 	if quickest >= 50*time.Millisecond {
-		t.Errorf("after stopping the quickest round trip took %v", quickest)
+		t.Errorf("after stop, the fastest round trip took %v, want under 50 ms", quickest)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestShapeDropsPackets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.dial(t, 5*time.Second); err != nil {
-		t.Errorf("after stopping: %v", err)
+		t.Errorf("dial after stop: %v", err)
 	}
 }
 
@@ -208,11 +208,11 @@ func TestSweepKeepsLiveLabs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := l.dial(t, 10*time.Second); err != nil {
-		t.Errorf("after a sweep: %v", err)
+		t.Errorf("dial after Sweep: %v", err)
 	}
 	for name, want := range map[string]bool{"qf4194399": true, "qf4194399-n1": true, "qf1": false, "docker0": false, "qfx": false, "qf": false} {
 		if got := abandoned(name); got != want {
-			t.Errorf("%s abandoned: %v, want %v", name, got, want)
+			t.Errorf("abandoned(%s) = %v, want %v", name, got, want)
 		}
 	}
 }
