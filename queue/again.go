@@ -18,48 +18,50 @@ import (
 
 const (
 	callFirst = "queue.first"
-	// leaderless is for how long messages wait for a leader of the shard that may know them,
-	// and for a second zone where they need one. Then they are taken elsewhere: a second copy does less harm than mail that nobody takes.
+	// maxOwnerWait is how long messages wait for their owner shard to get a leader, or a second zone if they
+	// need one. After that another shard accepts them: a duplicate does less harm than mail that cannot be
+	// submitted.
 	leaderless = 10 * time.Second
 )
 
-// Fingerprint tells what a client submits again from what is new.
+// Fingerprint identifies a submission, so that a resubmitted message can be deduplicated.
 type Fingerprint = intake.Fingerprint
 
-// NewFingerprint begins that of a message of a login or client, to the recipients that were
-// taken. It is nil without a Message-ID. What the client sends is written to it.
+// NewFingerprint starts the fingerprint of a message from who (a user or client) to the accepted recipients.
+// The caller writes the message content to it. It returns nil if there is no Message-ID.
 func NewFingerprint(who string, e *mail.Envelope, messageID string) *Fingerprint {
 	return intake.NewFingerprint(who, e, messageID)
 }
 
-// NamedFingerprint is that of a message for which its client has a key of its own.
+// NamedFingerprint returns the fingerprint of a message whose client supplied an idempotency key.
 func NamedFingerprint(who, key string) *Fingerprint { return intake.NamedFingerprint(who, key) }
 
-// BeginOnce is Begin for a message that may be submitted again, to any node: if it was here
-// within the last two hours, Commit returns its first id. A transaction that makes several
-// messages has one of them begin so, and the others by Begin.
+// BeginOnce is Begin with deduplication: if the same message was submitted to any node within the last two
+// hours, Commit returns the first ID. A transaction that produces several messages starts one with BeginOnce
+// and the others with Begin.
 func (q *Queue) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	return q.intake.BeginOnce(ctx, f, prefix)
 }
 
-// Find is the message that was handed in under a client's own key; "" if there is none.
+// Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
 func (q *Queue) Find(ctx context.Context, f *Fingerprint) (mail.MessageID, error) {
 	return q.homes.Earlier(ctx, f, 0)
 }
 
-// homes finds the shards that know what comes again. It implements intake.Homes.
+// ownerShards finds the shard that deduplicates a fingerprint. It implements intake.Homes.
 type homes struct {
 	q *Queue
 
 	mu sync.Mutex
-	// without are shards that have no leader in reach, or no second zone.
+	// outages lists the shards that have no reachable leader, or no second zone. mu guards it.
 	without map[uint16]outage
 }
 
-// outage is for how long a shard was found without that.
+// outage records when a shard was first and last found unavailable.
 type outage struct{ since, last time.Time }
 
-// Home implements intake.Homes.
+// Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
+// be the owner at present. It implements intake.Homes.
 func (h *homes) Home(f *Fingerprint) (shard uint16, ready bool) {
 	for _, id := range f.Homes(h.q.members.Shards()) {
 		err := h.q.members.Accepting(id)
@@ -67,24 +69,24 @@ func (h *homes) Home(f *Fingerprint) (shard uint16, ready bool) {
 		case err == nil:
 			h.found(id)
 			return id, true
-		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // it gives way for good
-		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)): // or it is in one zone
+		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
+		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)): // or it has only one zone
 			return id, false
 		case f.Named():
-			return 0, false // its disks are full for now: nobody would look for the message elsewhere
+			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
 		}
 	}
 	return 0, false
 }
 
-// Earlier implements intake.Homes. Shards are numbered in the order in which they came, and each is
-// the home of what was submitted while it was the first of those that there were. One that takes
-// no mail any more is not the home, but knows what it has.
+// Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
+// Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
+// the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.Homes.
 func (h *homes) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.MessageID, error) {
 	newest := uint16(math.MaxUint16)
 	for _, id := range f.Homes(h.q.members.Shards()) {
 		if id >= newest {
-			continue // it has never been the first
+			continue // it has never ranked first
 		}
 		newest = id
 		if id == home {
@@ -97,14 +99,15 @@ func (h *homes) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.
 	return "", nil
 }
 
+// clearOutage records that the shard is available again.
 func (h *homes) found(shard uint16) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.without, shard)
 }
 
-// waits reports whether a shard that takes nothing now is worth waiting for. Where none takes mail the
-// time does not count: they get theirs at about the same time, and one may be the first.
+// shouldWait reports whether to keep waiting for an unavailable shard. While no shard accepts mail the timeout
+// does not run: all of them get a leader at about the same time, and another may be slightly earlier.
 func (h *homes) waits(shard uint16) bool {
 	others := h.q.Ready() == nil
 	h.mu.Lock()
@@ -115,7 +118,7 @@ func (h *homes) waits(shard uint16) bool {
 	}
 	now := time.Now()
 	o, known := h.without[shard]
-	if !known || now.Sub(o.last) > leaderless { // what was before is another outage
+	if !known || now.Sub(o.last) > leaderless { // a new outage
 		o.since = now
 	}
 	before := o.last.Sub(o.since) <= leaderless
@@ -131,13 +134,13 @@ func (h *homes) waits(shard uint16) bool {
 	return waits
 }
 
-// firstQuestion asks for the message that has a key.
+// dedupRequest asks a shard's leader for the message with a deduplication key.
 type firstQuestion struct {
 	Shard uint16 `json:"shard"`
 	Key   []byte `json:"key"`
 }
 
-// First implements intake.Homes.
+// First asks the shard's leader for the message with a deduplication key. It implements intake.Homes.
 func (h *homes) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
 	ask := firstQuestion{shard, key[:]}
 	leader := h.q.members.Leader(shard)
@@ -149,7 +152,8 @@ func (h *homes) First(ctx context.Context, shard uint16, key event.Key) (mail.Me
 	return call.Do[firstQuestion, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
 }
 
-// serve answers while this node leads the shard: others may not have folded all.
+// serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower
+// may not have applied every entry.
 func (h *homes) serve(_ context.Context, ask firstQuestion) (first mail.MessageID, err error) {
 	if h.q.shards.office(ask.Shard) == nil || len(ask.Key) != len(event.Key{}) {
 		return "", batch.ErrNoOffice

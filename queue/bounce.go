@@ -10,10 +10,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// Bounce ends a message because an operator wants it, and puts reports to its sender into the
-// queue. Both happen or neither. The queue completes the reports as it does that of an
-// Outcome. The message should be held and have no attempt under way: otherwise somebody may
-// get the message whom a report calls failed. Bounce fails as Operate does.
+// Bounce fails a message at an operator's request and queues the DSNs for its sender, atomically. The queue
+// completes the DSNs as it does Outcome.Report. The message should be held and have no attempt in progress;
+// otherwise a recipient whom a DSN reports as failed may still receive it. The errors are those of Operate.
 func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.Accepted, by, why string) error {
 	if err := q.exists(id); err != nil {
 		return err

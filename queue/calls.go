@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/call"
 )
 
-// Call implements call.Members. The queue's parts know nothing of package cluster: that a
-// node does not know a method they hear as call.ErrNoMethod.
+// Call sends an RPC to another node. It implements call.Members, and translates cluster.ErrNoMethod to
+// call.ErrNoMethod because the subpackages do not import package cluster.
 func (m *members) Call(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 	answer, err := m.way.Call(ctx, node, method, request)
 	if errors.Is(err, cluster.ErrNoMethod) {

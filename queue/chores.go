@@ -10,16 +10,18 @@ import (
 
 const callClock = "queue.clock"
 
-// reading is a node's wall clock, in milliseconds since 1970.
+// clockReading is a node's wall-clock time, in milliseconds since 1970.
 type reading struct {
 	Milliseconds int64 `json:"ms"`
 }
 
+// serveClock returns this node's wall-clock time to another node.
 func (q *Queue) serveClock(context.Context, struct{}) (reading, error) {
 	return reading{q.o.Now().UnixMilli()}, nil
 }
 
-// newWatch makes the watch over this node's clock (PROTOCOL 20).
+// newClockWatch creates the monitor that compares this node's clock with those of the other members (PROTOCOL
+// 20).
 func (q *Queue) newWatch() *clock.Watch {
 	return clock.NewWatch(clock.Options{
 		Now:    q.o.Now,

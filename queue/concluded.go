@@ -10,13 +10,13 @@ import (
 	"quorumta/queue/event"
 )
 
-// recordSlack is by how much the clocks of two leaders may differ.
+// maxLeaderSkew is how far the clocks of two leaders may differ.
 const recordSlack = time.Minute
 
-// concluded is called when an act was tried with an unknown outcome, and the message is not open
-// any more. The act itself may have ended it. So concluded looks into the history: it returns nil
-// if the act is on record since began, and ErrNotFound if the message has ended otherwise, say by
-// its delivery. A hold cannot have ended it, so that is always ErrNotFound.
+// confirmFromHistory determines whether an operation with an unknown outcome took effect on a message that has
+// since completed. It returns nil if the history has recorded the operation since began, and ErrNotFound if
+// the message completed in another way, such as by delivery. A hold cannot complete a message, so it always
+// gives ErrNotFound.
 func (q *Queue) concluded(ctx context.Context, id mail.MessageID, act event.Event, began time.Time) error {
 	if _, hold := act.(*event.Held); !hold {
 		_, history, err := q.Show(ctx, id)
@@ -32,7 +32,7 @@ func (q *Queue) concluded(ctx context.Context, id mail.MessageID, act event.Even
 	return fmt.Errorf("%w in the queue: %s completed in the meantime; run 'quorumta queue show' for its history", ErrNotFound, id)
 }
 
-// same reports whether two events say the same.
+// equalEvents reports whether two events have the same encoding.
 func same(a, b event.Event) bool {
 	text := func(e event.Event) []byte {
 		return event.Encode(event.Entry{Groups: []event.Group{{Events: []event.Event{e}}}})

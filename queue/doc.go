@@ -1,18 +1,21 @@
-// Package queue is the replicated mail queue. Package smtp submits messages to it, package
-// delivery claims them and reports what became of them, and operators ask about them and act
-// on them. None of them needs to know which node leads a shard: the queue finds it.
+// Package queue is the replicated mail queue. Package smtp submits messages to it, package delivery claims
+// them and reports the outcomes, and operators query and modify them. Callers need not know which node leads a
+// shard: the queue finds the leader.
 //
-// A message belongs to one shard. The leader of the shard decides what becomes of it, and
-// writes that into the shard's log as events. Every replica folds the log into its state. The
-// node that leads a shard has an Office there; other nodes send it what they want recorded.
+// A message belongs to one shard. The shard's leader makes all decisions about it and writes them to the
+// shard's Raft log as events, which every replica applies to its state. The type Office represents the shard's
+// active leader; other nodes forward their proposals to it. A message is "open" while it is queued, and
+// "ended" or "closed" once it has completed.
 //
-// What always holds:
-//   - A message has one id, on one shard. It moves to another shard, under a new id, only
-//     while it is certain that nothing of it counts on the first one (PROTOCOL 19).
-//   - Before the final dot is sent to the next host, the claim is committed and current, the
-//     leader's lease runs, and this process has noted that a dot may have been sent. It tells
-//     that to a new leader who asks (PROTOCOL 25, 33).
-//   - Whoever learns the outcome of an attempt reports it to the shard's leader until it is on
-//     record, even if that is another node by then.
-//   - A message whose client was told 451 is not sent by this process.
+// Invariants:
+//   - A message has one ID, on one shard. It moves to another shard, under a new ID, only if it certainly
+//     cannot be committed on the first one (PROTOCOL 19).
+//   - Before the final dot is sent to the next hop, the claim is committed and current, the leader's lease is
+//     valid, and this process has recorded that a dot may have been sent. It reports that to any new leader
+//     that asks (PROTOCOL 25, 33).
+//   - The process that learns the outcome of an attempt proposes it until it is committed, even if another
+//     node leads the shard by then.
+//   - This process does not send a message whose client received 451.
+//
+// The methods of Queue are safe for concurrent use.
 package queue

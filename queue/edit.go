@@ -12,27 +12,26 @@ import (
 	"quorumta/queue/state"
 )
 
-// Wish says which recipients of a message an operator wants to drop, add or replace. Replacement
-// is one recipient in the place of another.
+// Wish lists the recipients that an operator wants to drop, add or replace. Replacement substitutes one
+// recipient for another.
 type (
 	Wish        = edit.Wish
 	Replacement = edit.Replacement
 )
 
-// ErrRefused: a Wish does not fit the message. The text says why.
+// ErrRefused means that a requested edit does not apply to the message. The wrapping error gives the reason.
 var ErrRefused = edit.ErrRefused
 
-// Edit changes who gets a message, on record: by whom, and why. It fails with
-// ErrRefused where the wish does not fit the message, with
-// ErrNotFound for one that is not open, and with ErrUnavailable if the shard does
-// not answer.
+// Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
+// the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
+// shard does not respond.
 func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why string) error {
 	if err := q.mayPropose(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, actTime)
 	defer cancel()
-	since := 0 // how many recipients there were before a try that may have been committed
+	since := 0 // the recipient count before a proposal that may have been committed
 	var tried *event.Edited
 	began := q.clock.Now()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
@@ -59,7 +58,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		case !v.Definite() && !v.NotProposed() && since == 0:
 			since, tried = len(m.Recipients), fact
 		}
-		// Somebody else has changed them, or nobody knows: look again.
+		// The recipients changed concurrently, or the outcome is unknown: read them again.
 		if !clock.Pause(ctx, wait) {
 			return fmt.Errorf("%w: shard %d is not responding: %w", ErrUnavailable, id.Shard(), v.Error())
 		}

@@ -13,14 +13,14 @@ import (
 	"quorumta/queue/state"
 )
 
-// feedbackTime bounds RecordFeedback: the client that brings the report waits for it.
+// feedbackTimeout limits RecordFeedback, because the client that submitted the report is waiting.
 const feedbackTime = 10 * time.Second
 
-// RecordFeedback puts a bounce or a complaint into the history of the message that it is about:
-// the first of its ids that has one of its recipients (PROTOCOL 54). ip is the client that brought
-// it. It returns that message, "" if there is none, and how many events are new. It fails with
-// ErrTooNew before the upgrade is finished, and otherwise when a shard does not answer: to call
-// it again does no harm. It may be called from any number of goroutines.
+// RecordFeedback adds a bounce or complaint to the history of the message that it refers to: the first of
+// r.IDs that has one of its recipients (PROTOCOL 54). ip is the client that submitted it. RecordFeedback
+// returns that message ("" if there is none) and the number of new events. It returns ErrTooNew until the
+// upgrade is finished, and another error if a shard does not respond. It is idempotent and safe for concurrent
+// use.
 func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip string) (id mail.MessageID, added int, err error) {
 	if err := q.mayPropose(event.Group{Events: []event.Event{&event.BounceReceived{}}}); err != nil {
 		return "", 0, err
@@ -39,8 +39,8 @@ func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip strin
 	return "", 0, nil
 }
 
-// recordFeedback is RecordFeedback for one id. It reads the history again when another report
-// was recorded in between, and until a leader answers: a replica that is behind cannot say no.
+// recordFeedback is RecordFeedback for one ID. It rereads the history if another report was recorded
+// concurrently. It also retries until a leader responds, because a lagging replica cannot rule out a match.
 func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedback.Report, source event.FeedbackSource) (matches bool, added int, err error) {
 	if q.exists(id) != nil {
 		return false, 0, nil
@@ -75,13 +75,14 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 	}
 }
 
-// recipientIndex finds the recipients who got a message, or may have, by Address.Key.
+// recipientIndex maps Address.Key to the recipients who received a message or may have received it.
 type recipientIndex struct {
 	byAddress map[string]uint32
-	// byOriginal has those whose original recipient (ORCPT) is another address.
+	// byOriginal indexes recipients by their original address (ORCPT).
 	byOriginal map[string][]uint32
 }
 
+// indexRecipients builds the address index of the reached recipients from a message's history.
 func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 	var all []event.Child
 	for _, r := range history {
@@ -104,7 +105,7 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 			continue
 		}
 		key := all[n].Address.Key()
-		if _, taken := x.byAddress[key]; !taken || all[n].Item == "" { // an item has the address of its alias
+		if _, taken := x.byAddress[key]; !taken || all[n].Item == "" { // a pipe or file target has the address of its alias
 			x.byAddress[key] = n
 		}
 		if a, ok := all[n].OriginalAddress(); ok {
@@ -114,8 +115,8 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 	return x
 }
 
-// find is the recipient that a report names. forwarded says that the report is about another
-// address, to which a later host has sent that recipient's mail.
+// find returns the index of the recipient that a report names. forwarded is true if the report is about
+// another address, to which a later host forwarded that recipient's mail.
 func (x recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool) {
 	if n, ok = x.byAddress[r.Address.Key()]; ok || r.Original.IsNull() {
 		return n, false, ok
@@ -129,10 +130,10 @@ func (x recipientIndex) find(r feedback.Recipient) (n uint32, forwarded, ok bool
 	return 0, false, false
 }
 
-// feedbackEvents are what a report says of a message's recipients.
+// feedbackEvents converts a bounce or complaint report to events about the message's recipients.
 func feedbackEvents(r *feedback.Report, source event.FeedbackSource, x recipientIndex) (events []event.Event) {
 	if r.Complaint != "" && len(r.Recipients) == 0 && len(x.byAddress) > 0 {
-		// Providers hide who has complained. With one recipient that is known all the same.
+		// Providers redact the complainant. If there is only one recipient, it must be that one.
 		e := &event.ComplaintReceived{Type: r.Complaint, Source: source}
 		if len(x.byAddress) == 1 {
 			for _, n := range x.byAddress {

@@ -12,25 +12,23 @@ import (
 	"quorumta/queue/state/recent"
 )
 
-// shard folds the log of one shard into this node's replica. It implements cluster.Machine, whose
-// methods the cluster calls for each committed entry and when the lead changes. Four more are
-// optional for a machine: Skipped is called instead of Apply for an entry that operators have
-// decided to pass over, Restored when a snapshot has replaced the state, Empty while the shard is
-// being retired, and Close when this node has no replica any more.
+// shard applies the log of one shard to this node's replica. It implements cluster.Machine, which the cluster
+// calls for each committed entry and on leadership changes. It also has the four optional methods Skipped,
+// Restored, Empty and Close.
 type shard struct {
 	q    *Queue
 	id   uint16
 	feed feed.Feed[state.Record]
-	// recent are the newest rows of the state.
+	// recent caches the most recently written rows of the state.
 	recent recent.Rows
-	// folder folds; it belongs to the goroutine that applies.
+	// applier is owned by the goroutine that applies the log.
 	folder state.Folder
 	teller teller
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
 }
 
-// Apply implements cluster.Machine.
+// Apply applies a committed log entry to the state and notifies subscribers. It implements cluster.Machine.
 func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) []cluster.Result {
 	entry, err := event.Decode(e.Data)
 	if err != nil {
@@ -51,6 +49,7 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	return outcomes(results)
 }
 
+// clusterResults converts state results to the type that package cluster expects.
 func outcomes(results []state.Result) []cluster.Result {
 	out := make([]cluster.Result, len(results))
 	for i, r := range results {
@@ -59,8 +58,9 @@ func outcomes(results []state.Result) []cluster.Result {
 	return out
 }
 
-// publish hands the events of the applied groups to those who follow the history. It removes the
-// content from them, which is allowed because nobody else uses the groups any more.
+// publish passes the events of the applied groups to the timeline cache, the shared key-value store and the
+// history feed, and returns their history records. It strips the content from the events, which is safe
+// because the groups are not used afterward.
 func (s *shard) publish(term uint64, groups []event.Group, results []state.Result) []state.Record {
 	records := make([]state.Record, 0, len(groups))
 	for i, g := range groups {
@@ -81,9 +81,8 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 	return records
 }
 
-// record makes the history's record of an event: under the id of the message that it is about,
-// and without content. It reports false for events that no history has, as those about
-// uploads.
+// historyRecord returns the history record for an event, with the ID of the message that it concerns and
+// without content. It returns false for events that are not part of any history, such as those about uploads.
 func record(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
 	r := state.Record{ID: g.ID, At: g.At, Term: term, Event: ev}
 	switch ev := ev.(type) {
@@ -102,18 +101,18 @@ func record(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
 	return r, g.ID != ""
 }
 
-// Lead implements cluster.Machine.
+// Lead makes this node the shard's active leader for the term. It implements cluster.Machine.
 func (s *shard) Lead(term uint64) {
 	s.takeOver(term)
 	s.q.shards.takeOffice(s, term)
 }
 
-// Unlead implements cluster.Machine.
+// Unlead ends this node's leadership of the shard. It implements cluster.Machine.
 func (s *shard) Unlead() { s.q.shards.leaveOffice(s.id) }
 
-// Skipped folds an entry that must not be applied, because applying it panics:
-// the messages that it names are held, its groups are refused. It is total
-// over any bytes (PROTOCOL 22).
+// Skipped is called instead of Apply for an entry that operators have chosen to skip because applying it
+// panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
+// (PROTOCOL 22).
 func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry) []cluster.Result {
 	s.recent.Forget()
 	held, results := skip.Entry(view, batch, s.id, e.Index, e.Term, e.Data)
@@ -128,7 +127,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 	return outcomes(results)
 }
 
-// Restored forgets what the state said that a snapshot has replaced.
+// Restored drops all cached state after a snapshot has replaced the replica.
 func (s *shard) Restored() {
 	s.timeline.Store(nil)
 	s.recent.Forget()
@@ -139,12 +138,12 @@ func (s *shard) Restored() {
 	}
 }
 
-// Empty reports whether nothing is left in the shard: no message, no upload and
-// no history.
+// Empty reports whether the shard has no messages, uploads or history left. It is called while the shard is
+// being retired.
 func (s *shard) Empty(view cluster.View) bool { return state.Empty(view) }
 
-// Close says that this node has no replica of the shard any more. Unlead has
-// been called before; those who follow are told.
+// Close is called, after Unlead, when this node no longer has a replica of the shard. It closes the history
+// feed.
 func (s *shard) Close() {
 	s.q.shards.drop(s)
 	s.q.notes.Forget(s.id)

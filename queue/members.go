@@ -7,9 +7,8 @@ import (
 	"quorumta/cluster"
 )
 
-// way is what a queue needs of its *cluster.Node to reach logs and other nodes. Tests put
-// faults in between. It is called from any number of goroutines; cluster.Node has the
-// contracts.
+// clusterTransport is the part of *cluster.Node that the queue uses to reach Raft logs and other nodes. Tests
+// wrap it to inject faults. It is safe for concurrent use; cluster.Node documents the methods.
 type way interface {
 	Accepting(shard uint16) error
 	Leader(shard uint16) string
@@ -17,15 +16,15 @@ type way interface {
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 }
 
-// members is the cluster as this node sees it: who belongs to it, and who leads the shards.
-// It implements call.Members and call.Leaders.
+// members is this node's view of the cluster's membership and shard leaders. It implements call.Members and
+// call.Leaders.
 type members struct {
 	way
 	node   *cluster.Node
 	shards *shards
 }
 
-// Others implements call.Members.
+// Others returns the names of the other members, responsive ones first. It implements call.Members.
 func (m *members) Others() []string {
 	var alive, silent []string
 	for _, n := range m.node.Nodes() {
@@ -40,16 +39,16 @@ func (m *members) Others() []string {
 	return append(alive, silent...)
 }
 
-// Alive implements call.Members.
+// Alive reports whether the member has responded recently. It implements call.Members.
 func (m *members) Alive(name string) bool {
 	return slices.ContainsFunc(m.node.Nodes(), func(n cluster.NodeStatus) bool { return n.Name == name && n.Alive })
 }
 
-// Shards implements call.Leaders.
+// Shards returns the IDs of the cluster's shards. It implements call.Leaders.
 func (m *members) Shards() []uint16 { return m.node.Shards() }
 
-// Led implements call.Leaders.
+// Led reports whether this node is the shard's active leader. It implements call.Leaders.
 func (m *members) Led(shard uint16) bool { return m.shards.office(shard) != nil }
 
-// Term implements call.Leaders.
+// Term returns the term in which this node leads the shard with a valid lease. It implements call.Leaders.
 func (m *members) Term(shard uint16) (uint64, bool) { return m.node.Term(shard) }

@@ -8,16 +8,17 @@ import (
 	"quorumta/queue/state"
 )
 
-// Note is a small fact for all nodes, with an end.
+// Note is a shared key-value entry: it is replicated to all nodes and can have an expiry time.
 type Note = notes.Note
 
-// Why a note is not on record; see package notes.
+// Reasons why a note was not committed; see package notes.
 var (
 	ErrNoteHere    = notes.ErrHere
 	ErrNoteNoRoom  = notes.ErrNoRoom
 	ErrNoteTooLong = notes.ErrTooLong
 )
 
+// newNotes creates the shared key-value store.
 func (q *Queue) newNotes() *notes.Board {
 	return notes.New(notes.Options{
 		Members:  q.members,
@@ -30,45 +31,42 @@ func (q *Queue) newNotes() *notes.Board {
 	})
 }
 
-// Note writes a note that ends at a time, or never if that is zero, and replaces any other
-// under its key. It waits until the note is on record, for ten seconds at most. If it fails
-// with ErrNoteHere or ErrTooNew, the note counts on this node alone, which goes on trying to
-// record it. After any other error the note does not count.
+// Note stores a shared key-value entry, replacing any other with the same key. It expires at until, or never
+// if that is zero. Note waits up to ten seconds for the commit. After ErrNoteHere or ErrTooNew the entry is in
+// effect on this node only, which keeps trying to commit it. After any other error it has no effect.
 func (q *Queue) Note(ctx context.Context, key, value string, until time.Time) error {
 	return q.notes.Put(ctx, Note{Key: key, Value: value, Until: until})
 }
 
-// NoteBy is Note for what a person has ordered. The note says By whom and Why, and enters the
-// history.
+// NoteBy is Note for an operator's action: the entry carries By and Why, and is recorded in the history.
 func (q *Queue) NoteBy(ctx context.Context, n Note) error { return q.notes.Put(ctx, n) }
 
-// Unnote ends a note, and waits and fails as Note does. If by is given, the end enters the
-// history.
+// Unnote deletes a shared key-value entry. It waits and fails as Note does. If by is set, the deletion is
+// recorded in the history.
 func (q *Queue) Unnote(ctx context.Context, key, by, why string) error {
 	return q.notes.Remove(ctx, key, by, why)
 }
 
-// Notes lists the notes whose keys begin with the prefix, by key, as this node
-// knows them. It asks nobody.
+// Notes returns the shared entries with a key prefix from this node's cache, sorted by key.
 func (q *Queue) Notes(prefix string) []Note { return q.notes.List(prefix) }
 
-// EachNote calls f for what Notes lists.
+// EachNote calls f for each shared entry that Notes would return.
 func (q *Queue) EachNote(prefix string, f func(key, value string, until time.Time)) {
 	for _, n := range q.notes.List(prefix) {
 		f(n.Key, n.Value, n.Until)
 	}
 }
 
-// NoteRoom is how many notes the cluster can have.
+// NoteRoom returns the maximum number of shared entries that the cluster can store.
 func (q *Queue) NoteRoom() int { return len(q.members.Shards()) * state.MaxNotes }
 
-// Noted is the note under the key. It asks nobody.
+// Noted returns the shared entry with the key from this node's cache.
 func (q *Queue) Noted(key string) (Note, bool) { return q.notes.Get(key) }
 
-// NotesChanged returns a channel that is closed when notes have changed since
-// the call; that time ends one is no change.
+// NotesChanged returns a channel that is closed at the next change to the shared entries. Expiry does not
+// count as a change.
 func (q *Queue) NotesChanged() <-chan struct{} { return q.notes.Changed() }
 
-// NotesKnown reports whether this node has learnt, from the leaders of all shards, the notes that
-// were on record when it started.
+// NotesKnown reports whether this node has loaded, from the leaders of all shards, the shared entries that
+// were committed when it started.
 func (q *Queue) NotesKnown() bool { return q.notes.Known() }

@@ -8,16 +8,17 @@ import (
 	"quorumta/queue/office"
 )
 
-// Office is this node's leadership of one shard in one term: the right to
-// claim and deliver its mail.
+// Office is the shard's active leader: this node's leadership of one shard in one term, which permits it to
+// claim and deliver the shard's mail.
 type Office = office.Office
 
-// Claim is the right to one attempt.
+// Claim is the exclusive right to make one delivery attempt.
 type Claim = office.Claim
 
-// Claiming is a claim under way.
+// Claiming is a claim that has been proposed and may not be committed yet.
 type Claiming = office.Claiming
 
+// newLeaderOptions returns the options that all of this node's active leaders share.
 func (q *Queue) newOffices() *office.Options {
 	o := &office.Options{
 		Self:          q.self,
@@ -45,19 +46,19 @@ func (q *Queue) newOffices() *office.Options {
 	return o
 }
 
-// offer hands mail that was kept back to those who deliver the shard, if it is led here.
+// offerForDelivery passes messages that were withheld to the delivery scheduler, if this node leads the shard.
 func (q *Queue) offer(shard uint16, ids []mail.MessageID) {
 	if o := q.shards.office(shard); o != nil {
 		o.Offer(ids)
 	}
 }
 
-// serveContent gives another node a piece of content.
+// serveContent returns one part of a message's content to another node.
 func (q *Queue) serveContent(_ context.Context, _ string, request []byte) ([]byte, error) {
 	return office.ServeContent(q.shards.View, request)
 }
 
-// serveAttempts answers a new leader's question.
+// serveAttempts tells a new leader whether this process may have sent the final dot in the given attempts.
 func (q *Queue) serveAttempts(_ context.Context, ask attempt.Question) (attempt.Answer, error) {
 	return q.attempts.Reply(q.self.Boot, ask), nil
 }

@@ -17,44 +17,44 @@ import (
 	"quorumta/queue/state"
 )
 
-// Selection chooses open messages. Zero fields do not narrow it.
+// Selection is a filter on queued messages. Zero fields match everything.
 type Selection = query.Selection
 
-// Page is one page of a list.
+// Page is one page of a message list.
 type Page = query.Page
 
-// Totals are the counts over all shards.
+// Totals holds the message counts of all shards.
 type Totals = query.Totals
 
-// State is the state of an open message at the time now: "held", "in_flight"
-// (an attempt is under way), "due" or "deferred".
+// State returns the state of a queued message at now: "held", "in_flight" (an attempt is in progress), "due"
+// or "deferred".
 func State(m *state.Message, now time.Time) string { return query.State(m, now) }
 
-// List lists the chosen messages in order of id, after the cursor.
+// List returns a page of the selected messages, in ID order, starting after the cursor.
 func (q *Queue) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
 	return q.queries.List(ctx, s, cursor, limit)
 }
 
-// Count counts the open messages of all shards.
+// Count counts the queued messages of all shards.
 func (q *Queue) Count(ctx context.Context) (Totals, error) { return q.queries.Count(ctx) }
 
-// Chosen are the counts of chosen messages.
+// Chosen holds the counts of the selected messages.
 type Chosen = query.Chosen
 
-// AgeGroup is a domain, a host or a sender, and the ages of what waits for it.
+// AgeGroup is the age histogram of the queued recipients for one domain, host or sender.
 type AgeGroup = query.Group
 
-// AgeBounds are the ages up to which recipients are counted together.
+// AgeBounds returns the upper bounds of the age histogram's buckets.
 func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
-// CountChosen counts the chosen messages of all shards and, unless by is "", their open recipients
-// by age and by "domain", "host" (the one tried last) or "sender".
+// CountChosen counts the selected messages of all shards. Unless by is "", it also counts their queued
+// recipients by age and by "domain", "host" (the last one tried) or "sender".
 func (q *Queue) CountChosen(ctx context.Context, s Selection, by string) (Chosen, error) {
 	return q.queries.CountChosen(ctx, s, by)
 }
 
-// Show reads a message and its history; the message is nil once it has ended.
-// It fails with ErrNotFound.
+// Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
+// neither exists.
 func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
 	if err := q.exists(id); err != nil {
 		return nil, nil, err
@@ -66,8 +66,7 @@ func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []
 	return m, history, err
 }
 
-// exists fails with ErrNotFound for an id of a shard that there is not, or not
-// any more.
+// checkShardExists returns ErrNotFound if the ID belongs to a shard that the cluster does not have.
 func (q *Queue) exists(id mail.MessageID) error {
 	if !slices.Contains(q.members.Shards(), id.Shard()) {
 		return fmt.Errorf("%w: %s: the cluster has no shard %d", ErrNotFound, id, id.Shard())
@@ -75,71 +74,70 @@ func (q *Queue) exists(id mail.MessageID) error {
 	return nil
 }
 
-// Events calls f for the history of all messages, or of one: by shard, first
-// those that have ended, by day, then the open ones, each sort by id. With
-// follow, it goes on with what is folded from then on, in log order per shard,
-// until ctx ends (nil) or f returns false. A reader that is too slow to follow
-// gets an error that says so.
+// Events calls f for each history record of one message, or of all messages if id is "". Within each shard,
+// completed messages come first, by day, and then queued ones, each in ID order. With follow it continues with
+// new records, in log order per shard, until ctx ends (it then returns nil) or f returns false. It returns an
+// error if f falls too far behind.
 func (q *Queue) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
 	return q.queries.Events(ctx, id, follow, f)
 }
 
-// Search is what was found, newest first.
+// Search is a page of search results, newest first.
 type Search = query.Search
 
-// Search looks for messages, open and ended, below the cursor ("" for the newest). It takes some
-// seconds at most: the cursor goes on from there.
+// Search returns queued and completed messages that match the query, starting below the cursor ("" for the
+// newest). It returns within a few seconds; the result's cursor continues the search.
 func (q *Queue) Search(ctx context.Context, what words.Query, cursor string, limit int) (Search, error) {
 	return q.queries.Search(ctx, what, cursor, limit)
 }
 
-// Follow calls f for what happens from now on, until ctx ends (nil) or f returns false. A reader
-// that is too slow gets an error that says so.
+// Follow calls f for each new history record until ctx ends (it then returns nil) or f returns false. It
+// returns an error if f falls too far behind.
 func (q *Queue) Follow(ctx context.Context, f func(state.Record) bool) error {
 	return q.queries.Follow(ctx, f)
 }
 
-// Backlog is what waits for the recipients of a domain.
+// Backlog summarizes the queued mail for one recipient domain.
 type Backlog = query.Backlog
 
-// Backlog lists the domains for whose recipients mail waits, those with the most first, as of a
-// time. missing says what did not answer.
+// Backlog returns the domains with queued mail, largest backlog first, and the time of the measurement.
+// missing describes the sources that did not respond.
 func (q *Queue) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
 	return q.queries.Backlog(ctx)
 }
 
-// Outcomes asks what attempts came to, and Counted is that.
+// Outcomes is a request for delivery statistics, and Counted is the response.
 type (
 	Outcomes = query.Outcomes
 	Counted  = query.Counted
 )
 
-// Outcomes counts what attempts came to, by hour and by domain.
+// Outcomes counts the outcomes of delivery attempts, by hour and by domain.
 func (q *Queue) Outcomes(ctx context.Context, ask Outcomes) (Counted, error) {
 	return q.queries.Outcomes(ctx, ask)
 }
 
-// Act is what an operator does to a message.
+// Act is an operation that an operator performs on a message.
 type Act string
 
-// The acts.
+// The operations.
 const (
 	ActHold    Act = "hold"
 	ActRelease Act = "release"
 	ActRetry   Act = "retry"
 	ActRemove  Act = "remove"
-	// ActResume lets a message go on that waits because it was restored.
+	// ActResume releases a message that was suspended when a backup was restored.
 	ActResume Act = "resume"
 )
 
 const (
-	// actTime bounds how long an act is tried for.
+	// operationTimeout limits how long an operation is retried.
 	actTime = 30 * time.Second
-	// actPage is how many messages OperateAll takes at a time.
+	// operationPageSize is how many messages OperateAll handles at a time.
 	actPage = batch.MostGroups
 )
 
-// events are what the act puts on record.
+// events returns the events that record the operation.
 func (a Act) events(by, why string) ([]event.Event, error) {
 	switch a {
 	case ActHold:
@@ -156,9 +154,9 @@ func (a Act) events(by, why string) ([]event.Event, error) {
 	return nil, fmt.Errorf("unknown operation %q", a)
 }
 
-// Operate does the act to a message, and records by whom and why. It returns nil as well where
-// there is nothing to do, as for a hold of a message that is held. It fails with ErrNotFound
-// for a message that is not open, and with ErrUnavailable if the shard does not answer.
+// Operate performs an operation on a message and records the operator and the reason. An operation that
+// changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
+// queued, and ErrUnavailable if the shard does not respond.
 func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why string) error {
 	events, err := act.events(by, why)
 	if err != nil {
@@ -170,8 +168,8 @@ func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why
 	return q.operate(ctx, event.Group{ID: id, Events: events}, false)
 }
 
-// Reroute has a message go to these hosts instead of where the routers send it, and records that.
-// Without hosts the routers decide again. It fails as Operate does.
+// Reroute sends a message to the given hosts instead of those that the routers choose. An empty list restores
+// normal routing. The errors are those of Operate.
 func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, why string) error {
 	if err := q.exists(id); err != nil {
 		return err
@@ -179,17 +177,18 @@ func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, 
 	return q.operate(ctx, event.Group{ID: id, Events: rerouted(hosts, by, why)}, false)
 }
 
-// RerouteAll reroutes all messages of the selection, and returns how many they were.
+// RerouteAll reroutes all selected messages and returns their number.
 func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, why string) (int, error) {
 	return q.operateAll(ctx, s, rerouted(hosts, by, why))
 }
 
+// rerouteEvents returns the events that record a reroute.
 func rerouted(hosts []string, by, why string) []event.Event {
 	return []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: why}}
 }
 
-// operate records an act, which is a group of one event. tried says that the caller has tried
-// before, with an unknown outcome.
+// commitOperation proposes an operation, a group with one event, until its result is known. tried means that
+// an earlier proposal by the caller had an unknown outcome.
 func (q *Queue) operate(ctx context.Context, g event.Group, tried bool) error {
 	began := q.clock.Now()
 	if err := q.mayPropose(g); err != nil {
@@ -210,8 +209,8 @@ func (q *Queue) operate(ctx context.Context, g event.Group, tried bool) error {
 	return fmt.Errorf("the shard rejected the operation on %s with result %d", g.ID, result)
 }
 
-// persist calls propose until it gives a definite result. unknown says that one of the tries
-// before that may have been committed as well.
+// proposeUntilDefinite calls propose, with backoff, until it returns a definite result or operationTimeout
+// passes. unknown is true if an earlier try may also have been committed.
 func (q *Queue) persist(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, actTime)
 	defer cancel()
@@ -227,7 +226,7 @@ func (q *Queue) persist(ctx context.Context, shard uint16, propose func(context.
 	}
 }
 
-// OperateAll does the act to all messages of the selection, and returns how many they were.
+// OperateAll performs an operation on all selected messages and returns their number.
 func (q *Queue) OperateAll(ctx context.Context, act Act, s Selection, by, why string) (int, error) {
 	events, err := act.events(by, why)
 	if err != nil {
@@ -236,12 +235,13 @@ func (q *Queue) OperateAll(ctx context.Context, act Act, s Selection, by, why st
 	return q.operateAll(ctx, s, events)
 }
 
+// operateAll proposes the events for every selected message, page by page, and returns how many succeeded.
 func (q *Queue) operateAll(ctx context.Context, s Selection, events []event.Event) (int, error) {
 	if err := q.mayPropose(event.Group{Events: events}); err != nil {
 		return 0, err
 	}
 	done, cursor := 0, ""
-	failed := map[uint16]error{} // what the shards say that do not answer; the others go on
+	failed := map[uint16]error{} // shards that do not respond; the others continue
 	for {
 		page, err := q.List(ctx, s, cursor, actPage)
 		if err != nil {
@@ -268,15 +268,15 @@ func (q *Queue) operateAll(ctx context.Context, s Selection, events []event.Even
 	}
 }
 
-// operatePage does an act to some messages of one shard together. Where the outcome is not
-// known, it tries again one by one.
+// operatePage proposes an operation for several messages of one shard and returns how many succeeded. Those
+// with an unknown outcome are retried one by one.
 func (q *Queue) operatePage(ctx context.Context, shard uint16, groups []event.Group) (int, error) {
 	done := 0
 	for i, v := range q.shards.proposeAll(ctx, shard, groups) {
 		if !v.Definite() {
 			err := q.operate(ctx, groups[i], !v.NotProposed())
 			if errors.Is(err, ErrNotFound) {
-				continue // it has ended by itself
+				continue // it completed in the meantime
 			}
 			if err != nil {
 				return done, err

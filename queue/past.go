@@ -13,7 +13,7 @@ import (
 	"quorumta/queue/query"
 )
 
-// What reads much of the history; see package query.
+// Types for bulk reads of the history; see package query.
 type (
 	History  = query.History
 	Span     = query.Span
@@ -23,36 +23,40 @@ type (
 	NewsPage = query.NewsPage
 )
 
-// ErrEnough is what ends Histories early, without an error.
+// ErrEnough can be returned by the callback of Histories to stop early without an error.
 var ErrEnough = query.ErrEnough
 
-// FirstID is below the ids that are drawn from a time on, and above all earlier ones.
+// FirstID returns the boundary between the IDs generated before t and those generated from t on.
 func FirstID(t time.Time) mail.MessageID { return query.FirstID(t) }
 
-// HistoryBegins is from when on the history is whole. What had ended before may be forgotten.
+// HistoryBegins returns the start of the retention period. The history of messages that completed earlier may
+// have been deleted.
 func (q *Queue) HistoryBegins() time.Time { return q.clock.Now().Add(-q.o.History) }
 
-// Histories calls f for the messages of a span, in order of id. stale are shards whose newest records may
-// be missing.
+// Histories calls f with the history of each message in the span, in ID order. stale lists the shards whose
+// newest records may be missing.
 func (q *Queue) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
 	return q.queries.Histories(ctx, s, f)
 }
 
-// ListAt lists the chosen messages that were open at a time, in order of id, after the cursor.
+// ListAt returns the selected messages that were queued at a past time, in ID order, starting after the
+// cursor.
 func (q *Queue) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) ([]Was, Page, error) {
 	return q.queries.ListAt(ctx, at, s, cursor, limit)
 }
 
-// News reads records behind marks, which it moves on, and before an end unless that is zero. A shard
-// without a mark begins at since.
+// News returns the history records that follow the per-shard cursors in marks, and advances the cursors. It
+// stops at end unless that is zero. A shard without a cursor starts at since.
 func (q *Queue) News(ctx context.Context, marks map[uint16]Mark, since, end time.Time) (NewsPage, error) {
 	return q.queries.News(ctx, marks, since, end)
 }
 
-// HasContent reports whether the content of a message should be there.
+// HasContent reports whether the message's content should still be stored: it is queued, or its content is
+// retained.
 func (q *Queue) HasContent(h *History) bool { return h.Open || !q.KeptUntil(h.Records).IsZero() }
 
-// Sent reads what the client of a message has sent, which had the size, with the changes to its header.
+// Sent returns the message as its client sent it, with the header edits applied. size is the number of bytes
+// that the client sent; anything stored before them is omitted.
 func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, error) {
 	a := h.Accepted()
 	var content []byte
@@ -63,7 +67,7 @@ func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, er
 		}
 		content = append(content, part...)
 	}
-	ours := int64(len(content)) - size // our Received
+	ours := int64(len(content)) - size // the length of our Received header
 	if ours < 0 {
 		return nil, errors.Join(ErrDamaged, fmt.Errorf("the content of %s is truncated", a.ID))
 	}

@@ -6,9 +6,10 @@ import (
 	"quorumta/queue/permits"
 )
 
-// Permit is what this node holds of a limit that all nodes share.
+// Permit is this node's leased share of a cluster-wide limit.
 type Permit = permits.Permit
 
+// newPermits creates the manager of this node's shares of cluster-wide limits.
 func (q *Queue) newPermits() *permits.Node {
 	return permits.New(permits.Options{
 		Node:    q.self.Node,
@@ -18,13 +19,13 @@ func (q *Queue) newPermits() *permits.Node {
 	})
 }
 
-// Granted is sent to when this node was given a larger part of some limit. Messages that
-// waited for it may go now. It has one reader.
+// Granted returns a channel that is signaled when this node's share of any limit grows, so that waiting
+// messages can proceed. It must have only one reader.
 func (q *Queue) Granted() <-chan struct{} { return q.permits.Granted() }
 
-// Permit returns this node's part of the limit under a key. connections is the limit for all
-// nodes together, 0 for none; rates are always shared. It does not wait: the parts are asked
-// for in the background, once the permit is used.
+// Permit returns this node's share of the cluster-wide limit with the given key. connections is the connection
+// limit for the whole cluster, or 0 for none; rate limits are always shared. Permit does not block: shares are
+// requested in the background once the permit is used.
 func (q *Queue) Permit(key string, connections int) *Permit {
 	return q.permits.Permit(key, connections)
 }

@@ -6,9 +6,9 @@ import (
 	"quorumta/cluster"
 )
 
-// place chooses a shard that takes mail: if possible one that this node leads, otherwise one
-// whose leader can be reached, in this node's zone if possible. Shards to be avoided are chosen
-// only if there is no other. It fails with ErrUnavailable or ErrDiskFull.
+// chooseShard selects a shard for a new message. It prefers shards that this node leads, then those led in
+// this node's zone, then any with a reachable leader. Shards in avoid are a last resort. It returns
+// ErrUnavailable or ErrDiskFull if no shard accepts mail.
 func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
 	shards := q.members.Shards()
 	first := int(q.turn.Add(1))
@@ -24,7 +24,7 @@ func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
 			if ranks[k] != rank {
 				continue
 			}
-			// Who leads the others is asked only where no shard that is led here takes the message.
+			// Look up other leaders only if no locally led shard accepts the message.
 			if rank%3 == ledElsewhere && !q.members.node.Near(q.members.Leader(id)) {
 				ranks[k]++
 				continue
@@ -37,7 +37,7 @@ func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
 			case errors.Is(err, cluster.ErrDiskFull):
 				full++
 			case errors.Is(err, cluster.ErrRetires):
-				taking-- // whatever its disks have
+				taking-- // regardless of its disk space
 			}
 		}
 	}
@@ -47,11 +47,11 @@ func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
 	return 0, ErrUnavailable
 }
 
-// ledElsewhere is the rank of a shard that this node does not lead. One whose leader is in another
-// zone comes behind it.
+// ledElsewhere is the rank of a shard that another node leads. If that node is in another zone, the rank is
+// one higher.
 const ledElsewhere = 1
 
-// rank says how good a choice the shard is, wherever its leader is. The best rank is 0.
+// shardRank returns the preference for a shard in chooseShard, ignoring zones. The best rank is 0.
 func (q *Queue) rank(id uint16, avoid map[uint16]bool) int {
 	rank := 0
 	if q.shards.office(id) == nil {

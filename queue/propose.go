@@ -17,23 +17,22 @@ import (
 
 const (
 	callPropose = "queue.propose"
-	// tryTime is how long one proposal may take before the leader is looked up
-	// again.
+	// rpcTimeout is how long a request to a leader may take before the leader is looked up again.
 	tryTime = 3 * time.Second
 )
 
-// failed makes an error of cluster.Node.Propose an ErrNotProposed where nothing was proposed.
+// classifyProposeError wraps an error of cluster.Node.Propose in batch.ErrNotProposed if nothing was proposed.
 func failed(err error) error {
 	switch {
-	case errors.Is(err, cluster.ErrUnknownOutcome): // whatever has led to it
+	case errors.Is(err, cluster.ErrUnknownOutcome): // regardless of its cause
 	case errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrNoSuchShard), errors.Is(err, cluster.ErrDiskFull), errors.Is(err, cluster.ErrTooLarge):
 		return fmt.Errorf("%w: %w", batch.ErrNotProposed, err)
 	}
 	return err
 }
 
-// Propose implements batch.Shards: it gives the group to the office of the shard, on this node
-// or another.
+// Propose passes an event group to the shard's active leader, on this node or another, and returns its
+// verdict. It implements batch.Shards.
 func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
 	if o := all.office(shard); o != nil {
 		return o.ProposeOne(ctx, g)
@@ -41,8 +40,7 @@ func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) bat
 	return all.proposeAll(ctx, shard, []event.Group{g})[0]
 }
 
-// proposeAll is Propose for several groups of one shard, each with a verdict
-// of its own.
+// proposeAll is Propose for several groups of one shard. It returns one verdict per group.
 func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.Group) []batch.Verdict {
 	if o := all.office(shard); o != nil {
 		return o.Propose(ctx, groups)
@@ -54,11 +52,10 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	defer all.watchLeader(shard, leader, cancel)()
-	// Until the upgrade is finished the leader may run an older program, which refuses what has a
-	// field that it does not know.
+	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
 	level, asked := all.q.o.Level(), slices.Clone(groups)
 	for i, g := range groups {
-		if office.Known(level, g) == nil { // else the leader says so
+		if office.Known(level, g) == nil { // otherwise the leader reports the error
 			asked[i] = event.AtLevel(level, g)
 		}
 	}
@@ -69,7 +66,8 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 	return verdicts(reply, len(groups))
 }
 
-// Commit implements batch.Shards: it gives an entry of an office to Raft, by cluster.Node.
+// Commit appends an active leader's entry to the Raft log and returns one result per group. It implements
+// batch.Shards.
 func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry []byte) ([]state.Result, error) {
 	results, err := all.node.Propose(ctx, shard, term, entry)
 	if err != nil {
@@ -82,14 +80,14 @@ func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry 
 	return verdicts, nil
 }
 
-// RoundTrip implements batch.Shards.
+// RoundTrip returns the round-trip time to a quorum of the shard's replicas. It implements batch.Shards.
 func (all *shards) RoundTrip(shard uint16) time.Duration { return all.q.node.RoundTrip(shard) }
 
-// lookAgain is how often watchLeader looks.
+// leaderPollInterval is how often watchLeader checks the leader.
 const lookAgain = 50 * time.Millisecond
 
-// watchLeader calls replaced when another node has become the leader of the shard, until stop is
-// called. So whoever waits for a leader that hangs can turn to the new one.
+// watchLeader calls replaced if another node becomes the shard's leader before stop is called. This lets a
+// caller abandon a leader that hangs and turn to the new one.
 func (all *shards) watchLeader(shard uint16, leader string, replaced func()) (stop func()) {
 	var mu sync.Mutex // guards timer
 	var timer *time.Timer
@@ -108,6 +106,7 @@ func (all *shards) watchLeader(shard uint16, leader string, replaced func()) (st
 	return func() { timer.Stop() }
 }
 
+// repeatVerdict returns a list of n copies of v.
 func repeat(v batch.Verdict, n int) []batch.Verdict {
 	all := make([]batch.Verdict, n)
 	for i := range all {
@@ -116,15 +115,15 @@ func repeat(v batch.Verdict, n int) []batch.Verdict {
 	return all
 }
 
-// The answer to callPropose has a byte for each group: a state.Result, or one
-// of these.
+// The response to callPropose has one byte per group: a state.Result, or one of these.
 const (
 	answerNotProposed = 0xf0
 	answerUnknown     = 0xf1
 	answerDiskFull    = 0xf2
-	answerRepeats     = 0xf3 // an older program takes it for a refusal, and tells its client 451
+	answerRepeats     = 0xf3 // an older version treats this as a rejection and replies 451
 )
 
+// servePropose proposes the event groups that another node forwarded and returns one result byte per group.
 func (all *shards) servePropose(ctx context.Context, from string, request []byte) ([]byte, error) {
 	entry, err := event.Decode(request)
 	if err != nil {
@@ -155,7 +154,7 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 	return reply, nil
 }
 
-// verdicts reads an answer of servePropose about n groups.
+// decodeVerdicts decodes the response of servePropose for n groups.
 func verdicts(reply []byte, n int) []batch.Verdict {
 	if len(reply) != n {
 		return repeat(batch.Verdict{Err: fmt.Errorf("got %d results for %d event groups", len(reply), n)}, n)

@@ -30,88 +30,82 @@ import (
 	"quorumta/queue/unsettled"
 )
 
-// Why a message is not taken. All of them are the sender's 4yz.
+// Reasons why a message is not accepted. All of them produce a 4xx reply.
 const (
-	// ErrUnavailable: no shard takes mail; nothing was proposed (451 4.3.0).
+	// ErrUnavailable means that no shard accepts mail; nothing was proposed (451 4.3.0).
 	ErrUnavailable = intake.ErrUnavailable
-	// ErrDiskFull: no shard takes mail for want of disk (452 4.3.1).
+	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
 	ErrDiskFull = intake.ErrDiskFull
-	// ErrUnsettled: the message may or may not have been committed, or was
-	// abandoned on record (451 4.3.0).
+	// ErrUnsettled means that the commit outcome is unknown, or that the message was recorded as abandoned
+	// (451 4.3.0).
 	ErrUnsettled = intake.ErrUnsettled
 )
 
-// What else the queue fails with.
+// Other errors of the queue.
 var (
-	// ErrNotFound: no such message, open or remembered.
+	// ErrNotFound means that the message is neither queued nor in the history.
 	ErrNotFound = office.ErrNotFound
-	// ErrStale: the attempt is not the current one or the recipient is closed;
-	// no final dot may be sent.
+	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
+	// sent.
 	ErrStale = office.ErrStale
-	// ErrNotInOffice: this node does not lead the shard in that term any more;
-	// no final dot may be sent.
+	// ErrNotInOffice means that this node no longer leads the shard in that term. The final dot must not be
+	// sent.
 	ErrNotInOffice = office.ErrNotInOffice
-	// ErrDamaged: the stored content does not match its digest.
+	// ErrDamaged means that the stored content does not match its digest.
 	ErrDamaged = office.ErrDamaged
-	// ErrTooNew: a member of the cluster runs a program that does not know this
-	// yet, or the upgrade was not finished.
+	// ErrTooNew means that a member runs a version without this feature, or that the upgrade has not been
+	// finished.
 	ErrTooNew = office.ErrTooNew
-	// ErrNoMap: this node has joined, and has not heard yet which shards there
-	// are: ask again in a moment.
+	// ErrNoMap means that this node has just joined and has not received the cluster map yet. Retry shortly.
 	ErrNoMap = query.ErrNoMap
-	// ErrNoReplica: the nodes that have a shard's replicas do not answer.
+	// ErrNoReplica means that no node with a replica of the shard responds.
 	ErrNoReplica = query.ErrNoReplica
 )
 
-// Options says how a queue works.
+// Options configures a Queue.
 type Options struct {
-	// SubmitWait is how long an unknown outcome is asked after; 0 means 30 s.
+	// SubmitWait is how long a submission with an unknown outcome is retried; 0 means 30 s.
 	SubmitWait time.Duration
-	// History is how long ended messages are remembered; less than an hour
-	// counts as one, for ids stay refusable that long.
+	// History is the retention of the history of completed messages. The minimum is one hour, during which a
+	// reused ID must be detected.
 	History time.Duration
-	// KeepContent is how long their content is kept, so that they can be sent again; 0: not at all.
+	// KeepContent is the retention of their content, for resending; 0 means none.
 	KeepContent time.Duration
-	// UploadTimeout is after what time an unfinished upload is swept; 0 means
-	// one hour.
+	// UploadTimeout is the time after which an unfinished upload is deleted; 0 means one hour.
 	UploadTimeout time.Duration
-	// HoldDoubts holds recipients in doubt instead of trying them again.
+	// HoldDoubts holds messages with recipients in doubt instead of retrying them.
 	HoldDoubts bool
-	// SpoolDir keeps the content of large messages until they are
-	// acknowledged; "" means the system's directory for temporary files.
+	// SpoolDir stores the content of large messages until they are acknowledged; "" means the system's
+	// temporary directory.
 	SpoolDir string
-	// Unsettled is the file with messages whose clients were told 451 though they may be on
-	// record; "": a restart forgets them.
+	// Unsettled is the file that lists messages that may be committed although their clients received 451. If
+	// it is "", the list is lost on restart.
 	Unsettled string
-	// IndexDir is where this node keeps its index of messages; "": it has none, and searches go
-	// through the history.
+	// IndexDir holds this node's search index. If it is "", searches scan the history.
 	IndexDir string
-	// Filter compiles the expression of a Selection; nil: none is allowed.
+	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
 	Filter func(expr string) (func(*state.Message) (bool, error), error)
-	// Level is the level of the format of events that the cluster may use: what
-	// every member knows, and no more before an upgrade is finished. nil means
-	// event.Newest.
+	// Level returns the event format version that the cluster may use. It rises only when every member
+	// supports it and the upgrade is finished. nil means event.Newest.
 	Level func() int
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
-	// Rand is where ids come from, safe for concurrent use; nil means
-	// crypto/rand.
+	// Rand is the source of random IDs and must be safe for concurrent use; nil means crypto/rand.
 	Rand io.Reader
-	// Tell hears of all that happens to the messages of the shards that this node leads, and
-	// which of them have ended with it; nil: nobody. Of the last moments of a leader that died
-	// its heir hears, and may hear what the dead one has heard. It must not wait, and may keep the records,
-	// which others read too.
+	// Tell, if set, receives the history records of the shards that this node leads, and the messages that
+	// they completed. After a leader crashes, its successor reports the last entries, possibly a second time.
+	// Tell must not block. It may retain the records, which are shared and read-only.
 	Tell func(records []state.Record, ended []mail.MessageID)
-	// Folded hears of what each entry has recorded in a shard of which this node has a replica; nil:
-	// nobody. After a restart it may hear of entries again. The terms are those of Tell.
+	// Folded, if set, receives the records of every entry that is applied to a local replica. Entries may be
+	// repeated after a restart. The rules for Tell apply.
 	Folded func(shard uint16, index uint64, records []state.Record)
-	// Log, Tracer and Meter; nil means slog.Default, and none.
+	// A nil Log means slog.Default. A nil Tracer or Meter records nothing.
 	Log    *slog.Logger
 	Tracer trace.Tracer
 	Meter  metric.Meter
 }
 
-// Queue is the queue of a cluster, seen from one node.
+// Queue is one node's interface to the cluster's mail queue.
 type Queue struct {
 	node *cluster.Node
 	o    Options
@@ -124,32 +118,32 @@ type Queue struct {
 	clock    *clock.Watch
 	meters   meters
 	shards   shards
-	offices  *office.Options // what every office works with
+	offices  *office.Options // shared by all active leaders on this node
 	intake   *intake.Intake
 	queries  *query.Asker
-	shared   // by all nodes
+	shared   // cluster-wide state
 
 	unsettled *unsettled.List
 }
 
-// shared is what the nodes share: the notes that all know, the limits that they divide, and
-// which shard knows what was submitted before.
+// shared groups the cluster-wide services: the key-value store, the shared limits and deduplication.
 type shared struct {
 	notes   *notes.Board
 	permits *permits.Node
 	homes   homes
 }
 
-// counters count up from the start of the process.
+// counters are reset when the process starts.
 type counters struct {
 	seq  atomic.Uint64 // for Submitter.Seq
-	turn atomic.Uint64 // with which shard place begins
+	turn atomic.Uint64 // rotates the first shard that chooseShard tries
 }
 
-// New makes the queue of a node. It must be called before the node's Run, for it gives the
-// node the machines that fold the log, and the handlers of calls.
+// New creates the queue of a node. It must be called before the node's Run, because it registers the state
+// machines and the RPC handlers.
 func New(node *cluster.Node, o Options) *Queue { return newQueue(node, node, o) }
 
+// newQueue is New with a replaceable transport, for tests.
 func newQueue(node *cluster.Node, w way, o Options) *Queue {
 	o = o.withDefaults()
 	q := &Queue{
@@ -161,7 +155,7 @@ func newQueue(node *cluster.Node, w way, o Options) *Queue {
 	q.members = &members{way: w, node: node, shards: &q.shards}
 	q.shards.open(q, w)
 	q.clock = q.newWatch()
-	q.meters = newMeters(q) // which may be collected at once
+	q.meters = newMeters(q) // metrics may be collected from here on
 	q.unsettled = q.newUnsettled()
 	q.offices = q.newOffices()
 	q.intake = q.newIntake()
@@ -172,6 +166,7 @@ func newQueue(node *cluster.Node, w way, o Options) *Queue {
 	return q
 }
 
+// newIntake creates the component that accepts new messages.
 func (q *Queue) newIntake() *intake.Intake {
 	return intake.New(intake.Options{
 		Place:         q.place,
@@ -193,6 +188,7 @@ func (q *Queue) newIntake() *intake.Intake {
 	})
 }
 
+// newUnsettled creates the list of messages whose commit outcome is unknown.
 func (q *Queue) newUnsettled() *unsettled.List {
 	return unsettled.New(unsettled.Options{
 		File:    q.o.Unsettled,
@@ -206,6 +202,7 @@ func (q *Queue) newUnsettled() *unsettled.List {
 	})
 }
 
+// newQueries creates the component that runs read-only queries across shards.
 func (q *Queue) newQueries() *query.Asker {
 	return query.New(query.Options{
 		Node:     q.self.Node,
@@ -219,6 +216,7 @@ func (q *Queue) newQueries() *query.Asker {
 	})
 }
 
+// withDefaults returns the options with unset fields replaced by their defaults.
 func (o Options) withDefaults() Options {
 	if o.SubmitWait <= 0 {
 		o.SubmitWait = 30 * time.Second
@@ -248,9 +246,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// handleCalls gives the node the handlers of the calls between queues. Other nodes may run an
-// older or a newer program: a name and its encodings may change only with the level of the
-// cluster.
+// registerHandlers registers the queue's RPC handlers with the node. Other nodes may run older or newer
+// versions, so a method's name and encoding may change only with the cluster's format version.
 func (q *Queue) handleCalls() {
 	q.node.Handle(callPropose, q.shards.servePropose)
 	q.node.Handle(office.CallContent, q.serveContent)
@@ -268,9 +265,9 @@ func (q *Queue) handleCalls() {
 	}
 }
 
-// Run does what the queue has to do by itself until ctx ends: settle the claims of dead nodes,
-// delete what is old, compare clocks, keep notes and permits up to date. When it returns, nothing
-// of it is running, and the queue takes no more messages.
+// Run performs the queue's background work until ctx ends: it resolves the claims of dead nodes, deletes
+// expired data, compares clocks, and refreshes shared entries and permits. When it returns, all of that has
+// stopped and the queue accepts no more messages.
 func (q *Queue) Run(ctx context.Context) error {
 	defer q.meters.close()
 	if err := q.unsettled.Resume(); err != nil {
@@ -291,62 +288,60 @@ func (q *Queue) Run(ctx context.Context) error {
 	return err
 }
 
-// Process is this run of this node, as claims name it.
+// Process returns the identity of this process (node name and boot ID), as recorded in claims.
 func (q *Queue) Process() event.Process { return q.self }
 
-// Ready says whether a message could be taken now: nil, ErrUnavailable or
-// ErrDiskFull. It asks nobody and takes no time.
+// Ready returns nil if a message could be accepted now, and otherwise ErrUnavailable or ErrDiskFull. It uses
+// local state only and does not block.
 func (q *Queue) Ready() error {
 	_, err := q.place(nil)
 	return err
 }
 
-// Await is Ready for a client: it waits for a moment where a shard is likely to have a leader soon.
+// Await is like Ready, but waits briefly if a shard is likely to have a leader soon.
 func (q *Queue) Await(ctx context.Context) error {
 	_, err := q.intake.Ready(ctx)
 	return err
 }
 
-// Strain is how long this node's clients wait at present until the queue has their
-// messages, once it has read them; 0 where none come.
+// Strain returns the current commit latency: how long this node's clients wait after sending a message. It is
+// 0 if no mail is arriving.
 func (q *Queue) Strain() time.Duration { return q.intake.Strain() }
 
-// Time is the time, whatever this node's clock shows after a jump. What is remembered with it
-// can be compared with the time of an office.
+// Time returns the current time, corrected for jumps of this node's clock. It is comparable with Office.Now.
 func (q *Queue) Time() time.Time { return q.clock.Right() }
 
-// ClockTrusted reports whether this node's clock may decide that time is up:
-// Expired and Warned of a node whose clock is off are not recorded.
+// ClockTrusted reports whether this node's clock is reliable enough to expire mail. If it is not, Resolve does
+// not record Expired and Warned events.
 func (q *Queue) ClockTrusted() bool { return q.clock.Trusted() }
 
-// Submission is what smtp knows of a message beside its content.
+// Submission is the envelope and metadata of a new message.
 type Submission = intake.Submission
 
-// Journal is the report on a message to archives, and Frame what it has around the message.
+// Journal is a journal report for an archive, and Frame is the text that it wraps around the message.
 type (
 	Journal = intake.Journal
 	Frame   = intake.Frame
 )
 
-// Upload is a message on its way in. It is used by one goroutine.
+// Upload is a message that is being received. It is not safe for concurrent use.
 type Upload = intake.Upload
 
-// Begin starts a message. prefix makes header fields from the message's id, which are stored in
-// front of what is written. It is called again if the message has to go to another shard, where
-// it gets another id. Begin fails with ErrUnavailable or ErrDiskFull. It may be called from any
-// number of goroutines.
+// Begin starts a new message. prefix builds the header fields that are stored before the content, given the
+// message's ID. It is called again if the message moves to another shard and gets a new ID. Begin returns
+// ErrUnavailable or ErrDiskFull if no shard accepts mail. It is safe for concurrent use.
 func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	return q.intake.Begin(ctx, prefix)
 }
 
-// MayWish reports whether an envelope may have a wish for TLS (RFC 8689) or a priority (RFC
-// 6710). It may when every member of the cluster runs a program that knows them.
+// MayWish reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)
+// in an envelope.
 func (q *Queue) MayWish() bool {
 	wish := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
 	return q.mayPropose(event.Group{Events: []event.Event{wish}}) == nil
 }
 
-// draw makes a new id for a message of the shard.
+// newMessageID generates an ID for a message of the shard.
 func (q *Queue) draw(shard uint16) mail.MessageID {
 	var random [5]byte
 	if _, err := io.ReadFull(q.o.Rand, random[:]); err != nil {
@@ -355,7 +350,7 @@ func (q *Queue) draw(shard uint16) mail.MessageID {
 	return mail.NewMessageID(q.clock.Now(), shard, random)
 }
 
-// submitter numbers a submission of this process.
+// nextSubmitter returns a unique identity for the next submission of this process.
 func (q *Queue) submitter() event.Submitter {
 	return event.Submitter{Process: q.self, Seq: q.seq.Add(1)}
 }

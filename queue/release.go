@@ -9,15 +9,14 @@ import (
 	"quorumta/queue/state"
 )
 
-// Thaw ends a hold of the relay itself. Recipients whom a rule holds stay so: about them an
-// operator decides. It fails as Operate does.
+// Thaw releases a hold that the relay placed itself. Recipients held by a policy rule stay held until an
+// operator releases them. The errors are those of Operate.
 func (q *Queue) Thaw(ctx context.Context, id mail.MessageID, by string) error {
 	return q.operate(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}}, false)
 }
 
-// ReleaseRecipients lets recipients of a message go whom a rule holds, and returns how many
-// they are. It fails with ErrRefused where an address has none that is held, and else as
-// Operate does.
+// ReleaseRecipients releases recipients that a policy rule holds and returns their number. It returns
+// ErrRefused if an address matches no held recipient; the other errors are those of Operate.
 func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by string) (int, error) {
 	if err := q.exists(id); err != nil {
 		return 0, err

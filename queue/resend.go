@@ -13,11 +13,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// ErrNotResent is why Resend does nothing with a message that is known.
+// ErrNotResent means that the message exists but Resend cannot use it.
 var ErrNotResent = errors.New("the message cannot be resent")
 
-// keepsContent is for how long a shard keeps the content of ended messages. New mail goes first: where
-// that finds no room, none is kept.
+// contentRetention returns how long a shard retains the content of completed messages. It is 0 while the disk
+// is full, because new mail has priority.
 func (q *Queue) keepsContent(shard uint16) time.Duration {
 	if errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull) {
 		return 0
@@ -25,8 +25,8 @@ func (q *Queue) keepsContent(shard uint16) time.Duration {
 	return q.o.KeepContent
 }
 
-// KeptUntil is until when the content of a message that has ended is kept, by its history; zero where it
-// is not.
+// KeptUntil returns when the retained content of a completed message expires, given its history. It returns
+// the zero time if the content is not retained.
 func (q *Queue) KeptUntil(history []state.Record) time.Time {
 	var ended time.Time
 	for i, r := range history {
@@ -47,9 +47,9 @@ func (q *Queue) KeptUntil(history []state.Record) time.Time {
 	return time.Time{}
 }
 
-// Resend makes a new message of one that has ended and whose content is kept, and returns its id.
-// Without recipients it goes to those of its envelope. It fails with ErrNotFound, with ErrNotResent where
-// the message is open or its content is gone, and as Upload.Commit does.
+// Resend queues a copy of a completed message whose content is retained, and returns the new ID. If to is
+// empty, the copy goes to the original recipients. Resend returns ErrNotFound, ErrNotResent if the message is
+// still queued or its content is gone, or an error of Upload.Commit.
 func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address, by, why string) (mail.MessageID, error) {
 	open, history, err := q.Show(ctx, id)
 	switch {
@@ -60,7 +60,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 	case q.KeptUntil(history).IsZero():
 		return "", fmt.Errorf("%w: the content of %s was not retained; set keep.content to retain the content of future messages", ErrNotResent, id)
 	}
-	a := history[0].Event.(*event.Accepted) // else nothing is kept
+	a := history[0].Event.(*event.Accepted) // KeptUntil has checked this
 	upload, err := q.Begin(ctx, func(mail.MessageID) []byte { return nil })
 	if err != nil {
 		return "", err
@@ -77,12 +77,12 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 	if derived.Due.After(q.clock.Now()) {
 		s.Release = derived.Due
 	}
-	s.Envelope.DeliverBy = mail.DeliverBy{} // that time is over
+	s.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline no longer applies
 	s.Envelope.Recipients, s.Treatments = readdressed(history, to)
 	return upload.Commit(s)
 }
 
-// copyContent writes the content of a message to an upload, and verifies it.
+// copyContent copies the content of a message to an upload and verifies its digest.
 func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) error {
 	hash := q.digests.New(a.Digest.By)
 	for n := range max(a.Parts, 1) {
@@ -101,8 +101,8 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 	return nil
 }
 
-// readdressed are the recipients of a message that is sent again, and what rules have said of them: of
-// one that came in the place of another, what they have said of that one. Nobody is held.
+// resendRecipients returns the recipients of a resent message and their policy actions. A recipient that came
+// from an alias or an edit inherits the actions of the one that it replaced. Holds are dropped.
 func readdressed(history []state.Record, to []mail.Address) (list []mail.Recipient, said []event.Treatment) {
 	a := history[0].Event.(*event.Accepted)
 	known := slices.Clone(a.Envelope.Recipients)
@@ -136,7 +136,7 @@ func readdressed(history []state.Record, to []mail.Address) (list []mail.Recipie
 			places[known[i].Address] = i
 		}
 		for _, address := range to {
-			r, origin := mail.Recipient{Address: address}, uint32(len(known)) // of a stranger nothing was said
+			r, origin := mail.Recipient{Address: address}, uint32(len(known)) // a new address has no actions of its own
 			if i, ok := places[address]; ok {
 				r, origin = known[i], origins[i]
 			}

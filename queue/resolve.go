@@ -15,28 +15,24 @@ import (
 	"quorumta/queue/state"
 )
 
-// clockWait is when a recipient is tried again whose time is up by a clock that cannot be
-// trusted.
+// untrustedClockDelay is the retry delay for a recipient that has expired according to an untrusted clock.
 const clockWait = 10 * time.Minute
 
-// Outcome is what became of an attempt, or of recipients that were not tried.
+// Outcome is the result of a delivery attempt, or a decision about recipients that were not tried.
 type Outcome struct {
 	ID mail.MessageID
-	// Events are Delivered, Deferred, Failed, Returned, Doubted, Expired,
-	// Warned, or an Expanded alone: facts about one message that belong
-	// together. A Returned or Doubted without a due time is due at once.
+	// Events are committed atomically. They are Delivered, Deferred, Failed, Returned, Doubted, Expired and
+	// Warned events, or a single Expanded. A Returned or Doubted without a due time is due immediately.
 	Events []event.Event
-	// Report is the DSN that they cause; nil if none. Its ID, Submitter, Size,
-	// Digest and Cause are filled in by the queue; Content is at most
-	// event.MaxPart.
+	// Report is the DSN that the events cause, or nil. The queue sets its ID, Submitter, Size, Digest and
+	// Cause. Content is limited to event.MaxPart bytes.
 	Report *event.Accepted
 }
 
-// Resolve records an outcome, with the shard's leader of the moment. So a node that is not the
-// leader any more can still report what it has learnt. Resolve tries until the outcome is on
-// record, or the shard refuses it because somebody else has closed the recipients: both return
-// nil. Otherwise it fails when ctx ends, or with ErrTooNew if not all members know such
-// events. It may be called from any number of goroutines.
+// Resolve commits an outcome through the shard's current leader, so a former leader can still report what it
+// has learned. It retries until the outcome is committed, or rejected because the recipients have already
+// completed; both return nil. It fails if ctx ends or the events are malformed, and with ErrTooNew if the
+// format version does not allow them. It is safe for concurrent use.
 func (q *Queue) Resolve(ctx context.Context, outcome Outcome) error {
 	g, err := q.outcome(outcome)
 	if err != nil {
@@ -45,8 +41,8 @@ func (q *Queue) Resolve(ctx context.Context, outcome Outcome) error {
 	return q.resolve(ctx, outcome, g)
 }
 
-// Replace is Resolve for an outcome whose report comes in the place of the message. It reports
-// whether that report is on record: it is not where the message had ended before.
+// Replace is Resolve for an outcome whose Report replaces the message. It reports whether the replacement was
+// committed, which is not the case if the message had already completed.
 func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 	g, err := q.outcome(outcome)
 	if err != nil {
@@ -62,7 +58,8 @@ func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 	return err == nil, err
 }
 
-// resolve records the group of an outcome. Its report gets another id if that is taken.
+// commitOutcome proposes an outcome's group until the result is definite. If the DSN's ID is in use, it
+// generates another.
 func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) error {
 	if len(g.Events) == 0 {
 		return nil
@@ -74,7 +71,7 @@ func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) err
 		v := q.shards.Propose(ctx, g.ID.Shard(), g)
 		switch {
 		case v.Definite() && v.Result == state.Conflict && outcome.Report != nil:
-			g.Events[len(g.Events)-1] = q.report(outcome) // another id
+			g.Events[len(g.Events)-1] = q.report(outcome) // with a new ID
 			continue
 		case v.Definite() && v.Result == state.Malformed:
 			q.lose(g)
@@ -83,7 +80,7 @@ func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) err
 			q.resolved(g)
 			return nil
 		case v.NotProposed() && q.exists(g.ID) != nil:
-			// A shard goes when it holds nothing: somebody else closed it.
+			// A shard is removed only when it is empty, so the message has completed.
 			q.resolved(g)
 			return nil
 		}
@@ -94,7 +91,7 @@ func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) err
 	}
 }
 
-// outcome is the group of an outcome.
+// outcomeGroup converts an outcome to the event group that records it.
 func (q *Queue) outcome(outcome Outcome) (event.Group, error) {
 	if !q.ClockTrusted() {
 		outcome = q.untimed(outcome)
@@ -118,7 +115,8 @@ func (q *Queue) outcome(outcome Outcome) (event.Group, error) {
 	return g, nil
 }
 
-// report completes the report of an outcome, with an id on the same shard.
+// completeDSN returns a copy of the outcome's DSN with an ID on the same shard, and with its submitter, size,
+// digest and cause set.
 func (q *Queue) report(outcome Outcome) *event.Accepted {
 	a := *outcome.Report
 	a.ID = q.draw(outcome.ID.Shard())
@@ -129,10 +127,9 @@ func (q *Queue) report(outcome Outcome) *event.Accepted {
 	return &a
 }
 
-// untimed removes from an outcome what a clock has decided that cannot be trusted (PROTOCOL 20).
-// Recipients whose time is up wait instead, and no sender is warned of a delay. Recipients that
-// failed for another reason may stand in the same report, which is not sent then. They wait as
-// well, for nobody may fail without the report that is owed.
+// withoutTimedEvents removes the decisions of an untrusted clock from an outcome (PROTOCOL 20). Expired
+// recipients are deferred instead, and delay warnings are dropped. The DSN is dropped too. It may also cover
+// failed recipients, so these are deferred as well: no recipient may fail without its DSN.
 func (q *Queue) untimed(outcome Outcome) Outcome {
 	timed := slices.ContainsFunc(outcome.Events, func(ev event.Event) bool {
 		switch ev.(type) {
@@ -154,7 +151,7 @@ func (q *Queue) untimed(outcome Outcome) Outcome {
 			events = append(events, wait(ev.Recipients, ev.Attempt, ev.Error))
 		case *event.Failed:
 			if outcome.Report == nil {
-				events = append(events, ev) // none is owed
+				events = append(events, ev) // no DSN is required
 				continue
 			}
 			events = append(events, wait(ev.Recipients, ev.Attempt, ev.Error))
@@ -167,7 +164,7 @@ func (q *Queue) untimed(outcome Outcome) Outcome {
 	return outcome
 }
 
-// resolved forgets the attempts that an outcome has ended, and counts it.
+// endAttempts removes the recipients of a recorded outcome from the attempt table and updates the metrics.
 func (q *Queue) resolved(g event.Group) {
 	for _, ev := range g.Events {
 		number, recipients := subject(ev)
@@ -178,7 +175,7 @@ func (q *Queue) resolved(g event.Group) {
 	}
 }
 
-// lose notes that this process will not report these outcomes any more. It says so to a new
+// markAttemptsLost records that this process will never report these outcomes, so that it can tell a new
 // leader.
 func (q *Queue) lose(g event.Group) {
 	for _, ev := range g.Events {
@@ -188,8 +185,8 @@ func (q *Queue) lose(g event.Group) {
 	}
 }
 
-// subject returns the number of the attempt that an outcome is about, and the recipients. The
-// number is 0 if the event is about no attempt.
+// attemptOfEvent returns the attempt number and the recipients of an outcome event. The number is 0 if the
+// event belongs to no attempt.
 func subject(ev event.Event) (uint32, []uint32) {
 	switch ev := ev.(type) {
 	case *event.Delivered:

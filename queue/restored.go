@@ -17,16 +17,15 @@ import (
 
 const callResume = "queue.resume"
 
-// Suspension is why messages of a shard wait that was restored from a backup.
+// Suspension describes why the messages of a restored shard are suspended.
 type Suspension = query.Suspension
 
-// Suspend has all messages of a shard that was restored from a backup wait until an operator
-// resumes them, for they may have been delivered since the backup was taken. That goes for
-// messages too that waited after an earlier restore and were resumed.
+// Suspend suspends all messages of a shard that was restored from a backup until an operator resumes them,
+// because they may have been delivered since the backup was taken. This includes messages that were resumed
+// after an earlier restore.
 //
-// It is called before the shard's group is opened for the first time, with the index and the term
-// of the last entry in the state. If several replicas are restored, each must be given the same
-// arguments.
+// Call it before the shard's Raft group is first opened, with the index and term of the last entry in the
+// state. Every restored replica must get the same arguments.
 func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, backup time.Time, by string) error {
 	e := event.Entry{Term: term, Groups: []event.Group{{
 		At:     at.UTC().Truncate(time.Millisecond),
@@ -38,20 +37,19 @@ func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, bac
 	return nil
 }
 
-// resumption asks a leader to end the suspension of a shard.
+// resumeRequest asks a leader to end the suspension of a shard.
 type resumption struct {
 	Shard uint16 `json:"shard"`
 	By    string `json:"by"`
 }
 
-// resumed is the answer: the result, or 0 if nothing was proposed.
+// resumeResponse carries the result, or 0 if nothing was proposed.
 type resumed struct {
 	Result state.Result `json:"result"`
 }
 
-// Resume lets all messages go out that wait because they were restored, and records that.
-// Messages that somebody holds stay held. It fails with ErrUnavailable if a shard does not
-// answer, and resumes the other shards nevertheless.
+// Resume releases all messages that were suspended by a restore. Held messages stay held. If a shard does not
+// respond, Resume still resumes the others and returns ErrUnavailable.
 func (q *Queue) Resume(ctx context.Context, by string) error {
 	if err := q.mayPropose(event.Group{Events: []event.Event{&event.Resumed{By: by}}}); err != nil {
 		return err
@@ -71,7 +69,7 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 	return err
 }
 
-// resume has the suspension ended by the shard's leader, wherever that is.
+// resumeShard asks the shard's leader, on this node or another, to end the suspension.
 func (q *Queue) resume(ctx context.Context, r resumption) batch.Verdict {
 	leader := q.members.Leader(r.Shard)
 	if q.shards.office(r.Shard) != nil || leader == "" || leader == q.self.Node {
@@ -86,6 +84,7 @@ func (q *Queue) resume(ctx context.Context, r resumption) batch.Verdict {
 	return batch.Verdict{Result: a.Result, Err: err}
 }
 
+// resumeLocalShard proposes the end of the suspension if this node is the shard's active leader.
 func (q *Queue) resumeHere(ctx context.Context, r resumption) batch.Verdict {
 	o := q.shards.office(r.Shard)
 	if o == nil {
@@ -94,7 +93,7 @@ func (q *Queue) resumeHere(ctx context.Context, r resumption) batch.Verdict {
 	return o.Propose(ctx, []event.Group{{Events: []event.Event{&event.Resumed{By: r.By}}}})[0]
 }
 
-// serveResume answers another node.
+// serveResume handles another node's request to end a shard's suspension.
 func (q *Queue) serveResume(ctx context.Context, r resumption) (resumed, error) {
 	v := q.resumeHere(ctx, r)
 	if v.NotProposed() {
@@ -103,7 +102,7 @@ func (q *Queue) serveResume(ctx context.Context, r resumption) (resumed, error) 
 	return resumed{v.Result}, v.Err
 }
 
-// mayPropose fails with ErrTooNew if not all members know the events of the group.
+// checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.
 func (q *Queue) mayPropose(g event.Group) error {
 	return office.Known(q.o.Level(), g)
 }

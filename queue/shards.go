@@ -10,8 +10,8 @@ import (
 	"quorumta/queue/search/index"
 )
 
-// shards holds the shards of a node, its offices, and what runs for them. It is the way into
-// the logs of all shards, here and elsewhere: it implements batch.Shards.
+// shards tracks this node's replicas and active leaders, and the goroutines that run for them. It implements
+// batch.Shards, through which all proposals reach a shard's log.
 type shards struct {
 	q    *Queue
 	node way
@@ -19,17 +19,18 @@ type shards struct {
 	mu      sync.Mutex
 	byID    map[uint16]*shard
 	offices map[uint16]*Office
-	changed chan struct{} // closed when an office was taken
+	changed chan struct{} // closed when this node becomes the active leader of a shard
 	closed  bool
 
-	index *index.Index // nil: there is none
+	index *index.Index // nil if there is no search index
 
-	running sync.WaitGroup // what spawn has started; only added to under mu, before closed
+	running sync.WaitGroup // goroutines started by spawn; added to only under mu, before closed is set
 
-	ctx context.Context // ends with close
+	ctx context.Context // canceled by close
 	end context.CancelFunc
 }
 
+// open initializes the set of shards and creates the search index if one is configured.
 func (all *shards) open(q *Queue, node way) {
 	all.q, all.node = q, node
 	all.byID = map[uint16]*shard{}
@@ -41,7 +42,7 @@ func (all *shards) open(q *Queue, node way) {
 	}
 }
 
-// close ends all offices and waits for what runs for them.
+// close ends all active leaderships and waits for the spawned goroutines.
 func (all *shards) close() {
 	all.mu.Lock()
 	all.closed = true
@@ -55,7 +56,7 @@ func (all *shards) close() {
 	all.running.Wait()
 }
 
-// spawn runs f in a goroutine that close waits for; false after close.
+// spawn runs f in a goroutine that close waits for. After close it returns false without running f.
 func (all *shards) spawn(f func()) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -66,12 +67,12 @@ func (all *shards) spawn(f func()) bool {
 	return true
 }
 
-// spawnContext is spawn for a function that ends with close.
+// spawnContext is like spawn, and gives f a context that close cancels.
 func (all *shards) spawnContext(f func(context.Context)) bool {
 	return all.spawn(func() { f(all.ctx) })
 }
 
-// host makes the machine of a shard, when this node gets a replica of it.
+// host returns the state machine for a local replica of a shard, creating it if necessary.
 func (all *shards) host(id uint16) *shard {
 	all.mu.Lock()
 	s := all.byID[id]
@@ -90,14 +91,14 @@ func (all *shards) host(id uint16) *shard {
 	return s
 }
 
-// shard is the machine of a shard; nil where this node has no replica of it.
+// shard returns the state machine of a shard, or nil if this node has no replica of it.
 func (all *shards) shard(id uint16) *shard {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.byID[id]
 }
 
-// drop forgets the machine of a shard, when this node has no replica of it any more.
+// drop removes a shard's state machine and search index when the local replica is deleted.
 func (all *shards) drop(s *shard) {
 	if all.index != nil {
 		all.index.Drop(s.id)
@@ -109,15 +110,15 @@ func (all *shards) drop(s *shard) {
 	}
 }
 
-// office is the office held of the shard; nil if there is none.
+// activeLeader returns the shard's active leader if it is this node, and otherwise nil.
 func (all *shards) office(id uint16) *Office {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.offices[id]
 }
 
-// heldOffices lists the offices that this node has, in the order of shards. The channel is closed
-// when it gets another one.
+// activeLeaders returns this node's active leaders in shard order, and a channel that is closed when another
+// is added.
 func (all *shards) heldOffices() ([]*Office, <-chan struct{}) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -129,6 +130,7 @@ func (all *shards) heldOffices() ([]*Office, <-chan struct{}) {
 	return held, all.changed
 }
 
+// startLeading makes this node the active leader of the shard for the term.
 func (all *shards) takeOffice(s *shard, term uint64) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -140,6 +142,7 @@ func (all *shards) takeOffice(s *shard, term uint64) {
 	all.changed = make(chan struct{})
 }
 
+// stopLeading ends this node's active leadership of the shard, if any.
 func (all *shards) leaveOffice(id uint16) {
 	all.mu.Lock()
 	o := all.offices[id]
@@ -150,9 +153,9 @@ func (all *shards) leaveOffice(id uint16) {
 	}
 }
 
-// Offices calls f for every office that this node gets, in a goroutine of its own, as soon as the
-// shard's mail may be delivered. The context of f ends with the office, and f must return soon
-// after. Offices returns when ctx has ended and every f has returned.
+// Offices calls f in a new goroutine each time this node becomes a shard's active leader, as soon as the
+// shard's mail may be delivered. The context of f ends with the leadership, and f must then return promptly.
+// Offices returns when ctx has ended and every f has returned.
 func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) error {
 	return q.shards.eachOffice(ctx, func(ctx context.Context, o *Office) {
 		q.unsettled.Recall(ctx, o.Shard())
@@ -163,7 +166,7 @@ func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) e
 	})
 }
 
-// eachOffice is Offices without the wait for mail that must be kept back.
+// runForEachLeader is Offices without first collecting the messages that must be withheld from delivery.
 func (all *shards) eachOffice(ctx context.Context, f func(context.Context, *Office)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -14,26 +14,25 @@ import (
 	"quorumta/queue/state"
 )
 
-// meters are the queue's instruments.
+// meters holds the queue's metric instruments.
 type meters struct {
 	resolved metric.Int64Counter
-	// outcomes say which event was resolved.
+	// outcomes holds the attribute set for each kind of event.
 	outcomes map[event.Kind]metric.MeasurementOption
 	offices  office.Counters
 	clock    metric.Float64Gauge
 	gauges   metric.Registration
 }
 
-// newMeters makes the instruments. An instrument that the exporter refuses
-// counts nothing; mail goes on.
+// newMeters creates the metric instruments. A failure is logged and does not stop mail.
 func newMeters(q *Queue) meters {
 	m := q.o.Meter
 	var errs []error
 	counter := func(name, what string) metric.Int64Counter {
 		c, err := m.Int64Counter("quorumta_queue_"+name, metric.WithDescription(what))
 		errs = append(errs, err)
-		if err == nil && name != "resolved" { // that has attributes
-			c.Add(context.Background(), 0) // the first event must be seen to be one
+		if err == nil && name != "resolved" { // "resolved" is initialized per attribute below
+			c.Add(context.Background(), 0) // export 0, so that the first event shows as an increase
 		}
 		return c
 	}
@@ -60,8 +59,8 @@ func newMeters(q *Queue) meters {
 	return x
 }
 
-// newGauges registers what is looked up when metrics are collected: the state
-// of the shards that this node leads, so that the sum over nodes is right.
+// newGauges registers the gauges of queue size and age. They cover only the shards that this node leads, so
+// they can be summed across nodes.
 func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 	messages, err1 := m.Int64ObservableGauge("quorumta_queue_messages",
 		metric.WithDescription("Queued messages that are due, deferred, held or in_flight; by state"))
@@ -93,7 +92,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				if rows := state.Due(r, state.DueRow{}, now, 1); len(rows) > 0 {
 					waited = max(waited, now.Sub(rows[0].Due))
 				}
-				state.Open(r, "", func(id mail.MessageID) bool { // ids are in the order of time
+				state.Open(r, "", func(id mail.MessageID) bool { // IDs sort by time
 					if m, ok := state.Load(r, id); ok {
 						age = max(age, now.Sub(m.At))
 					}
@@ -116,13 +115,14 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 	}, messages, content, oldest, open, corrected)
 }
 
+// close unregisters the gauges.
 func (x *meters) close() {
 	if x.gauges != nil {
-		_ = x.gauges.Unregister() // it fails only for a meter that is gone
+		_ = x.gauges.Unregister() // fails only if the meter has been shut down
 	}
 }
 
-// outcomeOptions are the attributes of what is resolved.
+// outcomeOptions returns the metric attributes for each kind of outcome event.
 func outcomeOptions() map[event.Kind]metric.MeasurementOption {
 	options := map[event.Kind]metric.MeasurementOption{}
 	for kind, name := range map[event.Kind]string{
@@ -135,7 +135,7 @@ func outcomeOptions() map[event.Kind]metric.MeasurementOption {
 	return options
 }
 
-// count counts an outcome.
+// count increments the counter for an outcome event.
 func (x *meters) count(ev event.Event) {
 	if o, ok := x.outcomes[ev.Kind()]; ok {
 		x.resolved.Add(context.Background(), 1, o)

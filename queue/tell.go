@@ -15,26 +15,27 @@ import (
 
 const (
 	callLed = "queue.led"
-	// orphanAge is how old an entry may be for whose leader another one tells: what a node reads
-	// again after a restart was told long ago. askBound is how long the former leader is asked.
+	// maxOrphanAge is the greatest age of an entry that a new leader reports for its predecessor; entries
+	// replayed after a restart were reported long ago. formerLeaderTimeout limits the RPC to the former
+	// leader.
 	orphanAge = 30 * time.Second
 	askBound  = 2 * time.Second
 )
 
-// teller tells Options.Tell of a shard's entries. The leader of a term tells of its entries, also
-// after the term. Where it dies before it has applied the last of them, the next leader tells of
-// those that it has to commit. The dead one may have told of them, too: then they are told twice.
+// notifier decides which node passes a shard's entries to Options.Tell. The leader of a term reports that
+// term's entries, even after the term has ended. If it crashes before applying the last ones, the next leader
+// reports those that it commits. The crashed leader may have reported them too, so duplicates are possible.
 type teller struct {
-	// led is the newest term whose office this node has held.
+	// led is the latest term in which this node was the active leader.
 	led atomic.Uint64
-	// former is who led last beside this node. It belongs to the goroutine that applies.
+	// former is the last leader other than this node. The goroutine that applies the log owns it.
 	former string
 
 	mu      sync.Mutex // guards orphans
 	orphans []orphan
 }
 
-// orphan is what is to be told of an entry whose leader may be dead.
+// orphan is the pending notification for an entry whose leader may have crashed.
 type orphan struct {
 	leader  string
 	term    uint64
@@ -42,7 +43,8 @@ type orphan struct {
 	ended   []mail.MessageID
 }
 
-// notify is called for each entry that has done something, by the goroutine that applies.
+// notify passes an entry's records to Options.Tell if this node led its term, or saves them as an orphan if
+// this node is taking over. The goroutine that applies the log calls it.
 func (s *shard) notify(term uint64, records []state.Record) {
 	t := &s.teller
 	if t.led.Load() == term {
@@ -63,7 +65,8 @@ func (s *shard) notify(term uint64, records []state.Record) {
 	}
 }
 
-// takeOver tells of what the former leader cannot tell any more. It returns at once.
+// adoptOrphans records that this node leads the term, and reports in the background the entries that the
+// former leader can no longer report.
 func (s *shard) takeOver(term uint64) {
 	t := &s.teller
 	t.led.Store(term)
@@ -87,14 +90,14 @@ func (s *shard) takeOver(term uint64) {
 	})
 }
 
-// termOf is a term of a shard.
+// shardTerm identifies one term of a shard.
 type termOf struct {
 	Shard uint16 `json:"shard"`
 	Term  uint64 `json:"term"`
 }
 
-// toldBy reports whether a node tells of the entries of a term itself: it is the same process that
-// led it. One with an older program is believed to.
+// notifiedBy reports whether a node reports a term's entries itself, because the process that led the term is
+// still running. A node of an older version is assumed to do so.
 func (s *shard) toldBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, askBound)
 	defer cancel()
@@ -102,7 +105,8 @@ func (s *shard) toldBy(ctx context.Context, node string, term uint64) bool {
 	return led || errors.Is(err, call.ErrNoMethod)
 }
 
-// serveTold answers toldBy.
+// serveLedTerm reports whether the given term is the latest in which this process led the shard. notifiedBy
+// calls it.
 func (q *Queue) serveTold(_ context.Context, t termOf) (bool, error) {
 	s := q.shards.shard(t.Shard)
 	return s != nil && s.teller.led.Load() == t.Term, nil

@@ -12,8 +12,8 @@ import (
 	"quorumta/queue/office"
 )
 
-// Text is the beginning of an open message, at most so many octets, with the changes to its header
-// that were decided when it was accepted. It reports whether that is all of it.
+// Text returns up to maxBytes bytes from the start of a queued message, with its header edits applied. whole
+// is true if that is the entire message.
 func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []byte, whole bool, err error) {
 	m, _, err := q.Show(ctx, id)
 	if err != nil {
@@ -39,7 +39,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 	return text, n == parts, err
 }
 
-// part reads a part of a message where it is: from this node's replica, or another one.
+// readPart reads part n of a message's content from the local replica or, failing that, from another node.
 func (q *Queue) part(ctx context.Context, a *event.Accepted, n uint32) ([]byte, error) {
 	good := func(b []byte) bool { return len(b) > 0 && (a.Parts > 0 || q.digests.Match(b, a.Digest)) }
 	ask := office.AskContent(a.ID, n)

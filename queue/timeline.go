@@ -13,7 +13,7 @@ type timedView struct {
 	timeline state.Timeline
 }
 
-// Timeline is what state.TimelineOf calls.
+// Timeline returns the shard's timeline, for state.TimelineOf.
 func (v timedView) Timeline() state.Timeline { return v.timeline }
 
 // timeline returns the timeline of a shard, or the identity if this node has no replica of it.

@@ -8,25 +8,26 @@ import (
 	"quorumta/queue/state"
 )
 
-// Told is an event of a message of an application, Place where it stands in the log of its shard.
+// Told is an event about a message that an application submitted, and Place is its position in the shard's
+// log.
 type (
 	Told  = query.Told
 	Place = state.Place
 )
 
-// ErrForgotten: events behind a place were forgotten with their history.
+// ErrForgotten means that events after a cursor have been deleted with their history.
 var ErrForgotten = query.ErrForgotten
 
-// ApplicationEvents lists the next events of an application's mail behind places, by shard, which it moves on:
-// those of a message in their order, and none twice. Days before that of since are passed over. A
-// shard that does not answer is left for later. It fails with ErrForgotten for places behind which
-// the history is gone, and takes them away.
+// ApplicationEvents returns the next events about an application's mail and advances the per-shard cursors in
+// after. Each event is returned once, and those of one message are in order. Days before that of since are
+// skipped, and so is a shard that does not respond. If the history after a cursor is gone, it removes that
+// cursor and returns ErrForgotten.
 func (q *Queue) ApplicationEvents(ctx context.Context, application string, after map[uint16]Place, since time.Time, limit int) ([]Told, error) {
 	return q.queries.ApplicationEvents(ctx, application, after, since, limit)
 }
 
-// ToldEnd is the place behind all events of an application's mail until now, in each shard. It fails
-// where one does not answer.
+// ToldEnd returns, for each shard, the cursor after the application's latest event. It fails if a shard does
+// not respond.
 func (q *Queue) ToldEnd(ctx context.Context, application string) (map[uint16]Place, error) {
 	return q.queries.ToldEnd(ctx, application)
 }

@@ -14,7 +14,7 @@ import (
 // Here reports whether this node has a replica of a shard. It implements notes.Replicas.
 func (all *shards) Here(shard uint16) bool { return all.shard(shard) != nil }
 
-// View gives f this node's replica of a shard as it is now. It implements notes.Replicas and
+// View calls f with a snapshot of the local replica of a shard. It implements notes.Replicas and
 // query.Replicas.
 func (all *shards) View(shard uint16, f func(state.Reader)) error {
 	v, done, err := all.q.node.View(shard)
@@ -26,7 +26,8 @@ func (all *shards) View(shard uint16, f func(state.Reader)) error {
 	return nil
 }
 
-// Glance implements query.Replicas.
+// Glance is like View, but reads from the row cache where possible, so separate reads may see different
+// states. It implements query.Replicas.
 func (all *shards) Glance(shard uint16, f func(state.Reader)) error {
 	if !all.Here(shard) {
 		return cluster.ErrNoSuchShard
@@ -37,22 +38,23 @@ func (all *shards) Glance(shard uint16, f func(state.Reader)) error {
 	return nil
 }
 
-// Hosted are the shards of which this node has a replica.
+// Hosted returns the shards of which this node has a replica.
 func (q *Queue) Hosted() []uint16 {
 	return slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.shards.Here(shard) })
 }
 
-// View calls f with this node's replica of a shard as it is now, and fails where it has none.
+// View calls f with a snapshot of the local replica of a shard. It fails if this node has no replica.
 func (q *Queue) View(shard uint16, f func(state.Reader)) error { return q.shards.View(shard, f) }
 
-// Past is the history of a message as this node's replica has it; nil where there is none.
+// Past returns a message's history from the local replica, or nil if there is none.
 func (q *Queue) Past(id mail.MessageID) []state.Record {
 	var past []state.Record
 	_ = q.shards.View(id.Shard(), func(r state.Reader) { past, _ = state.History(r, id) })
 	return past
 }
 
-// Follow implements query.Replicas.
+// Follow subscribes to a shard's new history records. It returns nil if this node has no replica. It
+// implements query.Replicas.
 func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 	if s := all.shard(shard); s != nil {
 		return s.feed.Follow()
@@ -60,10 +62,9 @@ func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 	return nil
 }
 
-// glance opens a view for an office, which asks about messages that have just come. What the
-// fold has written lately is taken from memory, and costs no look into the store. It may be
-// newer than what the store answers afterwards, so only the answer to one question is of one
-// moment. The view is empty where this node has no replica.
+// cachedView opens a view that serves recently written rows from memory, which suits the active leader's reads
+// of new messages. Cached rows may be newer than rows read from the store later, so only a single read is
+// consistent. The view is empty if this node has no replica.
 func (all *shards) glance(shard uint16) office.View {
 	r := &lazyView{node: all.q.node, shard: shard, timeline: all.timeline(shard)}
 	if s := all.shard(shard); s != nil {
@@ -74,8 +75,8 @@ func (all *shards) glance(shard uint16) office.View {
 	return r
 }
 
-// lazyView is a view that opens the store only when something is asked that is not in memory. It
-// is used by one goroutine.
+// lazyView opens a snapshot of the store only when a read misses the row cache. It is not safe for concurrent
+// use.
 type lazyView struct {
 	*recent.Rows // state.Recaller
 	node         *cluster.Node
@@ -83,21 +84,22 @@ type lazyView struct {
 	timeline     state.Timeline
 	view         cluster.View
 	done         func()
-	// err is why it could not be opened; then it is empty.
+	// err is the error from opening the snapshot. If it is set, the view is empty.
 	err error
 }
 
-// Recall implements state.Recaller.
+// Recall returns rows from the cache, or a single row from the store without opening a snapshot. It implements
+// state.Recaller.
 func (r *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	rows, ok = r.Rows.Recall(keys...)
 	if ok || len(keys) > 1 || r.err != nil {
 		return rows, ok
 	}
-	row, err := r.node.Row(r.shard, keys[0]) // by itself it is of one moment anyway
+	row, err := r.node.Row(r.shard, keys[0]) // a single row is consistent without a snapshot
 	return [][]byte{row}, err == nil
 }
 
-// Timeline is what state.TimelineOf calls.
+// Timeline returns the shard's timeline, for state.TimelineOf.
 func (r *lazyView) Timeline() state.Timeline { return r.timeline }
 
 // Get implements state.Reader.
@@ -115,6 +117,7 @@ func (r *lazyView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	}
 }
 
+// ensureOpen opens the snapshot on first use and reports whether it is available.
 func (r *lazyView) ready() bool {
 	if r.view == nil && r.err == nil {
 		r.view, r.done, r.err = r.node.View(r.shard)
@@ -122,7 +125,7 @@ func (r *lazyView) ready() bool {
 	return r.err == nil
 }
 
-// Close implements office.View.
+// Close releases the snapshot, if one was opened. It implements office.View.
 func (r *lazyView) Close() {
 	if r.done != nil {
 		r.done()

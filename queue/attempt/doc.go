@@ -1,5 +1,5 @@
-// Package attempt is a process's own knowledge of the attempts that it has
-// claimed: whether a final dot may have been sent. The record cannot tell, for
-// it learns only outcomes; so a new leader of the shard asks the process
-// before it gives the recipients to somebody else (PROTOCOL 33).
+// Package attempt tracks whether this process may have sent the final dot in each delivery attempt that it has
+// claimed. The log records only claims and outcomes, so a new leader asks the process before it reassigns the
+// recipients (PROTOCOL 33). Once the process has responded that no dot was sent, it never sends one. A Table
+// is safe for concurrent use.
 package attempt

@@ -8,30 +8,30 @@ import (
 	"quorumta/queue/event"
 )
 
-// Method is the call by which a new leader asks a process.
+// Method is the RPC with which a new leader queries a process.
 const Method = "queue.attempts"
 
-// Question asks a node what one of its processes knows of its attempts.
+// Question asks a node for the status of the attempts of the process with a boot ID.
 type Question struct {
 	Boot     uint64  `json:"boot"`
 	Attempts []Named `json:"attempts"`
 }
 
-// Named is an attempt as a question names it.
+// Named identifies an attempt in a Question.
 type Named struct {
 	ID     mail.MessageID `json:"id"`
 	Number uint32         `json:"number"`
 }
 
-// Answer is of the process that runs now: one item for each attempt of the
-// question if it is the one asked after, none otherwise.
+// Answer is the response of the running process. Known has one item per attempt if the boot IDs match, and is
+// otherwise empty.
 type Answer struct {
 	Boot  uint64      `json:"boot"`
 	Known []Knowledge `json:"known"`
 }
 
-// Reply answers a new leader's question to the process with that boot. What is
-// answered Unsent will not be sent any more.
+// Reply returns the status of the attempts in a new leader's request. boot is this process's boot ID. Attempts
+// reported as Unsent are revoked.
 func (t *Table) Reply(boot uint64, ask Question) Answer {
 	a := Answer{Boot: boot}
 	if ask.Boot != boot {
@@ -43,8 +43,8 @@ func (t *Table) Reply(boot uint64, ask Question) Answer {
 	return a
 }
 
-// AskProcess asks a process on another node. known is nil if that process is
-// no more; answered is false if its node is silent.
+// AskProcess asks a process on another node for the status of its attempts. known is nil if the process has
+// exited; answered is false if the RPC failed.
 func AskProcess(ctx context.Context, f call.Func, p event.Process, ask Question) (known []Knowledge, answered bool) {
 	a, err := call.Do[Question, Answer](ctx, f, p.Node, Method, ask)
 	if err != nil {
@@ -53,7 +53,7 @@ func AskProcess(ctx context.Context, f call.Func, p event.Process, ask Question)
 	return a.of(ask), true
 }
 
-// of is what the answer says to the question; nil if it is another process's.
+// statusesFor returns the attempt statuses for a request, or nil if the response came from another process.
 func (a Answer) of(ask Question) []Knowledge {
 	if a.Boot != ask.Boot || len(a.Known) != len(ask.Attempts) {
 		return nil

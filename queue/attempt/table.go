@@ -7,44 +7,44 @@ import (
 	"quorumta/mail"
 )
 
-// Knowledge is what a process says about one of its attempts. The numbers
-// travel between nodes and never change.
+// Knowledge is the status that a process reports for one of its attempts. The numbers are sent between nodes
+// and must not change.
 type Knowledge uint8
 
-// What may be known.
+// The statuses of an attempt.
 const (
-	// Unsent: no final dot was sent, and from this answer on none will be.
+	// Unsent means that no final dot was sent, and none will be.
 	Unsent Knowledge = 1
-	// Waiting: the dot may have been sent, and the outcome will be reported.
+	// Waiting means that the dot may have been sent, and the outcome will be reported.
 	Waiting Knowledge = 2
-	// Lost: the dot may have been sent, and nobody will report the outcome.
+	// Lost means that the dot may have been sent, and the outcome will not be reported.
 	Lost Knowledge = 3
 )
 
-// Key names an attempt.
+// Key identifies an attempt.
 type Key struct {
 	ID     mail.MessageID
 	Number uint32
 }
 
-// Table holds the attempts of one process that are claimed and not resolved.
-// Its methods are safe for concurrent use.
+// Table holds the claimed, unresolved attempts of one process. It is safe for concurrent use.
 type Table struct {
 	mu   sync.Mutex
 	open map[Key]*entry
 }
 
+// entry is the state of one attempt.
 type entry struct {
 	left    []uint32 // recipients without a recorded outcome
-	dots    int      // final dots that may have been sent, to one host after the other
-	revoked bool     // somebody was told that it was not
-	lost    bool     // the outcome was not recorded, and nobody tries any more
+	dots    int      // final dots that may have been sent, one per host tried
+	revoked bool     // a new leader was told that no dot was sent
+	lost    bool     // the outcome was not recorded and will not be retried
 }
 
-// NewTable makes an empty table.
+// NewTable returns an empty table.
 func NewTable() *Table { return &Table{open: map[Key]*entry{}} }
 
-// Begin enters an attempt whose claim is committed.
+// Begin adds an attempt whose claim is committed.
 func (t *Table) Begin(k Key, recipients []uint32) {
 	left := slices.Clone(recipients)
 	t.mu.Lock()
@@ -52,9 +52,8 @@ func (t *Table) Begin(k Key, recipients []uint32) {
 	t.open[k] = &entry{left: left}
 }
 
-// Send notes that the final dot may be sent from now on. It reports false if
-// it must not: the attempt is not in the table, or a new leader was told that
-// no dot was sent.
+// Send records that the final dot is about to be sent. It returns false if the dot must not be sent, because
+// the attempt is unknown or has been revoked.
 func (t *Table) Send(k Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,7 +65,7 @@ func (t *Table) Send(k Key) bool {
 	return true
 }
 
-// Unsend takes one Send back: that dot was not sent after all. Those to earlier hosts were.
+// Unsend undoes one Send whose dot was not sent after all. Dots sent to earlier hosts still count.
 func (t *Table) Unsend(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -75,7 +74,7 @@ func (t *Table) Unsend(k Key) {
 	}
 }
 
-// End notes that the outcome of these recipients is on record.
+// End records that the outcome of these recipients is committed, and removes the attempt when none are left.
 func (t *Table) End(k Key, recipients []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -89,8 +88,7 @@ func (t *Table) End(k Key, recipients []uint32) {
 	}
 }
 
-// Lose notes that the outcome could not be recorded and that nobody will try
-// again.
+// Lose records that the attempt's outcome will never be committed.
 func (t *Table) Lose(k Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -104,7 +102,7 @@ func (t *Table) Lose(k Key) {
 	}
 }
 
-// Has reports whether the attempt is under way.
+// Has reports whether the attempt is in progress.
 func (t *Table) Has(k Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,8 +110,8 @@ func (t *Table) Has(k Key) bool {
 	return e != nil && !e.lost
 }
 
-// Query is what a new leader asks. An attempt that is answered Unsent is revoked:
-// its Send will fail.
+// Query returns an attempt's status for a new leader. If that is Unsent, it revokes the attempt so that Send
+// fails.
 func (t *Table) Query(k Key) Knowledge {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -130,7 +128,7 @@ func (t *Table) Query(k Key) Knowledge {
 	return Unsent
 }
 
-// Len is how many attempts are under way.
+// Len returns the number of attempts in the table.
 func (t *Table) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,22 +8,19 @@ import (
 	"quorumta/queue/state"
 )
 
-// Shards are the shards of the cluster, as who writes into their logs sees them: whatever
-// is put on record goes this way. Package queue implements it, in propose.go. Any number
-// of goroutines may call its methods.
+// Shards gives write access to the logs of all shards; every event is committed through it. Package queue
+// implements it in propose.go. It is safe for concurrent use.
 type Shards interface {
-	// Propose has a group decided by the leader of the shard, on whichever node that
-	// is. It is called by whoever has something to record: a message that comes in, an
-	// outcome, an operator's act, a note. It tries once. Where the verdict is definite
-	// and OK, a majority has the group on stable storage, and the leader has folded it.
+	// Propose submits a group to the shard's leader, on any node, without retrying. It is used for new mail,
+	// outcomes, operator actions and shared entries. If the verdict is definite and OK, a quorum has the group
+	// on stable storage and the leader has applied it.
 	Propose(ctx context.Context, shard uint16, g event.Group) Verdict
-	// Commit has an encoded entry committed in the term of an office of this node. Only
-	// that office calls it, for the groups that Propose has given it. The entry belongs to
-	// the log from then on. When it returns no error, a majority has the entry on stable
-	// storage, and this node has folded it: there is a result for each group. An error
-	// that is ErrNotProposed means just that, any other that the outcome is not known.
+	// Commit appends an encoded entry to the log in the given term, and takes ownership of it. Only the
+	// shard's active leader calls it. On success a quorum has the entry on stable storage, this node has
+	// applied it, and there is one result per group. Any error other than ErrNotProposed means that the
+	// outcome is unknown.
 	Commit(ctx context.Context, shard uint16, term uint64, entry []byte) ([]state.Result, error)
-	// RoundTrip is how long a majority of the shard's replicas takes to answer this node at
-	// least; 0 where that is not known. It is asked for each group, and quick.
+	// RoundTrip returns the minimum round-trip time to a quorum of the shard's replicas, or 0 if unknown. It
+	// is called for every group and must be fast.
 	RoundTrip(shard uint16) time.Duration
 }

@@ -1,8 +1,10 @@
-// Package batch puts events into the log of a shard, many at a time. A log entry costs a sync of
-// the disk on each replica, so groups of events that come while an entry is under way share the
-// next one. If none is under way, new mail begins one at once, for its client waits. No client
-// waits for claims and outcomes: they go with new mail, or a few milliseconds later with others
-// of their kind. A second entry begins beside the first only when enough waits to fill it.
+// Package batch implements group commit for a shard's log. Each entry costs an fsync on every replica, so
+// event groups that arrive during one commit share the next entry.
+//
+// When the writer is idle, new mail starts an entry immediately, because its client is waiting. Claims and
+// outcomes join new mail, or wait a few milliseconds for each other. Unless the replicas are far apart, a
+// second concurrent entry starts only when enough groups are waiting to fill it. A Writer is safe for
+// concurrent use.
 package batch
 
 import (
@@ -19,57 +21,53 @@ import (
 )
 
 const (
-	// MostGroups and mostBytes bound an entry that groups share. mostBytes is three parts of
-	// large messages: the log takes entries of 1 MiB, and the size of what is not content is
-	// estimated.
+	// MostGroups and maxEntryBytes limit a shared entry. maxEntryBytes fits three parts of large messages: the
+	// log allows 1 MiB per entry, and sizes other than content are estimates.
 	MostGroups = 200
 	mostBytes  = 3*event.MaxPart + 16<<10
-	// mostWaiting bounds the groups that wait for an entry, and mostWaitingBytes the bytes
-	// that they take. New mail may use three quarters of that, so that there is always room
-	// for the outcomes of mail that is in the queue already.
+	// maxWaiting and maxWaitingBytes limit the groups that wait for an entry. New mail may use three quarters
+	// of each, which leaves capacity for the outcomes of queued mail.
 	mostWaiting      = 16384
 	mostWaitingBytes = 32 << 20
-	// patience is how long claims and outcomes wait for others to share an entry with. As
-	// soon as enough of them wait, they go.
+	// maxBatchDelay is how long claims and outcomes wait for other groups. They stop waiting when there are
+	// minBatchSize of them.
 	patience = 5 * time.Millisecond
 	enough   = 16
-	// Far is from what round trip between the replicas on an entry does not wait until the
-	// one before it has ended, but for a part of the way: the eighth. mostFar bounds the
-	// entries that are under way then.
+	// Far is the round-trip time from which entries are pipelined: one starts every 1/entriesPerRoundTrip of a
+	// round trip, with at most maxPipelined in flight.
 	Far       = 2 * time.Millisecond
 	partOfWay = 8
 	mostFar   = 32
 )
 
-// Errors of groups of which nothing was proposed.
+// Errors for groups that were not proposed.
 var (
-	// ErrNotProposed: nothing was proposed; another shard may be asked.
+	// ErrNotProposed means that nothing was proposed, so another shard may be tried.
 	ErrNotProposed = errors.New("not proposed")
-	// ErrNoOffice is an ErrNotProposed: nobody is known to lead the shard.
+	// ErrNoOffice is an ErrNotProposed: the shard has no known active leader.
 	ErrNoOffice = fmt.Errorf("%w: the shard has no leader", ErrNotProposed)
-	// ErrBusy is an ErrNotProposed: too many groups wait.
+	// ErrBusy is an ErrNotProposed: too many groups are waiting.
 	ErrBusy = fmt.Errorf("%w: too many proposals are waiting", ErrNotProposed)
-	// ErrRepeats is an ErrNotProposed of a message that the shard has by an earlier submission,
-	// which it cannot vouch for yet. The shard may be asked again. Any other would make a second
-	// message of it.
+	// ErrRepeats is an ErrNotProposed: the shard has an earlier submission of the message, which it cannot
+	// acknowledge yet. Retry on the same shard; another would create a duplicate.
 	ErrRepeats = fmt.Errorf("%w: the message was already submitted but has not been replicated to a second zone yet", ErrNotProposed)
 )
 
-// Verdict is what became of a proposed group. If Err is ErrNotProposed, nothing was proposed.
-// With any other Err nobody knows whether the group will be on record (PROTOCOL 19).
+// Verdict is the result of proposing a group. If Err is ErrNotProposed, nothing was proposed. With any other
+// error it is unknown whether the group will be committed (PROTOCOL 19).
 type Verdict struct {
 	Result state.Result
 	Err    error
 }
 
-// Definite reports whether it is certain what is on record. It is not after an error, nor if the
-// group was committed in another term than it was made for: then it may be proposed again.
+// Definite reports whether the result is final. It is not after an error, or if the group was committed in a
+// later term than intended; the group may then be proposed again.
 func (v Verdict) Definite() bool { return v.Err == nil && v.Result != state.Late }
 
 // NotProposed reports whether nothing was proposed.
 func (v Verdict) NotProposed() bool { return errors.Is(v.Err, ErrNotProposed) }
 
-// Error says why the group was not taken, for a line of text.
+// Error returns the reason why the group was not applied, for error messages.
 func (v Verdict) Error() error {
 	if v.Err != nil {
 		return v.Err
@@ -77,55 +75,50 @@ func (v Verdict) Error() error {
 	return fmt.Errorf("rejected by the shard with result %d", v.Result)
 }
 
-// Waiting is a group that waits for an entry. Settled is called once with the verdict, from any
-// goroutine, and must not wait for anything.
+// Waiting is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and
+// must not block.
 type Waiting struct {
 	Group   event.Group
 	Settled func(Verdict)
-	// Span is the trace of whoever waits for the group; zero if there is none.
+	// Span is the proposer's trace context, or zero.
 	Span trace.SpanContext
 }
 
-// Writer collects the groups of an office, and hands those that share an entry to its commit. Its
-// methods are safe for concurrent use.
+// Writer batches the groups of a shard's active leader into log entries. It is safe for concurrent use.
 type Writer struct {
 	atOnce    int
 	roundTrip func() time.Duration
 	spawn     func(func()) bool
-	commit    func([]Waiting) // of the office: office/commit.go
+	commit    func([]Waiting) // see office/commit.go
 
 	mu      sync.Mutex
 	waiting []Waiting
-	bytes   int       // of the groups that wait, about
-	since   time.Time // when the first of them came
-	writing int       // entries under way
-	begun   time.Time // when the newest of them began
-	// timer begins an entry at due for what has waited long enough. due is zero while it does
-	// not run.
+	bytes   int       // estimated size of the waiting groups
+	since   time.Time // when the current batch started to wait
+	writing int       // entries in flight
+	begun   time.Time // when the newest entry started
+	// timer starts an entry at due. due is zero while the timer is stopped.
 	timer  *time.Timer
 	due    time.Time
 	closed bool
 }
 
-// New makes a writer. commit is called from as many goroutines as atOnce says, and from more
-// while roundTrip says that the other replicas are far away. It makes one entry of the groups
-// that it gets, and calls Settled of each, at the latest when what a group still waits for is
-// decided: that holds up no other entry. The groups stay in order within an entry, but entries
-// under way together may overtake each other. spawn runs a goroutine, or reports false if none may
-// be run any more.
+// New returns a Writer. It calls commit from up to atOnce goroutines, or more while roundTrip is at least Far.
+// commit must write its groups as one entry and call each one's Settled; it may do so after returning, so that
+// other entries are not delayed. Groups keep their order within an entry, but concurrent entries may be
+// reordered. spawn starts a goroutine, or returns false during shutdown.
 func New(atOnce int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]Waiting)) *Writer {
 	return &Writer{atOnce: atOnce, roundTrip: roundTrip, spawn: spawn, commit: commit}
 }
 
-// Add has the group go into the log. settled is called with the verdict, possibly at once.
+// Add queues a group for the log. settled is called with the verdict, possibly before Add returns.
 func (w *Writer) Add(g event.Group, settled func(Verdict)) {
 	if err := w.Enqueue(Waiting{Group: g, Settled: settled}); err != nil {
 		settled(Verdict{Err: err})
 	}
 }
 
-// Enqueue is Add for a caller that wants an error at once if the group is refused. Settled is not
-// called then.
+// Enqueue is like Add, but returns an error instead of calling Settled if the group cannot be queued.
 func (w *Writer) Enqueue(g Waiting) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -152,8 +145,8 @@ func (w *Writer) Enqueue(g Waiting) error {
 	return nil
 }
 
-// startLocked begins an entry if one may begin now. It reports false if no goroutine can be
-// started any more, so that what waits would wait for ever.
+// startLocked starts an entry now, or later by timer, if the concurrency limit allows. It returns false if no
+// goroutine can be started, in which case the groups would wait forever.
 func (w *Writer) startLocked() bool {
 	way, most := w.roundTrip(), w.atOnce
 	if way >= Far {
@@ -173,11 +166,11 @@ func (w *Writer) startLocked() bool {
 	return true
 }
 
-// fullLocked reports whether enough waits to fill an entry.
+// fullLocked reports whether enough groups are waiting to fill an entry.
 func (w *Writer) fullLocked() bool { return len(w.waiting) >= MostGroups || w.bytes >= mostBytes/2 }
 
-// restLocked is how long the groups that wait still do so, for others to share an entry with,
-// where so many entries are under way.
+// delayLocked returns how much longer the waiting groups should wait for others, given the number of other
+// entries in flight and the round-trip time.
 func (w *Writer) restLocked(others int, way time.Duration) time.Duration {
 	var rest time.Duration
 	if others > 0 && way >= Far && !w.fullLocked() {
@@ -189,13 +182,13 @@ func (w *Writer) restLocked(others int, way time.Duration) time.Duration {
 	return rest
 }
 
-// mayWaitLocked reports whether all groups that wait can do so a little longer.
+// mayWaitLocked reports whether the batch is still small and recent, and contains no urgent group.
 func (w *Writer) mayWaitLocked() bool {
 	return len(w.waiting) < enough && time.Since(w.since) < patience &&
 		!slices.ContainsFunc(w.waiting, func(g Waiting) bool { return !mayWait(g.Group) })
 }
 
-// timeLocked has an entry begin after rest, if none does so before.
+// armTimerLocked schedules an entry to start after the delay, unless one is scheduled earlier.
 func (w *Writer) timeLocked(rest time.Duration) {
 	due := time.Now().Add(rest)
 	if !w.due.IsZero() && !due.Before(w.due) {
@@ -209,7 +202,7 @@ func (w *Writer) timeLocked(rest time.Duration) {
 	w.timer.Reset(rest)
 }
 
-// start is called by the timer, and begins an entry.
+// onTimer starts an entry when the batching delay has passed.
 func (w *Writer) start() {
 	w.mu.Lock()
 	w.due = time.Time{}
@@ -220,7 +213,7 @@ func (w *Writer) start() {
 	}
 }
 
-// write proposes entries until no group waits.
+// writeLoop commits entries until no group is ready.
 func (w *Writer) write() {
 	for {
 		batch := w.take()
@@ -231,8 +224,8 @@ func (w *Writer) write() {
 	}
 }
 
-// take returns the groups of the next entry, in order. If there are none, or they can wait for
-// others, the goroutine that called it ends.
+// nextBatch removes and returns the groups for the next entry, in order. If none are ready it returns nil, and
+// the calling goroutine must exit.
 func (w *Writer) take() []Waiting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -263,7 +256,7 @@ func (w *Writer) take() []Waiting {
 	return batch
 }
 
-// Close refuses the groups that wait, and all that come later, with ErrNoOffice.
+// Close rejects all waiting and future groups with ErrNoOffice.
 func (w *Writer) Close() {
 	w.mu.Lock()
 	left := w.waiting
@@ -277,8 +270,8 @@ func (w *Writer) Close() {
 	}
 }
 
-// mayWait reports whether nobody waits for the group: neither a client, nor
-// an operator.
+// mayWait reports whether the group can be delayed for batching, because no client or operator is waiting for
+// it.
 func mayWait(g event.Group) bool {
 	for _, ev := range g.Events {
 		switch ev.Kind() {
@@ -290,7 +283,7 @@ func mayWait(g event.Group) bool {
 	return len(g.Events) > 0
 }
 
-// isNewMail reports whether the group brings mail in from outside.
+// isNewMail reports whether the group submits a new message or a part of one.
 func isNewMail(g event.Group) bool {
 	if len(g.Events) == 0 {
 		return false
@@ -299,7 +292,7 @@ func isNewMail(g event.Group) bool {
 	return kind == event.KindBodyPart || kind == event.KindAccepted
 }
 
-// weight is about how many bytes a group takes in an entry at most.
+// estimateSize returns a generous estimate of the group's encoded size in bytes.
 func weight(g event.Group) int {
 	n := 256
 	for _, ev := range g.Events {

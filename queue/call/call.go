@@ -1,5 +1,5 @@
-// Package call encodes the small calls between the queues of a cluster as
-// JSON. Content and proposals do not go this way.
+// Package call implements JSON RPC between the queues of a cluster. Content and proposals use their own
+// encodings. The package has no state.
 package call
 
 import (
@@ -12,16 +12,16 @@ import (
 	"io"
 )
 
-// Func runs a method on another node: cluster.Node's Call.
+// Func calls a method on another node, as cluster.Node.Call does.
 type Func func(ctx context.Context, node, method string, request []byte) ([]byte, error)
 
-// Handler answers a call: cluster.Handler.
+// Handler serves an RPC, as cluster.Handler does.
 type Handler = func(ctx context.Context, from string, request []byte) ([]byte, error)
 
-// ErrNoMethod: the node runs a program that does not know the method.
+// ErrNoMethod means that the remote node's version does not have the method.
 var ErrNoMethod = errors.New("the node does not support this RPC; it may be running an older version")
 
-// Do calls a method of another node.
+// Do calls a method on another node, with a JSON request and response.
 func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (A, error) {
 	var a A
 	b, err := json.Marshal(request)
@@ -40,7 +40,8 @@ func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (
 	return a, nil
 }
 
-// HandlerOf makes a handler of a function.
+// HandlerOf adapts a typed function to a Handler that decodes and encodes JSON, and compresses very large
+// responses.
 func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 	return func(ctx context.Context, from string, request []byte) ([]byte, error) {
 		var ask Q
@@ -60,18 +61,18 @@ func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 }
 
 const (
-	// mostPlain is the longest answer that goes as it is. The cluster carries 16 MiB,
-	// and a message to a long list is more: such answers are compressed. Shorter ones
-	// are not, for older programs do not know it.
+	// maxUncompressed is the largest response that is sent uncompressed. The transport's limit is 16 MiB,
+	// which a message to a long list can exceed. Smaller responses are never compressed, because older
+	// versions cannot decompress them.
 	mostPlain = 15 << 20
-	// mostPacked bounds what becomes of one.
+	// maxDecompressed limits the size of a decompressed response.
 	mostPacked = 1 << 30
 )
 
-// gzipped is how compressed answers begin, and JSON does not (RFC 1952, section
-// 2.3.1).
+// gzipMagic starts every compressed response (RFC 1952, section 2.3.1), and never starts JSON.
 const gzipped = "\x1f\x8b"
 
+// compress returns b compressed with gzip.
 func pack(b []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
@@ -85,6 +86,7 @@ func pack(b []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
+// decompress returns b decompressed, or unchanged if it is not gzip data.
 func unpack(b []byte) ([]byte, error) {
 	if !bytes.HasPrefix(b, []byte(gzipped)) {
 		return b, nil

@@ -2,29 +2,27 @@ package call
 
 import "context"
 
-// Members are the other nodes of the cluster, as this one sees them. Any number of
-// goroutines may call the methods; only Call waits.
+// Members is this node's view of the other cluster members. It is safe for concurrent use, and only Call
+// blocks.
 type Members interface {
-	// Others names them, those that have answered lately first.
+	// Others returns their names, responsive members first.
 	Others() []string
-	// Alive reports whether a member has answered lately.
+	// Alive reports whether a member has responded recently.
 	Alive(node string) bool
-	// Call runs a method on one, and waits for its answer or for the end of ctx. Where it
-	// fails, the method may have run, but for ErrNoMethod. It is a Func, for Do.
+	// Call sends an RPC and waits for the response or the end of ctx. After an error other than ErrNoMethod,
+	// the method may still have run. It can be passed to Do as a Func.
 	Call(ctx context.Context, node, method string, request []byte) ([]byte, error)
 }
 
-// Leaders says which shards there are and who leads them, as far as this node knows. Any
-// number of goroutines may call the methods; none waits.
+// Leaders is this node's view of the shards and their leaders. It is safe for concurrent use and never blocks.
 type Leaders interface {
-	// Shards lists the shards of the cluster, ascending. There are none at a node that has
-	// joined and has not heard of them yet.
+	// Shards returns the cluster's shards in ascending order. The list is empty until a new node has received
+	// the cluster map.
 	Shards() []uint16
-	// Leader names the node that leads a shard; "" if none is known to.
+	// Leader returns the node that leads a shard, or "" if none is known.
 	Leader(shard uint16) string
-	// Led reports whether this node is the leader and has an office: its state has all that
-	// was committed before.
+	// Led reports whether this node is the active leader, which has applied all entries of earlier terms.
 	Led(shard uint16) bool
-	// Term is the term in which this node leads a shard and may act: its lease runs.
+	// Term returns the term in which this node leads the shard. ok is true only while its lease is valid.
 	Term(shard uint16) (term uint64, ok bool)
 }

@@ -7,10 +7,9 @@ import (
 )
 
 const (
-	// most is how far a clock may be off.
+	// maxOffset is the largest clock error that is tolerated.
 	most = 60 * time.Second
-	// probation is how long a clock that jumped is distrusted where no majority
-	// of other clocks speaks for it.
+	// probation is how long a clock is distrusted after a jump, unless a majority of clocks confirms it.
 	probation = 10 * time.Minute
 )
 
@@ -32,19 +31,18 @@ type Guard struct {
 	mu         sync.Mutex
 	confidence Confidence
 	alone      bool          // there were no other members at the last comparison
-	off        bool          // the members' median says so
-	offset     time.Duration // from this clock to the right time, as far as it is known
+	off        bool          // the clock is too far from the members' median
+	offset     time.Duration // the estimated correction for this clock
 	wall       time.Time     // at the last Tick
 	steady     time.Duration // monotonic reading at the last Tick
 	ticked     bool
-	distrust   time.Duration // monotonic reading until which a jump counts
-	jumps      int           // so far
-	asked      int           // jumps when the other members were asked
+	distrust   time.Duration // monotonic reading at which the probation ends
+	jumps      int           // jumps detected so far
+	asked      int           // the value of jumps at BeginCompare
 }
 
-// Tick takes a reading of the wall clock and, at the same moment, one of the
-// monotonic clock. It returns by how much the wall clock has jumped since the
-// last Tick if that is too much, and 0 otherwise.
+// Tick records simultaneous readings of the wall clock and the monotonic clock. It returns how far the wall
+// clock has jumped since the last Tick, or 0 if that is within maxOffset.
 func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -57,7 +55,7 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 		return 0
 	}
 	if !g.off && steady >= g.distrust {
-		g.offset = 0 // an earlier jump was put right, or has become the time
+		g.offset = 0 // any earlier jump has been corrected or accepted
 	}
 	g.distrust = steady + probation
 	g.offset -= jump
@@ -68,8 +66,8 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	return jump
 }
 
-// Offset is by how much the right time is ahead of this node's clock, as far as is known at
-// the monotonic reading: 0 while the clock is trusted.
+// Offset returns the correction to add to this node's clock at the given monotonic reading. It is 0 while the
+// clock is trusted.
 func (g *Guard) Offset(steady time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -79,17 +77,16 @@ func (g *Guard) Offset(steady time.Duration) time.Duration {
 	return g.offset
 }
 
-// BeginCompare notes that the other members are asked for their clocks from now on.
+// BeginCompare marks the start of a round of clock queries to the other members.
 func (g *Guard) BeginCompare() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked = g.jumps
 }
 
-// Compare takes by how much the clocks of the other members that answered are
-// ahead of this node's; members counts all, this node included. Without a
-// majority nothing changes, nor where this clock has jumped since BeginCompare: they speak
-// for the time that it showed before. It returns the median.
+// Compare updates the guard with how far the responding members' clocks are ahead of this one, and returns the
+// median. members includes this node. If there is no majority, or the clock has jumped since BeginCompare, it
+// changes nothing and returns the current offset.
 func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	all := append(slices.Clone(ahead), 0)
 	median := middle(all)
@@ -98,7 +95,7 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	if 2*len(all) <= members || g.asked != g.jumps {
 		return g.offset
 	}
-	if g.alone = len(ahead) == 0; g.alone { // nobody contradicts it, nor speaks for it
+	if g.alone = len(ahead) == 0; g.alone { // no other clock confirms or contradicts this one
 		g.confidence, g.off = Confirmed, false
 		return 0
 	}
@@ -114,8 +111,8 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	return median
 }
 
-// middle is the median. Of two in the middle it is the one that is further off:
-// where two clocks disagree, neither may decide.
+// medianOffset sorts the offsets and returns their median. Of two middle values it returns the one farther
+// from zero, so that if two clocks disagree, neither is trusted.
 func middle(all []time.Duration) time.Duration {
 	slices.Sort(all)
 	lower, upper := all[(len(all)-1)/2], all[len(all)/2]
@@ -125,7 +122,7 @@ func middle(all []time.Duration) time.Duration {
 	return upper
 }
 
-// Compared reports whether the clock was ever compared with those of a majority.
+// Compared reports whether the clock has ever been compared with a majority of the members.
 func (g *Guard) Compared() bool { return g.Confidence() != Unchecked }
 
 // Confidence returns the result of the comparisons so far.
@@ -135,15 +132,15 @@ func (g *Guard) Confidence() Confidence {
 	return g.confidence
 }
 
-// Trusted reports whether the clock may decide, at the monotonic reading. It
-// does not know whether there are others that the clock is still to be compared
-// with.
+// Trusted reports whether the clock may be used to expire mail at the given monotonic reading. It does not
+// check whether a first comparison is still pending.
 func (g *Guard) Trusted(steady time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.trustedLocked(steady)
 }
 
+// trustedLocked is Trusted for callers that hold g.mu.
 func (g *Guard) trustedLocked(steady time.Duration) bool {
 	// A node without peers follows a backward jump at once: it cannot make anything expire.
 	return !g.off && (steady >= g.distrust || g.alone && g.offset > 0)

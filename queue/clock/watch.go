@@ -8,19 +8,18 @@ import (
 )
 
 const (
-	// every is how often clocks are compared, and soon how long until the next
-	// try while they never were.
+	// compareInterval is how often clocks are compared. retryInterval applies until the time is confirmed.
 	every = 10 * time.Second
 	soon  = 250 * time.Millisecond
 )
 
-// Options says what a watch looks at; every field is needed.
+// Options configures a Watch. Every field is required.
 type Options struct {
 	Now func() time.Time
-	// Others names the other members, Ask asks one for its wall clock.
+	// Others returns the other members, and Ask fetches one member's wall-clock time.
 	Others func() []string
 	Ask    func(ctx context.Context, node string) (time.Time, error)
-	// Observe is told by how much the others are ahead, by their median.
+	// Observe receives the median offset after each comparison.
 	Observe func(offset time.Duration)
 	Log     *slog.Logger
 }
@@ -31,11 +30,10 @@ type Watch struct {
 	o       Options
 	started time.Time     // the monotonic clock counts from here
 	jumped  chan struct{} // tells Run to compare at once
-	reading sync.Mutex    // keeps the readings that Guard gets in order
+	reading sync.Mutex    // keeps the readings passed to Guard in order
 }
 
-// NewWatch makes a watch, and takes the first reading: what the clock jumps by
-// from then on is noticed.
+// NewWatch returns a Watch that detects clock jumps from now on.
 func NewWatch(o Options) *Watch {
 	w := &Watch{o: o, started: time.Now(), jumped: make(chan struct{}, 1)}
 	w.look()
@@ -45,7 +43,7 @@ func NewWatch(o Options) *Watch {
 // Now returns Right as events store it: in UTC, to the millisecond.
 func (w *Watch) Now() time.Time { return w.Right().UTC().Truncate(time.Millisecond) }
 
-// Read returns Now, and how far it can be relied on.
+// Read returns Now and the confidence in it.
 func (w *Watch) Read() (time.Time, Confidence) {
 	confidence := w.Guard.Confidence() // first: a later comparison only improves the time
 	if confidence == Unchecked && len(w.o.Others()) == 0 {
@@ -72,21 +70,21 @@ func (w *Watch) Right() time.Time {
 	return wall.Add(offset)
 }
 
-// Trusted reports whether the clock may decide that time is up. It notices a
-// jump at once. Where there are other members, a clock that was never compared
-// with theirs is not trusted: a machine that has lost its time begins with a
-// wrong one. (Who leads a shard has a majority in reach, and has compared.)
+// Trusted reports whether the clock may be used to expire mail. It detects jumps immediately. In a cluster, a
+// clock is untrusted until its first comparison, because a machine may boot with the wrong time. A shard's
+// leader can reach a majority, so it can always compare.
 func (w *Watch) Trusted() bool {
 	w.look()
 	return w.Guard.Trusted(w.steady()) && (w.Guard.Compared() || len(w.o.Others()) == 0)
 }
 
-// look takes a reading.
+// checkForJump reads the clocks, so that a jump is detected.
 func (w *Watch) look() { w.Right() }
 
+// monotonic returns the monotonic time since the Watch was created.
 func (w *Watch) steady() time.Duration { return time.Since(w.started) }
 
-// Run compares until ctx ends.
+// Run periodically compares the clock with those of the other members until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
 	for trusted := true; ctx.Err() == nil; w.wait(ctx) {
 		w.look()
@@ -112,7 +110,7 @@ func (w *Watch) Run(ctx context.Context) {
 	}
 }
 
-// wait returns when the next comparison is due, or ctx ends.
+// waitForNextRound blocks until the next comparison is due, the clock jumps or ctx ends.
 func (w *Watch) wait(ctx context.Context) {
 	interval := every
 	if w.Guard.Confidence() != Confirmed {
@@ -127,9 +125,8 @@ func (w *Watch) wait(ctx context.Context) {
 	}
 }
 
-// compare asks by how much the other members' clocks are ahead. members counts
-// all, this node included. The first comparison does not wait for members that
-// do not answer.
+// queryOffsets returns how far each responding member's clock is ahead, and the number of members including
+// this node. The first comparison is made as soon as a majority has responded.
 func (w *Watch) compare(ctx context.Context) (ahead []time.Duration, members int) {
 	others := w.o.Others()
 	members = len(others) + 1
@@ -153,6 +150,7 @@ func (w *Watch) compare(ctx context.Context) (ahead []time.Duration, members int
 	return ahead, members
 }
 
+// queryOffset returns how far a node's clock is ahead, allowing for half the round trip.
 func (w *Watch) askNode(ctx context.Context, node string) (ahead time.Duration, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

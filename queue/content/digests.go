@@ -16,22 +16,21 @@ import (
 // Sum is the digest of content up to the end of a part.
 type Sum = [32]byte
 
-// mostKnown is how many contents of each kind, the newer and the older, are known: what
-// leaves within seconds.
+// maxCached is the number of checksums in each of the cache's two generations, enough for a few seconds of
+// mail.
 const mostKnown = 4096
 
-// Digests remember contents that this process has hashed by a sum that costs less, an
-// XXH3: most mail leaves a moment after it came, and content whose cheap sum is the
-// same has the digest. Their methods may be called from any goroutine; the zero value
-// knows nothing and is ready.
+// Digests caches a fast XXH3 checksum for each digest that this process has computed recently. Most mail is
+// delivered moments after it arrives, and can then be verified by the checksum alone. It is safe for
+// concurrent use, and the zero value is ready.
 type Digests struct {
-	hashes sync.Pool // of *Hash by BLAKE3: each has a buffer of 16 KB
+	hashes sync.Pool // reusable BLAKE3 *Hash values, each with a 16 KB buffer
 
 	mu           sync.Mutex // guards the rest
 	newer, older map[event.Digest]uint64
 }
 
-// Hash computes the digest of content on its way in. It is used by one goroutine.
+// Hash computes the digest of inbound content. It is not safe for concurrent use.
 type Hash struct {
 	to    *Digests
 	by    event.Hash
@@ -39,7 +38,7 @@ type Hash struct {
 	cheap *xxh3.Hasher
 }
 
-// New begins a digest.
+// New returns a Hash that uses the given hash function.
 func (d *Digests) New(with event.Hash) *Hash {
 	if with == event.BLAKE3 {
 		if h, ok := d.hashes.Get().(*Hash); ok {
@@ -49,7 +48,7 @@ func (d *Digests) New(with event.Hash) *Hash {
 	return &Hash{to: d, by: with, sum: by(with), cheap: xxh3.New()}
 }
 
-// by begins a hash.
+// newHasher returns a new instance of the hash function.
 func by(h event.Hash) hash.Hash {
 	if h == event.BLAKE3 {
 		return blake3.New(len(Sum{}), nil)
@@ -63,7 +62,7 @@ func (h *Hash) Write(b []byte) (int, error) {
 	return h.sum.Write(b)
 }
 
-// Sum is the digest, which is remembered. The Hash is not used any more.
+// Sum returns the digest and caches its checksum. The Hash must not be used afterward.
 func (h *Hash) Sum() event.Digest {
 	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), By: h.by}
 	h.to.note(digest, h.cheap.Sum64())
@@ -75,6 +74,7 @@ func (h *Hash) Sum() event.Digest {
 	return digest
 }
 
+// cacheChecksum stores the XXH3 checksum for a digest.
 func (d *Digests) note(digest event.Digest, cheap uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -84,6 +84,7 @@ func (d *Digests) note(digest event.Digest, cheap uint64) {
 	d.newer[digest] = cheap
 }
 
+// cachedChecksum returns the XXH3 checksum for a digest, if it is cached.
 func (d *Digests) known(digest event.Digest) (cheap uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,14 +104,14 @@ func (d *Digests) Match(content []byte, digest event.Digest) bool {
 	return Sum(h.Sum(nil)) == digest.Sum
 }
 
-// Reader reads parts one after the other. load loads one. The last part is given out only
-// when the whole has the digest; if it has another one, mend is told what was given out
-// before, and returns the right last part for that, or the error that Read fails with.
+// Reader returns a reader over the parts that load fetches. It returns the last part only if the whole content
+// matches the digest. Otherwise it calls repair with the running digests of the parts already returned; repair
+// returns the correct last part, or the error for Read.
 func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), mend func(given []Sum) ([]byte, error)) io.ReadCloser {
 	r := &reader{want: digest.Sum, parts: parts, load: load, mend: mend}
 	if cheap, ok := d.known(digest); ok {
-		// What is given out has no digest then. Where the end is wrong nobody can tell
-		// that the rest was right: mend has the whole read again.
+		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
+		// already returned, so the whole content must be read again.
 		r.sum, r.want = xxh3.New(), Sum{}
 		binary.BigEndian.PutUint64(r.want[:], cheap)
 		return r

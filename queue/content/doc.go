@@ -1,3 +1,3 @@
-// Package content reads the content of a message that was streamed in parts,
-// and verifies it against the digest that the message was accepted with.
+// Package content reads the content of a message that is stored in parts, and verifies it against the digest
+// recorded at acceptance. A reader never returns the last part of corrupt content.
 package content

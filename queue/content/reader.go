@@ -7,7 +7,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// reader is what Digests.Reader makes. It is used by one goroutine.
+// reader implements Digests.Reader. It is not safe for concurrent use.
 type reader struct {
 	want  Sum
 	parts uint32
@@ -15,7 +15,7 @@ type reader struct {
 	mend  func(given []Sum) ([]byte, error)
 
 	sum   hash.Hash
-	given []Sum // up to the end of each part that was given out
+	given []Sum // the running sum after each part returned
 	left  []byte
 	err   error
 }
@@ -33,7 +33,7 @@ func (r *reader) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// advance loads the next part.
+// nextPart loads the next part. Before it returns the last one, it verifies the whole content.
 func (r *reader) advance() ([]byte, error) {
 	n := uint32(len(r.given))
 	if n == r.parts {
@@ -62,8 +62,8 @@ func (r *reader) Close() error {
 	return nil
 }
 
-// Verify reads all parts and compares their digest. It returns the sums up to
-// the end of each, and the last part.
+// Verify loads all parts and reports whether they match the digest. It also returns the running digest after
+// each part, and the last part.
 func Verify(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error)) (sums []Sum, last []byte, ok bool) {
 	sum := by(digest.By)
 	for n := range parts {

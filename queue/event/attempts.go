@@ -1,6 +1,6 @@
 package event
 
-// AttemptOf is the attempt that an event is the outcome of; nil for all other events.
+// AttemptOf returns the attempt of a Delivered, Deferred or Failed event, and nil for all other events.
 func AttemptOf(e Event) *Attempt {
 	switch e := e.(type) {
 	case *Delivered:
@@ -13,8 +13,8 @@ func AttemptOf(e Event) *Attempt {
 	return nil
 }
 
-// FirstAttempt counts the recipients that an event says were delivered at a message's first attempt, and
-// those that were deferred or have failed at that or before it.
+// FirstAttempt counts the recipients that the event reports as delivered in a message's first attempt, and
+// those deferred or failed in or before it.
 func FirstAttempt(e Event) (delivered, undelivered int) {
 	if a := AttemptOf(e); a == nil || a.Number > 1 {
 		return 0, 0
@@ -25,7 +25,7 @@ func FirstAttempt(e Event) (delivered, undelivered int) {
 	case *Failed:
 		undelivered = len(e.Recipients)
 	case *Deferred:
-		if e.Error != ErrorNone { // else they merely wait
+		if e.Error != ErrorNone { // without an error they are only waiting
 			undelivered = len(e.Recipients)
 		}
 	}

@@ -1,25 +1,25 @@
 package event
 
-// hashLevel is the level of the format from which on digests may be by BLAKE3.
+// hashLevel is the first format version that allows BLAKE3 digests.
 const hashLevel = 6
 
-// Digest is the hash of a content.
+// Digest is the hash of a message's content.
 type Digest struct {
 	Sum [32]byte
 	By  Hash
 }
 
-// Hash is the function that a digest is by.
+// Hash identifies the hash function of a digest.
 type Hash uint8
 
-// The numbers are part of the format. BLAKE3 takes a third of the time of SHA-256 where the
-// processor has wide vectors.
+// The numbers are part of the format. BLAKE3 takes a third of the time of SHA-256 on CPUs with wide vector
+// instructions.
 const (
 	SHA256 Hash = 0
-	BLAKE3 Hash = 1 // level 6
+	BLAKE3 Hash = 1 // format version 6
 )
 
-// HashAt is what new content is hashed by at a level of the format.
+// HashAt returns the hash function for new content at a format version.
 func HashAt(level int) Hash {
 	if level >= hashLevel {
 		return BLAKE3

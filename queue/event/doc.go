@@ -1,7 +1,7 @@
-// Package event holds the facts that the log is made of, and their encoding.
-// It is pure: no clock, no random source, no goroutine, no I/O.
+// Package event defines the events in a shard's log, and their encoding. It is pure: it uses no clock,
+// randomness, goroutines or I/O.
 //
-// An Entry is what Raft replicates: a list of groups. A Group is about one
-// message and is applied or refused as a whole. An Event is a fact in the past
-// tense, decided by the leader; folding it asks nothing but the state.
+// An Entry, the unit that Raft replicates, is a list of groups. A Group concerns one message and is applied or
+// rejected atomically. An Event is a fact that the leader has decided, named in the past tense; applying it
+// depends only on the state. A "level" is a format version.
 package event

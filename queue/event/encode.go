@@ -8,18 +8,17 @@ import (
 	"quorumta/queue/event/codec"
 )
 
-// ErrUnknownKind is returned for an event of a later version of the format:
-// the replica must stop and be upgraded, not skip it.
+// ErrUnknownKind is returned for an event of a later format version. The replica must stop and be upgraded; it
+// must not skip the event.
 var ErrUnknownKind = errors.New("unknown event type, written by a newer version; upgrade this node")
 
-// Encode is the entry's encoding (entry.proto draws it). Times keep their whole
-// milliseconds since 1970; an empty list comes back as nil.
+// Encode returns the encoding of an entry, which entry.proto describes. Times are truncated to milliseconds,
+// and an empty list decodes as nil.
 func Encode(e Entry) []byte { return codec.Encode(&e, 64+256*len(e.Groups), describeEntry) }
 
-// Decode reads an encoded entry, and no other bytes than those that Encode
-// writes for it. Whatever is committed must be decoded by every replica, so
-// limits are not checked here but by those who propose, and by the fold. The result shares no memory with b, except for the contents
-// of BodyPart and Accepted, which are slices of b.
+// Decode decodes an entry. It accepts only the canonical encoding that Encode writes. Every replica must be
+// able to decode whatever is committed, so limits are checked when proposing and applying, not here. The
+// result shares no memory with b, except for the Content of BodyPart and Accepted.
 func Decode(b []byte) (Entry, error) {
 	var e Entry
 	if err := codec.Decode(b, &e, describeEntry); err != nil {
@@ -28,19 +27,20 @@ func Decode(b []byte) (Entry, error) {
 	return e, nil
 }
 
+// describeEntry encodes or decodes the fields of an Entry.
 func describeEntry(f *codec.Fields, e *Entry) {
 	f.Uint64(1, &e.Term)
 	codec.List(f, 2, &e.Groups, describeGroup)
 }
 
+// describeGroup encodes or decodes the fields of a Group.
 func describeGroup(f *codec.Fields, g *Group) {
 	messageID(f, 1, &g.ID)
 	f.Time(2, &g.At)
 	codec.List(f, 3, &g.Events, Describe)
 }
 
-// Describe describes an event for the codec: one field, whose number is the
-// event's kind.
+// Describe encodes or decodes an event as a single field whose number is the event's kind.
 func Describe(f *codec.Fields, e *Event) {
 	if !f.Reading() {
 		f.Always(codec.Number((*e).Kind()), (*e).fields)
@@ -55,7 +55,7 @@ func Describe(f *codec.Fields, e *Event) {
 	f.Always(n, (*e).fields)
 }
 
-// messageID describes an id; only the canonical form is read.
+// describeMessageID encodes or decodes a message ID. It rejects IDs that are not in canonical form.
 func messageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 	codec.String(f, n, id)
 	if !f.Reading() || *id == "" {
@@ -66,6 +66,7 @@ func messageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 	}
 }
 
+// describeMessageIDs is describeMessageID for a list.
 func messageIDs(f *codec.Fields, n codec.Number, ids *[]mail.MessageID) {
 	codec.Strings(f, n, ids)
 	if !f.Reading() {

@@ -45,60 +45,58 @@ const (
 	KindDiscarded         Kind = 29
 )
 
-// Event is one of the structs of this package, by value in no pointer form:
-// Accepted, Claimed and so on are used as *Accepted, *Claimed.
+// Event is a pointer to one of this package's event structs, such as *Accepted or *Claimed.
 type Event interface {
-	// Kind is the number of the event in the encoding.
+	// Kind returns the event's number in the encoding.
 	Kind() Kind
-	// fields describes the event for the codec.
+	// fields encodes or decodes the event's fields.
 	fields(f *codec.Fields)
 }
 
-// Entry is what one Raft log entry carries.
+// Entry is the payload of one Raft log entry.
 type Entry struct {
-	// Term is the term the entry was decided in (PROTOCOL 14).
+	// Term is the term in which the leader made these decisions (PROTOCOL 14).
 	Term uint64
-	// Groups are applied or refused one by one.
+	// Groups are applied or rejected independently.
 	Groups []Group
 }
 
-// Group is a list of events about one message (and the reports that they
-// cause), applied or refused as a whole.
+// Group is a list of events about one message, plus the DSNs that they cause. It is applied or rejected
+// atomically.
 type Group struct {
-	// ID is the message; "" for Pruned, Discarded, Swept, Suspended and for a Resumed that
-	// is about a whole shard.
+	// ID is the message. It is "" for Pruned, Discarded, Swept, Suspended and a Resumed for the whole shard.
 	ID mail.MessageID
-	// At is when it was decided, in UTC and whole milliseconds.
+	// At is the time of the decision, in UTC and whole milliseconds.
 	At time.Time
-	// Events are folded in order.
+	// Events are applied in order.
 	Events []Event
 }
 
-// Process is one run of one node: a claim of an earlier run of the same node
-// is a claim of a process that can no longer be asked.
+// Process identifies one run of a node. After a restart, the node knows nothing about the claims of its
+// earlier runs.
 type Process struct {
 	Node string
-	// Boot is drawn when the process starts.
+	// Boot is a random number chosen when the process starts.
 	Boot uint64
 }
 
-// Submitter is who proposed a message: with the digest it tells a repetition
-// from a collision of ids.
+// Submitter identifies a submission. Together with the digest, it distinguishes a repeated proposal from an ID
+// collision.
 type Submitter struct {
 	Process
 	// Seq counts the submissions of the process.
 	Seq uint64
 }
 
-// Client is who gave us the message.
+// Client describes the client that submitted the message.
 type Client struct {
-	IP       string // textual address, "" for our own reports
+	IP       string // textual address, "" for our own DSNs
 	Name     string // verified reverse name, "" if none
 	Helo     string // argument of EHLO, HELO or LHLO
 	Login    string // authenticated identity, "" if none
 	Listener string // name of the listener
 	Protocol string // as in Received: SMTP, ESMTP, ESMTPS, … (RFC 3848)
-	TLS      string // version and cipher suite, "" if in the clear
+	TLS      string // version and cipher suite, "" without TLS
 }
 
 // Trace is the span context of the transaction that accepted the message
@@ -109,103 +107,98 @@ type Trace struct {
 	Flags   byte
 }
 
-// BodyPart is a piece of content too large for one entry. It binds nothing:
-// only Accepted makes a message.
+// BodyPart stores a part of content that is too large for one entry. Only Accepted turns the parts into a
+// message.
 type BodyPart struct {
 	Submitter Submitter
-	// N counts from 0; (message, N) is recorded once, repeats are ignored.
+	// N counts from 0. A repeated part is ignored.
 	N uint32
 	// Content is at most MaxPart bytes.
 	Content []byte
 }
 
-// Accepted is the birth of a message.
+// Accepted creates a message.
 type Accepted struct {
-	// ID is the group's message, or, for a report that rides in the group of
-	// the message it reports about, the report's.
+	// ID is the group's ID or, for a DSN or journal report in the group of the message that caused it, the
+	// report's own ID.
 	ID        mail.MessageID
 	Submitter Submitter
 	Client    Client
 	Envelope  mail.Envelope
-	// Header says who wrote about what: the Message-ID and Subject fields as
-	// received, each cut to 256 bytes.
+	// HeaderID and Subject are the Message-ID and Subject header fields, each truncated to 256 bytes.
 	HeaderID string
-	Subject  string // with or without its encoded words
+	Subject  string // encoded words may or may not be decoded
 	// Size is the content's length in bytes.
 	Size int64
-	// Digest is the content's.
+	// Digest is the hash of the content.
 	Digest Digest
-	// Parts counts the BodyParts; 0 means Content is the whole.
+	// Parts is the number of BodyParts; 0 means that Content holds the whole message.
 	Parts   uint32
 	Content []byte
 	Trace   Trace
-	// Rules names the policy rules that decided.
+	// Rules names the policy rules that took effect.
 	Rules []string
-	// Cause is the message a report is about; "" for all others.
+	// Cause is the message that a DSN or journal report is about, and otherwise "".
 	Cause mail.MessageID
-	// Due is when it is first tried.
+	// Due is the time of the first attempt.
 	Due time.Time
-	// Header changes the header of the content, which is stored as it came.
-	// (Level 7.)
+	// Header lists edits to apply to the header; the content is stored as received. (Level 7.)
 	Header []mail.HeaderEdit
-	// Treatments are what rules have said of recipients; later ones add to earlier
-	// ones. (Level 7.)
+	// Treatments are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
 	Treatments []Treatment
-	// Key is the same when a client submits the message again; zero where nobody asks
-	// whether it does. (Level 7.)
+	// Key is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
 	Key Key
-	// Application is who has handed it in by the API; none for all other mail. (Level 7.)
+	// Application is set for mail submitted through the API. (Level 7.)
 	Application Application
-	// JournalReport is the report on this message to an archive. Its Accepted stands in the same
-	// group, and has Journal set. (Level 8.)
+	// JournalReport is the ID of this message's journal report, whose Accepted is in the same group and has
+	// Journal set. (Level 8.)
 	JournalReport mail.MessageID
-	// Journal: this is the journal report on Cause. It is never given up. (Level 8.)
+	// Journal marks the journal report on Cause. It never expires. (Level 8.)
 	Journal bool
-	// Keep: the content stays when the message has ended, until Discarded. (Level 9.)
+	// Keep retains the content after the message completes, until Discarded. (Level 9.)
 	Keep bool
-	// Resent is zero unless an operator has made this message of one that had ended. (Level 9.)
+	// Resent is set if an operator created this message by resending a completed one. (Level 9.)
 	Resent Resent
-	// Inputs are what rules were shown beside the other fields, in the form of policy.Inputs; "" for a
-	// message that no client has sent. (Level 9.)
+	// Inputs holds the other policy variables that the rules saw, encoded as policy.Inputs. It is "" unless a
+	// client sent the message. (Level 9.)
 	Inputs string
 }
 
-// Resent says which message was sent again, by whom and why.
+// Resent records the original of a resent message, the operator and the reason.
 type Resent struct {
 	Of      mail.MessageID
 	By, Why string
 }
 
-// Application is a program that sends by the API, and what it says of a message beside that.
+// Application describes the API client that submitted a message, and its metadata.
 type Application struct {
-	// Name is whose key it has shown. What becomes of the message is listed for it.
+	// Name is the owner of the API key. The message's events are listed under it.
 	Name string
-	// Said is a hash of all that it has said: with the same Accepted.Key anything else is a
-	// mistake.
+	// Said is a hash of the request. Reusing Accepted.Key for a different request is an error.
 	Said Key
-	// Known is for how long the key is known at least.
+	// Known is the minimum retention of the idempotency key.
 	Known time.Duration
-	// Tags are the application's own words about the message.
+	// Tags are labels that the application attached to the message.
 	Tags mail.Vars
 }
 
-// Key stands for what a client submits. 128 bits of a hash are enough: two messages that
-// are made to have one key harm nobody but the client that sends them.
+// Key is the deduplication key of a submission. A 128-bit hash is enough, because a deliberate collision harms
+// only the client that sends it.
 type Key [16]byte
 
-// Treatment is what a rule has said of recipients. It holds for those, too, that come
-// in their place.
+// Treatment is a policy rule's action on some recipients. It also applies to the recipients that they expand
+// to.
 type Treatment struct {
-	// Recipients are indexes in the envelope, ascending; none: all.
+	// Recipients are ascending indexes into the envelope; empty means all.
 	Recipients []uint32
 	Handling   mail.Handling
-	// Hold: the recipients are not tried until an operator releases them.
+	// Hold holds the recipients until an operator releases them.
 	Hold bool
 	// Rule is the name of the rule.
 	Rule string
 }
 
-// Of reports whether a recipient of the envelope is one of those.
+// Of reports whether the treatment applies to recipient n of the envelope.
 func (t *Treatment) Of(n uint32) bool {
 	if len(t.Recipients) == 0 {
 		return true
@@ -214,14 +207,13 @@ func (t *Treatment) Of(n uint32) bool {
 	return found
 }
 
-// Abandoned is the end of an id whose submitter has told its client 451
-// before it knew (PROTOCOL 19): an Accepted that comes later is refused. If
-// Accepted came first, Abandoned is refused.
+// Abandoned cancels an ID whose client received 451 before the commit outcome was known (PROTOCOL 19). A later
+// Accepted is rejected. If Accepted came first, Abandoned is rejected.
 type Abandoned struct {
 	Submitter Submitter
 }
 
-// Claimed gives the recipients to one process for one attempt.
+// Claimed assigns the recipients to one process for one delivery attempt.
 type Claimed struct {
 	// Number is the attempt's number within the message, from 1.
 	Number     uint32
@@ -229,8 +221,8 @@ type Claimed struct {
 	By         Process
 }
 
-// Returned ends an attempt that sent no final dot: the recipients are pending
-// again and no retry step is used up.
+// Returned ends an attempt that sent no final dot. The recipients are pending again, and the retry schedule
+// does not advance.
 type Returned struct {
 	Number     uint32
 	Recipients []uint32
@@ -238,26 +230,25 @@ type Returned struct {
 	Why        string
 }
 
-// Doubted ends an attempt of a process that cannot be asked: the final dot may
-// have been sent. The recipients are pending again.
+// Doubted ends an attempt whose outcome cannot be determined: the final dot may have been sent. The recipients
+// are pending again.
 type Doubted struct {
 	Number     uint32
 	Recipients []uint32
 	By         Process
-	// Term is the claiming term.
+	// Term is the term of the claim.
 	Term uint64
 	Due  time.Time
-	// Hold keeps the recipients from another attempt until an operator
-	// releases the message.
+	// Hold holds the message until an operator releases it.
 	Hold bool
-	// Recalled is about no attempt: the message has gone out, and its client was told
-	// that we do not have it. The fold names the recipients. (Level 7.)
+	// Recalled means that the message went out although its client received a temporary failure. There is no
+	// attempt number, and applying the event fills in Recipients. (Level 7.)
 	Recalled bool
 }
 
-// Attempt says how recipients were tried.
+// Attempt describes a delivery attempt.
 type Attempt struct {
-	// Number is that of Claimed; 0 where nothing was claimed.
+	// Number is Claimed.Number, or 0 if nothing was claimed.
 	Number    uint32
 	Node      string
 	Router    string
@@ -266,45 +257,43 @@ type Attempt struct {
 	IP        string
 	TLS       string // version, cipher suite, and how the peer was verified
 	Reply     mail.Reply
-	// Took is from the claim to the outcome.
+	// Took is the time from the claim to the outcome.
 	Took time.Duration
 }
 
-// ErrorKind tells what an unsuccessful attempt failed at: the retry rules and
-// the remembered state of hosts look at it.
+// ErrorKind classifies a failed attempt, for retry rules and host status tracking.
 type ErrorKind uint8
 
 // The kinds of errors.
 const (
 	ErrorNone      ErrorKind = 0
 	ErrorRouting   ErrorKind = 1 // no route, DNS failed
-	ErrorConnect   ErrorKind = 2 // unreachable; of old, refused and timed out as well
+	ErrorConnect   ErrorKind = 2 // unreachable; in older events also refused or timed out
 	ErrorTLS       ErrorKind = 3
-	ErrorTimeout   ErrorKind = 4 // the host fell silent in a session
+	ErrorTimeout   ErrorKind = 4 // the host stopped responding during a session
 	ErrorLost      ErrorKind = 5 // the host closed the connection
-	ErrorGreeting  ErrorKind = 6 // 4yz or 5yz to connect or EHLO
+	ErrorGreeting  ErrorKind = 6 // 4xx or 5xx greeting, or reply to EHLO
 	ErrorSender    ErrorKind = 7 // to MAIL
 	ErrorRecipient ErrorKind = 8 // to RCPT
 	ErrorContent   ErrorKind = 9 // to DATA or the final dot
 	ErrorInternal  ErrorKind = 10
-	// Kinds that say more than ErrorConnect and ErrorTLS, and what came later.
-	ErrorRefused        ErrorKind = 11 // the host refuses connections
-	ErrorConnectTimeout ErrorKind = 12 // the host is silent when it is connected to
-	ErrorAuth           ErrorKind = 13 // the host does not know us
-	ErrorTLSRequired    ErrorKind = 14 // the host offers no TLS where it must
-	ErrorQuota          ErrorKind = 15 // a mailbox of ours is full
+	// Kinds that were added in format version 3.
+	ErrorRefused        ErrorKind = 11 // connection refused
+	ErrorConnectTimeout ErrorKind = 12 // connection timed out
+	ErrorAuth           ErrorKind = 13 // authentication failed
+	ErrorTLSRequired    ErrorKind = 14 // TLS is required but not offered
+	ErrorQuota          ErrorKind = 15 // a local mailbox is full
 )
 
-// Delivered closes those of the recipients that are still open: a host has
-// taken responsibility, in whatever attempt they were claimed for.
+// Delivered completes those of the recipients that are still queued, even if a later attempt has claimed them:
+// a host has accepted the message.
 type Delivered struct {
 	Recipients []uint32
 	Attempt    Attempt
 }
 
-// Deferred ends an attempt that is to be repeated, or, with an attempt of
-// Number 0, puts off recipients that were not claimed. With ErrorNone it uses
-// up no retry step.
+// Deferred schedules a retry after an attempt or, if the attempt's Number is 0, postpones unclaimed
+// recipients. With ErrorNone the retry schedule does not advance.
 type Deferred struct {
 	Recipients []uint32
 	Attempt    Attempt
@@ -312,70 +301,66 @@ type Deferred struct {
 	Due        time.Time
 }
 
-// Failed closes recipients for good. Its report's Accepted, if there is one,
-// stands in the same group. Like Deferred and Expired it may speak of pending
-// recipients, with an attempt of Number 0.
+// Failed fails recipients permanently. The Accepted of its DSN, if any, is in the same group. Like Deferred
+// and Expired, it applies to pending recipients if the attempt's Number is 0.
 type Failed struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
 }
 
-// Expired closes recipients that were tried for long enough.
+// Expired fails recipients whose retry period is over.
 type Expired struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
 }
 
-// Warned says that the sender was told of a delay; its report's Accepted
-// stands in the same group.
+// Warned records a delay warning. The Accepted of its DSN is in the same group.
 type Warned struct {
 	Recipients []uint32
 	// Step counts the warnings, from 1.
 	Step uint32
 }
 
-// Expanded replaces a recipient by others: an alias, a list, a copy for an
-// archive beside the recipient itself. (Level 3.)
+// Expanded replaces a recipient with others: the targets of an alias or list, or the recipient plus an archive
+// copy. (Level 3.)
 type Expanded struct {
 	Recipient uint32
 	Into      []Child
 	Router    string
-	// Count is how many recipients the message has: with another number the
-	// event is refused, for somebody else has expanded one. 0 for any number.
+	// Count is the expected number of recipients, or 0 for any. A mismatch means a concurrent expansion, and
+	// the event is rejected.
 	Count uint32
-	// More: the recipient stays, since others follow in its place.
+	// More keeps the recipient pending, because further Expanded events follow.
 	More bool
-	// Nobody says that Into is meant to be empty.
+	// Nobody confirms that Into is intentionally empty.
 	Nobody bool
-	// Handling is said of all that come in the recipient's place and are not
-	// Apart.
+	// Handling applies to every child that is not Apart.
 	Handling mail.Handling
 }
 
-// Child is a recipient in the place of another.
+// Child is a recipient that results from an expansion.
 type Child struct {
 	mail.Recipient
-	// Item is "|command" or "/file" as an alias has it; the address is then that
-	// of the alias. "" for all others.
+	// Item is an alias's "|command" or "/file" target, or "". If it is set, the address is the alias.
 	Item string
-	// Apart: Handling is not said of this one.
+	// Apart exempts this child from Expanded.Handling.
 	Apart bool
 }
 
-// Held keeps a message from being claimed.
+// Held prevents a message from being claimed.
 type Held struct {
 	By  string
 	Why string
 }
 
-// Released ends Held, and lets those recipients go whom a rule holds.
+// Released ends a hold and releases the recipients that policy rules hold.
 type Released struct {
 	By string
-	// Recipients: those alone go, and a message that is held stays so. (Level 7.)
+	// Recipients, if set, releases only these; a hold on the whole message remains. (Level 7.)
 	Recipients []uint32
-	// Own: those whom a rule holds stay. (Level 7.)
+	// Own leaves the recipients held that policy rules hold. (Level 7.)
 	Own bool
 }
 
@@ -385,92 +370,87 @@ type Retried struct {
 	Due time.Time
 }
 
-// Removed ends a message by an operator's will, without a report.
+// Removed deletes a message from the queue without a DSN.
 type Removed struct {
 	By  string
 	Why string
-	// Recalled: its client was told that we do not have it. The event is refused if a
-	// client was told since that we do. (Level 7.)
+	// Recalled means that the client received a temporary failure. The event is rejected if a resubmission has
+	// been acknowledged since. (Level 7.)
 	Recalled bool
 }
 
-// Bounced ends the open recipients by an operator's will; the report's
-// Accepted stands in the same group.
+// Bounced fails the queued recipients at an operator's request. The Accepted of the DSN is in the same group.
 type Bounced struct {
 	By  string
 	Why string
 }
 
-// Rerouted sends the open recipients to the named hosts instead; without any
-// the routers have their say again. Why is of level 3.
+// Rerouted overrides the routers with a list of hosts; an empty list ends the override. Why requires level 3.
 type Rerouted struct {
 	By    string
 	Hosts []string
 	Why   string
 }
 
-// Edited changes who gets a message, by an operator's will. (Level 3.)
+// Edited changes a message's recipients at an operator's request. (Level 3.)
 type Edited struct {
 	By  string
 	Why string
-	// Drop are open recipients that end here, without a report.
+	// Drop lists queued recipients to remove without a DSN.
 	Drop []uint32
-	// Add are those that come.
+	// Add lists the new recipients.
 	Add []Addition
-	// Count is how many recipients the message has: with another number the
-	// event is refused, for somebody else has changed them.
+	// Count is the expected number of recipients. A mismatch means a concurrent change, and the event is
+	// rejected.
 	Count uint32
 }
 
 // Addition is a recipient that an operator adds.
 type Addition struct {
 	mail.Recipient
-	// Instead is one more than the index of the pending recipient in whose place
-	// it comes; 0 for one more. Those in the place of one follow each other.
+	// Instead is 1 + the index of the recipient that this one replaces, or 0. Replacements for the same
+	// recipient are adjacent.
 	Instead uint32
 }
 
-// Pruned forgets the history of messages that ended on a day.
+// Pruned deletes the history of the messages that completed on one day.
 type Pruned struct {
 	// Day counts from 1970-01-01, UTC.
 	Day uint32
 }
 
-// Discarded deletes the content that was kept of messages which ended before a time: that of the
-// first MaxDiscarded. (Level 9.)
+// Discarded deletes the retained content of up to MaxDiscarded of the oldest messages that completed before a
+// time. (Level 9.)
 type Discarded struct {
 	Before time.Time
 }
 
-// MaxDiscarded is the same on every replica, for ever.
+// MaxDiscarded must never change, or replicas would diverge.
 const MaxDiscarded = 1000
 
-// Swept forgets the parts of uploads that nobody finished; it is refused if
-// one of them has ended meanwhile.
+// Swept deletes the parts of unfinished uploads. It is rejected if one of them no longer exists.
 type Swept struct {
 	IDs []mail.MessageID
 }
 
-// Renewed keeps an unfinished upload from being swept.
+// Renewed prevents an unfinished upload from being swept.
 type Renewed struct {
 	Submitter Submitter
 }
 
-// Suspended keeps all open messages of the shard from being claimed: they come
-// from a backup, and may have been delivered after it was taken. What is
-// accepted later is not concerned. (Level 2.)
+// Suspended prevents all queued messages of the shard from being claimed: they come from a backup and may have
+// been delivered since. Messages accepted later are not affected. (Level 2.)
 type Suspended struct {
 	By string
 	// Backup is when the backup was taken.
 	Backup time.Time
 }
 
-// Resumed lets the message go on in spite of Suspended or, in a group about no
-// message, ends Suspended. Held messages stay held. (Level 2.)
+// Resumed exempts the group's message from Suspended or, if the group has no ID, ends the suspension. Held
+// messages stay held. (Level 2.)
 type Resumed struct {
 	By string
 }
 
-// MaxPart is the largest content of a BodyPart, and of an Accepted that
-// carries its content itself.
+// MaxPart is the maximum size of the Content of a BodyPart or an Accepted.
 const MaxPart = 256 << 10

@@ -2,34 +2,32 @@ package event
 
 import "quorumta/mail"
 
-// BounceReceived says that a host took the message for a recipient, and that a bounce came
-// later. It changes nothing but the history, which may be that of a message that has ended.
-// (Level 8.)
+// BounceReceived records a bounce that arrived after a host had accepted the message for a recipient. It only
+// adds to the history, even that of a completed message. (Level 8.)
 type BounceReceived struct {
 	Recipient uint32
-	// Reply is the reason that the bounce gives. Its Code is 0 where it quotes no server.
+	// Reply is the reason in the bounce. Its Code is 0 if the bounce quotes no SMTP reply.
 	Reply mail.Reply
-	// Final is the address that failed, where the recipient's mail was forwarded to another
-	// one; else "".
+	// Final is the address that failed if the mail was forwarded, and otherwise "".
 	Final  string
 	Source FeedbackSource
 }
 
-// ComplaintReceived says that a provider has reported the message as unwanted (RFC 5965). Like
-// BounceReceived it changes nothing but the history. (Level 8.)
+// ComplaintReceived records that a provider reported the message as unwanted (RFC 5965). Like BounceReceived,
+// it only adds to the history. (Level 8.)
 type ComplaintReceived struct {
-	// Recipients have complained; none where the report does not say who.
+	// Recipients are the complainants; empty if the report does not identify them.
 	Recipients []uint32
-	// Type is the report's Feedback-Type, as "abuse".
+	// Type is the report's Feedback-Type, such as "abuse".
 	Type   string
 	Source FeedbackSource
 }
 
 // FeedbackSource is where a bounce or a complaint came from.
 type FeedbackSource struct {
-	// Reporter is what its author calls itself, IP the client that brought it.
+	// Reporter is the name that the report's author gives, and IP is the client that submitted it.
 	Reporter, IP string
 }
 
-// MaxFeedbackText is how many bytes the texts of one bounce or complaint may have together.
+// MaxFeedbackText is the maximum total size of the strings in one bounce or complaint, in bytes.
 const MaxFeedbackText = 1024

@@ -5,16 +5,18 @@ import (
 	"quorumta/queue/event/codec"
 )
 
-// The descriptions below are the format. A field's number and type may never
-// change, a number is never reused, and a new field is a new version of the
-// format, since older nodes refuse it.
+// The functions below define the wire format; each one both encodes and decodes. A field's number and type
+// must never change, and a number is never reused. A new field requires a new format version, because older
+// nodes reject it.
 
+// fields encodes or decodes the event.
 func (e *BodyPart) fields(f *codec.Fields) {
 	codec.Message(f, 1, &e.Submitter, DescribeSubmitter)
 	f.Uint32(2, &e.N)
 	f.Bytes(3, &e.Content)
 }
 
+// fields encodes or decodes the event.
 func (e *Accepted) fields(f *codec.Fields) {
 	messageID(f, 1, &e.ID)
 	codec.Message(f, 2, &e.Submitter, DescribeSubmitter)
@@ -42,22 +44,26 @@ func (e *Accepted) fields(f *codec.Fields) {
 	codec.String(f, 24, &e.Inputs)
 }
 
+// describeResent encodes or decodes a Resent.
 func describeResent(f *codec.Fields, r *Resent) {
 	messageID(f, 1, &r.Of)
 	codec.String(f, 2, &r.By)
 	codec.String(f, 3, &r.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Abandoned) fields(f *codec.Fields) {
 	codec.Message(f, 1, &e.Submitter, DescribeSubmitter)
 }
 
+// fields encodes or decodes the event.
 func (e *Claimed) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
 	codec.Message(f, 3, &e.By, DescribeProcess)
 }
 
+// fields encodes or decodes the event.
 func (e *Returned) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
@@ -65,6 +71,7 @@ func (e *Returned) fields(f *codec.Fields) {
 	codec.String(f, 4, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Doubted) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
@@ -75,11 +82,13 @@ func (e *Doubted) fields(f *codec.Fields) {
 	f.Bool(7, &e.Recalled)
 }
 
+// fields encodes or decodes the event.
 func (e *Delivered) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 }
 
+// fields encodes or decodes the event.
 func (e *Deferred) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
@@ -87,23 +96,27 @@ func (e *Deferred) fields(f *codec.Fields) {
 	f.Time(4, &e.Due)
 }
 
+// fields encodes or decodes the event.
 func (e *Failed) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
 }
 
+// fields encodes or decodes the event.
 func (e *Expired) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
 }
 
+// fields encodes or decodes the event.
 func (e *Warned) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	f.Uint32(2, &e.Step)
 }
 
+// fields encodes or decodes the event.
 func (e *Expanded) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Recipient)
 	codec.List(f, 2, &e.Into, describeChild)
@@ -114,56 +127,69 @@ func (e *Expanded) fields(f *codec.Fields) {
 	codec.Message(f, 7, &e.Handling, DescribeHandling)
 }
 
+// fields encodes or decodes the event.
 func (e *Held) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Released) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Uint32s(2, &e.Recipients)
 	f.Bool(3, &e.Own)
 }
 
+// fields encodes or decodes the event.
 func (e *Retried) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Time(2, &e.Due)
 }
 
+// fields encodes or decodes the event.
 func (e *Removed) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
 	f.Bool(3, &e.Recalled)
 }
 
+// fields encodes or decodes the event.
 func (e *Bounced) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Rerouted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.Strings(f, 2, &e.Hosts)
 	codec.String(f, 3, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Pruned) fields(f *codec.Fields) { f.Uint32(1, &e.Day) }
 
+// fields encodes or decodes the event.
 func (e *Discarded) fields(f *codec.Fields) { f.Time(1, &e.Before) }
 
+// fields encodes or decodes the event.
 func (e *Swept) fields(f *codec.Fields) { messageIDs(f, 1, &e.IDs) }
 
+// fields encodes or decodes the event.
 func (e *Renewed) fields(f *codec.Fields) {
 	codec.Message(f, 1, &e.Submitter, DescribeSubmitter)
 }
 
+// fields encodes or decodes the event.
 func (e *Suspended) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Time(2, &e.Backup)
 }
 
+// fields encodes or decodes the event.
 func (e *Resumed) fields(f *codec.Fields) { codec.String(f, 1, &e.By) }
 
+// fields encodes or decodes the event.
 func (e *Noted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.Key)
 	codec.String(f, 2, &e.Value)
@@ -172,6 +198,7 @@ func (e *Noted) fields(f *codec.Fields) {
 	codec.String(f, 5, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Unnoted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.Key)
 	f.Time(2, &e.Until)
@@ -179,6 +206,7 @@ func (e *Unnoted) fields(f *codec.Fields) {
 	codec.String(f, 4, &e.Why)
 }
 
+// fields encodes or decodes the event.
 func (e *Edited) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.String(f, 2, &e.Why)
@@ -187,6 +215,7 @@ func (e *Edited) fields(f *codec.Fields) {
 	f.Uint32(5, &e.Count)
 }
 
+// fields encodes or decodes the event.
 func (e *BounceReceived) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Recipient)
 	codec.Message(f, 2, &e.Reply, DescribeReply)
@@ -194,29 +223,32 @@ func (e *BounceReceived) fields(f *codec.Fields) {
 	codec.Message(f, 4, &e.Source, describeFeedbackSource)
 }
 
+// fields encodes or decodes the event.
 func (e *ComplaintReceived) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.String(f, 2, &e.Type)
 	codec.Message(f, 3, &e.Source, describeFeedbackSource)
 }
 
+// describeFeedbackSource encodes or decodes a FeedbackSource.
 func describeFeedbackSource(f *codec.Fields, s *FeedbackSource) {
 	codec.String(f, 1, &s.Reporter)
 	codec.String(f, 2, &s.IP)
 }
 
-// DescribeProcess describes a process for the codec.
+// DescribeProcess encodes or decodes a Process.
 func DescribeProcess(f *codec.Fields, p *Process) {
 	codec.String(f, 1, &p.Node)
 	f.Fixed64(2, &p.Boot)
 }
 
-// DescribeSubmitter describes a submitter for the codec.
+// DescribeSubmitter encodes or decodes a Submitter.
 func DescribeSubmitter(f *codec.Fields, s *Submitter) {
 	codec.Message(f, 1, &s.Process, DescribeProcess)
 	f.Uint64(2, &s.Seq)
 }
 
+// describeClient encodes or decodes a Client.
 func describeClient(f *codec.Fields, c *Client) {
 	codec.String(f, 1, &c.IP)
 	codec.String(f, 2, &c.Name)
@@ -227,6 +259,7 @@ func describeClient(f *codec.Fields, c *Client) {
 	codec.String(f, 7, &c.TLS)
 }
 
+// describeHeaderEdit encodes or decodes a header edit.
 func describeHeaderEdit(f *codec.Fields, e *mail.HeaderEdit) {
 	f.Uint32(1, &e.At)
 	f.Uint32(2, &e.Cut)
@@ -234,6 +267,7 @@ func describeHeaderEdit(f *codec.Fields, e *mail.HeaderEdit) {
 	codec.String(f, 4, &e.Put)
 }
 
+// describeTreatment encodes or decodes a Treatment.
 func describeTreatment(f *codec.Fields, t *Treatment) {
 	f.Uint32s(1, &t.Recipients)
 	codec.Message(f, 2, &t.Handling, DescribeHandling)
@@ -241,12 +275,14 @@ func describeTreatment(f *codec.Fields, t *Treatment) {
 	codec.String(f, 4, &t.Rule)
 }
 
+// describeTrace encodes or decodes a Trace.
 func describeTrace(f *codec.Fields, t *Trace) {
 	f.Array(1, t.TraceID[:])
 	f.Array(2, t.SpanID[:])
 	f.Byte(3, &t.Flags)
 }
 
+// describeAttempt encodes or decodes an Attempt.
 func describeAttempt(f *codec.Fields, a *Attempt) {
 	f.Uint32(1, &a.Number)
 	codec.String(f, 2, &a.Node)
@@ -259,13 +295,14 @@ func describeAttempt(f *codec.Fields, a *Attempt) {
 	f.Duration(9, &a.Took)
 }
 
-// DescribeReply describes a reply for the codec.
+// DescribeReply encodes or decodes an SMTP reply.
 func DescribeReply(f *codec.Fields, r *mail.Reply) {
 	f.Int(1, &r.Code)
 	codec.String(f, 2, &r.Enhanced)
 	codec.String(f, 3, &r.Text)
 }
 
+// describeEnvelope encodes or decodes an envelope.
 func describeEnvelope(f *codec.Fields, e *mail.Envelope) {
 	codec.Message(f, 1, &e.From, describeAddress)
 	codec.List(f, 2, &e.Recipients, DescribeRecipient)
@@ -279,13 +316,14 @@ func describeEnvelope(f *codec.Fields, e *mail.Envelope) {
 	codec.Message(f, 10, &e.DeliverBy, describeDeliverBy)
 }
 
+// describeDeliverBy encodes or decodes a DELIVERBY parameter.
 func describeDeliverBy(f *codec.Fields, d *mail.DeliverBy) {
 	f.Time(1, &d.At)
 	f.Bool(2, &d.Return)
 	f.Bool(3, &d.Trace)
 }
 
-// describePriority describes a priority for the codec, as a sint32.
+// describePriority encodes or decodes a priority as a protobuf sint32.
 func describePriority(f *codec.Fields, n codec.Number, p *mail.Priority) {
 	x := byte(2 * *p)
 	if *p < 0 {
@@ -298,25 +336,27 @@ func describePriority(f *codec.Fields, n codec.Number, p *mail.Priority) {
 	}
 }
 
-// DescribeRecipient describes a recipient for the codec.
+// DescribeRecipient encodes or decodes a recipient.
 func DescribeRecipient(f *codec.Fields, r *mail.Recipient) {
 	codec.Message(f, 1, &r.Address, describeAddress)
 	codec.Enum(f, 2, &r.Notify, mail.NotifyNever|mail.NotifySuccess|mail.NotifyFailure|mail.NotifyDelay)
 	codec.String(f, 3, &r.Original)
 }
 
+// describeChild encodes or decodes a Child.
 func describeChild(f *codec.Fields, c *Child) {
 	DescribeRecipient(f, &c.Recipient)
 	codec.String(f, 4, &c.Item)
 	f.Bool(5, &c.Apart)
 }
 
+// describeAddition encodes or decodes an Addition.
 func describeAddition(f *codec.Fields, a *Addition) {
 	DescribeRecipient(f, &a.Recipient)
 	f.Uint32(4, &a.Instead)
 }
 
-// DescribeHandling describes what rules and routers have said for the codec.
+// DescribeHandling encodes or decodes the delivery settings from rules and routers.
 func DescribeHandling(f *codec.Fields, h *mail.Handling) {
 	set := h.Errors != nil
 	f.Bool(1, &set)
@@ -332,6 +372,7 @@ func DescribeHandling(f *codec.Fields, h *mail.Handling) {
 	codec.List(f, 6, (*[]mail.Var)(&h.Vars), describeVar)
 }
 
+// describeApplication encodes or decodes an Application.
 func describeApplication(f *codec.Fields, a *Application) {
 	codec.String(f, 1, &a.Name)
 	f.Array(2, a.Said[:])
@@ -339,11 +380,13 @@ func describeApplication(f *codec.Fields, a *Application) {
 	codec.List(f, 4, (*[]mail.Var)(&a.Tags), describeVar)
 }
 
+// describeVar encodes or decodes a named variable.
 func describeVar(f *codec.Fields, v *mail.Var) {
 	codec.String(f, 1, &v.Name)
 	codec.String(f, 2, &v.Text)
 }
 
+// describeAddress encodes or decodes an address.
 func describeAddress(f *codec.Fields, a *mail.Address) {
 	codec.String(f, 1, &a.Local)
 	codec.String(f, 2, &a.Domain)

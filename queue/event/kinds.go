@@ -2,7 +2,7 @@ package event
 
 import "quorumta/mail"
 
-// kinds are name and maker of every kind, by number.
+// kinds holds the name and constructor of every kind, by number.
 var kinds = [...]struct {
 	name string
 	make func() Event
@@ -39,7 +39,7 @@ var kinds = [...]struct {
 	KindDiscarded:         {"discarded", func() Event { return new(Discarded) }},
 }
 
-// String is the kind's name as operators see it: "accepted", "in_doubt".
+// String returns the kind's name as operators see it, such as "accepted" or "in_doubt".
 func (k Kind) String() string {
 	if int(k) < len(kinds) && kinds[k].make != nil {
 		return kinds[k].name
@@ -47,33 +47,31 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// Newest is the newest level of the format that this program knows. A level is
-// a set of kinds: a member of a lower one stops at events of a higher one, so
-// these are proposed only once every member has reported to know them and the
-// upgrade was finished. Level 1 is what was first released. Levels 4 and 5 have no events
-// of their own: from 4 on nodes keep large values in files of their own, from 5 on appends
-// go in frames of ours (cluster.Options). From 7 on the cluster's map knows certificates
-// (cluster/control), what routers say for later ones has marks (mail.Marks), and
-// messages are accepted with changes to their headers, with what rules say of
-// single recipients, and with keys by which they are known when they come again. From 8 on
-// messages have journal reports, and bounces and complaints are in their histories. From 9 on the
-// content of ended messages can be kept, and what rules were shown is on record.
+// Newest is the latest format version (level) that this binary supports. A member stops at an event of a later
+// version, so such events are proposed only after every member supports them and the upgrade is finished.
+//   - 1 is the first release.
+//   - 4 and 5 add no events. From 4, nodes store large values in separate files; from 5, Raft appends use our
+//     own framing (cluster.Options).
+//   - 7 adds certificates in the cluster map (cluster/control), taint markers in router data (mail.Marks),
+//     header edits, per-recipient policy actions and deduplication keys.
+//   - 8 adds journal reports, and bounces and complaints in the history.
+//   - 9 adds retained content and recorded policy inputs.
 const Newest = 9
 
-// KeptContent is the level of the format from which on Accepted.Keep, Accepted.Resent and
-// Accepted.Inputs may be set, and Discarded proposed.
+// KeptContent is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
+// Discarded.
 const KeptContent = 9
 
-// reportedMail is the level of the format from which on Accepted.JournalReport and
-// Accepted.Journal may be set, and BounceReceived and ComplaintReceived proposed.
+// journalLevel is the first format version that allows Accepted.JournalReport, Accepted.Journal,
+// BounceReceived and ComplaintReceived.
 const reportedMail = 8
 
-// ruledMail is the level of the format from which on Accepted.Header, Accepted.Key,
-// Accepted.Application, Accepted.Treatments and Released.Recipients may be set. A member of a lower one would
-// stop at them, and would send the message unchanged, or one that is held.
+// policyActionsLevel is the first format version that allows Accepted.Header, Accepted.Key,
+// Accepted.Application, Accepted.Treatments and Released.Recipients. An older member would stop at them, or
+// send the message unedited or despite a hold.
 const ruledMail = 7
 
-// Level is the level of the format that the kind belongs to.
+// Level returns the format version that introduced the kind.
 func (k Kind) Level() int {
 	switch {
 	case k >= KindDiscarded:
@@ -81,7 +79,7 @@ func (k Kind) Level() int {
 	case k >= KindBounceReceived:
 		return reportedMail
 	case k == KindExpanded:
-		return 3 // as it is now; none was proposed before
+		return 3 // in its current form; earlier versions never proposed it
 	case k >= KindNoted:
 		return 3
 	case k >= KindSuspended:
@@ -90,8 +88,7 @@ func (k Kind) Level() int {
 	return 1
 }
 
-// LevelOf is the level of the format that an event needs: that of its kind, or
-// of fields that it has and older programs do not know.
+// LevelOf returns the format version that an event requires, based on its kind and the fields that it uses.
 func LevelOf(e Event) int {
 	if a, ok := e.(*Accepted); ok {
 		switch {
@@ -116,7 +113,8 @@ func LevelOf(e Event) int {
 	return e.Kind().Level()
 }
 
-// wishes reports whether an envelope has what the first levels have no fields for.
+// hasExtendedParameters reports whether an envelope uses TLS requirements, a priority or DELIVERBY, which need
+// format version 3.
 func wishes(e *mail.Envelope) bool {
 	return e.RequireTLS || e.TLSOptional || e.Priority != 0 || !e.DeliverBy.IsZero()
 }

@@ -2,33 +2,30 @@ package event
 
 import "time"
 
-// Noted keeps a small fact until a time, for all nodes: what an operator has
-// suspended, what was learnt about a site, a policy that was fetched. The
-// group's id names the note in the history, which it enters if somebody ordered
-// it; it is drawn for this alone. A later one under the same key replaces it.
-// (Level 3.)
+// Noted stores a shared key-value entry, such as an operator's suspension, a destination's throttling state or
+// a fetched policy. It replaces any entry with the same key. The group's ID is generated for this event, and
+// identifies it in the history if By is set. (Level 3.)
 type Noted struct {
 	// Key is at most MaxNoteKey bytes, Value MaxNoteValue.
 	Key   string
 	Value string
-	// Until is when it ends by itself; zero: never.
+	// Until is the expiry time; zero means never.
 	Until time.Time
-	// By and Why say who ordered it; "" for what nodes tell each other.
+	// By and Why are the operator and the reason; "" for entries that nodes write themselves.
 	By  string
 	Why string
 }
 
-// Unnoted ends a note. (Level 3.)
+// Unnoted deletes a shared key-value entry. (Level 3.)
 type Unnoted struct {
 	Key string
-	// Until is set where time has ended the note: a note that ends at another
-	// time stays.
+	// Until is set if the entry is deleted because it expired. An entry with a different expiry time is kept.
 	Until time.Time
 	By    string
 	Why   string
 }
 
-// The limits of a note.
+// Size limits of a shared key-value entry, in bytes.
 const (
 	MaxNoteKey   = 512
 	MaxNoteValue = 64 << 10

@@ -6,18 +6,17 @@ import (
 	"quorumta/mail"
 )
 
-// lateKinds is the level of the format to which the kinds of errors behind
-// ErrorInternal belong.
+// detailedErrorsLevel is the format version that added the error kinds after ErrorInternal.
 const lateKinds = 3
 
-// markedData is the level of the format from which on mail.Handling.Data may have marks,
-// and mail.Handling.Vars may be set.
+// taintMarkersLevel is the first format version that allows taint markers in mail.Handling.Data, and
+// mail.Handling.Vars.
 const markedData = 7
 
-// NewestError is the last kind of error.
+// NewestError is the highest ErrorKind.
 const NewestError = ErrorQuota
 
-// older is the kind that a late one was called before there was a name for it.
+// legacyKind returns the error kind that older format versions use in place of k.
 func (k ErrorKind) older() ErrorKind {
 	switch k {
 	case ErrorRefused, ErrorConnectTimeout:
@@ -32,9 +31,9 @@ func (k ErrorKind) older() ErrorKind {
 	return k
 }
 
-// AtLevel is a group in the words of a level: what went wrong must be recorded
-// while members are there that know fewer kinds of errors, and what routers have said
-// while some know no marks and no variables in it. The group's own events stay as they are.
+// AtLevel returns the group downgraded to a format version, so that outcomes and expansions can be recorded
+// while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
+// events of g.
 func AtLevel(level int, g Group) Group {
 	if level >= markedData {
 		return g
@@ -46,11 +45,11 @@ func AtLevel(level int, g Group) Group {
 			plain := *e
 			plain.Handling.Data, plain.Handling.Vars = mail.Unmarked(e.Handling.Data), nil
 			events[i] = &plain
-		case *Released: // no recipient is held alone before
+		case *Released: // older versions cannot hold single recipients
 			events[i] = &Released{By: e.By}
-		case *Removed: // no client is told of a message that another one has sent
+		case *Removed: // older versions do not deduplicate
 			events[i] = &Removed{By: e.By, Why: e.Why}
-		case *Doubted: // one without an attempt is refused
+		case *Doubted: // without an attempt number it is rejected
 			plain := *e
 			plain.Recalled = false
 			events[i] = &plain
@@ -63,7 +62,8 @@ func AtLevel(level int, g Group) Group {
 	return g
 }
 
-// withOlderKind is an event in which a late kind of error has its older name.
+// withLegacyErrorKind returns a copy of a failure event with its legacy error kind. Other events are returned
+// unchanged.
 func withOlderKind(ev Event) Event {
 	switch e := ev.(type) {
 	case *Deferred:

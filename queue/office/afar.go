@@ -16,43 +16,41 @@ import (
 )
 
 const (
-	// zonesTime bounds how long new mail waits for a second zone that answers, and does not
-	// get it.
+	// zoneTimeout limits how long new mail waits for a responsive second zone to store it.
 	zonesTime = 5 * time.Second
-	// withdrawPause is between two tries to withdraw what no other zone has.
+	// withdrawPause is the delay between attempts to withdraw a message that no other zone has.
 	withdrawPause = 20 * time.Millisecond
-	// withdrawn is on record of it. Members of level 6 know no Recalled, and the reason
-	// stands for it.
+	// withdrawnReason is recorded for such a message. Format version 6 has no Recalled field, so this text
+	// identifies the withdrawal.
 	withdrawn = "no other zone had it, and its client was told to send it again"
 )
 
-// Zones tell whether new mail is in two of them (PROTOCOL 49).
+// Zones reports whether new mail has been replicated to a second zone (PROTOCOL 49).
 type Zones interface {
-	// AwaitZones reports whether another zone has on disk what this node has applied by now,
-	// as the leader of the term. It is called once for each entry with new mail, and waits for
-	// as long as another zone keeps up. With an error nobody knows, since another node may lead.
+	// AwaitZones reports whether another zone has on disk everything that this node has applied as the leader
+	// of the term. It is called once per entry with new mail, and waits as long as another zone is making
+	// progress. After an error the result is unknown, because another node may be the leader.
 	AwaitZones(ctx context.Context, shard uint16, term uint64) (bool, error)
 }
 
-// afar are new messages that are on record, or will be, and wait for a second zone. Nobody
-// claims them meanwhile: where no other zone gets them their clients hear 451, and they are
-// taken out of the queue. The methods are safe for concurrent use.
+// zoneWaitList tracks new messages that are waiting for a second zone. They cannot be claimed meanwhile: if no
+// other zone stores them, they are withdrawn and their clients receive 451. It is safe for concurrent use.
 type afar struct {
 	mu   sync.Mutex
 	ids  map[mail.MessageID]*fate
-	keys map[event.Key]mail.MessageID // of those that have one
+	keys map[event.Key]mail.MessageID // the waiting messages that have a deduplication key
 }
 
-// fate is what becomes of a message. It may be proposed again while it waits, and whoever
-// decides first decides for all.
+// zoneDecision is the decision to accept or withdraw a waiting message. The message may be proposed several
+// times, and the first decision applies to all proposals.
 type fate struct {
 	key                event.Key
-	waiting            int // entries with the message
+	waiting            int // log entries that contain the message
 	taken, withdrawing bool
 }
 
-// enter notes a new message, before it is proposed. It reports false for one that repeats another
-// that waits: that one is not taken yet.
+// enter registers a new message before it is proposed. It returns false for a resubmission of a message that
+// is still waiting.
 func (a *afar) enter(id mail.MessageID, key event.Key) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -63,7 +61,7 @@ func (a *afar) enter(id mail.MessageID, key event.Key) bool {
 		if !a.ids[first].taken {
 			return false
 		}
-		key = event.Key{} // the first one keeps it
+		key = event.Key{} // the key stays with the first message
 	}
 	f := a.ids[id]
 	if f == nil {
@@ -77,7 +75,7 @@ func (a *afar) enter(id mail.MessageID, key event.Key) bool {
 	return true
 }
 
-// leave is called once for each group that has entered.
+// leave undoes one successful call of enter.
 func (a *afar) leave(id mail.MessageID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +89,7 @@ func (a *afar) leave(id mail.MessageID) {
 	}
 }
 
-// has reports whether the message waits.
+// has reports whether the message is waiting and has not been accepted.
 func (a *afar) has(id mail.MessageID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,7 +97,7 @@ func (a *afar) has(id mail.MessageID) bool {
 	return f != nil && !f.taken
 }
 
-// decide says whether the message is taken, or else withdrawn, as it was decided first.
+// decide accepts or withdraws the message, unless that is already decided, and reports whether it is accepted.
 func (a *afar) decide(id mail.MessageID, take bool) (taken bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -113,20 +111,20 @@ func (a *afar) decide(id mail.MessageID, take bool) (taken bool) {
 	return f.taken
 }
 
-// isNew reports whether a client waits for the group to be accepted.
+// isNewMessage reports whether the group submits a new message, for which a client is waiting.
 func isNew(g event.Group) bool {
 	return len(g.Events) > 0 && g.Events[0].Kind() == event.KindAccepted
 }
 
-// awaited is a group on record that waits for a second zone.
+// zoneWaiter is a committed group that is waiting for a second zone.
 type awaited struct {
 	batch.Waiting
 	verdict batch.Verdict
-	at      time.Time // of its entry
+	at      time.Time // the time of its entry
 }
 
-// awaitZones settles groups of one entry when another zone has them, and withdraws those that
-// none gets.
+// awaitZones waits in the background for a second zone to store the groups of one entry. It then acknowledges
+// them, or withdraws them if no zone did.
 func (o *Office) awaitZones(groups []awaited) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(o.ctx, zonesTime)
@@ -141,7 +139,7 @@ func (o *Office) awaitZones(groups []awaited) {
 			switch {
 			case o.afar.decide(w.Group.ID, taken || o.wentOut(w)):
 				o.notifySubmitter(w, w.verdict)
-			case w.verdict.Result == state.Repeated: // nothing of this one is on record
+			case w.verdict.Result == state.Repeated: // this submission was not stored
 				o.notifySubmitter(w, batch.Verdict{Err: batch.ErrRepeats})
 			default:
 				left = append(left, w)
@@ -154,8 +152,9 @@ func (o *Office) awaitZones(groups []awaited) {
 	}
 }
 
-// wentOut reports whether a message that is proposed again was taken before, and its submitter has
-// not heard so: it has ended, or somebody has tried it. Nobody claims one that waits.
+// alreadyAttempted reports whether a repeated proposal is for a message that has been tried or has completed.
+// A waiting message cannot be claimed, so it must have been accepted earlier without its submitter learning
+// that.
 func (o *Office) wentOut(w awaited) (did bool) {
 	if w.verdict.Result != state.Duplicate {
 		return false
@@ -167,13 +166,14 @@ func (o *Office) wentOut(w awaited) (did bool) {
 	return did
 }
 
+// notifySubmitters passes the same verdict to the submitters of all groups.
 func (o *Office) tellAll(groups []awaited, v batch.Verdict) {
 	for _, w := range groups {
 		o.notifySubmitter(w, v)
 	}
 }
 
-// notifySubmitter gives its verdict to whoever waits for a group, and wakes those who deliver.
+// notifySubmitter passes the verdict to the group's submitter and wakes the delivery scheduler.
 func (o *Office) notifySubmitter(w awaited, v batch.Verdict) {
 	o.afar.leave(w.Group.ID)
 	if o.announce(w.Group, w.at) || v.Err != nil {
@@ -182,9 +182,8 @@ func (o *Office) notifySubmitter(w awaited, v batch.Verdict) {
 	w.Settled(v)
 }
 
-// withdraw takes messages out of the queue that no other zone has, and then says that the shard
-// has abandoned them. One stays of which its client has been told, by another submission of the
-// same, that we have it; then nobody can say more than that its outcome is not known.
+// withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
+// resubmission of it has been acknowledged; its outcome is then reported as unknown.
 func (o *Office) withdraw(groups []awaited) {
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
@@ -209,19 +208,19 @@ func (o *Office) withdraw(groups []awaited) {
 	}
 }
 
-// unknown is the verdict on a group that is on record, and of which nobody knows what becomes. Only
-// the text of err is in it: err may say that something else was not proposed, like a withdrawal.
+// unknownVerdict returns the verdict for a committed group whose fate is unknown. It does not wrap err, which
+// may be an ErrNotProposed about something else, such as the withdrawal.
 func unknown(what string, err error) batch.Verdict {
 	return batch.Verdict{Err: fmt.Errorf("%s: %v", what, err)}
 }
 
-// recalled reports whether it is on record that the message's client was told to send it
-// again.
+// wasWithdrawn reports whether the history shows that the message was withdrawn and its client told to retry.
 func (o *Office) recalled(id mail.MessageID) (is bool) {
 	o.view(func(r state.Reader) { is = recalled(r, id) })
 	return is
 }
 
+// wasWithdrawn reports whether the message's history in r contains a withdrawal.
 func recalled(r state.Reader, id mail.MessageID) bool {
 	records, _ := state.History(r, id)
 	return slices.ContainsFunc(records, func(record state.Record) bool {

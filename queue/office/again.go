@@ -10,11 +10,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// A message that its client submits again is answered with the first one's id. The fold notes that,
-// and from then on the first one cannot be withdrawn (PROTOCOL 36). So where new mail waits for a
-// second zone, the shard folds the repetition only when another zone has the first one.
+// A resubmission is answered with the first message's ID. Applying it marks the first message as acknowledged,
+// after which that cannot be withdrawn (PROTOCOL 36). If mail must reach a second zone, a resubmission is
+// therefore proposed only after another zone has the first message.
 
-// first is the message that a new one repeats, by its key; "" if it repeats none that is on record.
+// findOriginal returns the committed message that the group resubmits, or "".
 func (o *Office) first(g event.Group) (first mail.MessageID) {
 	key := keyOf(g)
 	if key == (event.Key{}) {
@@ -22,12 +22,12 @@ func (o *Office) first(g event.Group) (first mail.MessageID) {
 	}
 	o.view(func(r state.Reader) { first = state.First(r, key) })
 	if first == g.ID {
-		return "" // it is proposed once more
+		return "" // the same submission, proposed again
 	}
 	return first
 }
 
-// keyOf is by what a new message is known when its client submits it again.
+// dedupKey returns the deduplication key of the group's new message, or zero.
 func keyOf(g event.Group) event.Key {
 	if !isNew(g) {
 		return event.Key{}
@@ -35,7 +35,8 @@ func keyOf(g event.Group) event.Key {
 	return g.Events[0].(*event.Accepted).Key
 }
 
-// addRepeated is add for a message that repeats another one. It waits until another zone has that.
+// enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
+// message.
 func (o *Office) addRepeated(w batch.Waiting, first mail.MessageID) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(o.ctx, zonesTime)
@@ -54,8 +55,8 @@ func (o *Office) addRepeated(w batch.Waiting, first mail.MessageID) {
 	}
 }
 
-// enterAfar notes the new mail among groups, before it is proposed. It refuses what repeats a
-// message that still waits for a second zone, and returns the others.
+// registerZoneWaits adds the new messages among the groups to the zone wait list. It rejects resubmissions of
+// messages that are still waiting, and returns the other groups.
 func (o *Office) enterAfar(groups []batch.Waiting) []batch.Waiting {
 	return slices.DeleteFunc(groups, func(w batch.Waiting) bool {
 		repeats := isNew(w.Group) && !o.afar.enter(w.Group.ID, keyOf(w.Group))

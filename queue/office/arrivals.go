@@ -7,20 +7,20 @@ import (
 	"quorumta/queue/state"
 )
 
-// mostArrivals is how many new messages are remembered for those who deliver. The due index has
-// the others.
+// maxArrivals limits the new messages buffered for the delivery scheduler. It finds any others in the due
+// index.
 const mostArrivals = 4096
 
-// arrivals are messages that have just been accepted. Those who deliver get them from here, and
-// need not look for them in the due index. The methods are safe for concurrent use.
+// arrivals buffers newly accepted messages, so that the delivery scheduler need not scan the due index for
+// them. It is safe for concurrent use.
 type arrivals struct {
-	bell chan struct{} // sent to by add
+	bell chan struct{} // signaled by add
 
 	mu   sync.Mutex
 	rows []state.DueRow
 }
 
-// add notes a message. It reports false if there are too many already.
+// add buffers a message. It returns false if the buffer is full.
 func (a *arrivals) add(row state.DueRow) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -35,8 +35,7 @@ func (a *arrivals) add(row state.DueRow) bool {
 	return true
 }
 
-// take returns what was noted since the last call. It keeps the memory of into for what comes
-// next.
+// take returns the messages added since the last call, and reuses into as the next buffer.
 func (a *arrivals) take(into []state.DueRow) []state.DueRow {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -45,17 +44,17 @@ func (a *arrivals) take(into []state.DueRow) []state.DueRow {
 	return rows
 }
 
-// Arrived is sent to when Arrivals may have something to give. It has one reader.
+// Arrived returns a channel that is signaled when Arrivals may have new messages. It must have only one
+// reader.
 func (o *Office) Arrived() <-chan struct{} { return o.arrivals.bell }
 
-// Arrivals returns the messages that were accepted since the last call, by their rows in the due
-// index. They are in the state already, and may have left it again. When very many come, some are
-// left out; the due index has them. The memory of into, which an earlier call has returned, is
-// used again.
+// Arrivals returns the due index rows of the messages accepted since the last call. They are already
+// committed, and may have completed. Under heavy load some are omitted and must be found in the due index.
+// into, the result of an earlier call, is reused as a buffer.
 func (o *Office) Arrivals(into []state.DueRow) []state.DueRow { return o.arrivals.take(into) }
 
-// Offer has Arrivals return new messages that were kept back when they came. It also wakes those
-// who deliver, to look for others that may go out now.
+// Offer adds messages that were withheld on arrival to Arrivals. It also wakes the delivery scheduler to scan
+// for other mail that can now be sent.
 func (o *Office) Offer(ids []mail.MessageID) {
 	now := o.Now()
 	for _, id := range ids {

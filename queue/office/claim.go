@@ -15,27 +15,27 @@ import (
 	"quorumta/queue/state"
 )
 
-// Why an office refuses.
+// Reasons why a claim or a final dot is refused.
 var (
-	// ErrStale: the attempt is not the current one or the recipient is closed;
-	// no final dot may be sent.
+	// ErrStale means that the attempt was superseded or the recipient has completed. The final dot must not be
+	// sent.
 	ErrStale = errors.New("the delivery attempt has been superseded")
-	// ErrNotInOffice: this node does not lead the shard in that term any more;
-	// no final dot may be sent.
+	// ErrNotInOffice means that this node no longer leads the shard in that term. The final dot must not be
+	// sent.
 	ErrNotInOffice = errors.New("this node is no longer the shard's leader")
 )
 
-// Claim is the right to one attempt at some recipients of a message.
+// Claim is the exclusive right to make one delivery attempt for some recipients of a message.
 type Claim struct {
 	ID         mail.MessageID
 	Number     uint32
 	Recipients []uint32
 }
 
-// Key names the attempt in the process's table.
+// Key returns the attempt's key in the process's attempt table.
 func (c Claim) Key() attempt.Key { return attempt.Key{ID: c.ID, Number: c.Number} }
 
-// Claim claims recipients of a message as Begin does, and waits until the claim is on record.
+// Claim claims recipients of a message as Begin does, and waits until the claim is committed.
 func (o *Office) Claim(ctx context.Context, id mail.MessageID, recipients []uint32) (Claim, error) {
 	c, err := o.Begin(id, recipients)
 	if err != nil {
@@ -44,10 +44,9 @@ func (o *Office) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 	return c.Wait(ctx, 0)
 }
 
-// Begin starts to claim recipients of a message, and does not wait. The claim goes into the log
-// together with others. The caller must call Wait later, before the final dot at the latest.
-// Begin fails with ErrStale if a recipient is not pending any more or the message is held, and
-// with ErrNotInOffice if this node does not lead the shard any more.
+// Begin proposes a claim on recipients of a message without waiting for the commit. The caller must call Wait
+// before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
+// ErrNotInOffice if this node no longer leads the shard.
 func (o *Office) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	if !o.inOffice() {
 		return nil, ErrNotInOffice
@@ -58,25 +57,23 @@ func (o *Office) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error
 	return o.startClaim(id, recipients)
 }
 
-// Claiming is a claim under way. Its exported methods are called by one
-// goroutine at a time.
+// Claiming is a proposed claim. Its exported methods are not safe for concurrent use.
 type Claiming struct {
 	claim Claim
-	// decided is set by whichever comes first: the caller gives up, or gets the attempt.
+	// decided is set by whichever happens first: the caller gives up, or is granted the attempt.
 	decided atomic.Bool
 	settled chan batch.Verdict
-	// more: other recipients of the message are pending.
+	// more is true if other recipients of the message are pending.
 	more bool
-	// known: err is what Wait has found.
+	// known is true once err holds the result of Wait.
 	known bool
 	err   error
 }
 
-// Wait waits until the claim is on record: for limit at most, where it is not 0, or until ctx
-// ends. When it returns no error, a majority has the claim on stable storage, and this node has
-// folded it. The other errors are those of Begin. If the caller gives up before, the office
-// gives the recipients back as soon as the claim is on record. Called again, Wait returns the
-// same.
+// Wait blocks until the claim is committed, ctx ends or limit passes (0 means no limit). On success a quorum
+// has the claim on stable storage and this node has applied it. It can also return the errors of Begin. If the
+// caller gives up, the recipients are returned to the queue as soon as the claim commits. Later calls return
+// the same result.
 func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
 	if !c.known {
 		c.known, c.err = true, c.await(ctx, limit)
@@ -87,6 +84,7 @@ func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error)
 	return c.claim, nil
 }
 
+// awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
 func (c *Claiming) await(ctx context.Context, limit time.Duration) error {
 	select {
 	case v := <-c.settled:
@@ -113,6 +111,7 @@ func (c *Claiming) await(ctx context.Context, limit time.Duration) error {
 	return claimError(<-c.settled)
 }
 
+// claimError converts the verdict on a claim to nil, ErrStale or ErrNotInOffice.
 func claimError(v batch.Verdict) error {
 	switch {
 	case v.Err == nil && v.Result == state.Applied:
@@ -125,7 +124,7 @@ func claimError(v batch.Verdict) error {
 	return fmt.Errorf("%w: %w", ErrNotInOffice, v.Err)
 }
 
-// startClaim hands a claim to the writer of the log, which calls claimed with the verdict.
+// startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
 func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, error) {
 	c := &Claiming{settled: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
@@ -150,7 +149,8 @@ func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 	return c, nil
 }
 
-// claimed takes the verdict on a claim.
+// finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
+// given up.
 func (o *Office) claimed(c *Claiming, v batch.Verdict) {
 	made := v.Err == nil && v.Result == state.Applied
 	wanted := made && c.decided.CompareAndSwap(false, true)
@@ -165,23 +165,21 @@ func (o *Office) claimed(c *Claiming, v batch.Verdict) {
 		o.giveBack(c.claim, "its claimant went away")
 	}
 	if !made || c.more {
-		o.Wake() // the message can be seen again in the due index
+		o.Wake() // the message is visible in the due index again
 	}
 	c.settled <- v
 }
 
-// giveBack returns a claim of this office that nobody works on.
+// returnClaim proposes to make the recipients of an unused claim pending again.
 func (o *Office) giveBack(c Claim, why string) {
 	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: why}
 	o.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
 }
 
-// MaySend is called right before the final dot, and reports whether it may be sent: the claim is
-// the current one, all its recipients are open, nobody has held the message, the client that
-// submitted it was not told to send it again, and the office's lease runs. A transport whose server has refused some
-// of the recipients asks with the others alone. When MaySend returns nil, this process answers a
-// new leader from then on that the dot may have been sent. Otherwise it is ErrStale or
-// ErrNotInOffice.
+// MaySend is the fencing check immediately before the final dot. It returns nil if the claim is current for
+// all its recipients, the message is not held, its client was not told to retry, and the lease is valid. From
+// then on this process tells any new leader that the dot may have been sent. Otherwise it returns ErrStale or
+// ErrNotInOffice. If the server rejected some recipients, pass only the others.
 func (o *Office) MaySend(c Claim) error {
 	if o.opt.Unsettled.Has(c.ID) || !o.current(c) {
 		return ErrStale
@@ -198,8 +196,8 @@ func (o *Office) MaySend(c Claim) error {
 	return nil
 }
 
-// current reports whether the claim is the current attempt of all its
-// recipients, and the message free to go, in the newest state.
+// claimIsCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
+// and the message is neither held nor suspended.
 func (o *Office) current(c Claim) bool {
 	v := o.opt.View(o.shard)
 	defer v.Close()

@@ -16,11 +16,11 @@ import (
 	"quorumta/queue/state"
 )
 
-// ErrTooNew: an event is of a level of the format that the cluster may not use
-// yet. Nothing was proposed.
+// ErrTooNew means that an event needs a format version that the cluster does not allow yet. Nothing was
+// proposed.
 var ErrTooNew = fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
-// Known fails with ErrTooNew for a group with events above the level.
+// Known returns ErrTooNew if an event in the group needs a format version above level.
 func Known(level int, g event.Group) error {
 	for _, ev := range g.Events {
 		if event.LevelOf(ev) > level {
@@ -30,8 +30,8 @@ func Known(level int, g event.Group) error {
 	return nil
 }
 
-// Propose has groups put on record, together or in several entries, and waits for a verdict on
-// each. It may be called from any number of goroutines.
+// Propose appends the event groups to the Raft log and returns one verdict per group. The groups may be split
+// across entries. It is safe for concurrent use.
 func (o *Office) Propose(ctx context.Context, groups []event.Group) []batch.Verdict {
 	all := make([]batch.Verdict, len(groups))
 	waiting := make([]<-chan batch.Verdict, len(groups))
@@ -49,8 +49,7 @@ func (o *Office) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
 	return await(ctx, o.add(ctx, g))
 }
 
-// add hands a group to the writer, which calls commit with all that share an entry. The
-// verdict will be sent.
+// enqueue passes a group to the log writer and returns the channel that will receive its verdict.
 func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
 	level := o.opt.Level()
@@ -77,6 +76,7 @@ func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	return settled
 }
 
+// awaitVerdict returns the verdict from settled, or one with an error if ctx ends first.
 func await(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
 	select {
 	case v := <-settled:
@@ -86,8 +86,8 @@ func await(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
 	}
 }
 
-// commit makes one entry of the groups, has it committed in the term of the office, and tells
-// each of them its verdict. The writer calls it.
+// commit timestamps the groups, commits them as one entry in this leader's term, and delivers their verdicts.
+// The log writer calls it.
 func (o *Office) commit(groups []batch.Waiting) {
 	if o.opt.Zones != nil {
 		if groups = o.enterAfar(groups); len(groups) == 0 {
@@ -133,8 +133,8 @@ func (o *Office) commit(groups []batch.Waiting) {
 	}
 }
 
-// resultFor is the result on a group as its submitter may hear it. A message that was withdrawn is
-// on record as accepted all the same, and is not when it is proposed again.
+// resultFor returns the result to report to the submitter. A repeated proposal of a withdrawn message is
+// applied as Duplicate, but must be reported as Abandoned.
 func (o *Office) resultFor(g event.Group, r state.Result) state.Result {
 	if r == state.Duplicate && isNew(g) && o.recalled(g.ID) {
 		return state.Abandoned
@@ -142,9 +142,8 @@ func (o *Office) resultFor(g event.Group, r state.Result) state.Result {
 	return r
 }
 
-// traced adds to ctx the first sampled span that waits for one of the groups. It is
-// marked as remote, for the proposal is for many and has no span of its own. Parts of
-// large messages are in no trace: there are hundreds.
+// withFirstSpan adds the first sampled span among the groups to ctx. It is marked as remote, because the
+// shared proposal has no span of its own. Parts of large messages are not traced, since there can be hundreds.
 func traced(ctx context.Context, groups []batch.Waiting) context.Context {
 	for _, w := range groups {
 		if !w.Span.IsSampled() || len(w.Group.Events) == 0 || w.Group.Events[0].Kind() == event.KindBodyPart {
@@ -155,8 +154,8 @@ func traced(ctx context.Context, groups []batch.Waiting) context.Context {
 	return ctx
 }
 
-// announce tells those who deliver of new messages by name. It reports whether
-// other rows of the due index may come of the group, stamped at.
+// announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
+// the group may have added other rows to the due index.
 func (o *Office) announce(g event.Group, at time.Time) (others bool) {
 	for _, ev := range g.Events {
 		switch ev := ev.(type) {
@@ -164,7 +163,7 @@ func (o *Office) announce(g event.Group, at time.Time) (others bool) {
 			*event.Held, *event.Removed, *event.Pruned, *event.Swept, *event.Abandoned, *event.Suspended,
 			*event.Noted, *event.Unnoted, *event.BounceReceived, *event.ComplaintReceived:
 		case *event.Accepted:
-			// What was decoded shares its memory with more than the id.
+			// Clone the ID, which shares memory with the rest of the decoded entry.
 			id := mail.MessageID(strings.Clone(string(cmp.Or(ev.ID, g.ID))))
 			due := at
 			if !ev.Due.IsZero() {
@@ -180,13 +179,13 @@ func (o *Office) announce(g event.Group, at time.Time) (others bool) {
 	return others
 }
 
-// note logs and counts, at the leader, what an applied group says that an
-// operator will look for.
+// logApplied logs and counts the events of an applied group that matter to operators, and signals operator
+// actions to the delivery scheduler.
 func (o *Office) note(g event.Group, r state.Result) {
 	if r != state.Applied {
 		return
 	}
-	// Most groups say nothing of the kind.
+	// Most groups log nothing, so create the logger lazily.
 	log := func() *slog.Logger { return o.opt.Log.With("id", g.ID, "shard", o.shard) }
 	for _, ev := range g.Events {
 		o.noteOperation(ev)
@@ -224,8 +223,8 @@ func (o *Office) note(g event.Group, r state.Result) {
 	}
 }
 
-// doubted are the recipients of a doubt that was applied. Those of a message that had gone out before
-// its client was told 451 are named by the fold: they are in the history.
+// recipientsInDoubt returns the recipients of an applied Doubted event. With Recalled they are determined when
+// the event is applied, so they are read from the history.
 func (o *Office) doubted(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
 	if !e.Recalled {
 		return e.Recipients

@@ -19,30 +19,29 @@ import (
 )
 
 var (
-	// ErrNotFound: no such message, open or remembered.
+	// ErrNotFound means that the message is neither queued nor in the history.
 	ErrNotFound = errors.New("no such message")
-	// ErrDamaged: the stored content does not match its digest.
+	// ErrDamaged means that the stored content does not match its digest.
 	ErrDamaged = errors.New("stored content is damaged")
-	// ErrElsewhere: the content is damaged on this node and whole on another,
-	// where the next try will read it.
+	// ErrElsewhere means that the content is corrupt on this node. The next attempt will read it from a node
+	// with an intact copy.
 	ErrElsewhere = errors.New("the content is corrupt on this node")
 )
 
 const (
-	// CallContent is the method of ServeContent.
+	// CallContent is the RPC method that ServeContent serves.
 	CallContent = "queue.content"
-	// fetchTime bounds asking one replica for a piece of content.
+	// fetchTimeout limits a request to one replica for one part.
 	fetchTime = 2 * time.Second
 )
 
-// piece names a part of a message's content.
+// partRef identifies one part of a message's content.
 type piece struct {
 	ID mail.MessageID `json:"id"`
 	N  uint32         `json:"n"`
 }
 
-// Content is Open for who has not read the message. It returns the content's
-// size as well.
+// Content loads a queued message and returns a reader for its content, as Open does, and the content's size.
 func (o *Office) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 	m, ok := o.Message(id)
 	if !ok {
@@ -52,14 +51,13 @@ func (o *Office) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 	return r, m.Accepted.Size, err
 }
 
-// Open reads the content of an open message, its digest verified before
-// the first byte is returned if it is one piece, and before the last part of
-// it otherwise: a reader that fails must not be followed by a final dot.
+// Open returns a reader for the content of a queued message. The digest is verified before the first byte of a
+// single-part message is returned, and otherwise before the last part. After a read error the final dot must
+// not be sent.
 //
-// What this node's replica has lost, or has damaged, is fetched from another
-// one; where none has it whole, the message is held and the error is
-// ErrDamaged: it is never bounced (PROTOCOL 13). ErrElsewhere: another try will
-// read it where it is whole.
+// Missing or corrupt content is fetched from another replica. If none has an intact copy, the message is held,
+// never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrElsewhere, the next attempt reads the
+// intact copy.
 func (o *Office) Open(a *event.Accepted) (io.ReadCloser, error) {
 	if a.Parts > 0 {
 		mend := func(given []content.Sum) ([]byte, error) { return o.mend(a, given) }
@@ -73,8 +71,8 @@ func (o *Office) Open(a *event.Accepted) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
-// loader loads the parts of a message, one at a time: no view of the store is
-// kept while a slow host takes it.
+// partLoader returns a function that loads one part of the message at a time, so that no store snapshot stays
+// open while a slow host receives it.
 func (o *Office) loader(a *event.Accepted) func(uint32) ([]byte, error) {
 	there := o.mended.where(a.ID)
 	return func(n uint32) ([]byte, error) {
@@ -91,8 +89,8 @@ func (o *Office) loader(a *event.Accepted) func(uint32) ([]byte, error) {
 	}
 }
 
-// mend finds a node that has all parts whole. If what was given out so far is
-// right, the last part is all that was wrong.
+// repairLastPart finds a node with an intact copy of the content. It returns that node's last part if the
+// parts already returned were correct, and otherwise ErrElsewhere.
 func (o *Office) mend(a *event.Accepted, given []content.Sum) ([]byte, error) {
 	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
 	for _, node := range o.opt.Members.Others() {
@@ -110,33 +108,33 @@ func (o *Office) mend(a *event.Accepted, given []content.Sum) ([]byte, error) {
 	return nil, o.damaged(a)
 }
 
-// mostMended bounds the messages of which is remembered where they are whole.
+// maxIntactCopies limits the size of intactCopies.
 const mostMended = 1024
 
-// mended says of messages that are damaged on this node where they are whole.
-// Its methods are safe for concurrent use.
+// intactCopies maps locally corrupt messages to a node with an intact copy. It is safe for concurrent use.
 type mended struct {
 	mu    sync.Mutex
 	nodes map[mail.MessageID]string
 }
 
+// set records that the node has an intact copy of the message.
 func (m *mended) note(id mail.MessageID, node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.nodes == nil || len(m.nodes) >= mostMended {
-		m.nodes = map[mail.MessageID]string{} // who is forgotten is found again
+		m.nodes = map[mail.MessageID]string{} // evicted entries can be found again
 	}
 	m.nodes[id] = node
 }
 
+// nodeFor returns the node with an intact copy of the message, or "".
 func (m *mended) where(id mail.MessageID) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.nodes[id]
 }
 
-// piece reads a piece of content that good accepts, from this node's replica
-// or from another one.
+// readPart returns a copy of the part that satisfies good, from the local replica or another one.
 func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
 	b, found := o.stored(p)
 	if found && good(b) {
@@ -154,27 +152,27 @@ func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
 	return nil, false
 }
 
-// stored reads a piece of this node's replica.
+// readLocalPart reads a part from this node's replica.
 func (o *Office) stored(p piece) ([]byte, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Content(v, p.ID, p.N)
 }
 
-// AskContent is a request for ServeContent.
+// AskContent encodes a request to ServeContent for part n of a message.
 func AskContent(id mail.MessageID, n uint32) []byte {
-	request, _ := json.Marshal(piece{id, n}) // of an id and a number
+	request, _ := json.Marshal(piece{id, n}) // cannot fail for a string and a number
 	return request
 }
 
-// fetch reads a piece of another node's replica.
+// fetchPart reads a part from another node's replica.
 func (o *Office) fetch(node string, p piece) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(o.ctx, fetchTime)
 	defer cancel()
 	return o.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
 }
 
-// ServeContent gives another node a piece of content.
+// ServeContent returns the part of a message's content that the request names.
 func ServeContent(view func(shard uint16, f func(state.Reader)) error, request []byte) ([]byte, error) {
 	var p piece
 	if err := json.Unmarshal(request, &p); err != nil {
@@ -191,7 +189,8 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 	return b, nil
 }
 
-// damaged holds the message, and says why its content cannot be read.
+// holdDamaged holds a message whose content is unreadable and returns ErrDamaged, or returns ErrNotFound if it
+// has completed.
 func (o *Office) damaged(a *event.Accepted) error {
 	if _, open := o.Message(a.ID); !open {
 		return fmt.Errorf("%w: %s has already completed", ErrNotFound, a.ID)

@@ -1,8 +1,8 @@
-// Package office has what the leader of a shard does. An Office is the leadership of one node
-// over one shard in one term; only its holder may decide what becomes of the shard's mail.
+// Package office implements the leader of a shard. An Office is the shard's active leader: one node's
+// leadership in one term. Only it may decide what happens to the shard's mail.
 //
-// An office writes what it was given into the shard's log (commit.go), claims recipients for
-// delivery and looks a last time before the final dot (claim.go), and reads content
-// (content.go). It settles claims that nobody works on any more, above all those that earlier
-// leaders have left (settle.go), and deletes unfinished uploads and old history (sweep.go).
+// It writes proposals to the shard's log (commit.go), claims recipients for delivery and makes the fencing
+// check before the final dot (claim.go), and reads content (content.go). It resolves orphaned claims, mainly
+// those of earlier leaders (settle.go), and deletes unfinished uploads and expired history (sweep.go). Its
+// methods are safe for concurrent use unless documented otherwise.
 package office

@@ -8,9 +8,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Held lists held messages of the shard with ids above after, in the order of ids. It looks at
-// most messages at a time, held or not, and returns the id to go on after: "" at the end. Where
-// none is held it returns at once.
+// Held returns the held messages among the next limit queued messages after an ID, in ID order. next is the ID
+// to continue from, or "" at the end. It returns immediately if nothing is held.
 func (o *Office) Held(after mail.MessageID, most int) (held []state.HeldMessage, next mail.MessageID) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
@@ -31,7 +30,7 @@ func (o *Office) Held(after mail.MessageID, most int) (held []state.HeldMessage,
 	return held, next
 }
 
-// heldSince is when the newest hold began, by the message's history.
+// heldSince returns when the message's latest hold began, according to its history.
 func heldSince(r state.Reader, m *state.Message) time.Time {
 	since := m.At
 	records, _ := state.History(r, m.Accepted.ID)

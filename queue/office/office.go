@@ -18,71 +18,67 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options says what an office works with; every field is needed. The functions
-// are called from many goroutines.
+// Options holds the dependencies of an Office. All fields except Zones are required, and the functions must be
+// safe for concurrent use.
 type Options struct {
-	// Self is this process, as claims name it.
+	// Self identifies this process in claims.
 	Self event.Process
-	// Shards commit the office's entries.
+	// Shards commits the leader's entries.
 	Shards  batch.Shards
 	Members call.Members
 	Leaders call.Leaders
-	// View opens this node's replica as it is now; it is empty where there is
-	// none.
+	// View opens a view of the local replica, which is empty if there is none.
 	View func(shard uint16) View
-	// Spawn runs a goroutine, or reports false if none may be run any more.
+	// Spawn starts a goroutine, or returns false during shutdown.
 	Spawn     func(func()) bool
 	Unsettled Unsettled
-	// Zones is nil where new mail counts as soon as a majority has it.
+	// Zones is nil if a quorum is enough to acknowledge new mail.
 	Zones Zones
-	// Level is the level of the format of events that may be used.
+	// Level returns the format version that events may use.
 	Level    func() int
 	Attempts *attempt.Table
-	// Digests know content that came in here.
+	// Digests caches checksums of content that this node received.
 	Digests *content.Digests
-	// Clock decides about mail while it can be trusted.
+	// Clock supplies the time, and reports whether it is trusted.
 	Clock *clock.Watch
-	// SubmitWait, History, UploadTimeout and HoldDoubts are the queue's.
+	// SubmitWait, History, UploadTimeout and HoldDoubts are described in queue.Options.
 	SubmitWait, History, UploadTimeout time.Duration
 	HoldDoubts                         bool
-	// KeepContent is for how long a shard keeps the content of ended messages at present.
+	// KeepContent returns a shard's current retention for the content of completed messages.
 	KeepContent func(shard uint16) time.Duration
 	Counters    Counters
 	Log         *slog.Logger
 }
 
-// Unsettled are the messages that must not be claimed by this process, because their clients
-// wait for an answer or were told to send them again: unsettled.List.
+// Unsettled is the set of messages that this process must not claim, because their clients are waiting for a
+// reply or were told to retry. unsettled.List implements it.
 type Unsettled interface {
-	// Has reports whether the message is one of them. Any number of goroutines may call it;
-	// it never waits.
+	// Has reports whether the message is in the set. It is safe for concurrent use and does not block.
 	Has(id mail.MessageID) bool
 }
 
-// View is a replica of a shard at one moment. It is used by one goroutine,
-// which closes it.
+// View is a read-only view of a shard's replica. One goroutine uses it and then closes it.
 type View interface {
 	state.Reader
 	Close()
 }
 
-// Counters are what offices count.
+// Counters holds the metrics that active leaders update.
 type Counters struct {
 	Claims, Doubted, Damaged metric.Int64Counter
 }
 
-// Office is this node's leadership of one shard in one term. Only through it is the mail of the
-// shard claimed and delivered. Its methods may be called from any number of goroutines, unless
-// it is said.
+// Office is the shard's active leader: this node's leadership of one shard in one term. The shard's mail is
+// claimed and delivered only through it. Its methods are safe for concurrent use unless documented otherwise.
 type Office struct {
 	opt   *Options
 	shard uint16
 	term  uint64
-	ctx   context.Context // ends with the office
+	ctx   context.Context // canceled when the leadership ends
 	leave context.CancelFunc
 
-	// log is the only way into the log. Mail, claims and outcomes share one writer: that
-	// costs a fifth less CPU time for each message than a writer for each of them.
+	// log is the only path into the Raft log. Mail, claims and outcomes share it, which costs 20% less CPU
+	// time per message than separate writers.
 	log *batch.Writer
 
 	clock shardClock
@@ -98,7 +94,7 @@ type Office struct {
 	mended   mended
 }
 
-// New begins an office, when this node has become the leader of the shard.
+// New returns the active leader for a shard that this node has started to lead.
 func New(opt *Options, shard uint16, term uint64) *Office {
 	o := &Office{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
 	o.arrivals.bell, o.retried.bell = make(chan struct{}, 1), make(chan struct{}, 1)
@@ -108,49 +104,47 @@ func New(opt *Options, shard uint16, term uint64) *Office {
 	return o
 }
 
-// End ends the office, when this node is the leader no more. What waits for an entry is refused.
+// End ends the leadership and rejects the groups that are waiting for an entry.
 func (o *Office) End() {
 	o.leave()
 	o.log.Close()
 }
 
-// view gives f the state as it is now.
+// view calls f with a view of the shard's current state.
 func (o *Office) view(f func(state.Reader)) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	f(v)
 }
 
-// Context ends with the office.
+// Context returns a context that is canceled when the leadership ends.
 func (o *Office) Context() context.Context { return o.ctx }
 
-// Shard is the shard led.
+// Shard returns the ID of the shard.
 func (o *Office) Shard() uint16 { return o.shard }
 
-// Far reports whether the replicas of the shard are so far apart that a claim may take longer
-// than a delivery. It is quick.
+// Far reports whether the replicas are so far apart that a claim may take longer than a delivery. It does not
+// block.
 func (o *Office) Far() bool { return o.opt.Shards.RoundTrip(o.shard) >= batch.Far }
 
-// Term is the office's term.
+// Term returns the Raft term of this leadership.
 func (o *Office) Term() uint64 { return o.term }
 
-// inOffice reports whether the office may act: this node still leads the shard in the same term,
-// and its lease runs (PROTOCOL 25).
+// hasLease reports whether this node still leads the shard in the same term, with a valid lease (PROTOCOL 25).
 func (o *Office) inOffice() bool {
 	term, ok := o.opt.Leaders.Term(o.shard)
 	return ok && term == o.term && o.ctx.Err() == nil
 }
 
-// Changed returns a channel that is closed when the due index may have new rows since the call,
-// for messages that are due at once or earlier than before. The new messages that Arrivals gives
-// do not count.
+// Changed returns a channel that is closed when the due index may have gained rows, or rows have become due
+// earlier. New messages that Arrivals returns do not count.
 func (o *Office) Changed() <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.changed
 }
 
-// Wake closes the channel of Changed, so that those who deliver look at the due index again.
+// Wake closes the channel from Changed, so that the delivery scheduler rescans the due index.
 func (o *Office) Wake() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -158,9 +152,8 @@ func (o *Office) Wake() {
 	o.changed = make(chan struct{})
 }
 
-// Due lists messages of the shard that are due, as state.Due does, without those that are being
-// claimed. A message whose claim is folded at this very moment may still be listed; to claim it
-// again fails with ErrStale.
+// Due returns due messages as state.Due does, omitting those that are withheld or being claimed. A message
+// whose claim is just being applied may still be listed; claiming it again returns ErrStale.
 func (o *Office) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
 	v := o.opt.View(o.shard)
 	defer v.Close()
@@ -180,24 +173,23 @@ func (o *Office) Due(after state.DueRow, until time.Time, limit int) []state.Due
 	return free
 }
 
-// Message reads an open message of the shard.
+// Message returns a queued message of the shard.
 func (o *Office) Message(id mail.MessageID) (*state.Message, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Load(v, id)
 }
 
-// Same reports whether a message that was read earlier is still right about these of its
-// recipients, so that it need not be read again. The cost grows with the number of these
-// recipients, not of all that the message has.
+// Same reports whether a message that was loaded earlier is still up to date for the given recipients. Its
+// cost depends on their number, not on the total.
 func (o *Office) Same(m *state.Message, recipients []uint32) bool {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Same(v, m, recipients)
 }
 
-// Goes reports whether a message that was read earlier still goes out as it was to then: nobody
-// has ended, held or rerouted it since.
+// Goes reports whether a message that was loaded earlier is still deliverable: it has not been completed, held
+// or rerouted, and is not waiting for its cause.
 func (o *Office) Goes(m *state.Message) bool {
 	if o.WaitsForCause(m) {
 		return false
@@ -207,26 +199,26 @@ func (o *Office) Goes(m *state.Message) bool {
 	return state.Goes(v, m)
 }
 
-// Phase tells how far a recipient of an open message is: pending, in flight, or closed.
+// Phase returns the delivery status of recipient n of a queued message.
 func (o *Office) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.PhaseOf(v, id, n)
 }
 
-// withheld reports whether the message must not be claimed by this process.
+// unclaimable reports whether the message is being claimed or is withheld from delivery.
 func (o *Office) withheld(id mail.MessageID) bool {
 	return o.overlay.has(id) || o.keptBack(id)
 }
 
-// keptBack reports whether it must not go out, since its client may still hear, or has heard,
-// that we do not have it.
+// withheld reports whether the message must not be sent, because its client has received or may still receive
+// a temporary failure.
 func (o *Office) keptBack(id mail.MessageID) bool {
 	return o.opt.Unsettled.Has(id) || o.opt.Zones != nil && o.afar.has(id)
 }
 
-// WaitsForCause reports whether a message is the journal report on one that is kept back: both
-// may still be withdrawn (PROTOCOL 53).
+// WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn
+// (PROTOCOL 53).
 func (o *Office) WaitsForCause(m *state.Message) bool {
 	return m.Accepted.Journal && o.keptBack(m.Accepted.Cause)
 }

@@ -8,32 +8,30 @@ import (
 	"quorumta/queue/state"
 )
 
-// overlay remembers the claims that are on their way into the log. The state does not show them
-// yet, and the same recipients must not be claimed twice (PROTOCOL 18). The methods are safe for
-// concurrent use.
+// overlay tracks claims that are proposed but not yet applied. The state does not show them, and recipients
+// must not be claimed twice (PROTOCOL 18). It is safe for concurrent use.
 type overlay struct {
 	mu    sync.Mutex
 	ahead map[mail.MessageID]*ahead
 }
 
-// ahead are the claims of one message under way.
+// pendingClaims holds the proposed claims of one message.
 type ahead struct {
 	claims     int
-	number     uint32 // of the newest
+	number     uint32 // the newest attempt number
 	recipients []uint32
 }
 
-// has reports whether claims of the message are under way.
+// has reports whether the message has a proposed claim.
 func (v *overlay) has(id mail.MessageID) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.ahead[id] != nil
 }
 
-// enter gives a claim its number, has propose hand it to the log, and notes it. All of that
-// happens under the lock, so that claims come into the log in the order of their numbers. free
-// reads the newest state of the recipients, and should be quick for that reason. enter reports
-// false if a recipient cannot be claimed, or if propose fails.
+// enter numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
+// in order. free checks the recipients in the latest state and must be fast. enter returns false if a
+// recipient cannot be claimed or propose fails.
 func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (state.Free, bool), propose func(f state.Free, number uint32) error) (bool, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -56,6 +54,7 @@ func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (sta
 	return true, nil
 }
 
+// addLocked records a proposed claim.
 func (v *overlay) note(id mail.MessageID, number uint32, recipients []uint32) {
 	if v.ahead == nil {
 		v.ahead = map[mail.MessageID]*ahead{}
@@ -70,7 +69,7 @@ func (v *overlay) note(id mail.MessageID, number uint32, recipients []uint32) {
 	a.recipients = append(a.recipients, recipients...)
 }
 
-// leave forgets a claim that has its verdict.
+// leave removes a claim that has received its verdict.
 func (v *overlay) leave(id mail.MessageID, recipients []uint32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// mostRetried is how many messages are remembered that an operator wants tried at once. What
-	// waits for the same host as one of them is tried with it.
+	// maxRetried limits the tracked operator retries. Other mail waiting for the same host is retried along
+	// with them.
 	mostRetried = 50_000
-	// retriedFor is how long they are: until then each was routed.
+	// retriedFor is how long they are tracked, which is long enough to route each one.
 	retriedFor = 10 * time.Second
 )
 
-// retried are messages that an operator has had tried again, for those who deliver. The methods are
-// safe for concurrent use.
+// retried tracks the messages that an operator has retried, for the delivery scheduler. It is safe for
+// concurrent use.
 type retried struct {
-	bell chan struct{} // sent to by add
-	// operated is the same for an operator's other acts.
+	bell chan struct{} // signaled by add
+	// operated is signaled for other operator actions.
 	operated chan struct{}
 
 	mu    sync.Mutex
@@ -29,7 +29,7 @@ type retried struct {
 	times map[mail.MessageID]time.Time
 }
 
-// expect notes a message before it is due by an operator's act.
+// recordProposal records the time of an operator's retry before it is committed. It ignores other groups.
 func (r *retried) expect(g event.Group, now time.Time) {
 	if len(g.Events) == 0 || g.Events[0].Kind() != event.KindRetried {
 		return
@@ -47,7 +47,7 @@ func (r *retried) expect(g event.Group, now time.Time) {
 	}
 }
 
-// add notes that it is due.
+// add records that a retry has been applied, and signals the delivery scheduler.
 func (r *retried) add(id mail.MessageID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,11 +60,11 @@ func (r *retried) add(id mail.MessageID) {
 	}
 }
 
-// Retrying is sent to when Retried may have something to give. It has one reader.
+// Retrying returns a channel that is signaled when Retried may have new messages. It must have only one
+// reader.
 func (o *Office) Retrying() <-chan struct{} { return o.retried.bell }
 
-// Retried returns the messages that an operator has had tried again since the last call. They are due
-// already.
+// Retried returns the messages that an operator has retried since the last call. They are already due.
 func (o *Office) Retried() []mail.MessageID {
 	o.retried.mu.Lock()
 	defer o.retried.mu.Unlock()
@@ -73,8 +73,8 @@ func (o *Office) Retried() []mail.MessageID {
 	return ids
 }
 
-// WasRetried reports whether an operator has had a message tried again a moment ago: it is to be tried,
-// whatever is known of its host.
+// WasRetried reports whether an operator has just retried the message, in which case it must be tried
+// regardless of its host's status.
 func (o *Office) WasRetried(id mail.MessageID) bool {
 	o.retried.mu.Lock()
 	defer o.retried.mu.Unlock()
@@ -82,10 +82,11 @@ func (o *Office) WasRetried(id mail.MessageID) bool {
 	return ok && o.opt.Clock.Now().Sub(at) < retriedFor
 }
 
-// Operated is sent to when a message was held, released, removed or changed, or suspended mail
-// may go again. It has one reader.
+// Operated returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
+// edited. It must have only one reader.
 func (o *Office) Operated() <-chan struct{} { return o.retried.operated }
 
+// signalOperation signals the Operated channel if the event is one of those actions.
 func (o *Office) noteOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:

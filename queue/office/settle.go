@@ -14,28 +14,24 @@ import (
 )
 
 const (
-	// patience is how long a process may be silent about its claims before
-	// they are in doubt.
+	// maxSilence is how long a process may fail to respond before its claims are marked in doubt.
 	patience = time.Second
-	// askTime is how long one question waits, and retryTime how long until the
-	// next one to a process that did not answer.
+	// queryTimeout limits one query to a process, and retryInterval is the delay after a failed one.
 	askTime   = 450 * time.Millisecond
 	retryTime = 100 * time.Millisecond
-	// waitTime is how often a process is asked again that has sent a final dot and will
-	// report the outcome. idleTime is how often a leader looks for claims that nobody
-	// works on.
+	// pollInterval is how often to query a process that has sent a final dot and will report the outcome.
+	// idleInterval is how often a leader checks for orphaned claims.
 	waitTime = time.Second
 	idleTime = 5 * time.Second
 )
 
-// settling is what an office remembers between two calls of Settle. Only the goroutine that calls
-// Settle uses it.
+// settling is the state kept between calls of Settle. The goroutine that calls Settle owns it.
 type settling struct {
-	// silent is since when a process has not answered.
+	// silentSince records when each process first failed to respond.
 	silent map[event.Process]time.Time
 }
 
-// settle settles claims until the office ends.
+// settleLoop calls Settle until ctx ends.
 func (o *Office) settle(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !clock.Pause(ctx, o.Settle(ctx)) {
@@ -44,11 +40,10 @@ func (o *Office) settle(ctx context.Context) {
 	}
 }
 
-// Settle ends claims that nobody works on any more: above all those of earlier leaders, whose
-// nodes may be dead. It asks each process that has made some what became of them, and records
-// what is certain (PROTOCOL 33). It returns how long to wait before the next call. New claims go
-// on meanwhile, for recipients that are in flight cannot be claimed. Run calls it, from one
-// goroutine.
+// Settle resolves orphaned claims, mainly those of earlier leaders that may have crashed. It asks each
+// claiming process for their status and records the result (PROTOCOL 33). It returns how long to wait before
+// the next call. New claims can proceed meanwhile, because recipients in flight cannot be claimed. It must be
+// called from one goroutine, as Run does.
 func (o *Office) Settle(ctx context.Context) time.Duration {
 	wait := idleTime
 	for p, claims := range o.oldClaims() {
@@ -57,8 +52,8 @@ func (o *Office) Settle(ctx context.Context) time.Duration {
 	return wait
 }
 
-// oldClaims lists the claims to be settled, by the process that made them: those of earlier
-// terms, and those of this term that this process does not know of.
+// orphanedClaims returns, by process, the claims of earlier terms and those of this term that this process is
+// not working on.
 func (o *Office) oldClaims() map[event.Process][]state.Claim {
 	old := map[event.Process][]state.Claim{}
 	o.view(func(r state.Reader) {
@@ -74,8 +69,8 @@ func (o *Office) oldClaims() map[event.Process][]state.Claim {
 	return old
 }
 
-// settleProcess asks a process about its claims, and records what became of them as far as
-// that is certain. It returns how long to wait before the next try.
+// settleProcess asks a process about its claims and resolves those that it will not report itself. It returns
+// how long to wait before the next try.
 func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
 	known, answered := o.queryProcess(ctx, p, claims)
 	if ctx.Err() != nil {
@@ -110,7 +105,7 @@ func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []st
 	return wait
 }
 
-// silence is for how long a process has not answered.
+// silentFor returns how long a process has failed to respond. The first call starts the timer.
 func (s *settling) silence(p event.Process) time.Duration {
 	since, before := s.silent[p]
 	if before {
@@ -123,7 +118,8 @@ func (s *settling) silence(p event.Process) time.Duration {
 	return 0
 }
 
-// verdict is what becomes of a claim that nobody will resolve.
+// resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
+// otherwise Doubted.
 func (o *Office) verdict(c state.Claim, k attempt.Knowledge) event.Event {
 	if k == attempt.Unsent {
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
@@ -133,8 +129,8 @@ func (o *Office) verdict(c state.Claim, k attempt.Knowledge) event.Event {
 	}
 }
 
-// queryProcess asks the process. answered is false if its node is silent; known is nil
-// if the process is no more.
+// queryProcess asks a process for the status of its claims. answered is false if its node does not respond;
+// known is nil if the process has exited.
 func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []attempt.Knowledge, answered bool) {
 	ask := attempt.Question{Boot: p.Boot}
 	for _, c := range claims {
@@ -148,7 +144,7 @@ func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []sta
 	return attempt.AskProcess(ctx, o.opt.Members.Call, p, ask)
 }
 
-// Run settles old claims and deletes what is too old, until ctx ends.
+// Run resolves orphaned claims, deletes expired data and saves the timeline until ctx ends.
 func (o *Office) Run(ctx context.Context) {
 	o.opt.Log.Info("became the active leader of the shard", "shard", o.shard, "term", o.term)
 	var tasks sync.WaitGroup

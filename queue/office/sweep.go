@@ -12,19 +12,19 @@ import (
 )
 
 const (
-	// mostSwept bounds the uploads that one event sweeps.
+	// maxSwept limits the uploads that one sweep deletes.
 	mostSwept = 500
 	day       = 24 * time.Hour
 	// sweepInterval is part of the documented time in which expired content is erased.
 	sweepInterval = 5 * time.Second
 )
 
-// sweep deletes what is too old, until ctx ends: unfinished uploads, content that was kept, and the
-// history of whole days. A node whose clock cannot be trusted deletes nothing.
+// sweepLoop periodically deletes expired uploads, retained content and history until ctx ends. It deletes
+// nothing while the clock is untrusted.
 func (o *Office) sweep(ctx context.Context) {
 	every := min(o.opt.UploadTimeout/4, sweepInterval)
 	for {
-		// The time is read first. If the clock had jumped by then, Trusted notices it.
+		// Read the time first, so that Trusted detects any jump that affected it.
 		if now := o.Now(); o.opt.Clock.Trusted() && o.inOffice() {
 			for _, ev := range o.Outdated(now) {
 				o.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
@@ -37,8 +37,8 @@ func (o *Office) sweep(ctx context.Context) {
 	}
 }
 
-// discard deletes the content that was kept for long enough at the time now. Each step waits for the
-// one before, so that mail goes on between them.
+// discardExpiredContent deletes the retained content that has expired at now. It commits one batch at a time,
+// so that mail can flow in between.
 func (o *Office) discard(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
@@ -65,7 +65,7 @@ func (o *Office) discard(ctx context.Context, now time.Time) {
 	}
 }
 
-// Outdated returns the events that delete what is too old at the time now.
+// Outdated returns the events that delete the uploads and days of history that have expired at now.
 func (o *Office) Outdated(now time.Time) []event.Event {
 	var events []event.Event
 	o.view(func(r state.Reader) {
@@ -76,8 +76,8 @@ func (o *Office) Outdated(now time.Time) []event.Event {
 			}
 			return len(ids) < mostSwept
 		})
-		// Each has an event of its own. In a common one, an upload that has ended
-		// meanwhile would have the others refused as well.
+		// Use one event per upload. In a shared event, one upload that has finished meanwhile would cause all
+		// to be rejected.
 		for _, id := range ids {
 			events = append(events, &event.Swept{IDs: []mail.MessageID{id}})
 		}

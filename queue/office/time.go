@@ -34,7 +34,7 @@ type shardClock struct {
 
 	mu       sync.Mutex // guards the rest
 	timeline state.Timeline
-	// unsaved says that the timeline is not in the log yet.
+	// unsaved is true if the timeline is not in the log yet.
 	unsaved bool
 	// last is the newest timestamp of an entry, or zero in a new shard.
 	last time.Time
@@ -82,6 +82,8 @@ func (o *Office) releaseTime(g event.Group, now time.Time, timeline state.Timeli
 	return time.Time{}
 }
 
+// nowLocked is Now for callers that hold o.clock.mu. It loads the timeline on first use and corrects it if
+// necessary.
 func (o *Office) nowLocked() time.Time {
 	c := &o.clock
 	if c.loaded.IsZero() {

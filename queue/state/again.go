@@ -9,32 +9,31 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// A client that has not heard our answer submits its message again. The shard knows the
-// message by its key, and keeps one of the two (PROTOCOL 36). These limits are the same on
-// every replica, for ever.
+// A client that misses our reply submits its message again. The shard recognizes the duplicate by its key and
+// keeps only the first message (PROTOCOL 36). These limits must never change, or replicas would diverge.
 const (
-	// KeyTime is how long a key is known.
+	// KeyTime is how long a deduplication key is retained.
 	KeyTime = 2 * time.Hour
-	// mostKeys bounds the keys of a generation, of which there are two. Where more come, the
-	// older generation goes before its time.
+	// maxKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
+	// early.
 	mostKeys = 1 << 20
-	// Keys of applications are known for as long as they say, up to longestKnown, and
-	// mostNamed take the place of mostKeys: they are fewer than the histories beside them.
+	// Idempotency keys are retained as long as the application specifies, up to maxNamedKeyTime. Their limit,
+	// maxNamedKeys, is higher because they take less space than the history of their messages.
 	longestKnown = 400 * 24 * time.Hour
 	mostNamed    = 1 << 26
-	// firstNamed is the first of the two numbers that generations of such keys have.
+	// firstNamed is the lower of the two generation numbers for idempotency keys.
 	firstNamed = 2
 )
 
-// book is where keys of one sort are kept, and for how long.
+// dedupTable describes where one class of deduplication keys is stored, and for how long.
 type book struct {
 	*generations
-	first byte // the number of a generation is one of first and first+1
+	first byte // the generations are numbered first and first+1
 	life  time.Duration
 	most  uint32
 }
 
-// book is where a message's key is.
+// dedupTable returns the table that holds the message's deduplication key.
 func (s *shard) book(a *event.Accepted) book {
 	if a.Application.Name == "" {
 		return book{&s.again, 0, KeyTime, mostKeys}
@@ -42,35 +41,37 @@ func (s *shard) book(a *event.Accepted) book {
 	return book{&s.named, firstNamed, min(max(a.Application.Known, KeyTime), longestKnown), mostNamed}
 }
 
-// generations is what the shard's row says of keys. They are forgotten many at a time: the
-// older generation goes when the younger one is full, or as old as keys become.
+// generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
+// generation is dropped when the younger one is full or has reached the retention time.
 type generations struct {
-	young byte      // 0 or 1, from the first of the book
-	since time.Time // when the younger one began
-	keys  uint32    // in the younger one
+	young byte      // 0 or 1, relative to dedupTable.first
+	since time.Time // when the younger generation started
+	keys  uint32    // keys in the younger generation
 }
 
+// describeGenerations encodes or decodes the state of a dedupTable.
 func describeGenerations(f *codec.Fields, g *generations) {
 	f.Byte(1, &g.young)
 	f.Time(2, &g.since)
 	f.Uint32(3, &g.keys)
 }
 
-// submitted is the row of a key.
+// dedupRow is the row stored under a deduplication key.
 type submitted struct {
 	id mail.MessageID
 	at time.Time
-	// told: the client was told of the message when it came again.
+	// acknowledged is set once a resubmission has been answered with this message's ID.
 	told bool
 }
 
+// describeDedupRow encodes or decodes a dedupRow.
 func describeSubmitted(f *codec.Fields, s *submitted) {
 	codec.String(f, 1, &s.id)
 	f.Time(2, &s.at)
 	f.Bool(3, &s.told)
 }
 
-// find gives the newest row of a key, and the generation that it is in.
+// find returns the newest row for a key, and its generation.
 func (g book) find(r Reader, b *keys.Buffer, key event.Key) (s submitted, in byte, ok bool) {
 	if key == (event.Key{}) || g.since.IsZero() {
 		return s, 0, false
@@ -84,8 +85,8 @@ func (g book) find(r Reader, b *keys.Buffer, key event.Key) (s submitted, in byt
 	return s, 0, false
 }
 
-// again reports whether a message with the key is here already. Its client is going to be told
-// of that one, which is noted.
+// checkResubmission reports whether the shard already has a message with the same key. If so, it marks that
+// message as acknowledged, because the client will receive its ID.
 func (f *folding) again(a *event.Accepted, at time.Time) bool {
 	g := f.shard.book(a)
 	s, in, ok := g.find(f.r, &f.key, a.Key)
@@ -99,7 +100,7 @@ func (f *folding) again(a *event.Accepted, at time.Time) bool {
 	return true
 }
 
-// remember keeps the key of a new message.
+// storeDedupKey stores the key of a new message, and starts a new generation if necessary.
 func (f *folding) remember(d *draft) {
 	g := f.shard.book(d.accepted)
 	if g.since.IsZero() {
@@ -113,9 +114,9 @@ func (f *folding) remember(d *draft) {
 	f.w.Set(f.key.Again(g.first+g.young, d.accepted.Key), codec.Put(&f.out, &submitted{id: d.id, at: d.at}, describeSubmitted))
 }
 
-// recall ends a message whose client was told that we do not have it, unless a client may have heard
-// since that we do. What the client sends then is new. Who recalls it may have been away for longer
-// than its key is known: then nobody can tell, and a second copy does less harm than none.
+// withdraw removes a message whose client received a temporary failure, and deletes its key so that a
+// resubmission counts as new. It returns Stale if a resubmission has been acknowledged, or if the key has
+// expired and that can no longer be ruled out: a duplicate does less harm than lost mail.
 func (d *draft) recall() Result {
 	a := d.accepted
 	if a == nil {
@@ -130,13 +131,13 @@ func (d *draft) recall() Result {
 	case a.Key != event.Key{}:
 		return Stale
 	}
-	if d.st.attempts == 0 { // else somebody may have the message, and the archive has to know
+	if d.st.attempts == 0 { // otherwise it may have been delivered, and the archive needs the report
 		d.withdrawn = a.JournalReport
 	}
 	return d.discard(Removed)
 }
 
-// First is the message by which the shard knows a key; "" if it does not.
+// First returns the message that was submitted with a deduplication key, or "".
 func First(r Reader, key event.Key) mail.MessageID {
 	s := readShard(r)
 	for _, g := range [2]book{{generations: &s.again}, {generations: &s.named, first: firstNamed}} {

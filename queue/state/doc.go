@@ -1,23 +1,20 @@
-// Package state folds events into the state of a shard, answers what is asked
-// of that state, and owns the shard's key space. It is pure: the time comes in
-// as an argument, and nothing is read but the view that is handed in.
+// Package state applies events to the state of a shard, answers queries about that state, and owns the shard's
+// key space. It is pure: time is passed in, and it reads only the Reader that it is given. Callers provide any
+// synchronization.
 //
-// Words: an upload is content on its way in, bound to nothing; a message is
-// open from its Accepted until no recipient has anything left to do; then it is
-// closed, its content is gone, and its history stays under the day it ended.
-// A shard is suspended when it was restored from a backup: the messages that
-// came from there wait; those accepted since, or let go by an operator, are
-// free. An era begins with each suspension, and who is free is so in one era.
+// An upload is content that is not yet part of a message. A message is open (queued) from its Accepted until
+// all recipients have completed. It is then closed: its content is deleted unless retained, and its history is
+// stored under the day on which it completed.
 //
-// What holds after every entry:
+// Restoring a backup suspends a shard, and each suspension starts a new era. The restored messages wait.
+// Messages accepted later, or resumed by an operator, are "free" in that era.
 //
-//   - a message has exactly one row in the due index if it is not held and a
-//     recipient is pending, under the earliest due time of those, in the index
-//     of the era that it is free in, and none otherwise;
-//   - an attempt has a row in the claims index exactly while a recipient of its
-//     number is in flight;
-//   - the counters are what a scan would count;
-//   - content belongs to an open message or to an upload;
-//   - a group that is refused has changed nothing, but that a client is going to hear of
-//     the message that it has submitted before.
+// Invariants after every entry:
+//
+//   - A message that is not held and has a pending recipient has exactly one row in the due index of the era
+//     in which it is free, under its earliest due time. Other messages have none.
+//   - An attempt has a row in the claims index exactly while one of its recipients is in flight.
+//   - The counters equal the result of a full scan.
+//   - Content belongs to an open message or an upload, or is retained.
+//   - A rejected group changes nothing, except that a resubmission marks the first message as acknowledged.
 package state

@@ -11,32 +11,31 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// draft is a message as a group changes it. Nothing is written before the
-// whole group is found good.
+// draft holds a group's uncommitted changes to a message. Nothing is written until the whole group has been
+// validated.
 type draft struct {
 	f  *folding
 	id mail.MessageID
 	at time.Time
-	// st is the status as changed so far.
+	// st is the status with the changes so far.
 	st status
-	// accepted is the birth, if it is in this group; upload its content, if
-	// that came in parts.
+	// accepted is set if this group creates the message, and upload if its content arrived in parts.
 	accepted *event.Accepted
 	upload   *upload
-	// due, free and counts are those of the rows as they stand.
+	// due, free and counts are the stored values, before the changes.
 	due    time.Time
 	free   uint32
 	counts Counts
-	// claims and records are new.
+	// claims and records are those that the group adds.
 	claims  []*event.Claimed
 	records [][]byte
-	// forgotten is the row of a key that goes with the message.
+	// staleDedupKey is a deduplication row to delete with the message.
 	forgotten []byte
-	// withdrawn is a journal report that goes with the message.
+	// withdrawn is a journal report to remove with the message.
 	withdrawn mail.MessageID
 }
 
-// draft begins to change a message, if it is open.
+// loadDraft returns a draft of a queued message, or false if the message is not queued.
 func (f *folding) draft(id mail.MessageID, at time.Time) (*draft, bool) {
 	key := f.key.ID(keys.Status, id)
 	row, ok := f.r.Get(key)
@@ -50,13 +49,14 @@ func (f *folding) draft(id mail.MessageID, at time.Time) (*draft, bool) {
 	return d, true
 }
 
+// newDraft returns an empty draft for a message.
 func (f *folding) empty(id mail.MessageID, at time.Time) *draft {
 	d := &draft{f: f, id: id, at: at}
 	d.st.roster.Of(id, roster.Source{Rows: f.r, In: &f.in})
 	return d
 }
 
-// accept begins a message.
+// accept validates an Accepted event and returns the draft of the new message.
 func (f *folding) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	inline := a.Parts == 0
 	switch {
@@ -96,8 +96,8 @@ func (f *folding) accept(a *event.Accepted, at time.Time) (*draft, Result) {
 	return d, Applied
 }
 
-// meetsAccepted is the verdict on an Accepted of a known id: a repetition, if
-// submitter and digest agree.
+// resultForAccepted returns the result of an Accepted whose ID is already in use: Duplicate if the submitter
+// and digest match, Abandoned if the submitter abandoned it, and otherwise Conflict.
 func (i identity) meetsAccepted(a *event.Accepted) Result {
 	switch {
 	case i.abandoned && i.submitter == a.Submitter:
@@ -108,7 +108,7 @@ func (i identity) meetsAccepted(a *event.Accepted) Result {
 	return Conflict
 }
 
-// orAt is t, or at where t was left out.
+// timeOrDefault returns t, or at if t is zero.
 func orAt(t, at time.Time) time.Time {
 	if t.IsZero() {
 		return at
@@ -116,16 +116,17 @@ func orAt(t, at time.Time) time.Time {
 	return t
 }
 
+// isNew reports whether this group creates the message.
 func (d *draft) born() bool { return d.accepted != nil }
 
-// record is the row of a record of the history.
+// encodeRecord returns the encoded history record of an event.
 func (f *folding) record(at time.Time, e event.Event) []byte {
 	f.entry = Record{At: at, Term: f.term, Event: e}
 	return codec.Put(&f.out, &f.entry, describeRecord)
 }
 
-// commit writes the draft. Its rows are written once, whatever the number of
-// events; a message without an open recipient ends here.
+// commit writes a draft's changes, each row once regardless of the number of events. It closes the message if
+// all recipients have completed.
 func (f *folding) commit(d *draft) {
 	if d.born() {
 		f.place(d)
@@ -158,7 +159,7 @@ func (f *folding) commit(d *draft) {
 	put(f.key.ID(keys.Status, d.id), codec.Put(&f.out, &d.st, describeStatus))
 }
 
-// place gives a new message its content, and has its key remembered.
+// storeNewMessage stores a new message's deduplication key and its content, or takes over its upload.
 func (f *folding) place(d *draft) {
 	if d.accepted.Key != (event.Key{}) {
 		f.remember(d)
@@ -171,8 +172,7 @@ func (f *folding) place(d *draft) {
 	f.shard.counts.Uploads--
 }
 
-// land takes recipients that have left their attempts out of the claims index,
-// whose rows have those that are still in flight.
+// releaseClaims removes recipients that are no longer in flight from the claims index.
 func (f *folding) land(d *draft, sum roster.Summary) {
 	f.flights = f.flights[:0]
 	d.st.roster.Landed(func(number uint32) {
@@ -182,7 +182,7 @@ func (f *folding) land(d *draft, sum roster.Summary) {
 	})
 	for _, number := range f.flights {
 		f.claim = Claim{}
-		if sum.Flying > 0 { // else all that flew have landed, and the row goes unread
+		if sum.Flying > 0 { // otherwise no recipient remains, and the row need not be read
 			key := f.key.Numbered(keys.Claim, d.id, number)
 			row, ok := f.r.Get(key)
 			if !ok {
@@ -194,7 +194,7 @@ func (f *folding) land(d *draft, sum roster.Summary) {
 	}
 }
 
-// fly puts the new claims into the index.
+// insertClaims adds the draft's new claims to the claims index.
 func (f *folding) fly(d *draft) {
 	for _, e := range d.claims {
 		f.claim = Claim{Recipients: slices.Clone(e.Recipients), By: e.By, Term: f.term, At: d.at}
@@ -202,7 +202,8 @@ func (f *folding) fly(d *draft) {
 	}
 }
 
-// putClaim writes the row of the claim at hand, which lists too many, by put.
+// putClaim writes f.claim with put, omitting recipients that have left the attempt. It deletes the row if none
+// remain.
 func (f *folding) putClaim(d *draft, number uint32, put func(key, value []byte)) {
 	f.claim.Recipients = slices.DeleteFunc(f.claim.Recipients, func(n uint32) bool {
 		return d.st.roster.Left(n, number)
@@ -215,7 +216,7 @@ func (f *folding) putClaim(d *draft, number uint32, put func(key, value []byte))
 	put(key, codec.Put(&f.out, &f.claim, describeClaim))
 }
 
-// reschedule moves the message's row in the due index; zero: it has none.
+// reschedule moves the message's row in the due index. A zero due time removes it.
 func (f *folding) reschedule(d *draft, due time.Time) {
 	if due.Equal(d.due) && d.st.free == d.free {
 		return
@@ -228,8 +229,8 @@ func (f *folding) reschedule(d *draft, due time.Time) {
 	}
 }
 
-// end closes a message: its history goes under the day, everything else of it
-// goes at once, but for content that is kept.
+// closeMessage moves a completed message's history to the closed history, and deletes its other rows except
+// for retained content.
 func (f *folding) end(d *draft) {
 	rows := slices.Grow(f.closed.rows[:0], int(d.st.records)+len(d.records))
 	for n := range d.st.records {
@@ -249,23 +250,23 @@ func (f *folding) end(d *draft) {
 	f.w.Delete(f.key.ID(keys.Status, d.id))
 }
 
-// bury puts the closed history under the day of its end or, where clocks
-// disagree, the later one on which its id was drawn.
+// storeClosedHistory writes f.closed as the message's closed history, under closedDay.
 func (f *folding) bury(id mail.MessageID, at time.Time) {
 	day := burialDay(id, at)
 	f.w.Set(f.key.Closed(day, id), codec.Put(&f.out, &f.closed, describeRecords))
-	clear(f.closed.rows) // they may be long, and many: nothing keeps them here
+	clear(f.closed.rows) // do not retain rows that may be large
 	if i, ok := slices.BinarySearch(f.shard.days, day); !ok {
 		f.shard.days = slices.Insert(f.shard.days, i, day)
 	}
 }
 
+// closedDay returns the day under which a closed history is stored: the day of completion or, if clocks
+// disagreed, the later day in the ID.
 func burialDay(id mail.MessageID, at time.Time) uint32 {
 	return max(keys.DayOf(at), keys.DayOf(id.Time()))
 }
 
-// due is under what time the message stands in the due index; zero: it has no
-// row.
+// due returns the message's time in the due index, or zero if it has no row there.
 func (s *status) due(sum roster.Summary) time.Time {
 	if s.held {
 		return time.Time{}
@@ -273,7 +274,7 @@ func (s *status) due(sum roster.Summary) time.Time {
 	return sum.Due
 }
 
-// counts is what the message adds to the counters in the era.
+// counts returns the message's contribution to the shard's counters in the era.
 func (s *status) counts(sum roster.Summary, era uint32) Counts {
 	c := Counts{Messages: 1, Held: one(s.held || sum.Held > 0), InFlight: one(sum.Flying > 0), Content: uint64(s.size)}
 	if era > 0 && s.free == era {
@@ -282,6 +283,7 @@ func (s *status) counts(sum roster.Summary, era uint32) Counts {
 	return c
 }
 
+// boolToCount returns 1 for true and 0 for false.
 func one(b bool) uint64 {
 	if b {
 		return 1

@@ -12,7 +12,7 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// Dump prints the state for people and for tests; its form may change.
+// Dump returns the state as text, for debugging and tests. The format may change.
 func Dump(r Reader) string {
 	var b bytes.Buffer
 	c := Count(r)
@@ -69,6 +69,7 @@ func Dump(r Reader) string {
 	return b.String()
 }
 
+// dumpMessage prints a queued message with its recipients and history.
 func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	m, _ := Load(r, id)
 	fmt.Fprintf(b, "message %s at %s, size %d, attempts %d", id, stamp(m.At), m.Accepted.Size, m.Attempts)
@@ -88,6 +89,7 @@ func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	dumpHistory(b, r, id)
 }
 
+// dumpRecipient prints the status of recipient i on one line.
 func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 	fmt.Fprintf(b, "  %d <%s> %s", i, r.Address, r.Phase)
 	if r.Attempt > 0 {
@@ -111,6 +113,7 @@ func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 	b.WriteByte('\n')
 }
 
+// dumpHistory prints one line per record of a message's history.
 func dumpHistory(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	history, _ := History(r, id)
 	for _, record := range history {
@@ -118,4 +121,5 @@ func dumpHistory(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	}
 }
 
+// formatTime formats t in UTC with milliseconds.
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

@@ -8,29 +8,29 @@ import (
 	"quorumta/queue/event"
 )
 
-// MaxFeedback is how many bounces and complaints the history of one message takes. It is the same
-// on every replica, for ever.
+// MaxFeedback is the maximum number of bounces and complaints in one message's history. It must never change,
+// or replicas would diverge.
 const MaxFeedback = 1000
 
-// Feedback decides which bounces and complaints a message's history takes (PROTOCOL 54): one of
-// each kind for a recipient who got the message or may have, and MaxFeedback in all.
+// Feedback decides which bounces and complaints a message's history accepts (PROTOCOL 54): one of each kind
+// per recipient who may have received the message, and MaxFeedback in total.
 type Feedback struct {
-	// Reached are those recipients, ascending.
+	// Reached lists those recipients in ascending order.
 	Reached []uint32
 	seen    map[feedbackKey]bool
 	count   int
 }
 
-// feedbackKey is what counts once.
+// feedbackKey identifies a bounce or complaint for deduplication.
 type feedbackKey struct {
 	kind      event.Kind
 	recipient int64
 }
 
-// unnamed is the recipient of a complaint that names nobody.
+// unnamed is the recipient number of a complaint that names no recipient.
 const unnamed = -1
 
-// FeedbackOf reads a history.
+// FeedbackOf returns the Feedback state for a message's history.
 func FeedbackOf(history []Record) *Feedback {
 	b := &Feedback{seen: map[feedbackKey]bool{}}
 	events := make([]event.Event, len(history))
@@ -42,7 +42,7 @@ func FeedbackOf(history []Record) *Feedback {
 	return b
 }
 
-// Take reports whether the history takes an event, and counts it if so.
+// Take reports whether the history accepts a bounce or complaint event, and if so marks it as seen.
 func (b *Feedback) Take(e event.Event) bool {
 	list := feedbackKeys(e)
 	if len(list) == 0 || len(b.Reached) == 0 || b.count+len(list) > MaxFeedback {
@@ -58,6 +58,7 @@ func (b *Feedback) Take(e event.Event) bool {
 	return true
 }
 
+// add marks the keys as seen.
 func (b *Feedback) add(list []feedbackKey) {
 	b.count += len(list)
 	for _, k := range list {
@@ -65,7 +66,7 @@ func (b *Feedback) add(list []feedbackKey) {
 	}
 }
 
-// feedbackKeys are none for an event that is neither a bounce nor a complaint.
+// feedbackKeys returns the keys of a bounce or complaint, and nil for other events.
 func feedbackKeys(e event.Event) (list []feedbackKey) {
 	switch e := e.(type) {
 	case *event.BounceReceived:
@@ -81,7 +82,7 @@ func feedbackKeys(e event.Event) (list []feedbackKey) {
 	return list
 }
 
-// malformedFeedback reports whether an event is neither a bounce nor a complaint, or too long.
+// malformedFeedback reports whether an event is too large, or is neither a bounce nor a complaint.
 func malformedFeedback(e event.Event) bool {
 	source := func(s event.FeedbackSource) int { return len(s.Reporter) + len(s.IP) }
 	switch e := e.(type) {
@@ -93,7 +94,8 @@ func malformedFeedback(e event.Event) bool {
 	return true
 }
 
-// feedback folds bounces and complaints about a message, open or ended: all of them or none.
+// applyFeedback atomically adds a group of bounces and complaints to the history of a queued or completed
+// message.
 func (f *folding) feedback(g event.Group, at time.Time) Result {
 	if g.ID == "" || slices.ContainsFunc(g.Events, malformedFeedback) {
 		return Malformed
@@ -133,7 +135,7 @@ func (f *folding) feedback(g event.Group, at time.Time) Result {
 	return Applied
 }
 
-// openRows are the records of an open message.
+// openRecordRows returns the encoded history records of a queued message.
 func (f *folding) openRows(d *draft) [][]byte {
 	rows := make([][]byte, d.st.records)
 	for n := range d.st.records {
@@ -142,6 +144,7 @@ func (f *folding) openRows(d *draft) [][]byte {
 	return rows
 }
 
+// recordRow returns encoded history record n of a queued message. It panics if the row is missing.
 func (f *folding) recordRow(id mail.MessageID, n uint32) []byte {
 	row, ok := f.r.Get(f.key.Record(id, n))
 	if !ok {
@@ -150,8 +153,8 @@ func (f *folding) recordRow(id mail.MessageID, n uint32) []byte {
 	return row
 }
 
-// amend adds the draft's records to a history that was closed on a day. The history moves to the
-// present day, so that applications have as long to read of these events as of all others.
+// appendClosedHistory adds the draft's records to a closed history that is stored under day. The history moves
+// to the current day, so that applications have the full retention period to read the new events.
 func (f *folding) amend(d *draft, day uint32, rows [][]byte) {
 	if d.st.application != 0 {
 		f.indexRecords(d)

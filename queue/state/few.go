@@ -9,17 +9,16 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// Free is what a claim has to know of a message.
+// Free holds what the leader needs to know to claim recipients of a message.
 type Free struct {
-	// Attempts counts the Claimed.
+	// Attempts is the number of claims so far.
 	Attempts uint32
-	// More: there are other pending recipients.
+	// More is true if other recipients are also pending.
 	More bool
 }
 
-// ToClaim reports whether recipients of a message may be claimed: all are pending,
-// and it is neither held nor suspended. It reads the rows of those alone, for a
-// mailing has very many.
+// ToClaim reports whether the recipients can be claimed: all of them are pending, and the message is neither
+// held nor suspended. It reads only their rows, because a message can have very many recipients.
 func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 	st, s, ok := few(r, id)
 	if !ok || st.held || len(recipients) == 0 || s.suspends(st.free) {
@@ -34,8 +33,8 @@ func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 	return Free{Attempts: st.attempts, More: int(all.Open-all.Flying-all.Held) > len(recipients)}, true
 }
 
-// Same reports whether a message that was read earlier still says of some of its
-// recipients what is to be known to try them. It reads the rows of those alone.
+// Same reports whether a message that was loaded earlier is still up to date for delivery to the given
+// recipients. It reads only their rows.
 func Same(r Reader, m *Message, recipients []uint32) bool {
 	st, s, ok := few(r, m.Accepted.ID)
 	if !ok || !st.waits(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.free) != m.Suspended {
@@ -56,14 +55,14 @@ func Same(r Reader, m *Message, recipients []uint32) bool {
 	return true
 }
 
-// Goes reports whether a message that was read earlier still goes out as it was to then: it is open,
-// and nobody has held or rerouted it since. It reads no recipients.
+// Goes reports whether a message that was loaded earlier is still deliverable: it is queued, not held or
+// suspended, and has not been rerouted since.
 func Goes(r Reader, m *Message) bool {
 	st, s, ok := few(r, m.Accepted.ID)
 	return ok && !st.held && !s.suspends(st.free) && slices.Equal(st.hosts, m.Hosts)
 }
 
-// PhaseOf is where a recipient of an open message is.
+// PhaseOf returns the phase of recipient n of a queued message.
 func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	st, _, ok := few(r, id)
 	if !ok {
@@ -76,8 +75,7 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	return p.Phase, true
 }
 
-// few is the status of a message, which reads the rows of recipients when they are
-// asked for, and what is said of the whole shard.
+// loadStatus returns a queued message's status and the shard's row. Recipient rows are read on demand.
 func few(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	key := keys.IDKey(keys.Status, id)
 	rows := recall(r, key, keys.ShardKey())
@@ -85,7 +83,7 @@ func few(r Reader, id mail.MessageID) (*status, *shard, bool) {
 		return nil, nil, false
 	}
 	st := parse(key, rows[0], describeStatus)
-	if _, ok := r.(Recaller); ok && st.roster.Chunked() { // its other rows must be of the same moment
+	if _, ok := r.(Recaller); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
 		return few(struct{ Reader }{r}, id)
 	}
 	st.roster.Of(id, roster.Source{Rows: r, In: new(codec.Fields)})

@@ -11,17 +11,16 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// Fold applies the groups of an entry that was committed at index in term. It
-// is total over decodable events, and a function of its arguments alone. It
-// panics when a row of the state cannot be read.
+// Fold applies the groups of an entry that was committed at index in term, and returns one result per group.
+// It is deterministic and accepts any decodable event. It panics if a stored row is corrupt.
 //
-// A group's time is raised to the shard's newest (PROTOCOL 20), in place. Its
-// cost is that of the rows of the group's own message.
+// A group's time is raised in place to the shard's newest timestamp (PROTOCOL 20). A group touches only the
+// rows of its own message.
 func Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	return new(Folder).Fold(r, keeping{w}, index, term, e)
 }
 
-// keeping hands out keys and values that may be kept.
+// copyingWriter copies keys and values, so that the underlying Writer may retain them.
 type keeping struct{ Writer }
 
 // Set implements Writer.
@@ -33,16 +32,14 @@ func (k keeping) Insert(key, value []byte) { k.Writer.Insert(bytes.Clone(key), b
 // Delete implements Writer.
 func (k keeping) Delete(key []byte) { k.Writer.Delete(bytes.Clone(key)) }
 
-// Folder is for who folds entry after entry: it uses its memory again, and
-// nothing else stays in it. It belongs to one goroutine; its zero value is
-// ready.
+// Folder applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
+// use. The zero value is ready.
 type Folder struct{ f folding }
 
-// Ended are the messages that have ended with the last entry. The list is good until the next.
+// Ended returns the messages that the last entry completed. The slice is valid until the next Fold.
 func (o *Folder) Ended() []mail.MessageID { return o.f.over }
 
-// Fold is the function of that name, but that keys and values are the Writer's
-// during its calls only.
+// Fold applies an entry like the function Fold, except that the Writer must not retain keys or values.
 func (o *Folder) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	f := &o.f
 	f.r, f.w, f.decided, f.term, f.shard = r, w, e.Term, term, shard{}
@@ -58,23 +55,21 @@ func (o *Folder) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []R
 	if slices.Contains(results, Applied) {
 		w.Set(f.key.Shard(), codec.Put(&f.out, &f.shard, describeShard))
 	}
-	// Large ones must not last until the next entry.
+	// Do not retain large values until the next entry.
 	f.r, f.w, f.entry, f.bare, f.claim = nil, nil, Record{}, event.Accepted{}, Claim{}
 	return results
 }
 
-// folding is the fold of one entry.
+// applier holds the state for applying one entry.
 type folding struct {
 	r Reader
 	w Writer
-	// decided is the term that the entry was decided in, term the one it was
-	// committed in.
+	// decided is the term in which the entry was proposed, and term the one in which it was committed.
 	decided, term uint64
 	telling
 	// shard is written back once, after the last group.
 	shard shard
-	// The rest is memory for what is made for a moment: keys, what is read and
-	// what is written for the group at hand, and what is about to be encoded.
+	// The remaining fields are reusable scratch space for keys, encoding and decoding.
 	key     keys.Buffer
 	in, out codec.Fields
 	entry   Record
@@ -84,13 +79,14 @@ type folding struct {
 	gathered
 }
 
-// gathered are lists that are made for a moment.
+// scratchLists holds reusable lists.
 type gathered struct {
 	flights []uint32
-	// over are the messages that end with the entry.
+	// completed lists the messages that the entry has completed.
 	over []mail.MessageID
 }
 
+// applyGroup checks a group's term and timestamp, applies it, and returns the result.
 func (f *folding) group(g *event.Group) Result {
 	if g.At.IsZero() || len(g.Events) == 0 {
 		return Malformed
@@ -108,8 +104,8 @@ func (f *folding) group(g *event.Group) Result {
 	return result
 }
 
-// bindsTerm reports whether the event is true only in the term it was decided
-// in: claims, and what follows from the passing of time (PROTOCOL 14).
+// bindsTerm reports whether the event is valid only in the term in which it was decided: claims, doubts and
+// decisions based on time (PROTOCOL 14).
 func bindsTerm(e event.Event) bool {
 	switch e := e.(type) {
 	case *event.Claimed, *event.Doubted, *event.Expired, *event.Warned, *event.Pruned, *event.Swept, *event.Discarded:
@@ -120,8 +116,8 @@ func bindsTerm(e event.Event) bool {
 	return false
 }
 
-// dispatch tells the sorts of groups apart: about the shard, about an upload,
-// about a note, and about a message. The events of the first three stand alone.
+// dispatch applies a group according to its first event. An event about the shard, an upload or a shared entry
+// must be alone in its group.
 func (f *folding) dispatch(g event.Group, at time.Time) Result {
 	alone := len(g.Events) == 1
 	switch e := g.Events[0].(type) {
@@ -181,13 +177,12 @@ func (f *folding) dispatch(g event.Group, at time.Time) Result {
 	return Malformed
 }
 
-// message folds a group about a message: its birth, what became of it, and the
-// reports that this causes.
+// applyMessageGroup applies a group about one message: its creation, its outcomes and the DSNs that they
+// cause.
 //
-// An outcome concerns only the recipients for which it is still news, and may
-// concern nobody any more; the group is stale when none of its events has
-// anything to say. So a recipient that a late Delivered has closed does not
-// stand in the way of what is known about the others.
+// An outcome affects only the recipients for which it is still current, possibly none. The group is Stale only
+// if no event has any effect. A recipient that a late Delivered has completed therefore does not block the
+// outcome of the others.
 func (f *folding) message(g event.Group, at time.Time) Result {
 	var reports []*event.Accepted
 	var told verdicts
@@ -227,15 +222,15 @@ func (f *folding) message(g event.Group, at time.Time) Result {
 	return Applied
 }
 
-// journaled reports whether a new message comes with the journal report that it names, if it
-// names one (PROTOCOL 53).
+// hasJournalReport reports whether the group contains the journal report that a new message names. It is true
+// if the message names none (PROTOCOL 53).
 func journaled(a *event.Accepted, reports []*draft) bool {
 	return a.JournalReport == "" || slices.ContainsFunc(reports, func(d *draft) bool {
 		return d.id == a.JournalReport && d.accepted.Journal
 	})
 }
 
-// withdraw ends the journal report of a message that nobody got, and that its client sends again.
+// withdrawJournalReport removes the journal report of a message that was withdrawn before any attempt.
 func (f *folding) withdraw(report mail.MessageID, at time.Time) {
 	if report == "" {
 		return
@@ -246,8 +241,8 @@ func (f *folding) withdraw(report mail.MessageID, at time.Time) {
 	}
 }
 
-// begin gives the draft of the group's message, new or open, and the events
-// that follow its birth.
+// draftForGroup returns the draft of the group's new or queued message, and the events that remain to be
+// applied.
 func (f *folding) begin(g event.Group, at time.Time) (*draft, []event.Event, Result) {
 	if a, ok := g.Events[0].(*event.Accepted); ok && a.ID == g.ID {
 		d, result := f.accept(a, at)
@@ -260,8 +255,8 @@ func (f *folding) begin(g event.Group, at time.Time) (*draft, []event.Event, Res
 	return d, g.Events, Applied
 }
 
-// isOutcome reports whether the event may concern nobody without spoiling the
-// group (PROTOCOL 16).
+// isOutcome reports whether the event is a delivery outcome, which may be stale without invalidating its group
+// (PROTOCOL 16).
 func isOutcome(e event.Event) bool {
 	switch e.Kind() {
 	case event.KindReturned, event.KindDoubted, event.KindDelivered, event.KindDeferred,
@@ -271,13 +266,14 @@ func isOutcome(e event.Event) bool {
 	return false
 }
 
-// verdicts is what a group turned out to say.
+// groupEffects summarizes which events of a group took effect.
 type verdicts struct {
-	// anything: an event applied. bad: there is bad news in the group, that is,
-	// a reason for a report; badNews: it applied.
+	// anyApplied means that an event took effect. hasFailure means that an event calls for a bounce or delay
+	// warning, and failureApplied that such an event took effect.
 	anything, bad, badNews bool
 }
 
+// add records an event and whether it took effect.
 func (v *verdicts) add(e event.Event, applied bool) {
 	v.anything = v.anything || applied
 	switch e.Kind() {
@@ -287,8 +283,8 @@ func (v *verdicts) add(e event.Event, applied bool) {
 	}
 }
 
-// reports gives the drafts of the reports that ride in a group. Where all the
-// bad news turned out to be stale there is nothing to report.
+// acceptReports returns the drafts of the DSNs and journal reports in a group. It drops them if all of the
+// group's failures were stale.
 func (f *folding) reports(cause mail.MessageID, reports []*event.Accepted, told verdicts, at time.Time) ([]*draft, Result) {
 	if told.bad && !told.badNews {
 		return nil, Applied

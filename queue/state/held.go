@@ -7,11 +7,11 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// A message is held as a whole by an operator or by the relay itself; its row says so. Rules
-// hold single recipients of it, which are in the phase Held. Where these are all that is
-// open, the message is held as well.
+// An operator or the relay holds a whole message, which its status row records. Policy rules hold individual
+// recipients, which are in the phase Held. If all remaining recipients are held, the message also counts as
+// held.
 
-// orderly reports whether the treatments name recipients that there are, in order.
+// validTreatments reports whether every treatment's recipient indexes are sorted and in range.
 func orderly(a *event.Accepted) bool {
 	for i := range a.Treatments {
 		list := a.Treatments[i].Recipients
@@ -22,7 +22,7 @@ func orderly(a *event.Accepted) bool {
 	return true
 }
 
-// treat has those recipients of a new message wait of whom a rule says so.
+// applyPolicyHolds holds the recipients of a new message that policy rules have put on hold.
 func (d *draft) treat(list []event.Treatment) {
 	for i := range list {
 		t := &list[i]
@@ -39,7 +39,7 @@ func (d *draft) treat(list []event.Treatment) {
 	}
 }
 
-// release ends the hold of the message, and that of recipients.
+// release applies a Released event to the message or its held recipients.
 func (d *draft) release(e *event.Released) Result {
 	held := func(r *Recipient) bool { return r.Phase == Held }
 	free := func(r *Recipient) { r.Phase = Pending }
@@ -62,7 +62,7 @@ func (d *draft) release(e *event.Released) Result {
 	return Applied
 }
 
-// waits reports whether a message that was read earlier as held, or not, still is so.
+// matchesHeld reports whether the status still agrees with an earlier value of Message.Held.
 func (s *status) waits(held bool) bool {
 	if held && !s.held {
 		return allHeld(s.roster.Summarize())
@@ -70,9 +70,10 @@ func (s *status) waits(held bool) bool {
 	return held == s.held
 }
 
+// allHeld reports whether there are queued recipients and all of them are held.
 func allHeld(sum roster.Summary) bool { return sum.Held > 0 && sum.Held == sum.Open }
 
-// holdWhole says of a message that it is held where all are whom it could go to.
+// markHeldIfAllHeld marks the message as held if policy rules hold all of its queued recipients.
 func (m *Message) holdWhole(sum roster.Summary) {
 	if m.Held || !allHeld(sum) {
 		return
@@ -81,8 +82,8 @@ func (m *Message) holdWhole(sum roster.Summary) {
 	m.Held, m.HeldWhy = true, m.WhyHeld(uint32(first))
 }
 
-// Treatments are what rules have said of the n-th recipient, or of the one in whose place
-// it is, in their order.
+// Treatments returns the policy actions for recipient n, or for the envelope recipient that it was expanded
+// from, in order.
 func (m *Message) Treatments(n uint32) (all []*event.Treatment) {
 	if len(m.Accepted.Treatments) == 0 {
 		return nil
@@ -98,7 +99,7 @@ func (m *Message) Treatments(n uint32) (all []*event.Treatment) {
 	return all
 }
 
-// WhyHeld is why a recipient is in the phase Held.
+// WhyHeld returns the reason why recipient n is in the phase Held.
 func (m *Message) WhyHeld(n uint32) string {
 	rule := ""
 	for _, t := range m.Treatments(n) {

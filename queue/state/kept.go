@@ -9,18 +9,19 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// keepContent lists the content of a message that ends, so that Discarded finds it.
+// retainContent adds a completed message to the index of retained content, where Discarded finds it.
 func (f *folding) keepContent(d *draft) {
 	f.w.Insert(f.key.Kept(d.at, d.id), binary.BigEndian.AppendUint32(nil, d.st.parts))
 }
 
+// deleteContent deletes all parts of a message's content.
 func (f *folding) deleteContent(id mail.MessageID, parts uint32) {
 	for n := range parts {
 		f.w.Delete(f.key.Numbered(keys.Content, id, n))
 	}
 }
 
-// discardKept deletes the oldest content that is kept.
+// discardRetained applies a Discarded event: it deletes the oldest retained content.
 func (f *folding) discardKept(e *event.Discarded) Result {
 	var list []Kept
 	EachKept(f.r, e.Before, func(k Kept) bool {
@@ -33,21 +34,21 @@ func (f *folding) discardKept(e *event.Discarded) Result {
 	for _, k := range list {
 		f.deleteContent(k.ID, k.Parts)
 	}
-	// As a range: the next look for the oldest would have to pass each row that was deleted by itself.
+	// Delete a range, or the next scan would have to skip one tombstone per row.
 	last := list[len(list)-1]
 	f.w.DeleteRange([]byte{keys.Kept}, keys.After(f.key.Kept(last.Ended, last.ID)))
 	return Applied
 }
 
-// Kept is the content of a message that has ended.
+// Kept describes the retained content of a completed message.
 type Kept struct {
 	ID    mail.MessageID
 	Ended time.Time
 	Parts uint32
 }
 
-// EachKept calls f for the content that is kept of messages which ended before a time, the oldest
-// first. The zero time bounds nothing.
+// EachKept calls f for the retained content of messages that completed before a time, oldest first. The zero
+// time means no limit.
 func EachKept(r Reader, before time.Time, f func(Kept) bool) {
 	hi := []byte{keys.Kept + 1}
 	if !before.IsZero() {
@@ -59,7 +60,8 @@ func EachKept(r Reader, before time.Time, f func(Kept) bool) {
 	})
 }
 
-// HasKept reports whether content is kept of a message that ended before a time, as EachKept takes it.
+// HasKept reports whether any message that completed before a time has retained content. The zero time means
+// no limit.
 func HasKept(r Reader, before time.Time) (has bool) {
 	EachKept(r, before, func(Kept) bool {
 		has = true

@@ -2,7 +2,7 @@ package state
 
 import "quorumta/mail"
 
-// Ancestors lists the recipients in whose place the n-th one is, nearest first.
+// Ancestors returns the recipients that recipient n was expanded from, nearest first.
 func (m *Message) Ancestors(n uint32) []uint32 {
 	var list []uint32
 	for p := m.Recipients[n].Parent; p != 0; p = m.Recipients[p-1].Parent {
@@ -11,8 +11,8 @@ func (m *Message) Ancestors(n uint32) []uint32 {
 	return list
 }
 
-// Handling is what rules have said of the n-th recipient, or of the one in whose place
-// it is, and then what the routers have said that put it there.
+// Handling returns the delivery settings for recipient n: those from policy rules, combined with those from
+// the routers that expanded its ancestors.
 func (m *Message) Handling(n uint32) mail.Handling {
 	line := append([]uint32{n}, m.Ancestors(n)...)
 	var h mail.Handling

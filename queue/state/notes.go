@@ -9,26 +9,27 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// A shard holds at most MaxNotes notes, of MaxNoteBytes together. These limits are the same
-// on every replica, for ever.
+// A shard holds at most MaxNotes shared entries, totaling MaxNoteBytes. These limits must never change, or
+// replicas would diverge.
 const (
 	MaxNotes     = 20_000
 	MaxNoteBytes = 8 << 20
 )
 
-// Note is a small fact with an end: what is known under a key, until when, and who said so.
-// Package state knows nothing of what keys mean.
+// Note is a shared key-value entry with an optional expiry time. Its key and value are opaque to the code that
+// stores it.
 type Note struct {
 	Key, Value string
-	// At is when it was written, Until when it ends; zero: never.
+	// At is when it was written. Until is when it expires; zero means never.
 	At, Until time.Time
-	// By and Why say who ordered it; "" if nobody did.
+	// By and Why are the operator and the reason, if an operator wrote it.
 	By, Why string
 }
 
-// Ended reports whether the note's time is over.
+// Ended reports whether the entry has expired.
 func (n *Note) Ended(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
 
+// describeNote encodes or decodes a Note, without its key.
 func describeNote(f *codec.Fields, n *Note) {
 	codec.String(f, 1, &n.Value)
 	f.Time(2, &n.At)
@@ -37,23 +38,26 @@ func describeNote(f *codec.Fields, n *Note) {
 	codec.String(f, 5, &n.Why)
 }
 
-// noteSum is the row about all notes.
+// noteSum is the row that holds the number and total size of the shared entries.
 type noteSum struct{ count, bytes uint64 }
 
+// describeNoteSum encodes or decodes a noteSum.
 func describeNoteSum(f *codec.Fields, s *noteSum) {
 	f.Uint64(1, &s.count)
 	f.Uint64(2, &s.bytes)
 }
 
+// add adds an entry to the totals.
 func (s *noteSum) add(n *Note) { s.count, s.bytes = s.count+1, s.bytes+n.size() }
 
+// subtract removes an entry from the totals.
 func (s *noteSum) subtract(n *Note) { s.count, s.bytes = s.count-1, s.bytes-n.size() }
 
-// size is what a note counts for.
+// size returns the bytes that the entry counts toward MaxNoteBytes.
 func (n *Note) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Why)) }
 
-// note folds a note, or the end of one. What somebody ordered is history: it is
-// kept like that of a message that ended at once.
+// applyNote applies a Noted or Unnoted event. An operator's change is also recorded as a closed history under
+// id.
 func (f *folding) note(id mail.MessageID, e event.Event, at time.Time) Result {
 	if _, known := f.known(id); known {
 		return Conflict
@@ -66,8 +70,7 @@ func (f *folding) note(id mail.MessageID, e event.Event, at time.Time) Result {
 	return result
 }
 
-// foldNote folds a Noted or an Unnoted; ordered: somebody wanted it, and it belongs
-// into the history.
+// applyNoteEvent writes or deletes a shared entry. ordered is true if an operator made the change.
 func foldNote(r Reader, w Writer, e event.Event, at time.Time) (result Result, ordered bool) {
 	switch e := e.(type) {
 	case *event.Noted:
@@ -78,6 +81,7 @@ func foldNote(r Reader, w Writer, e event.Event, at time.Time) (result Result, o
 	return Malformed, false
 }
 
+// putNote stores a shared entry. It returns Full if that would exceed the shard's limits.
 func putNote(r Reader, w Writer, n Note) Result {
 	long := len(n.Key) > event.MaxNoteKey || len(n.Value) > event.MaxNoteValue || len(n.By)+len(n.Why) > event.MaxNoteValue
 	if n.Key == "" || long {
@@ -96,8 +100,7 @@ func putNote(r Reader, w Writer, n Note) Result {
 	return Applied
 }
 
-// removeNote ends a note. One that time has ended, and that was renewed before that
-// was recorded, stays.
+// removeNote deletes a shared entry. A deletion due to expiry is Stale if the entry has been renewed.
 func removeNote(r Reader, w Writer, e *event.Unnoted, at time.Time) Result {
 	n, ok := NoteOf(r, e.Key)
 	switch {
@@ -117,7 +120,7 @@ func removeNote(r Reader, w Writer, e *event.Unnoted, at time.Time) Result {
 	return Applied
 }
 
-// NoteOf reads the note under a key.
+// NoteOf returns the shared entry with the given key.
 func NoteOf(r Reader, name string) (Note, bool) {
 	k := noteKey(name)
 	row, ok := r.Get(k)
@@ -127,7 +130,7 @@ func NoteOf(r Reader, name string) (Note, bool) {
 	return parseNote(k, row), true
 }
 
-// EachNote calls f for all notes whose keys begin with the prefix, by key.
+// EachNote calls f for each shared entry with the key prefix, in key order.
 func EachNote(r Reader, prefix string, f func(Note) bool) {
 	lo := noteKey(prefix)
 	if prefix == "" {
@@ -141,7 +144,7 @@ func EachNote(r Reader, prefix string, f func(Note) bool) {
 	})
 }
 
-// HasNotes reports whether there are any.
+// HasNotes reports whether the shard has any shared entries.
 func HasNotes(r Reader) bool {
 	_, ok := r.Get(noteKey(""))
 	return ok
@@ -155,6 +158,7 @@ func hasSharedNotes(r Reader) bool {
 	return totalOfNotes(r).count > timelines
 }
 
+// totalOfNotes returns the number and total size of the shard's shared entries.
 func totalOfNotes(r Reader) noteSum {
 	var s noteSum
 	if row, ok := r.Get(noteKey("")); ok {
@@ -163,8 +167,10 @@ func totalOfNotes(r Reader) noteSum {
 	return s
 }
 
+// noteKey returns the storage key of a shared entry. The empty name is the row of totals.
 func noteKey(name string) []byte { return append([]byte{keys.Note}, name...) }
 
+// parseNote decodes the row of a shared entry.
 func parseNote(k, row []byte) Note {
 	n := Note{Key: string(k[1:])}
 	mustRead(k, codec.Decode(row, &n, describeNote))

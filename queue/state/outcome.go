@@ -7,7 +7,7 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// apply folds one event into the draft. Stale: it has nothing to say.
+// apply applies one event to the draft. It returns Stale if the event has no effect.
 func (d *draft) apply(e event.Event) Result {
 	switch e := e.(type) {
 	case *event.Claimed:
@@ -52,7 +52,8 @@ func (d *draft) apply(e event.Event) Result {
 	return Malformed
 }
 
-// each changes those of the listed recipients that the event concerns.
+// updateRecipients calls change for each listed recipient that satisfies concerns. It returns Stale if none
+// does.
 func (d *draft) each(list []uint32, concerns func(*Recipient) bool, change func(*Recipient)) Result {
 	if len(list) == 0 {
 		return Malformed
@@ -71,8 +72,8 @@ func (d *draft) each(list []uint32, concerns func(*Recipient) bool, change func(
 	return result
 }
 
-// current is the concern of an outcome of the attempt: the recipients in
-// flight in it or, if nothing was claimed, the pending ones.
+// inAttempt returns a predicate for the recipients in flight in an attempt or, if number is 0, the pending
+// ones.
 func current(number uint32) func(*Recipient) bool {
 	return func(r *Recipient) bool {
 		if number == 0 {
@@ -82,7 +83,7 @@ func current(number uint32) func(*Recipient) bool {
 	}
 }
 
-// claim gives all of the recipients to an attempt, or none.
+// claim assigns all of the event's recipients to a new attempt, or fails.
 func (d *draft) claim(e *event.Claimed) Result {
 	if len(e.Recipients) == 0 {
 		return Malformed
@@ -105,6 +106,7 @@ func (d *draft) claim(e *event.Claimed) Result {
 	return Applied
 }
 
+// returnToPending applies a Returned event: the attempt's recipients become pending again.
 func (d *draft) returned(e *event.Returned) Result {
 	if e.Number == 0 {
 		return Malformed
@@ -114,6 +116,8 @@ func (d *draft) returned(e *event.Returned) Result {
 	})
 }
 
+// markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
+// if the event says so.
 func (d *draft) doubt(e *event.Doubted) Result {
 	if e.Number == 0 {
 		return Malformed
@@ -128,9 +132,8 @@ func (d *draft) doubt(e *event.Doubted) Result {
 	return result
 }
 
-// deliver closes open recipients that were claimed for the attempt or for a
-// later one: what a host has taken is delivered, whoever else is at it
-// (PROTOCOL 16).
+// deliver completes the queued recipients that this attempt or a later one claimed. A recipient that a host
+// accepted is delivered even if another attempt is in progress (PROTOCOL 16).
 func (d *draft) deliver(e *event.Delivered) Result {
 	number := e.Attempt.Number
 	if number == 0 || number > d.st.attempts {
@@ -143,8 +146,7 @@ func (d *draft) deliver(e *event.Delivered) Result {
 	})
 }
 
-// postpone is Deferred. Without an error the recipients merely wait: no retry
-// step is used up.
+// postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
 	return d.each(e.Recipients, current(e.Attempt.Number), func(r *Recipient) {
 		r.Phase, r.Due = Pending, orAt(e.Due, d.at)
@@ -157,7 +159,7 @@ func (d *draft) postpone(e *event.Deferred) Result {
 	})
 }
 
-// settle closes recipients for which the attempt was the last.
+// failRecipients completes an attempt's recipients as Failed or Expired.
 func (d *draft) settle(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
 	return d.each(list, current(a.Number), func(r *Recipient) {
 		r.Close(phase)
@@ -165,12 +167,13 @@ func (d *draft) settle(list []uint32, phase Phase, a event.Attempt, kind event.E
 	})
 }
 
+// warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
 	next := func(r *Recipient) bool { return r.Phase.Open() && r.Warned+1 == e.Step }
 	return d.each(e.Recipients, next, func(r *Recipient) { r.Warned = e.Step })
 }
 
-// expand replaces a pending recipient, or begins to.
+// expand adds the recipients that a pending recipient expands to, and completes it unless more follow.
 func (d *draft) expand(e *event.Expanded) Result {
 	r, ok := d.st.roster.At(e.Recipient)
 	switch {
@@ -192,7 +195,7 @@ func (d *draft) expand(e *event.Expanded) Result {
 	return Applied
 }
 
-// edit ends and adds recipients, all or none.
+// edit atomically drops, replaces and adds recipients.
 func (d *draft) edit(e *event.Edited) Result {
 	switch {
 	case len(e.Drop)+len(e.Add) == 0:
@@ -210,7 +213,7 @@ func (d *draft) edit(e *event.Edited) Result {
 		}
 		r.Close(Removed)
 	}
-	phase := Pending // of those in the place of one: it may be held
+	phase := Pending // replacements inherit Held from the recipient that they replace
 	for i := range e.Add {
 		a := &e.Add[i]
 		if a.Instead == 0 {
@@ -232,6 +235,7 @@ func (d *draft) edit(e *event.Edited) Result {
 	return Applied
 }
 
+// hold puts the whole message on hold.
 func (d *draft) hold(e *event.Held) Result {
 	if d.st.held || d.st.roster.Summarize().Open == 0 {
 		return Stale
@@ -240,7 +244,7 @@ func (d *draft) hold(e *event.Held) Result {
 	return Applied
 }
 
-// resume makes the message free in this era.
+// resume exempts the message from the shard's current suspension.
 func (d *draft) resume() Result {
 	if !d.f.shard.suspends(d.st.free) {
 		return Stale
@@ -261,9 +265,9 @@ func (d *draft) retry(e *event.Retried) Result {
 	return result
 }
 
-// discard closes what is open by an operator's will.
+// closeAll completes all queued recipients as Removed or Bounced.
 func (d *draft) discard(phase Phase) Result {
-	d.st.keep = d.st.keep && phase != Removed // what is removed is to be gone
+	d.st.keep = d.st.keep && phase != Removed // the content of a removed message is never retained
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase.Open() {

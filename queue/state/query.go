@@ -13,20 +13,17 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// Recaller is what a Reader may be beside: it remembers some rows. It is safe
-// for concurrent use.
+// Recaller is an optional interface of a Reader that caches rows. It is safe for concurrent use.
 type Recaller interface {
-	// Recall gives the rows under the keys as they are together, nil where there
-	// is none, without reading the store. It reports whether it knows all of
-	// them. They must not be changed.
+	// Recall returns a consistent set of rows, with nil for those that do not exist. ok is false unless it can
+	// supply all of them. The rows must not be modified.
 	Recall(keys ...[]byte) (rows [][]byte, ok bool)
-	// Note keeps what a row says for as long as the row is remembered; Noted
-	// gives it, or nil.
+	// Note caches the decoded form of a row for as long as the row is cached. Noted returns it, or nil.
 	Note(key, row []byte, says any)
 	Noted(key, row []byte) any
 }
 
-// recall gives the rows under the keys, remembered or read.
+// readRows returns the rows for the keys, from the cache if possible. Missing rows are nil.
 func recall(r Reader, keys ...[]byte) [][]byte {
 	if c, ok := r.(Recaller); ok {
 		if rows, ok := c.Recall(keys...); ok {
@@ -44,8 +41,7 @@ func recall(r Reader, keys ...[]byte) [][]byte {
 	return rows
 }
 
-// Load reads an open message. What was accepted is shared by all who load it:
-// nobody may change it.
+// Load returns a queued message. The slices in its Accepted field are shared and must not be modified.
 func Load(r Reader, id mail.MessageID) (*Message, bool) {
 	m, ok := load(r, id)
 	if ok {
@@ -69,7 +65,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
 		return known.message(&s), true
 	}
-	if st := parse(key, rows[0], describeStatus); st.roster.Chunked() { // its other rows must be of the same moment
+	if st := parse(key, rows[0], describeStatus); st.roster.Chunked() { // the other rows must come from the same snapshot
 		return load(struct{ Reader }{r}, id)
 	}
 	l := assemble(r, id, rows)
@@ -77,13 +73,13 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	return l.message(&s), true
 }
 
-// loaded is a message as its rows have it, and the era that it is free in.
+// loaded is a decoded message and the era in which it is free.
 type loaded struct {
 	Message
 	free uint32
 }
 
-// message is a copy of it, as the shard is now.
+// message returns a copy of the message, with Suspended set from the shard's current state.
 func (l *loaded) message(s *shard) *Message {
 	m := l.Message
 	m.Recipients = slices.Clone(m.Recipients)
@@ -91,7 +87,7 @@ func (l *loaded) message(s *shard) *Message {
 	return &m
 }
 
-// assemble makes a message of its status and birth.
+// assemble decodes a message from its status row and its Accepted record.
 func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	st := parse(keys.IDKey(keys.Status, id), rows[0], describeStatus)
 	if rows[1] == nil {
@@ -111,8 +107,8 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	return l
 }
 
-// Released is when delivery began, or will: when it was accepted, or the later
-// time that its sender asked for. Delays count from then on.
+// Released returns when delivery starts: the acceptance time, or the later time that the sender requested.
+// Delays are measured from then.
 func (m *Message) Released() time.Time {
 	if m.Accepted.Due.After(m.At) {
 		return m.Accepted.Due
@@ -120,7 +116,7 @@ func (m *Message) Released() time.Time {
 	return m.At
 }
 
-// DueAt lists the recipients that may be claimed at the time now.
+// DueAt returns the recipients that can be claimed at now.
 func (m *Message) DueAt(now time.Time) []uint32 {
 	var list []uint32
 	if m.Held || m.Suspended {
@@ -134,9 +130,8 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 	return list
 }
 
-// Current reports whether the attempt is the current one of all of the recipients, and the
-// message neither held nor suspended: what a look before the final dot must find. It reads the
-// rows of those alone.
+// Current reports whether all of the recipients are in flight in the given attempt, and the message is neither
+// held nor suspended. It is the fencing check before the final dot, and reads only these recipients' rows.
 func Current(r Reader, id mail.MessageID, number uint32, recipients []uint32) bool {
 	st, s, ok := few(r, id)
 	if !ok || st.held || s.suspends(st.free) {
@@ -150,8 +145,8 @@ func Current(r Reader, id mail.MessageID, number uint32, recipients []uint32) bo
 	return true
 }
 
-// Due lists rows in order of due time, from the first after the row after (the
-// zero row: from the start), with a due time at or before until.
+// Due returns up to limit rows of the due index, in order, that follow after and are due at or before until. A
+// zero after starts at the beginning.
 func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 	var rows []DueRow
 	if limit <= 0 {
@@ -176,7 +171,7 @@ func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 	return rows[:min(len(rows), limit)]
 }
 
-// CountDue counts the rows with a due time at or before until.
+// CountDue counts the messages that are due at or before until.
 func CountDue(r Reader, until time.Time) uint64 {
 	var n uint64
 	s := readShard(r)
@@ -186,6 +181,7 @@ func CountDue(r Reader, until time.Time) uint64 {
 	return n
 }
 
+// scanDue calls f for the keys of an era's due index that follow from and are due at or before until.
 func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []byte) bool) {
 	lo, timeline := keys.DueIndex(era), TimelineOf(r)
 	if from != (DueRow{}) {
@@ -208,7 +204,7 @@ func scheduledAfter(r Reader, key []byte, until time.Time) bool {
 	return ok && isRelease(due, birth.Event.(*event.Accepted))
 }
 
-// Claims lists the attempts under way, in order of id and number.
+// Claims calls f for each attempt in progress, ordered by message ID and attempt number.
 func Claims(r Reader, f func(Claim) bool) {
 	r.Scan([]byte{keys.Claim}, []byte{keys.Claim + 1}, func(k, row []byte) bool {
 		c := parse(k, row, describeClaim)
@@ -218,15 +214,15 @@ func Claims(r Reader, f func(Claim) bool) {
 	})
 }
 
-// Content returns part n of the content of an open message, of an unfinished upload, or
-// that is kept; a message without parts has all of it as part 0.
+// Content returns part n of a queued message, an upload or retained content. A message without parts is stored
+// as part 0.
 func Content(r Reader, id mail.MessageID, n uint32) ([]byte, bool) {
 	b := recall(r, keys.NumberedKey(keys.Content, id, n))[0]
 	return b, b != nil
 }
 
-// History is a message's history in log order, while it is open and for as
-// long as it is kept afterwards. That of an abandoned id is its Abandoned.
+// History returns the records of a queued or completed message, in log order. The history of an abandoned ID
+// is its Abandoned event.
 func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	var history []Record
 	timeline := TimelineOf(r)
@@ -243,7 +239,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 		return history, true
 	}
 	days := Days(r)
-	if first := slices.Index(days, keys.DayOf(id.Time())); first > 0 { // most end on the day on which they came
+	if first := slices.Index(days, keys.DayOf(id.Time())); first > 0 { // most messages complete on the day they arrive
 		days = append(slices.Clone(days[first:]), days[:first]...)
 	}
 	for _, day := range days {
@@ -258,7 +254,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	return nil, false
 }
 
-// Open calls f for the open messages with an id above after, ascending.
+// Open calls f for each queued message with an ID greater than above, in ascending order.
 func Open(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
 	lo := []byte{keys.Status}
 	if above != "" {
@@ -267,21 +263,20 @@ func Open(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
 	r.Scan(lo, []byte{keys.Status + 1}, func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// OpenFrom is Open for the ids from lo on and below hi. Where most mail of a time has ended, it
-// does not go through the traces of what came later.
+// OpenFrom calls f for each queued message with an ID in [lo, hi). The upper bound avoids scanning the
+// tombstones of later messages.
 func OpenFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool) {
 	r.Scan(keys.IDKey(keys.Status, lo), keys.IDKey(keys.Status, hi), func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
 
-// Closed calls f for the messages whose history is kept, in order of the day
-// they ended and of id; abandoned ids are among them.
+// Closed calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
 func Closed(r Reader, f func(mail.MessageID) bool) {
 	r.Scan([]byte{keys.Closed}, []byte{keys.Closed + 1}, func(k, _ []byte) bool {
 		return f(mail.MessageID(k[5:]))
 	})
 }
 
-// Past is a message that has ended. It can be asked during the call that it is given to.
+// Past is a completed message. It is valid only during the callback that receives it.
 type Past struct {
 	ID  mail.MessageID
 	key []byte
@@ -290,8 +285,7 @@ type Past struct {
 	timeline Timeline
 }
 
-// Ended calls f for the messages that ended on the day and have an id from lo on and below hi,
-// ascending.
+// Ended calls f for each message that completed on the day and has an ID in [lo, hi), in ascending order.
 func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
 	timeline := TimelineOf(r)
 	r.Scan(keys.ClosedKey(day, lo), keys.ClosedKey(day, hi), func(k, row []byte) bool {
@@ -299,7 +293,7 @@ func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
 	})
 }
 
-// History is what is on record of the message.
+// History decodes the message's history records.
 func (p Past) History() []Record {
 	closed := parse(p.key, p.row, describeRecords)
 	history := make([]Record, len(closed.rows))
@@ -310,13 +304,13 @@ func (p Past) History() []Record {
 	return history
 }
 
-// Last is when it ended.
+// Last returns the time of the message's last history record.
 func (p Past) Last() time.Time {
 	closed := parse(p.key, p.row, describeRecords)
 	return p.timeline.Wall(parse(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
 }
 
-// Count reads the counters.
+// Count returns the shard's counters.
 func Count(r Reader) Counts {
 	row := recall(r, keys.ShardKey())[0]
 	if row == nil {
@@ -326,8 +320,8 @@ func Count(r Reader) Counts {
 	return s.counts
 }
 
-// Empty reports whether nothing is left in the shard: no open message, no upload,
-// no history, no note and no content that is kept.
+// Empty reports whether the shard has no queued messages, uploads, history, shared entries or retained
+// content.
 func Empty(r Reader) bool {
 	s := readShard(r)
 	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasSharedNotes(r) && !HasKept(r, time.Time{})
@@ -337,9 +331,10 @@ func Empty(r Reader) bool {
 // below it (PROTOCOL 20).
 func LastTime(r Reader) time.Time { return readShard(r).last }
 
-// Days lists the days with closed history, ascending.
+// Days returns the days that have closed history, in ascending order.
 func Days(r Reader) []uint32 { return readShard(r).days }
 
+// readShard returns the shard's row, or the zero value for a new shard.
 func readShard(r Reader) shard {
 	if s, ok := read(r, keys.ShardKey(), describeShard); ok {
 		return *s
@@ -347,7 +342,7 @@ func readShard(r Reader) shard {
 	return shard{}
 }
 
-// Uploads lists the unfinished uploads, in order of id.
+// Uploads calls f for each unfinished upload, in ID order.
 func Uploads(r Reader, f func(Upload) bool) {
 	timeline := TimelineOf(r)
 	r.Scan([]byte{keys.Upload}, []byte{keys.Upload + 1}, func(k, row []byte) bool {

@@ -10,9 +10,9 @@ import (
 	"quorumta/queue/event/codec"
 )
 
-// recalled puts on record who has a message that has ended, or may have it, though its client was
-// told that we do not have it: the client sends it again. There is nothing to say if a client has
-// heard since that we do, for then no second one comes.
+// applyRecalledDoubt records which recipients may get a duplicate, because a message completed although its
+// client received a temporary failure and will resubmit it. It returns Stale if a resubmission has already
+// been deduplicated.
 func (f *folding) recalled(id mail.MessageID, e *event.Doubted, at time.Time) Result {
 	day, closed, ok := f.ended(id)
 	if !ok {
@@ -34,19 +34,20 @@ func (f *folding) recalled(id mail.MessageID, e *event.Doubted, at time.Time) Re
 	return Applied
 }
 
+// isRecalledDoubt reports whether e is a Doubted event with Recalled set.
 func isRecalledDoubt(e event.Event) bool {
 	d, ok := e.(*event.Doubted)
 	return ok && d.Recalled
 }
 
-// heardOf reports whether a client that submitted the message again was told that we have it.
+// wasAcknowledged reports whether a resubmission of the message was answered with its ID.
 func (f *folding) heardOf(id mail.MessageID, a *event.Accepted) bool {
 	s, _, ok := f.shard.book(a).find(f.r, &f.key, a.Key)
 	return ok && s.id == id && s.told
 }
 
-// reached are the recipients, ascending, who have got a message by its history or may have: those
-// with a delivery, with a doubt, or with an attempt of which nothing else is known.
+// reachedRecipients returns the sorted recipients who may have received a message: those that were delivered
+// or in doubt, or have an attempt without an outcome.
 func reached(history []event.Event) []uint32 {
 	const flying, has = 1, 2
 	fate := map[uint32]int{}

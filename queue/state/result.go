@@ -2,26 +2,26 @@ package state
 
 import "fmt"
 
-// Result is the verdict on a group: the same on every replica. The numbers
-// travel between nodes and never change.
+// Result is the result of applying a group, identical on every replica. The numbers are sent between nodes and
+// must not change.
 type Result uint8
 
-// The verdicts. A refused group changes nothing; but Repeated is noted.
+// The results. A rejected group changes nothing, except that Repeated marks the first message as acknowledged.
 const (
 	Applied   Result = 1
-	Duplicate Result = 2  // Accepted again by the same submitter with the same digest: a success
-	Conflict  Result = 3  // the id is known with another submitter or digest: draw another
-	Abandoned Result = 4  // the id was abandoned before
-	Missing   Result = 5  // Accepted resultNames parts that are not recorded
-	Unknown   Result = 6  // no such open message
-	Stale     Result = 7  // not the current attempt, or nothing left to do; to Abandoned: Accepted came first
-	Late      Result = 8  // decided in another term than it was committed in
-	Malformed Result = 9  // the group contradicts itself
-	Full      Result = 10 // there is no room for another note
-	Repeated  Result = 11 // Accepted of a message that is here under another id: First tells it
+	Duplicate Result = 2  // already applied for the same submitter: a success
+	Conflict  Result = 3  // the ID is in use with another submitter or digest; generate a new one
+	Abandoned Result = 4  // the ID has been abandoned
+	Missing   Result = 5  // Accepted refers to parts that are not stored
+	Unknown   Result = 6  // no such queued message
+	Stale     Result = 7  // superseded attempt, or no effect; for Abandoned, Accepted came first
+	Late      Result = 8  // committed in a different term than it was decided in
+	Malformed Result = 9  // the group is invalid
+	Full      Result = 10 // no capacity for another shared entry
+	Repeated  Result = 11 // a resubmission; First returns the original's ID
 )
 
-// OK reports whether what the group says is now true.
+// OK reports whether the group has been applied, now or earlier.
 func (r Result) OK() bool { return r == Applied || r == Duplicate }
 
 var resultNames = [...]string{
@@ -29,7 +29,7 @@ var resultNames = [...]string{
 	"repeated",
 }
 
-// String is the verdict's name, as "applied".
+// String returns the result's name, such as "applied".
 func (r Result) String() string {
 	if int(r) < len(resultNames) {
 		return resultNames[r]

@@ -9,30 +9,29 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// The rows of the key space, in the encoding of package codec: a field's
-// number and type may never change.
+// This file defines the stored rows, encoded with package codec. A field's number and type must never change.
 
-// shard is the row about the shard itself.
+// shard is the row that holds shard-wide state.
 type shard struct {
 	counts Counts
 	// last is the newest time of any applied group.
 	last time.Time
-	// days have closed history, ascending.
+	// days lists the days that have closed history, in ascending order.
 	days []uint32
-	// suspension is in force unless its time is zero; era counts them.
+	// suspension is in effect unless its time is zero. era counts the suspensions.
 	suspension Suspension
 	era        uint32
-	// again is what is known of messages that may be submitted again.
+	// fingerprints is the state of the deduplication keys derived from content.
 	again generations
-	// named is the same for keys of applications, and told is which events are listed for
-	// them.
+	// named is the same for idempotency keys. appEvents describes the index of application events.
 	named generations
 	told  listed
 }
 
-// suspends reports whether a message that is free in the era has to wait.
+// suspends reports whether the current suspension applies to a message that is free in the given era.
 func (s *shard) suspends(free uint32) bool { return !s.suspension.At.IsZero() && free != s.era }
 
+// describeShard encodes or decodes the shard's row.
 func describeShard(f *codec.Fields, s *shard) {
 	f.Uint64(1, &s.counts.Messages)
 	f.Uint64(2, &s.counts.Held)
@@ -41,46 +40,46 @@ func describeShard(f *codec.Fields, s *shard) {
 	f.Uint64(5, &s.counts.Uploads)
 	f.Time(6, &s.last)
 	f.Uint32s(7, &s.days)
-	// Level 2 of the format; absent until the first Suspended.
+	// Format version 2; absent until the first Suspended.
 	codec.Message(f, 8, &s.suspension, describeSuspension)
 	f.Uint32(9, &s.era)
 	f.Uint64(10, &s.counts.Free)
 	f.Uint64(11, &s.counts.FreeHeld)
-	codec.Message(f, 12, &s.again, describeGenerations) // level 7; absent until the first key
+	codec.Message(f, 12, &s.again, describeGenerations) // format version 7; absent until the first key
 	codec.Message(f, 13, &s.named, describeGenerations)
 	codec.Message(f, 14, &s.told, describeListed)
 }
 
+// describeSuspension encodes or decodes a Suspension.
 func describeSuspension(f *codec.Fields, s *Suspension) {
 	f.Time(1, &s.At)
 	codec.String(f, 2, &s.By)
 	f.Time(3, &s.Backup)
 }
 
-// status is how far an open message is. It is rewritten by every group about
-// the message.
+// status is the mutable state of a queued message. Every group about the message rewrites it.
 type status struct {
-	// size and parts are those of the content.
+	// size and parts describe the content.
 	size  int64
 	parts uint32
-	// records counts the records of the history, the Accepted included.
+	// records is the number of history records, including the Accepted.
 	records  uint32
 	attempts uint32
 	held     bool
 	heldBy   string
 	heldWhy  string
 	hosts    []string
-	// roster is the recipients, or the way to them.
+	// roster holds the recipients, or loads them on demand.
 	roster roster.Roster
-	// free is the era that the message is free in; 0: in none.
+	// free is the era in which the message is exempt from suspension, or 0.
 	free uint32
-	// application is the number of the one that has sent it; 0: none has.
+	// application is the applicationNumber of the submitter, or 0.
 	application uint64
-	// keep: the content stays when the message has ended.
+	// keep retains the content after the message completes.
 	keep bool
 }
 
-// describeStatus: field 11 is not used again, since old states have another thing there.
+// describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
 func describeStatus(f *codec.Fields, s *status) {
 	f.Int64(1, &s.size)
 	f.Uint32(2, &s.parts)
@@ -91,23 +90,26 @@ func describeStatus(f *codec.Fields, s *status) {
 	codec.String(f, 7, &s.heldWhy)
 	codec.Strings(f, 8, &s.hosts)
 	s.roster.DescribeHead(f)
-	f.Uint32(12, &s.free) // level 2 of the format
+	f.Uint32(12, &s.free) // format version 2
 	s.roster.DescribeTail(f)
-	f.Uint64(14, &s.application) // level 7
-	f.Bool(15, &s.keep)          // level 9
+	f.Uint64(14, &s.application) // format version 7
+	f.Bool(15, &s.keep)          // format version 9
 }
 
+// describeRecord encodes or decodes a history record, without its ID.
 func describeRecord(f *codec.Fields, r *Record) {
 	f.Time(1, &r.At)
 	f.Uint64(2, &r.Term)
 	codec.Message(f, 3, &r.Event, event.Describe)
 }
 
-// records is the row of a closed message: its records' rows, in order.
+// records is the row of a completed message: its encoded history records, in order.
 type records struct{ rows [][]byte }
 
+// describeRecords encodes or decodes a closed history.
 func describeRecords(f *codec.Fields, r *records) { codec.Strings(f, 1, &r.rows) }
 
+// describeClaim encodes or decodes a row of the claims index.
 func describeClaim(f *codec.Fields, c *Claim) {
 	f.Uint64(1, &c.Term)
 	f.Time(2, &c.At)
@@ -115,15 +117,16 @@ func describeClaim(f *codec.Fields, c *Claim) {
 	f.Uint32s(4, &c.Recipients)
 }
 
-// upload is the row of an upload.
+// upload is the row of an unfinished upload.
 type upload struct {
 	submitter event.Submitter
 	renewed   time.Time
 	size      uint64
-	// have are the recorded parts.
+	// have is the set of stored parts.
 	have partSet
 }
 
+// describeUpload encodes or decodes an upload's row.
 func describeUpload(f *codec.Fields, u *upload) {
 	codec.Message(f, 1, &u.submitter, event.DescribeSubmitter)
 	f.Time(2, &u.renewed)
@@ -131,21 +134,21 @@ func describeUpload(f *codec.Fields, u *upload) {
 	f.Bytes(4, (*[]byte)(&u.have))
 }
 
+// add records that part n, of the given size, is stored.
 func (u *upload) add(n uint32, size int) {
 	u.have = u.have.with(n)
 	u.size += uint64(size)
 }
 
-// complete reports whether exactly the parts below count are recorded, and
-// have the size together.
+// complete reports whether exactly the parts 0 to count-1 are stored, with the given total size.
 func (u *upload) complete(count uint32, size int64) bool {
 	var recorded, next uint32
 	u.have.each(func(n uint32) { recorded, next = recorded+1, n+1 })
 	return recorded == count && next == count && u.size == uint64(size)
 }
 
-// read reads a row. A row that cannot be read means that our own state is
-// damaged or of another version: nothing may be built on it.
+// readRow reads and decodes a row, or returns false if it does not exist. It panics if the row is corrupt or
+// of another version, because continuing would be unsafe.
 func read[T any](r Reader, key []byte, describe func(*codec.Fields, *T)) (*T, bool) {
 	row, ok := r.Get(key)
 	if !ok {
@@ -155,12 +158,14 @@ func read[T any](r Reader, key []byte, describe func(*codec.Fields, *T)) (*T, bo
 	return &v, true
 }
 
+// decodeRow decodes a row. It panics if the row is corrupt.
 func parse[T any](key, row []byte, describe func(*codec.Fields, *T)) T {
 	var v T
 	mustRead(key, codec.Decode(row, &v, describe))
 	return v
 }
 
+// mustRead panics if decoding the row with the given key failed.
 func mustRead(key []byte, err error) {
 	if err != nil {
 		panic(fmt.Sprintf("state: row %q cannot be read: %v", key, err))

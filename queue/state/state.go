@@ -8,27 +8,27 @@ import (
 	"quorumta/queue/state/roster"
 )
 
-// Reader is what folding and deciding read. Get's value may be kept, and is not
-// changed; Scan's key and value are valid during the call of f only.
+// Reader reads a shard's state. A value from Get may be retained but not modified. Scan's key and value are
+// valid only during the call of f.
 type Reader interface {
 	Get(key []byte) (value []byte, ok bool)
 	Scan(lo, hi []byte, f func(key, value []byte) bool)
 }
 
-// Writer takes what folding changes. The Reader sees it at once. Who changes
-// says whether it may keep keys and values.
+// Writer modifies a shard's state, and the corresponding Reader sees each change immediately. The caller
+// documents whether keys and values may be retained.
 type Writer interface {
 	Set(key, value []byte)
-	// Insert is Set for a key that is not there.
+	// Insert is Set for a key that does not exist.
 	Insert(key, value []byte)
 	Delete(key []byte)
 	DeleteRange(lo, hi []byte)
 }
 
-// Phase is where a recipient is.
+// Phase is the delivery status of a recipient.
 type Phase = roster.Phase
 
-// The phases; see there.
+// The phases; see package roster.
 const (
 	Pending   = roster.Pending
 	InFlight  = roster.InFlight
@@ -41,63 +41,60 @@ const (
 	Held      = roster.Held
 )
 
-// Recipient is a recipient and how far it is, Origin where it comes from, and
-// Expansion who replaced it by others.
+// Recipient is a recipient with its delivery status. Origin and Expansion describe alias expansion.
 type (
 	Recipient = roster.Recipient
 	Origin    = roster.Origin
 	Expansion = roster.Expansion
 )
 
-// Message is an open message: what was accepted, without its content, and how
-// far it is.
+// Message is a queued message: its Accepted event, without content, and its delivery status.
 type Message struct {
 	Accepted event.Accepted
 	// At is when it was accepted.
 	At         time.Time
 	Recipients []Recipient
-	// Attempts counts the Claimed; the next has Number Attempts+1.
+	// Attempts is the number of claims so far. The next one has Number Attempts+1.
 	Attempts uint32
-	// Held: nobody gets it before it is released; and by whom and why. Where rules hold
-	// some recipients, the others go on.
+	// Held is true if no recipient is tried until the message is released. It is false if policy rules hold
+	// only some of the queued recipients.
 	Held    bool
 	HeldBy  string
 	HeldWhy string
-	// Hosts are those of the last Rerouted; empty if never.
+	// Hosts is the routing override from the last Rerouted, if any.
 	Hosts []string
-	// Suspended: the message comes from a backup, and waits until an operator
-	// lets it go on.
+	// Suspended is true if the message was restored from a backup and has not been resumed.
 	Suspended bool
 }
 
-// HeldMessage is a message that is held, and since when.
+// HeldMessage is a held message and the start of its hold.
 type HeldMessage struct {
 	Message *Message
 	Since   time.Time
 }
 
-// Suspension is why messages of a shard are suspended.
+// Suspension describes the restore that suspended a shard's messages.
 type Suspension struct {
-	// At is when, By whom; Backup is when the backup was taken.
+	// At and By are the time and operator of the restore. Backup is when the backup was taken.
 	At     time.Time
 	By     string
 	Backup time.Time
 }
 
-// DueRow is a message in the due index under the earliest due time of its
-// pending recipients. Held and suspended messages have none.
+// DueRow is a row of the due index: a message and the earliest due time of its pending recipients. Held and
+// suspended messages are not listed.
 type DueRow struct {
 	Due time.Time
 	ID  mail.MessageID
 }
 
-// Claim is an attempt under way.
+// Claim is a delivery attempt in progress.
 type Claim struct {
 	ID         mail.MessageID
 	Number     uint32
 	Recipients []uint32
 	By         event.Process
-	// Term and At are those of the Claimed.
+	// Term and At are those of the Claimed event.
 	Term uint64
 	At   time.Time
 }
@@ -111,22 +108,21 @@ type Record struct {
 	Event event.Event
 }
 
-// Counts are what a shard holds, kept up to date by folding.
+// Counts holds a shard's counters, which are updated as events are applied.
 type Counts struct {
-	// Messages are the open ones; Held of them are held, or have a recipient that
-	// is; InFlight have an attempt under way.
+	// Messages counts the queued messages. Held counts those that are held or have a held recipient, and
+	// InFlight those with an attempt in progress.
 	Messages, Held, InFlight uint64
-	// Content is the bytes of content of open messages.
+	// Content is the total size of the queued messages, in bytes.
 	Content uint64
-	// Uploads are the unfinished ones.
+	// Uploads counts the unfinished uploads.
 	Uploads uint64
-	// Free are the open messages that a suspension of the shard does not
-	// concern, FreeHeld those of them that are held. They count from the last
-	// Suspended on, and are 0 in a shard that never was.
+	// Free counts the queued messages that are exempt from the latest suspension, and FreeHeld the held ones
+	// among them. Both are 0 if the shard was never suspended.
 	Free, FreeHeld uint64
 }
 
-// add adds what others count.
+// add adds a message's contribution to the counters.
 func (c *Counts) add(o Counts) {
 	c.Messages += o.Messages
 	c.Held += o.Held
@@ -136,7 +132,7 @@ func (c *Counts) add(o Counts) {
 	c.FreeHeld += o.FreeHeld
 }
 
-// subtract takes away what others count.
+// subtract removes a message's contribution from the counters.
 func (c *Counts) subtract(o Counts) {
 	c.Messages -= o.Messages
 	c.Held -= o.Held
@@ -149,7 +145,7 @@ func (c *Counts) subtract(o Counts) {
 // Upload is an unfinished upload.
 type Upload struct {
 	ID mail.MessageID
-	// Renewed is the time of its last part or Renewed.
+	// Renewed is the time of the last BodyPart or Renewed event.
 	Renewed   time.Time
 	Submitter event.Submitter
 }

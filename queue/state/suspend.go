@@ -6,9 +6,8 @@ import (
 	"quorumta/queue/event"
 )
 
-// suspend begins an era: what is open waits, though it was free in another one;
-// what comes is free. It costs the shard's row alone: who is free stands in
-// another due index than who waits.
+// suspend suspends all queued messages by starting a new era. It writes only the shard's row, because each era
+// has its own due index.
 func (f *folding) suspend(e *event.Suspended, at time.Time) Result {
 	f.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	f.shard.era++
@@ -25,16 +24,14 @@ func (f *folding) resume() Result {
 	return Applied
 }
 
-// Suspended tells why messages of the shard wait; false if none does for that
-// reason.
+// Suspended returns the shard's suspension and whether it is in effect.
 func Suspended(r Reader) (Suspension, bool) {
 	s := readShard(r)
 	s.suspension.At = TimelineOf(r).Wall(s.suspension.At)
 	return s.suspension, s.suspends(0)
 }
 
-// HeldBack counts the messages that are held or suspended, and how many of them
-// are suspended.
+// HeldBack returns the number of messages that are held or suspended, and the number that are suspended.
 func HeldBack(r Reader) (held, suspended uint64) {
 	s := readShard(r)
 	if !s.suspends(0) {
@@ -44,7 +41,7 @@ func HeldBack(r Reader) (held, suspended uint64) {
 	return suspended + s.counts.FreeHeld, suspended
 }
 
-// indexes are the eras whose due indexes count now.
+// activeEras returns the eras whose due indexes are currently eligible for delivery.
 func (s *shard) indexes() []uint32 {
 	if s.suspends(0) {
 		return []uint32{s.era}

@@ -7,8 +7,8 @@ import (
 	"quorumta/queue/state/memory"
 )
 
-// Then is a message as it was at a time, by its history. It reports false where the message had not come
-// yet, or had ended. Whether its shard was suspended is in no history.
+// Then reconstructs a message's state at a past time by replaying its history. It returns false if the message
+// was not queued then. Suspensions are not part of the history and are ignored.
 func Then(history []Record, at time.Time) (*Message, bool) {
 	if len(history) == 0 || history[0].At.After(at) {
 		return nil, false
@@ -23,7 +23,7 @@ func Then(history []Record, at time.Time) (*Message, bool) {
 		if r.At.After(at) {
 			break
 		}
-		if i == 0 { // without its content, and the report that came with it
+		if i == 0 { // omit the content and the journal report
 			r.Event = &event.Accepted{ID: born.ID, Envelope: born.Envelope, Due: born.Due, Treatments: born.Treatments}
 		}
 		group := event.Group{ID: born.ID, At: r.At, Events: []event.Event{r.Event}}

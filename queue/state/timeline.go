@@ -29,6 +29,7 @@ type Timeline struct{ corrections []correction }
 // milliseconds since 1970. Lower timestamps were written before the correction.
 type correction struct{ stamp, wall int64 }
 
+// skew returns how far the timestamps were ahead at the correction, in milliseconds.
 func (c correction) skew() int64 { return c.stamp - c.wall }
 
 // end is the moment at which timestamps and wall-clock time agree again.
@@ -40,6 +41,7 @@ func (c correction) toWall(stamp int64) int64 { return min(c.wall+2*(stamp-c.sta
 // toStamp converts a time that is at least c.wall, and rounds down.
 func (c correction) toStamp(wall int64) int64 { return max(c.stamp+(wall-c.wall)/2, wall) }
 
+// fromMilli converts milliseconds since 1970 to a UTC time.
 func fromMilli(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
 // TimelineKey returns the key of the note that stores the shard's timeline.

@@ -11,57 +11,58 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// An application follows what becomes of its mail. So the places of these events are listed in
-// the order of the log, by day, until the history of that day goes.
+// Applications poll for the events about their mail. These events are therefore indexed by day and log order,
+// until that day's history is deleted.
 
-// Place is where an event stands among those that a shard tells applications of. Later events
-// have greater places, and none changes.
+// Place is a cursor into a shard's application events. Later events have greater places, and an event's place
+// never changes.
 type Place struct {
-	// Day is that of the event, Index that of its entry in the log, and N counts within
-	// the entry.
+	// Day is the event's day, Index its log entry, and N its position within the entry.
 	Day   uint32 `json:"day"`
 	Index uint64 `json:"index"`
 	N     uint32 `json:"n"`
 }
 
-// listed is what the shard's row says of the events that are listed.
+// appEventRange describes the extent of the application event index, in the shard's row.
 type listed struct {
-	// first is the first day of which they are; 0 while there were none.
+	// first is the first indexed day, or 0 if nothing has been indexed.
 	first uint32
-	// newest is where the last one stands, and before forgotten stood those that went with
-	// their day.
+	// newest is the place of the last event. Cursors before forgotten have missed deleted events.
 	newest, forgotten Place
 }
 
+// describeAppEventRange encodes or decodes an appEventRange.
 func describeListed(f *codec.Fields, l *listed) {
 	f.Uint32(1, &l.first)
 	codec.Message(f, 2, &l.newest, describePlace)
 	codec.Message(f, 3, &l.forgotten, describePlace)
 }
 
+// describePlace encodes or decodes a Place.
 func describePlace(f *codec.Fields, p *Place) {
 	f.Uint32(1, &p.Day)
 	f.Uint64(2, &p.Index)
 	f.Uint32(3, &p.N)
 }
 
-// applicationNumber stands for an application in keys and rows; 0 for none.
+// applicationNumber returns the hash that identifies an application in keys and rows, or 0 for "".
 func applicationNumber(name string) uint64 {
 	if name == "" {
 		return 0
 	}
 	sum := sha256.Sum256([]byte(name))
-	return min(max(binary.BigEndian.Uint64(sum[:]), 1), math.MaxUint64-1) // Told counts one on
+	return min(max(binary.BigEndian.Uint64(sum[:]), 1), math.MaxUint64-1) // ApplicationEvents scans up to the number plus 1
 }
 
-// telling is where the next event of an entry stands: the entry's index, and how many it had to tell
-// applications.
+// appEventPosition is the position of the next application event: the entry's log index, and the number of
+// such events in the entry so far.
 type telling struct {
 	index uint64
 	told  uint32
 }
 
-// indexRecords lists the draft's new records. It is called before they are written.
+// indexRecords adds the draft's new records to the application event index. It must be called before they are
+// written.
 func (f *folding) indexRecords(d *draft) {
 	day := keys.DayOf(d.at)
 	if f.shard.told.first == 0 {
@@ -75,7 +76,7 @@ func (f *folding) indexRecords(d *draft) {
 	}
 }
 
-// untell forgets the events up to a day whose history is forgotten.
+// pruneAppEvents deletes the application event index up to and including a day.
 func (f *folding) untell(day uint32) {
 	l := &f.shard.told
 	if l.first == 0 || l.first > day {
@@ -83,16 +84,16 @@ func (f *folding) untell(day uint32) {
 	}
 	f.w.DeleteRange(keys.ToldKey(0, 0, 0, 0), keys.ToldKey(day+1, 0, 0, 0))
 	l.first, l.forgotten = day+1, Place{Day: day + 1}
-	if l.newest.Day <= day { // whoever has seen that one has missed nothing
+	if l.newest.Day <= day { // a reader that has seen the newest event has missed nothing
 		l.forgotten = l.newest
 	}
 }
 
-// ToldSince is the first day whose events are listed for applications; 0: there were none.
+// ToldSince returns the first day in the application event index, or 0 if nothing has been indexed.
 func ToldSince(r Reader) uint32 { return readShard(r).told.first }
 
-// Forgotten reports whether events behind a place have gone with their history, or whether it is
-// none that ApplicationEvents has given.
+// Forgotten reports whether application events after a cursor have been deleted with their history, or the
+// cursor predates the index.
 func Forgotten(r Reader, after Place) bool {
 	l := readShard(r).told
 	if l.forgotten == (Place{}) {
@@ -101,18 +102,17 @@ func Forgotten(r Reader, after Place) bool {
 	return after.Before(l.forgotten)
 }
 
-// Untold reports whether anything may be told of behind a place. It asks one question, which a
-// Recaller answers from memory.
+// Untold reports whether there may be application events after a cursor. It reads one row, which a Recaller
+// serves from memory.
 func Untold(r Reader, after Place) bool {
 	key := keys.ShardKey()
 	row := recall(r, key)[0]
 	return row != nil && after.Before(parse(key, row, describeShard).told.newest)
 }
 
-// ApplicationEvents calls f for the events of an application's mail behind a place, in the order of the log:
-// where each stands, and which record of which message's History it is. Those of days before from
-// are passed over. It returns the place behind which there is nothing yet, unless f has returned
-// false.
+// ApplicationEvents calls f, in log order, for each of an application's events after a cursor, with its place,
+// its message and its index in that message's History. It skips days before from. It returns the cursor from
+// which to continue.
 func ApplicationEvents(r Reader, application string, after Place, from uint32, f func(at Place, id mail.MessageID, record uint32) bool) Place {
 	l := readShard(r).told
 	if !after.Before(l.newest) {
@@ -138,7 +138,7 @@ func ApplicationEvents(r Reader, application string, after Place, from uint32, f
 	return l.newest
 }
 
-// Before reports whether a place stands before another one.
+// Before reports whether p precedes q.
 func (p Place) Before(q Place) bool {
 	if p.Day != q.Day {
 		return p.Day < q.Day
@@ -146,5 +146,5 @@ func (p Place) Before(q Place) bool {
 	return p.Index < q.Index || p.Index == q.Index && p.N < q.N
 }
 
-// Start is the beginning of the place's day.
+// Start returns the beginning of the place's day.
 func (p Place) Start() time.Time { return keys.DayEnd(p.Day).Add(-24 * time.Hour) }

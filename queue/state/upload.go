@@ -10,11 +10,11 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// maxParts bounds the parts of a message: 16 GiB of content.
+// maxParts limits a message to 16 GiB of content.
 const maxParts = 1 << 16
 
-// part records a part. Parts bind nothing: a part of an id that is already a
-// message of the same submitter is an old repetition.
+// storePart applies a BodyPart event. A part for a message that the same submitter has already completed is a
+// Duplicate.
 func (f *folding) part(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
 	if p.N >= maxParts || len(p.Content) == 0 || len(p.Content) > event.MaxPart {
 		return Malformed
@@ -44,6 +44,7 @@ func (f *folding) part(id mail.MessageID, p *event.BodyPart, at time.Time) Resul
 	return Applied
 }
 
+// renewUpload applies a Renewed event, which postpones the upload's expiry.
 func (f *folding) renew(id mail.MessageID, e *event.Renewed, at time.Time) Result {
 	u, ok := read(f.r, f.key.ID(keys.Upload, id), describeUpload)
 	switch {
@@ -57,8 +58,8 @@ func (f *folding) renew(id mail.MessageID, e *event.Renewed, at time.Time) Resul
 	return Applied
 }
 
-// abandon ends an id before it became a message. The id is kept in the closed
-// history, so that an Accepted that comes later finds it there.
+// abandon cancels an ID before it becomes a message, and deletes its upload. The ID is recorded in the closed
+// history, so that a later Accepted is rejected.
 func (f *folding) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
 	if who, known := f.known(id); known {
 		if who.abandoned && who.submitter == e.Submitter {
@@ -78,8 +79,7 @@ func (f *folding) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) R
 	return Applied
 }
 
-// sweep forgets uploads. One that has ended meanwhile makes the decision
-// stale.
+// sweepUploads deletes unfinished uploads. It returns Stale, and deletes none, if one no longer exists.
 func (f *folding) sweep(e *event.Swept) Result {
 	if len(e.IDs) == 0 {
 		return Malformed
@@ -101,14 +101,15 @@ func (f *folding) sweep(e *event.Swept) Result {
 	return Applied
 }
 
+// dropUpload deletes an upload and its parts.
 func (f *folding) dropUpload(id mail.MessageID, u *upload) {
 	u.have.each(func(n uint32) { f.w.Delete(f.key.Numbered(keys.Content, id, n)) })
 	f.w.Delete(f.key.ID(keys.Upload, id))
 	f.shard.counts.Uploads--
 }
 
-// prune forgets the history of a day. Ids stay known for an hour after the end
-// of their message, whatever the retention (PROTOCOL 17).
+// pruneHistory deletes one day's closed history. IDs remain known for at least an hour after completion,
+// regardless of the retention (PROTOCOL 17).
 func (f *folding) prune(e *event.Pruned, at time.Time) Result {
 	if at.Before(keys.DayEnd(e.Day).Add(time.Hour)) {
 		return Malformed
@@ -123,15 +124,15 @@ func (f *folding) prune(e *event.Pruned, at time.Time) Result {
 	return Applied
 }
 
-// identity is what tells a repetition from a collision of ids.
+// identity distinguishes a repeated proposal from an ID collision.
 type identity struct {
 	submitter event.Submitter
 	digest    event.Digest
 	abandoned bool
 }
 
-// meets is the verdict on an event of the submitter about a known id: own if
-// the message is the submitter's.
+// resultFor returns the result of a submitter's event about an ID that is in use: Conflict for another
+// submitter, Abandoned for an abandoned ID, and otherwise own.
 func (i identity) meets(s event.Submitter, own Result) Result {
 	switch {
 	case i.submitter != s:
@@ -142,8 +143,8 @@ func (i identity) meets(s event.Submitter, own Result) Result {
 	return own
 }
 
-// known says whose id it is, if it belongs to an open message, to one that
-// ended, or was abandoned.
+// lookupID returns the identity behind an ID that is queued, completed or abandoned, and false for an unused
+// ID.
 func (f *folding) known(id mail.MessageID) (identity, bool) {
 	row, ok := f.r.Get(f.key.ID(keys.Message, id))
 	if !ok {
@@ -165,8 +166,8 @@ func (f *folding) known(id mail.MessageID) (identity, bool) {
 	panic("state: the history of " + string(id) + " does not begin with its birth")
 }
 
-// ended gives the records of a closed message, and the day that they are under. That is none
-// before its id was drawn, so the days before need not be looked at.
+// findClosedHistory returns a completed message's records and the day that they are stored under. That day is
+// never earlier than the one in the ID, so earlier days are skipped.
 func (f *folding) ended(id mail.MessageID) (day uint32, closed *records, ok bool) {
 	i, _ := slices.BinarySearch(f.shard.days, keys.DayOf(id.Time()))
 	for _, day := range f.shard.days[i:] {
@@ -177,14 +178,13 @@ func (f *folding) ended(id mail.MessageID) (day uint32, closed *records, ok bool
 	return 0, nil, false
 }
 
-// partSet is the parts of an upload that are recorded, a bit each, the first
-// one lowest. It is never changed.
+// partSet is an immutable bitmap of an upload's stored parts, lowest bit first.
 type partSet []byte
 
 // has reports whether part n is in the set.
 func (s partSet) has(n uint32) bool { return int(n/8) < len(s) && s[n/8]&(1<<(n%8)) != 0 }
 
-// with is the set with part n in it.
+// with returns a copy of the set that includes part n.
 func (s partSet) with(n uint32) partSet {
 	s = slices.Clone(s)
 	if grow := int(n/8) + 1 - len(s); grow > 0 {
@@ -194,7 +194,7 @@ func (s partSet) with(n uint32) partSet {
 	return s
 }
 
-// each calls f for the parts of the set, ascending.
+// each calls f for each part in the set, in ascending order.
 func (s partSet) each(f func(n uint32)) {
 	for n := range uint32(len(s) * 8) {
 		if s.has(n) {

@@ -8,46 +8,42 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// ErrMalformed is what Decode's errors wrap: the bytes are not the encoding of
-// any value.
+// ErrMalformed is wrapped by decoding errors: the input is not a canonical encoding.
 var ErrMalformed = errors.New("malformed encoding")
 
-// Number is a field's number, from 1. It is never reused for another meaning.
+// Number is a field number, starting at 1. It is never reused with another meaning.
 type Number = protowire.Number
 
-// Fields is a struct being written or read, field by field. Its methods must
-// be called in ascending order of field numbers. When reading, a method leaves
-// the variable alone if the field is absent, and all do nothing after the
-// first error.
+// Fields encodes or decodes a struct, field by field. Its methods must be called in ascending order of field
+// numbers. When decoding, the variable of an absent field stays zero, and nothing more is read after the first
+// error.
 type Fields struct {
-	// b is what was written so far, or what is still to be read.
+	// b is the output so far, or the remaining input.
 	b       []byte
 	reading bool
 	err     error
-	// all is the whole input, of which b always keeps the capacity: so it is known
-	// where it stands. text is a piece of it, from the offset from on, that the
-	// strings which are read share.
+	// all is the whole input. b always extends to the same capacity, which gives its offset. text is a copy of
+	// the input starting at offset from, which the decoded strings share.
 	all  []byte
 	text string
 	from int
-	// long are the values that Encode puts in at the end; nil where all are in b.
+	// long lists the large values that Encode inserts at the end. If it is nil, all values are written to b.
 	long []piece
 }
 
-// piece is a value that comes before b[at].
+// piece is a large value to insert before b[at].
 type piece struct {
 	at    int
 	value []byte
 }
 
-// textRoom is how much of the input becomes strings at once, in bytes: about a
-// message's envelope.
+// stringChunkBytes is how much input is converted to a string at a time: about the size of an envelope.
 const textRoom = 512
 
-// longBytes is from how many bytes on a value is worth a piece of its own.
+// longBytes is the size from which Encode stores a value as a separate piece.
 const longBytes = 1 << 10
 
-// putRoom is the most memory that Clear keeps, in bytes.
+// maxRetainedBytes is the largest buffer that Clear keeps for reuse.
 const putRoom = 64 << 10
 
 // Append appends the encoding of v to b.
@@ -57,8 +53,8 @@ func Append[T any](b []byte, v *T, describe func(*Fields, *T)) []byte {
 	return f.b
 }
 
-// Encode is the encoding of v in memory of just its length, into which long Bytes are
-// copied once. room is about how many bytes the rest takes.
+// Encode returns the encoding of v in an exactly sized slice, copying large Bytes fields only once. sizeHint
+// estimates the size of everything else.
 func Encode[T any](v *T, room int, describe func(*Fields, *T)) []byte {
 	f := Fields{b: make([]byte, 0, room), long: []piece{}}
 	describe(&f, v)
@@ -70,9 +66,8 @@ func Encode[T any](v *T, room int, describe func(*Fields, *T)) []byte {
 	return bytes.Join(append(all, f.b[from:]), nil)
 }
 
-// Decode reads v, which must be zero, from the whole of b. Only what was read
-// with Bytes shares memory with b. Errors wrap ErrMalformed or what Refuse was
-// given.
+// Decode decodes all of b into v, which must be zero. Only Bytes fields share memory with b. Errors wrap
+// ErrMalformed or the error passed to Refuse.
 func Decode[T any](b []byte, v *T, describe func(*Fields, *T)) error {
 	f := Fields{b: b, all: b, reading: true}
 	describe(&f, v)
@@ -80,17 +75,15 @@ func Decode[T any](b []byte, v *T, describe func(*Fields, *T)) error {
 	return f.err
 }
 
-// Put is Append for who writes often: v is written behind what was put into f
-// since it was cleared. The result stays as it is until Clear. The zero Fields
-// are ready for Put or for Get, not for both.
+// Put appends the encoding of v to f's reusable buffer and returns it. The result is valid until Clear. A zero
+// Fields can be used for Put or for Get, but not for both.
 func Put[T any](f *Fields, v *T, describe func(*Fields, *T)) []byte {
 	start := len(f.b)
 	describe(f, v)
 	return f.b[start:len(f.b):len(f.b)]
 }
 
-// Clear lets the memory of all that was put into f be used again, unless it is
-// a lot.
+// Clear resets the buffer of Put for reuse, or releases it if it is large.
 func (f *Fields) Clear() {
 	if cap(f.b) > putRoom {
 		f.b = nil
@@ -98,7 +91,7 @@ func (f *Fields) Clear() {
 	f.b = f.b[:0]
 }
 
-// Get is Decode for who reads often.
+// Get is Decode with a reusable Fields, which avoids an allocation.
 func Get[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
 	*f = Fields{b: b, all: b, reading: true}
 	describe(f, v)
@@ -106,10 +99,10 @@ func Get[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
 	return f.err
 }
 
-// Reading reports whether fields are read; otherwise they are written.
+// Reading reports whether f is decoding rather than encoding.
 func (f *Fields) Reading() bool { return f.reading }
 
-// Next is the number of the field that is read next, 0 at the end.
+// Next returns the number of the next field in the input, or 0 at the end.
 func (f *Fields) Next() Number {
 	if f.err != nil || len(f.b) == 0 {
 		return 0
@@ -121,18 +114,19 @@ func (f *Fields) Next() Number {
 	return n
 }
 
-// Refuse ends the reading with an error, of which the first one counts.
+// Refuse stops decoding with an error. Only the first error is kept.
 func (f *Fields) Refuse(err error) {
 	if f.err == nil {
 		f.err = err
 	}
 }
 
+// failMalformed stops decoding with an ErrMalformed about field n.
 func (f *Fields) malformed(n Number, what string) {
 	f.Refuse(fmt.Errorf("field %d: %s: %w", n, what, ErrMalformed))
 }
 
-// end checks that nothing is left to read.
+// checkEnd fails decoding if any input is left.
 func (f *Fields) end() {
 	if f.err != nil || len(f.b) == 0 {
 		return
@@ -144,7 +138,7 @@ func (f *Fields) end() {
 	f.Refuse(fmt.Errorf("corrupt field tag: %w", ErrMalformed))
 }
 
-// tag consumes field n's tag if it is the next one.
+// consumeTag consumes the tag of field n and returns true if that field comes next.
 func (f *Fields) tag(n Number, want protowire.Type) bool {
 	if f.err != nil || len(f.b) == 0 {
 		return false
@@ -161,7 +155,7 @@ func (f *Fields) tag(n Number, want protowire.Type) bool {
 	return true
 }
 
-// varint reads or writes a number; zero is absent.
+// varint encodes or decodes a number and returns it. Zero is omitted.
 func (f *Fields) varint(n Number, v uint64) uint64 {
 	if !f.reading {
 		if v != 0 {
@@ -180,6 +174,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 	return v
 }
 
+// readVarint consumes a varint, which must have its shortest form.
 func (f *Fields) readVarint(n Number) uint64 {
 	v, size := protowire.ConsumeVarint(f.b)
 	if size < 0 || size != protowire.SizeVarint(v) {
@@ -190,8 +185,8 @@ func (f *Fields) readVarint(n Number) uint64 {
 	return v
 }
 
-// take consumes length and bytes of a field whose tag was consumed. The length
-// is checked against what is there before anything is allocated.
+// readLengthPrefixed consumes the length and bytes of a field whose tag has been consumed. It checks the
+// length against the input and does not allocate.
 func (f *Fields) take(n Number) []byte {
 	size := f.readVarint(n)
 	if f.err != nil {
@@ -206,7 +201,7 @@ func (f *Fields) take(n Number) []byte {
 	return v
 }
 
-// keep makes a string of a part of the input.
+// sharedString converts a slice of the input to a string that shares one allocation with its neighbors.
 func (f *Fields) keep(part []byte) string {
 	at := cap(f.all) - cap(part)
 	end := at + len(part)
@@ -216,13 +211,13 @@ func (f *Fields) keep(part []byte) string {
 	return f.text[at-f.from : end-f.from]
 }
 
-// open begins a field whose length is not known yet; shut fills it in.
+// beginField starts a field of unknown length and returns its offset for endField.
 func (f *Fields) open(n Number) int {
 	f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 	return len(f.b)
 }
 
-// shut puts the length before what was written since start.
+// endField inserts the length before the bytes written since start.
 func (f *Fields) shut(start int) {
 	var length [10]byte
 	size, long, inside := len(f.b)-start, 0, len(f.long)

@@ -1,12 +1,10 @@
-// Package codec reads and writes structs in the protobuf wire format. A struct
-// is described once, by a function that names its fields in ascending order;
-// the same description writes and reads it.
+// Package codec encodes and decodes structs in the protobuf wire format. A struct is described once, by a
+// function that lists its fields in ascending order and serves for both directions.
 //
-// There is one encoding of a value and no other is read (it is canonical):
-// fields ascend, varints are as short as they can be, what has its zero value
-// is absent, and a field that the description does not name is an error. So
-// equal values have equal bytes on every replica, and a new field is a new
-// version of the format.
+// The encoding is canonical, and no other form is accepted: fields ascend, varints are minimal, zero values
+// are omitted, and unknown fields are errors. Equal values therefore have equal bytes on every replica, and a
+// new field requires a new format version.
 //
-// It is pure: no clock, no random source, no goroutine, no I/O.
+// The package is pure: it uses no clock, randomness, goroutines or I/O. A Fields is not safe for concurrent
+// use.
 package codec

@@ -8,17 +8,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// maxMillis bounds times: the 48 bits that message ids have for them.
+// maxMillis is the latest time that can be encoded. Message IDs also have 48 bits for the time.
 const maxMillis = 1<<48 - 1
 
-// Uint64 is a varint.
+// Uint64 encodes or decodes field n as a varint.
 func (f *Fields) Uint64(n Number, v *uint64) {
 	if x := f.varint(n, *v); f.reading {
 		*v = x
 	}
 }
 
-// Uint32 is a varint of at most 32 bits.
+// Uint32 encodes or decodes field n as a varint of at most 32 bits.
 func (f *Fields) Uint32(n Number, v *uint32) {
 	x := f.varint(n, uint64(*v))
 	if x > math.MaxUint32 {
@@ -28,16 +28,16 @@ func (f *Fields) Uint32(n Number, v *uint32) {
 	*v = uint32(x)
 }
 
-// Int64 is a varint in two's complement.
+// Int64 encodes or decodes field n as a two's complement varint.
 func (f *Fields) Int64(n Number, v *int64) { *v = int64(f.varint(n, uint64(*v))) }
 
-// Int is an Int64.
+// Int encodes or decodes field n like Int64.
 func (f *Fields) Int(n Number, v *int) { *v = int(f.varint(n, uint64(*v))) }
 
-// Byte is a varint of at most 8 bits.
+// Byte encodes or decodes field n as a varint of at most 8 bits.
 func (f *Fields) Byte(n Number, v *byte) { Enum(f, n, v, math.MaxUint8) }
 
-// Bool is a varint of 1, or absent.
+// Bool encodes or decodes field n as the varint 1; false is omitted.
 func (f *Fields) Bool(n Number, v *bool) {
 	var x byte
 	if *v {
@@ -47,7 +47,7 @@ func (f *Fields) Bool(n Number, v *bool) {
 	*v = x == 1
 }
 
-// Fixed64 is eight bytes: for numbers without a preference for small ones.
+// Fixed64 encodes or decodes field n as eight bytes, which suits random numbers.
 func (f *Fields) Fixed64(n Number, v *uint64) {
 	if !f.reading {
 		if *v != 0 {
@@ -67,8 +67,8 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 	*v, f.b = x, f.b[size:]
 }
 
-// Time is a varint of milliseconds since 1970; the zero time is absent, and so
-// are times that are not after 1970. It is read in UTC.
+// Time encodes or decodes field n as a varint of milliseconds since 1970. The zero time and times up to the
+// epoch are omitted. Decoded times are in UTC.
 func (f *Fields) Time(n Number, v *time.Time) {
 	ms := uint64(min(max(v.UnixMilli(), 0), maxMillis))
 	ms = f.varint(n, ms)
@@ -81,12 +81,12 @@ func (f *Fields) Time(n Number, v *time.Time) {
 	}
 }
 
-// Duration is an Int64 of nanoseconds.
+// Duration encodes or decodes field n as an Int64 of nanoseconds.
 func (f *Fields) Duration(n Number, v *time.Duration) {
 	*v = time.Duration(f.varint(n, uint64(*v)))
 }
 
-// Bytes is a slice; when read, it is a slice of the input.
+// Bytes encodes or decodes field n as a byte slice. A decoded slice shares memory with the input.
 func (f *Fields) Bytes(n Number, v *[]byte) {
 	if !f.reading {
 		if len(*v) == 0 {
@@ -106,7 +106,7 @@ func (f *Fields) Bytes(n Number, v *[]byte) {
 	}
 }
 
-// bytes reads bytes, of which there must be some; nil if they are absent.
+// readBytes decodes a byte field, which must not be empty. It returns nil if the field is absent.
 func (f *Fields) bytes(n Number) []byte {
 	if !f.tag(n, protowire.BytesType) {
 		return nil
@@ -119,8 +119,7 @@ func (f *Fields) bytes(n Number) []byte {
 	return b
 }
 
-// Array is a byte array of fixed length, given as the slice of the whole; an
-// array of zeros is absent.
+// Array encodes or decodes a fixed-length byte array, passed as a slice. An array of zeros is omitted.
 func (f *Fields) Array(n Number, array []byte) {
 	if !f.reading {
 		if !allZero(array) {
@@ -149,7 +148,7 @@ func allZero(b []byte) bool {
 	return true
 }
 
-// Uint32s are packed varints.
+// Uint32s encodes or decodes field n as packed varints.
 func (f *Fields) Uint32s(n Number, v *[]uint32) {
 	if !f.reading {
 		if len(*v) == 0 {
@@ -179,7 +178,7 @@ func (f *Fields) Uint32s(n Number, v *[]uint32) {
 	f.b = rest
 }
 
-// numbers counts the varints: one ends where the highest bit is not set.
+// countVarints counts packed varints. Each one ends with a byte whose high bit is clear.
 func numbers(packed []byte) int {
 	n := 0
 	for _, c := range packed {
@@ -190,7 +189,7 @@ func numbers(packed []byte) int {
 	return n
 }
 
-// String is a string of any bytes, UTF-8 or not.
+// String encodes or decodes field n as a string, which need not be UTF-8.
 func String[T ~string](f *Fields, n Number, v *T) {
 	if !f.reading {
 		if len(*v) != 0 {
@@ -204,7 +203,7 @@ func String[T ~string](f *Fields, n Number, v *T) {
 	}
 }
 
-// Strings is a list of strings or byte slices, empty ones included. It copies.
+// Strings encodes or decodes a list of strings or byte slices, including empty ones. Decoding copies them.
 func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 	if !f.reading {
 		for _, s := range *v {
@@ -224,7 +223,7 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 	}
 }
 
-// Enum is a varint of at most limit, which is the largest value known.
+// Enum encodes or decodes field n as a varint. Decoding rejects values above limit.
 func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 	x := f.varint(n, uint64(*v))
 	if f.reading && x > uint64(limit) {
@@ -234,7 +233,7 @@ func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 	*v = T(x)
 }
 
-// Message is a struct within the struct; one without any field is absent.
+// Message encodes or decodes a nested struct. An empty struct is omitted.
 func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
 	if f.reading {
 		if !f.tag(n, protowire.BytesType) {
@@ -257,8 +256,8 @@ func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
 	f.shut(start)
 }
 
-// Always is a Message that is written even if it has no field: its number
-// alone says something. It reports whether the field was there.
+// Always is like Message, but also writes an empty struct, for fields whose presence has meaning. It reports
+// whether the field was present.
 func (f *Fields) Always(n Number, describe func(*Fields)) bool {
 	if f.reading {
 		if !f.tag(n, protowire.BytesType) {
@@ -273,7 +272,7 @@ func (f *Fields) Always(n Number, describe func(*Fields)) bool {
 	return true
 }
 
-// List is a list of structs, those without any field included.
+// List encodes or decodes a list of structs, including empty ones.
 func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
 	if f.reading {
 		if ahead := f.ahead(n); ahead > 0 {
@@ -295,7 +294,7 @@ func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
 	}
 }
 
-// ahead counts the fields n of bytes that come next, as far as they are whole.
+// countRepeated counts the complete length-delimited fields with number n that come next in the input.
 func (f *Fields) ahead(n Number) int {
 	if f.err != nil {
 		return 0
@@ -315,7 +314,7 @@ func (f *Fields) ahead(n Number) int {
 	return count
 }
 
-// inside reads the struct that is the body of field n.
+// decodeNested decodes the struct in body, the value of field n.
 func (f *Fields) inside(n Number, body []byte, describe func(*Fields)) {
 	if f.err != nil {
 		return

@@ -1,5 +1,5 @@
-// Package keys is the key space of a shard: what prefixes stand for, and how keys
-// are built.
+// Package keys defines a shard's key space: the prefixes and how keys are built. It is pure, and a Buffer is
+// not safe for concurrent use.
 package keys
 
 import (
@@ -9,29 +9,28 @@ import (
 	"quorumta/mail"
 )
 
-// The prefixes of a shard's key space. Numbers are big-endian, so that keys sort as what
-// they stand for; ids are their 20 characters.
+// The prefixes of a shard's key space. Numbers are big-endian, so that keys sort numerically. IDs are stored
+// as their 20 characters.
 //
-//	a                    counters, newest time, days with closed history
-//	c id part(4)         content of an upload, of an open message, or that is kept
-//	d due-ms(8) id       due index, no value
-//	e era(4) due-ms(8) id  due index of the messages that are free in the era
-//	h id record(4)       history of an open message, from record 1
-//	k id number(4)       attempt under way
-//	m id                 record 0 of an open message: its Accepted, no content
-//	n                    what the notes take together
-//	n key                note (package notes)
-//	o generation(1) key(16)  message that was submitted under a key
-//	q id section(4)      summaries of 16 chunks of recipients, from section 0
-//	r id chunk(4)        16 recipients of an open message, from chunk 0
-//	s id                 status of an open message, with its recipients up to 16
-//	u id                 upload
-//	w day(4) application(8) index(8) n(4)  place of an event of an application's message
-//	x day(4) id          closed history: all records of a message
-//	y ended-ms(8) id     ended message whose content is kept: its number of parts
+//	a                        counters, newest time, days with closed history
+//	c id part(4)             content of an upload or a queued message, or retained content
+//	d due-ms(8) id           due index, no value
+//	e era(4) due-ms(8) id    due index of the messages that are free in the era
+//	h id record(4)           history of a queued message, from record 1
+//	k id number(4)           attempt in progress
+//	m id                     record 0 of a queued message: its Accepted, without content
+//	n                        totals of the shared entries
+//	n key                    shared key-value entry (package notes)
+//	o generation(1) key(16)  deduplication key
+//	q id section(4)          summaries of 16 chunks of recipients, from section 0
+//	r id chunk(4)            16 recipients of a queued message, from chunk 0
+//	s id                     status of a queued message, with its recipients if at most 16
+//	u id                     upload
+//	w day(4) application(8) index(8) n(4)  application event index
+//	x day(4) id              closed history: all records of a message
+//	y ended-ms(8) id         completed message with retained content: its number of parts
 //
-// What a prefix stands for and how its key is built may never change; rows are
-// described in package state.
+// The meaning and layout of a key must never change. Package state defines the values.
 const (
 	shard   = 'a'
 	Content = 'c'
@@ -59,23 +58,23 @@ const dayLength = 24 * time.Hour
 // keyLength is the length of the longest key.
 const keyLength = 1 + 4 + 8 + IDLength
 
-// Buffer builds keys, each in the place of the one before.
+// Buffer builds keys without allocating. Each key overwrites the previous one.
 type Buffer struct{ b [keyLength]byte }
 
-// Shard is the key of the row about the shard.
+// Shard returns the key of the shard's own row.
 func (k *Buffer) Shard() []byte { return append(k.b[:0], shard) }
 
-// ID is the key of what a message has one of.
+// ID returns the key that consists of a prefix and a message ID.
 func (k *Buffer) ID(prefix byte, id mail.MessageID) []byte {
 	return append(append(k.b[:0], prefix), id...)
 }
 
-// Numbered is the key of the n-th thing of a message.
+// Numbered returns the key that consists of a prefix, a message ID and a number.
 func (k *Buffer) Numbered(prefix byte, id mail.MessageID, n uint32) []byte {
 	return binary.BigEndian.AppendUint32(k.ID(prefix, id), n)
 }
 
-// Record is the key of the n-th record of an open message.
+// Record returns the key of history record n of a queued message.
 func (k *Buffer) Record(id mail.MessageID, n uint32) []byte {
 	if n == 0 {
 		return k.ID(Message, id)
@@ -83,8 +82,8 @@ func (k *Buffer) Record(id mail.MessageID, n uint32) []byte {
 	return k.Numbered(History, id, n)
 }
 
-// Index is the prefix of the due index of an era; 0 is that of the messages
-// that are not free in any.
+// Index returns the prefix of an era's due index. Era 0 holds the messages that are not exempt from any
+// suspension.
 func (k *Buffer) Index(era uint32) []byte {
 	if era == 0 {
 		return append(k.b[:0], Due)
@@ -92,82 +91,82 @@ func (k *Buffer) Index(era uint32) []byte {
 	return binary.BigEndian.AppendUint32(append(k.b[:0], Free), era)
 }
 
-// Due is the key of a message in the due index of an era.
+// Due returns a message's key in an era's due index.
 func (k *Buffer) Due(era uint32, due time.Time, id mail.MessageID) []byte {
 	b := binary.BigEndian.AppendUint64(k.Index(era), uint64(max(due.UnixMilli(), 0)))
 	return append(b, id...)
 }
 
-// Closed is the key of the history of a message that ended on the day.
+// Closed returns the key of the history of a message that completed on the day.
 func (k *Buffer) Closed(day uint32, id mail.MessageID) []byte {
 	b := binary.BigEndian.AppendUint32(append(k.b[:0], Closed), day)
 	return append(b, id...)
 }
 
-// Kept is the key of a message that ended at a time, and whose content is kept.
+// Kept returns a completed message's key in the index of retained content.
 func (k *Buffer) Kept(ended time.Time, id mail.MessageID) []byte {
 	return append(binary.BigEndian.AppendUint64(append(k.b[:0], Kept), uint64(max(ended.UnixMilli(), 0))), id...)
 }
 
-// Again is the key of what a client may submit again. It is short enough for package recent,
-// which expects times at the end of long ones.
+// Again returns the storage key for a deduplication key. It is short enough that package recent does not
+// mistake its end for a message ID.
 func (k *Buffer) Again(generation byte, key [16]byte) []byte {
 	return append(append(k.b[:0], Again, generation), key[:]...)
 }
 
-// ApplicationEvent is the key of the n-th event of an entry that an application is told of.
+// ApplicationEvent returns the index key of the n-th application event in a log entry.
 func (k *Buffer) ApplicationEvent(day uint32, application, index uint64, n uint32) []byte {
 	b := binary.BigEndian.AppendUint32(append(k.b[:0], Told), day)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, application), index)
 	return binary.BigEndian.AppendUint32(b, n)
 }
 
-// ShardKey is Buffer.Shard, to be kept.
+// ShardKey returns a newly allocated key for the shard's own row.
 func ShardKey() []byte { return new(Buffer).Shard() }
 
-// IDKey is Buffer.ID, to be kept.
+// IDKey is Buffer.ID with a newly allocated result.
 func IDKey(prefix byte, id mail.MessageID) []byte { return new(Buffer).ID(prefix, id) }
 
-// NumberedKey is Buffer.Numbered, to be kept.
+// NumberedKey is Buffer.Numbered with a newly allocated result.
 func NumberedKey(prefix byte, id mail.MessageID, n uint32) []byte {
 	return new(Buffer).Numbered(prefix, id, n)
 }
 
-// DueIndex is Buffer.Index, to be kept.
+// DueIndex returns a newly allocated prefix of an era's due index.
 func DueIndex(era uint32) []byte { return new(Buffer).Index(era) }
 
-// DueKey is Buffer.Due, to be kept.
+// DueKey returns a newly allocated key for a message in an era's due index.
 func DueKey(era uint32, due time.Time, id mail.MessageID) []byte {
 	return new(Buffer).Due(era, due, id)
 }
 
-// ClosedKey is Buffer.Closed, to be kept.
+// ClosedKey returns a newly allocated key for the history of a message that completed on the day.
 func ClosedKey(day uint32, id mail.MessageID) []byte { return new(Buffer).Closed(day, id) }
 
-// AgainKey is Buffer.Again, to be kept.
+// AgainKey returns a newly allocated storage key for a deduplication key.
 func AgainKey(generation byte, key [16]byte) []byte { return new(Buffer).Again(generation, key) }
 
-// ToldKey is Buffer.ApplicationEvent, to be kept.
+// ToldKey returns a newly allocated key in the application event index.
 func ToldKey(day uint32, application, index uint64, n uint32) []byte {
 	return new(Buffer).ApplicationEvent(day, application, index, n)
 }
 
-// ParseDue reads the time and the id of a key of a due index, or of kept content.
+// ParseDue extracts the time and ID from a key of a due index or of retained content.
 func ParseDue(k []byte) (due time.Time, id mail.MessageID) {
 	k = k[len(k)-8-IDLength:]
 	ms := binary.BigEndian.Uint64(k)
 	return time.UnixMilli(int64(ms)).UTC(), mail.MessageID(k[8:])
 }
 
-// After is the least key above k.
+// After returns the smallest key greater than k.
 func After(k []byte) []byte { return append(k[:len(k):len(k)], 0) }
 
-// DayOf is the number of t's day since 1970-01-01, UTC.
+// DayOf returns the number of days from 1970-01-01 to t, in UTC.
 func DayOf(t time.Time) uint32 {
 	return uint32(max(t.UnixMilli(), 0) / dayLength.Milliseconds())
 }
 
-// DayEnd is the first moment after the day.
+// DayEnd returns the first moment after the day.
 func DayEnd(day uint32) time.Time {
 	return time.UnixMilli((int64(day) + 1) * dayLength.Milliseconds()).UTC()
 }

@@ -1,5 +1,4 @@
-// Package memory keeps the rows of a shard in memory: state for tests, and for
-// whoever wants to fold without a store.
+// Package memory stores the rows of a shard in memory, for tests and for replaying events without a store.
 package memory
 
 import (
@@ -8,11 +7,10 @@ import (
 	"slices"
 )
 
-// Rows is a state.Reader and a state.Writer. It is used by one goroutine at a
-// time; its zero value is empty.
+// Rows implements state.Reader and state.Writer. It is not safe for concurrent use. The zero value is empty.
 type Rows struct {
 	rows   map[string][]byte
-	sorted []string // nil: to be sorted anew
+	sorted []string // the sorted keys; nil after a change
 }
 
 // Clone copies the rows.
@@ -45,7 +43,7 @@ func (r *Rows) Set(key, value []byte) {
 	r.rows[string(key)], r.sorted = slices.Clone(value), nil
 }
 
-// Insert implements state.Writer. It panics if the key is there.
+// Insert implements state.Writer. It panics if the key exists.
 func (r *Rows) Insert(key, value []byte) {
 	if _, ok := r.rows[string(key)]; ok {
 		panic(fmt.Sprintf("memory: %q is inserted and was there", key))

@@ -1,15 +1,14 @@
-// Package recent remembers the rows that the fold of a shard has written
-// lately, so that neither the fold nor its office asks the store for what was
-// written a moment ago, or for an id that was drawn a moment ago.
+// Package recent is a shard's row cache. It saves store reads for rows that were just written, and for new IDs
+// that cannot exist yet.
 //
-// What holds between two entries:
+// Invariants between entries:
 //
-//   - a remembered row is what the state has under its key behind the newest
-//     entry that was ended;
-//   - above the floor of a prefix the state has no key with that prefix but
-//     those that are remembered;
-//   - when an entry does not follow upon the newest that was ended, nothing is
-//     known: the state may have been restored in between, or a batch given up.
+//   - A cached row equals the stored row as of the last applied entry.
+//   - At or above the floor of a prefix, every existing key with that prefix is cached, so a miss means that
+//     the key does not exist.
+//   - If an entry does not directly follow the last one, the cache is cleared: a snapshot may have been
+//     restored, or a batch abandoned.
 //
-// Rows are dropped in the order of their writing, a generation at a time.
+// Rows are evicted in write order, one generation at a time. One goroutine applies entries; any goroutine may
+// read.
 package recent

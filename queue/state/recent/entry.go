@@ -2,7 +2,7 @@ package recent
 
 import "bytes"
 
-// Reader and Writer are package state's.
+// Reader and Writer mirror the interfaces of package state.
 type (
 	Reader interface {
 		Get(key []byte) (value []byte, ok bool)
@@ -17,40 +17,39 @@ type (
 )
 
 const (
-	// row is the longest row that is remembered, and content the longest where
-	// content is: the fold does not ask for it.
+	// maxRowBytes is the largest row to cache. maxContentBytes applies instead when content will be read for
+	// delivery.
 	row     = 2 << 10
 	content = 64 << 10
-	// patience is how many rows are found missing in the store until a floor is
-	// looked for again, and crowd how many keys may stand above it.
+	// floorSearchInterval is the number of store misses between searches for a floor. maxKeysAboveFloor limits
+	// such a search.
 	patience = 16
 	crowd    = 256
 )
 
-// Entry is the state as the fold of one entry reads and changes it: what it
-// writes it reads at once. It belongs to the goroutine that folds.
+// Entry reads and writes the state through the cache while one log entry is applied, and sees its own writes.
+// The goroutine that applies the log owns it.
 type Entry struct {
 	rows  *Rows
 	index uint64
 	r     Reader
 	w     Writer
-	// longest is the longest row to be remembered.
+	// longest is the size of the largest row to cache.
 	longest int
-	// written are the changes of this entry to what is known, floors those that
-	// were found in it.
+	// written holds this entry's changes to the cache, and floors the floors that it found.
 	written map[string]change
 	floors  []string
-	// blind: so much was deleted that the store alone can tell.
+	// bypass is set after a range deletion, when only the store is reliable.
 	blind bool
-	// misses counts what was asked for and not found in the store.
+	// misses counts reads of keys that the store did not have.
 	misses int
 }
 
-// change is what became of a row.
+// change is a pending update to a cached row.
 type change struct {
-	// row is what is to be remembered, nil if nothing is.
+	// row is the value to cache, or nil to evict it.
 	row []byte
-	// deleted: there is no such row any more.
+	// deleted means that the row no longer exists.
 	deleted bool
 }
 
@@ -75,8 +74,8 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 	return row, ok
 }
 
-// missed looks for a floor of the key's prefix, now and then: a key above which
-// there are none but remembered ones.
+// recordMiss counts a store miss, and occasionally checks whether the key can be the floor of its prefix: a
+// key above which all rows are cached.
 func (e *Entry) missed(key []byte) {
 	e.misses++
 	p := prefix(key)
@@ -94,7 +93,7 @@ func (e *Entry) missed(key []byte) {
 	}
 }
 
-// remembers reports whether a row that is there will be remembered.
+// willBeCached reports whether an existing row will be in the cache after this entry.
 func (e *Entry) remembers(key []byte) bool {
 	if c, ok := e.written[string(key)]; ok {
 		return c.row != nil
@@ -103,7 +102,7 @@ func (e *Entry) remembers(key []byte) bool {
 	return row != nil
 }
 
-// above is the least key above all that begin with p; nil if there is none.
+// prefixEnd returns the smallest key greater than all keys with prefix p, or nil if there is none.
 func above(p []byte) []byte {
 	hi := bytes.Clone(p)
 	for i := len(hi) - 1; i >= 0; i-- {
@@ -129,13 +128,13 @@ func (e *Entry) Insert(key, value []byte) {
 	e.wrote(key, value)
 }
 
-// wrote has a row remembered, if it is to be.
+// recordWrite schedules a written row for caching, or for invalidation if it is empty or too large.
 func (e *Entry) wrote(key, value []byte) {
 	if len(value) > 0 && len(value) <= e.longest {
 		e.written[string(key)] = change{row: bytes.Clone(value)}
 		return
 	}
-	// What nothing is known of stays so.
+	// A key that the cache knows nothing about needs no invalidation.
 	_, here := e.written[string(key)]
 	_, known := e.rows.lookUp(key)
 	if here || known || len(e.floors) > 0 {
@@ -146,17 +145,17 @@ func (e *Entry) wrote(key, value []byte) {
 // Delete implements state.Writer.
 func (e *Entry) Delete(key []byte) {
 	e.w.Delete(key)
-	// To note it costs less than to look whether anything is known of the row.
+	// Recording the deletion is cheaper than checking whether the row is cached.
 	e.written[string(key)] = change{deleted: true}
 }
 
-// DeleteRange implements state.Writer. It is rare: everything is forgotten.
+// DeleteRange implements state.Writer. It is rare, so it invalidates the whole cache.
 func (e *Entry) DeleteRange(lo, hi []byte) {
 	e.w.DeleteRange(lo, hi)
 	e.blind = true
 }
 
-// End has the entry's rows remembered.
+// End publishes the entry's changes to the cache.
 func (e *Entry) End() {
 	s := e.rows
 	if e.blind {

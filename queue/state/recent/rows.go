@@ -3,41 +3,39 @@ package recent
 import "sync"
 
 const (
-	// usual is Rows.Most where it is not set.
+	// defaultGenerationBytes is the default for Rows.Most.
 	usual = 2 << 20
-	// overhead is about what a row takes beside its key and value.
+	// overhead is the approximate memory per row in addition to its key and value.
 	overhead = 64
 )
 
-// Rows are the remembered rows of one shard. Entry is called by the goroutine
-// that folds, Recall by any. Its zero value knows nothing.
+// Rows is the row cache of one shard. Only the goroutine that applies the log calls Entry; any goroutine may
+// call Recall. The zero value is an empty cache.
 type Rows struct {
-	// Most bounds a generation of rows, of which there are two, in bytes; 0 means
-	// 2 MiB.
+	// Most limits each of the two generations, in bytes; 0 means 2 MiB.
 	Most int
 
-	// entry is the one that is being folded; it belongs to the goroutine that
-	// folds.
+	// entry is the entry being applied. The goroutine that applies the log owns it.
 	entry Entry
 
-	// mu guards what follows. The goroutine that folds writes it alone, and
-	// reads it without mu.
+	// mu guards the remaining fields. Only the goroutine that applies the log changes rows and floors, so it
+	// reads them without mu.
 	mu         sync.RWMutex
-	last       uint64 // the newest entry; 0: nothing is known
+	last       uint64 // index of the last entry; 0 if the cache was cleared
 	young, old map[string][]byte
 	size       int // of young
 	floors     map[string]string
 	notes      map[string]note
 }
 
-// note is what a row says, which begins at first.
+// decodedRow is the decoded form of the row whose first byte is at first.
 type note struct {
 	first *byte
 	says  any
 }
 
-// Entry begins the fold of the entry at index, on the state as it was before;
-// it ends with End. contents says that content is going to be asked for.
+// Entry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
+// rows are cached, because message content will be read.
 func (s *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 	if s.young == nil || index != s.last+1 {
 		s.Forget()
@@ -54,7 +52,7 @@ func (s *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 	return e
 }
 
-// Forget forgets everything: the state is changed by somebody else.
+// Forget clears the cache. Call it when the state changes other than through Entry.
 func (s *Rows) Forget() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,9 +61,8 @@ func (s *Rows) Forget() {
 	s.notes = map[string]note{}
 }
 
-// Recall gives the rows under the keys as they were together at one moment, nil
-// where there is none. It reports whether all of them are known. Nobody may
-// change the rows.
+// Recall returns a consistent set of cached rows, with nil for those known not to exist. ok is false on any
+// cache miss. The rows must not be modified.
 func (s *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	rows = make([][]byte, len(keys))
 	s.mu.RLock()
@@ -78,7 +75,7 @@ func (s *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	return rows, true
 }
 
-// Note keeps what a row that Recall gave says, for as long as it is remembered.
+// Note caches the decoded form of a row from Recall, for as long as the row stays cached.
 func (s *Rows) Note(key, row []byte, says any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +84,7 @@ func (s *Rows) Note(key, row []byte, says any) {
 	}
 }
 
-// Noted gives what was noted about the row, or nil.
+// Noted returns the decoded form that Note cached for the row, or nil.
 func (s *Rows) Noted(key, row []byte) any {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -97,8 +94,7 @@ func (s *Rows) Noted(key, row []byte) any {
 	return nil
 }
 
-// lookUp gives the row under the key, nil if there is none. It reports whether
-// that is known.
+// lookUp returns the cached row, or nil if it is known not to exist. It returns false on a cache miss.
 func (s *Rows) lookUp(key []byte) ([]byte, bool) {
 	if row, ok := s.young[string(key)]; ok {
 		return row, true
@@ -110,14 +106,14 @@ func (s *Rows) lookUp(key []byte) ([]byte, bool) {
 	return nil, ok && string(key) >= floor
 }
 
-// idLength is how long the end of a key is that sorts by time: package state's
-// keys end in a message's id where the fold asks for what may not be there.
+// idLength is the length of the time-ordered suffix of a key. Keys that package state probes for existence end
+// in a message ID.
 const idLength = 20
 
-// prefix is what comes before the id.
+// prefix returns the key without its trailing ID.
 func prefix(key []byte) []byte { return key[:max(len(key)-idLength, 0)] }
 
-// keepLocked remembers a row; nil: it does not, any more.
+// putLocked caches a row, or evicts it if row is nil.
 func (s *Rows) keepLocked(key string, row []byte) {
 	if before, ok := s.young[key]; ok {
 		s.size -= len(key) + len(before) + overhead
@@ -132,12 +128,12 @@ func (s *Rows) keepLocked(key string, row []byte) {
 	s.size += len(key) + len(row) + overhead
 }
 
-// ageLocked drops the older generation when the younger one is full.
+// rotateLocked drops the older generation if the younger one is full.
 func (s *Rows) ageLocked() {
 	if s.size < s.Most || s.Most == 0 && s.size < usual {
 		return
 	}
-	for key := range s.old { // in no order: each raises, none lowers
+	for key := range s.old { // the order is irrelevant, because floors only rise
 		if _, ok := s.young[key]; !ok {
 			s.raiseLocked(key)
 			delete(s.notes, key)
@@ -146,8 +142,7 @@ func (s *Rows) ageLocked() {
 	s.young, s.old, s.size = map[string][]byte{}, s.young, 0
 }
 
-// raiseLocked raises the floor of the key's prefix above the key, if there is
-// one: the row may be there, and is not remembered.
+// raiseFloorLocked moves the floor of the key's prefix, if any, above a key that may exist but is not cached.
 func (s *Rows) raiseLocked(key string) {
 	p := key[:max(len(key)-idLength, 0)]
 	if floor, ok := s.floors[p]; ok && key >= floor {

@@ -8,10 +8,10 @@ import (
 	"quorumta/queue/event"
 )
 
-// Phase is where a recipient is.
+// Phase is the delivery status of a recipient.
 type Phase uint8
 
-// The phases. Those after InFlight are final, but for Held.
+// The phases. All except Pending, InFlight and Held are final.
 const (
 	Pending   Phase = 0
 	InFlight  Phase = 1
@@ -21,25 +21,25 @@ const (
 	Removed   Phase = 5
 	Bounced   Phase = 6
 	Expanded  Phase = 7
-	Held      Phase = 8 // by a rule, until an operator releases it; level 7 of the format
+	Held      Phase = 8 // held by a policy rule until released; format version 7
 )
 
-// Open reports whether something is left to do for the recipient.
+// Open reports whether the recipient is still queued: pending, in flight or held.
 func (p Phase) Open() bool { return p <= InFlight || p == Held }
 
-// Recipient is a recipient and how far it is.
+// Recipient is a recipient with its delivery status.
 type Recipient struct {
 	mail.Recipient
 	Phase Phase
-	// Attempt is the number of the newest Claimed of this recipient.
+	// Attempt is the number of the latest attempt that claimed this recipient.
 	Attempt uint32
-	// Tries counts the attempts that ended in Deferred.
+	// Tries counts the deferrals that were caused by an error.
 	Tries uint32
-	// Due is when it may be tried (Pending, and Held once it is released).
+	// Due is the time of the next attempt for a Pending recipient, or a Held one after its release.
 	Due time.Time
-	// FirstFailed is when it was first Deferred; zero if never.
+	// FirstFailed is the time of the first such deferral, or zero.
 	FirstFailed time.Time
-	// LastFailed is when it was last Deferred; zero if never.
+	// LastFailed is the time of the last such deferral, or zero.
 	LastFailed time.Time
 	// Error, Reply and Host are those of the last outcome.
 	Error event.ErrorKind
@@ -50,35 +50,33 @@ type Recipient struct {
 	// Warned counts the delay warnings.
 	Warned uint32
 	Origin
-	// Expansion is set where others are in this one's place, or begin to be.
+	// Expansion is set once this recipient has been expanded, fully or in part.
 	Expansion *Expansion
 }
 
-// Origin is where a recipient comes from that is none of the envelope.
+// Origin describes a recipient that was not in the original envelope.
 type Origin struct {
-	// Parent is one more than the index of the recipient in whose place this one
-	// is; 0 for one of the envelope.
+	// Parent is 1 + the index of the recipient that this one replaces, or 0 if it replaces none.
 	Parent uint32
-	// Item is "|command" or "/file" where an alias says so instead of an address.
+	// Item is an alias's "|command" or "/file" target.
 	Item string
-	// Apart: what the parent's router said of the others is not said of this one.
+	// Apart exempts this recipient from the Handling of its parent's Expansion.
 	Apart bool
 }
 
-// Expansion is who replaced a recipient by others, and what it said of those.
+// Expansion records the router that expanded a recipient, and its settings for the results.
 type Expansion struct {
 	Router   string
 	Handling mail.Handling
 }
 
-// Close ends the recipient.
+// Close completes the recipient with a final phase.
 func (r *Recipient) Close(phase Phase) { r.Phase, r.Due = phase, time.Time{} }
 
-// MaxReplyText is how much of a reply's text the status keeps, in bytes; the
-// history has all of it.
+// MaxReplyText is how many bytes of a reply's text the status stores. The history has the full text.
 const MaxReplyText = 512
 
-// Note keeps what the last attempt met.
+// Note stores the error, host and reply of the latest attempt.
 func (r *Recipient) Note(a event.Attempt, kind event.ErrorKind) {
 	r.Error, r.Host = kind, a.Host
 	r.Reply = mail.Reply{Code: a.Reply.Code, Enhanced: a.Reply.Enhanced, Text: a.Reply.Text}
@@ -91,7 +89,7 @@ var phaseNames = [...]string{
 	"pending", "in_flight", "delivered", "failed", "expired", "removed", "bounced", "expanded", "held",
 }
 
-// String is the phase's name as operators see it, as "in_flight".
+// String returns the phase's name as operators see it, such as "in_flight".
 func (p Phase) String() string {
 	if int(p) < len(phaseNames) {
 		return phaseNames[p]

@@ -10,106 +10,105 @@ import (
 	"quorumta/queue/state/keys"
 )
 
-// An event costs the rows of the recipients it names, not of all the recipients
-// of a mailing: ChunkSize recipients share a row, and the summaries of
-// SectionSize recipients share another. They may never change.
+// An event reads only the rows of the recipients that it names. ChunkSize recipients share a row, and the
+// summaries of SectionSize recipients share another. These sizes must never change.
 const (
 	ChunkSize   = 16
 	SectionSize = 16 * ChunkSize
 )
 
-// Roster is the recipients of an open message. Up to ChunkSize of them are part
-// of the status row. More are in chunks, which have rows of their own, as have
-// the sections with the chunks' summaries; the status row has the summaries of
-// the sections. Rows are read when needed.
+// Roster holds the recipients of a queued message. Up to ChunkSize are stored in the status row. Longer lists
+// are stored in chunk rows, summarized in section rows, which in turn are summarized in the status row. Rows
+// are read on demand.
 type Roster struct {
 	rows  Source
 	id    mail.MessageID
 	count uint32
-	// few are all recipients if they fit into a chunk; otherwise sections are.
+	// inline holds all recipients if they fit into one chunk. Otherwise sections is used.
 	few      []seat
 	sections []section
 }
 
-// Reader is where rows are read.
+// Reader reads rows of the state.
 type Reader interface {
 	Get(key []byte) (value []byte, ok bool)
 }
 
-// Source is where rows are read; In is the memory for it.
+// Source is a Reader and a reusable decoder for its rows.
 type Source struct {
 	Rows Reader
 	In   *codec.Fields
 }
 
-// Of makes an empty roster of a message, or gives one that was read the way to
-// the rest of its rows.
+// Of binds the roster to a message and to the source from which it loads further rows.
 func (l *Roster) Of(id mail.MessageID, from Source) { l.id, l.rows = id, from }
 
-// Expect makes room for some recipients.
+// Expect resets an empty roster with capacity for n recipients, up to one chunk.
 func (l *Roster) Expect(n int) { l.few = make([]seat, 0, min(n, ChunkSize)) }
 
-// Count is how many recipients there are.
+// Count returns the number of recipients.
 func (l *Roster) Count() uint32 { return l.count }
 
-// Chunked reports whether there are rows beside the status row.
+// Chunked reports whether the recipients are stored outside the status row.
 func (l *Roster) Chunked() bool { return len(l.sections) > 0 }
 
-// seat is a recipient in a roster. That of one of the envelope lacks its
-// address, which is in the Accepted.
+// slot is a recipient in a roster. The address of an envelope recipient is omitted, because the Accepted
+// record has it.
 type seat struct {
 	Recipient
-	// flight is the number of the attempt that the recipient was in when it was
-	// read, 0 for none.
+	// flight is the attempt that the recipient was in when it was loaded, or 0.
 	flight uint32
 }
 
-// section is the chunks that share a row, nil until it is read. The summary
-// counts until then.
+// section is a row of chunk summaries. Until it is loaded, chunks is nil and Summary stands in for it.
 type section struct {
 	Summary
 	chunks []chunk
 }
 
-// chunk is recipients that share a row, nil until it is read. The summary
-// counts until then.
+// chunk is a row of recipients. Until it is loaded, slots is nil and Summary stands in for it.
 type chunk struct {
 	Summary
 	seats []seat
 }
 
-// Summary is what is asked of all recipients at once.
+// Summary aggregates the status of a set of recipients.
 type Summary struct {
-	// Open, Flying and Held count recipients.
+	// Open, Flying and Held count the queued, in-flight and held recipients.
 	Open, Flying, Held uint32
-	// Due is the earliest due time of those pending; zero if none is.
+	// Due is the earliest due time of the pending recipients, or zero if there are none.
 	Due time.Time
 }
 
+// describeSummary encodes or decodes a Summary.
 func describeSummary(f *codec.Fields, s *Summary) {
 	f.Uint32(1, &s.Open)
 	f.Uint32(2, &s.Flying)
 	f.Time(3, &s.Due)
-	f.Uint32(4, &s.Held) // level 7 of the format
+	f.Uint32(4, &s.Held) // format version 7
 }
 
-// DescribeHead describes the part of the status row that is fields 9 and 10.
+// DescribeHead encodes or decodes fields 9 and 10 of the status row: the count and the inline recipients.
 func (l *Roster) DescribeHead(f *codec.Fields) {
 	f.Uint32(9, &l.count)
 	codec.List(f, 10, &l.few, describeSeat)
 }
 
-// DescribeTail describes field 13 of the status row.
+// DescribeTail encodes or decodes field 13 of the status row: the section summaries.
 func (l *Roster) DescribeTail(f *codec.Fields) {
 	codec.List(f, 13, &l.sections, func(f *codec.Fields, s *section) { describeSummary(f, &s.Summary) })
 }
 
+// describeSection encodes or decodes a section row.
 func describeSection(f *codec.Fields, list *[]chunk) {
 	codec.List(f, 1, list, func(f *codec.Fields, c *chunk) { describeSummary(f, &c.Summary) })
 }
 
+// describeChunk encodes or decodes a chunk row.
 func describeChunk(f *codec.Fields, list *[]seat) { codec.List(f, 1, list, describeSeat) }
 
+// describeSlot encodes or decodes a recipient. When decoding, it also notes the attempt that the recipient is
+// in.
 func describeSeat(f *codec.Fields, s *seat) {
 	describeProgress(f, &s.Recipient)
 	if f.Reading() {
@@ -117,6 +116,7 @@ func describeSeat(f *codec.Fields, s *seat) {
 	}
 }
 
+// describeProgress encodes or decodes a recipient's delivery status.
 func describeProgress(f *codec.Fields, r *Recipient) {
 	codec.Enum(f, 1, &r.Phase, Held)
 	f.Uint32(2, &r.Attempt)
@@ -130,14 +130,15 @@ func describeProgress(f *codec.Fields, r *Recipient) {
 	f.Uint32(10, &r.Doubts)
 	f.Uint32(11, &r.Warned)
 	codec.Message(f, 12, &r.Recipient, event.DescribeRecipient)
-	// Level 3 of the format:
+	// Format version 3:
 	f.Uint32(13, &r.Parent)
 	codec.String(f, 14, &r.Item)
 	describeExpansion(f, r)
 	f.Bool(16, &r.Apart)
 }
 
-// describeExpansion costs nothing where there is none, as nearly always.
+// describeExpansion encodes or decodes a recipient's Expansion. It allocates only if there is one, which is
+// rare.
 func describeExpansion(f *codec.Fields, r *Recipient) {
 	if f.Reading() && f.Next() == 15 {
 		r.Expansion = new(Expansion)
@@ -150,7 +151,7 @@ func describeExpansion(f *codec.Fields, r *Recipient) {
 	}
 }
 
-// InFlightIn is the number of the attempt that the recipient is in, 0 for none.
+// InFlightIn returns the number of the attempt in which the recipient is in flight, or 0.
 func (r *Recipient) InFlightIn() uint32 {
 	if r.Phase == InFlight {
 		return r.Attempt
@@ -158,7 +159,7 @@ func (r *Recipient) InFlightIn() uint32 {
 	return 0
 }
 
-// section is the section of the n-th recipient, read.
+// loadSection returns the section of recipient n, reading it if necessary.
 func (l *Roster) section(n uint32) *section {
 	s := &l.sections[n/SectionSize]
 	if s.chunks == nil {
@@ -169,7 +170,7 @@ func (l *Roster) section(n uint32) *section {
 	return s
 }
 
-// chunk is the chunk of the n-th recipient, read.
+// loadChunk returns the chunk of recipient n, reading it if necessary.
 func (l *Roster) chunk(n uint32) *chunk {
 	c := &l.section(n).chunks[n%SectionSize/ChunkSize]
 	if c.seats == nil {
@@ -180,6 +181,7 @@ func (l *Roster) chunk(n uint32) *chunk {
 	return c
 }
 
+// readRow reads a section or chunk row and passes it to get. It panics if the row is missing or corrupt.
 func (l *Roster) read(prefix byte, n uint32, get func(row []byte) error) {
 	key := keys.NumberedKey(prefix, l.id, n)
 	row, ok := l.rows.Rows.Get(key)
@@ -191,7 +193,7 @@ func (l *Roster) read(prefix byte, n uint32, get func(row []byte) error) {
 	}
 }
 
-// At is the n-th recipient, to be looked at or changed.
+// At returns a modifiable pointer to recipient n, or false if n is out of range.
 func (l *Roster) At(n uint32) (*Recipient, bool) {
 	switch {
 	case n >= l.count:
@@ -202,8 +204,8 @@ func (l *Roster) At(n uint32) (*Recipient, bool) {
 	return &l.chunk(n).seats[n%ChunkSize].Recipient, true
 }
 
-// Left reports whether the n-th recipient has left the attempt, as far as it
-// was looked at.
+// Left reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
+// loaded cannot have left it.
 func (l *Roster) Left(n, number uint32) bool {
 	if l.sections == nil {
 		return l.few[n].InFlightIn() != number
@@ -245,7 +247,7 @@ func (l *Roster) Add(r Recipient) {
 	c.seats = append(c.seats, seat{Recipient: r})
 }
 
-// Summarize brings the summaries up to date and adds them up.
+// Summarize recomputes the summaries of the loaded rows and returns the total for all recipients.
 func (l *Roster) Summarize() Summary {
 	total := summarize(l.few)
 	for i := range l.sections {
@@ -265,6 +267,7 @@ func (l *Roster) Summarize() Summary {
 	return total
 }
 
+// summarize returns the summary of a list of recipients.
 func summarize(list []seat) Summary {
 	var s Summary
 	for i := range list {
@@ -280,6 +283,7 @@ func summarize(list []seat) Summary {
 	return s
 }
 
+// add merges o into s.
 func (s *Summary) add(o Summary) {
 	s.Open += o.Open
 	s.Flying += o.Flying
@@ -289,8 +293,8 @@ func (s *Summary) add(o Summary) {
 	}
 }
 
-// Landed calls f for the numbers of the attempts that recipients were in when
-// they were read, and are in no more; it may call it several times for one.
+// Landed calls f with the attempt number of each recipient that has left its attempt since it was loaded.
+// Numbers may repeat.
 func (l *Roster) Landed(f func(number uint32)) {
 	landed := func(seats []seat) {
 		for i := range seats {
@@ -307,14 +311,14 @@ func (l *Roster) Landed(f func(number uint32)) {
 	}
 }
 
-// Writer takes rows.
+// Writer writes and deletes rows of the state.
 type Writer interface {
 	Set(key, value []byte)
 	Delete(key []byte)
 }
 
-// Write writes the rows that were read; those of the status row are not among
-// them. Keys and values are the Writer's during its calls only.
+// Write stores the loaded chunk and section rows, but not the status row. The Writer must not retain keys or
+// values.
 func (l *Roster) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
 	for i := range l.sections {
 		s := &l.sections[i]
@@ -332,7 +336,7 @@ func (l *Roster) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
 	}
 }
 
-// Erase deletes those rows.
+// Erase deletes all chunk and section rows.
 func (l *Roster) Erase(w Writer, key *keys.Buffer) {
 	for i := range l.sections {
 		w.Delete(key.Numbered(keys.Section, l.id, uint32(i)))
