@@ -32,9 +32,9 @@ func BenchmarkSubmit(b *testing.B) {
 			b.Error(err)
 		}
 	}()
-	for q.shards.office(1) == nil {
-		_, changed := q.shards.heldOffices()
-		if q.shards.office(1) == nil {
+	for q.shards.activeLeader(1) == nil {
+		_, changed := q.shards.activeLeaders()
+		if q.shards.activeLeader(1) == nil {
 			<-changed
 		}
 	}

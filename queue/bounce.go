@@ -14,25 +14,25 @@ import (
 // completes the DSNs as it does Outcome.Report. The message should be held and have no attempt in progress;
 // otherwise a recipient whom a DSN reports as failed may still receive it. The errors are those of Operate.
 func (q *Queue) Bounce(ctx context.Context, id mail.MessageID, reports []*event.Accepted, by, why string) error {
-	if err := q.exists(id); err != nil {
+	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
 	g := event.Group{ID: id, Events: []event.Event{&event.Bounced{By: by, Why: why}}}
 	for _, r := range reports {
-		g.Events = append(g.Events, q.report(Outcome{ID: id, Report: r}))
+		g.Events = append(g.Events, q.completeDSN(Outcome{ID: id, Report: r}))
 	}
-	if err := q.mayPropose(g); err != nil {
+	if err := q.checkFormatVersion(g); err != nil {
 		return err
 	}
 	began := q.clock.Now()
-	result, unknown, err := q.persist(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
+	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	switch {
 	case err != nil:
 		return err
 	case result.OK():
 		return nil
 	case result == state.Unknown && unknown:
-		return q.concluded(ctx, id, g.Events[0], began)
+		return q.confirmFromHistory(ctx, id, g.Events[0], began)
 	case result == state.Unknown, result == state.Stale:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 	}

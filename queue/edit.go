@@ -26,10 +26,10 @@ var ErrRefused = edit.ErrRefused
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
 func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why string) error {
-	if err := q.mayPropose(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
+	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, actTime)
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	since := 0 // the recipient count before a proposal that may have been committed
 	var tried *event.Edited
@@ -40,7 +40,7 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w Wish, by, why str
 		case err != nil:
 			return err
 		case m == nil && since > 0:
-			return q.concluded(ctx, id, tried, began)
+			return q.confirmFromHistory(ctx, id, tried, began)
 		case m == nil:
 			return fmt.Errorf("%w in the queue: %s", ErrNotFound, id)
 		}

@@ -72,7 +72,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 		t.Errorf("a message that has ended: %v", err)
 	}
 	id = h.submit([]byte("x\r\n"), "a@b.example")
-	h.shards.leaveOffice(1)
+	h.shards.stopLeading(1)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	if err := h.Edit(ctx, id, w, "op", ""); err == nil {

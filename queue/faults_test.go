@@ -12,7 +12,7 @@ import (
 
 // faults is a way with faults in it.
 type faults struct {
-	way
+	clusterTransport
 	mu sync.Mutex
 	// propose, if set, is asked what becomes of an entry.
 	propose func(shard uint16, e event.Entry, next func() ([]cluster.Result, error)) ([]cluster.Result, error)
@@ -34,7 +34,7 @@ func (f *faults) Accepting(shard uint16) error {
 	if err := f.accepting[shard]; err != nil {
 		return err
 	}
-	return f.way.Accepting(shard)
+	return f.clusterTransport.Accepting(shard)
 }
 
 func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]cluster.Result, error) {
@@ -46,7 +46,7 @@ func (f *faults) Propose(ctx context.Context, shard uint16, term uint64, data []
 	f.entries = append(f.entries, e)
 	propose := f.propose
 	f.mu.Unlock()
-	next := func() ([]cluster.Result, error) { return f.way.Propose(ctx, shard, term, data) }
+	next := func() ([]cluster.Result, error) { return f.clusterTransport.Propose(ctx, shard, term, data) }
 	if propose != nil {
 		return propose(shard, e, next)
 	}

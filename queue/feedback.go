@@ -14,7 +14,7 @@ import (
 )
 
 // feedbackTimeout limits RecordFeedback, because the client that submitted the report is waiting.
-const feedbackTime = 10 * time.Second
+const feedbackTimeout = 10 * time.Second
 
 // RecordFeedback adds a bounce or complaint to the history of the message that it refers to: the first of
 // r.IDs that has one of its recipients (PROTOCOL 54). ip is the client that submitted it. RecordFeedback
@@ -22,10 +22,10 @@ const feedbackTime = 10 * time.Second
 // upgrade is finished, and another error if a shard does not respond. It is idempotent and safe for concurrent
 // use.
 func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip string) (id mail.MessageID, added int, err error) {
-	if err := q.mayPropose(event.Group{Events: []event.Event{&event.BounceReceived{}}}); err != nil {
+	if err := q.checkFormatVersion(event.Group{Events: []event.Event{&event.BounceReceived{}}}); err != nil {
 		return "", 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, feedbackTime)
+	ctx, cancel := context.WithTimeout(ctx, feedbackTimeout)
 	defer cancel()
 	for _, id := range r.IDs {
 		matches, added, err := q.recordFeedback(ctx, id, r, event.FeedbackSource{Reporter: r.Reporter, IP: ip})
@@ -42,7 +42,7 @@ func (q *Queue) RecordFeedback(ctx context.Context, r *feedback.Report, ip strin
 // recordFeedback is RecordFeedback for one ID. It rereads the history if another report was recorded
 // concurrently. It also retries until a leader responds, because a lagging replica cannot rule out a match.
 func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedback.Report, source event.FeedbackSource) (matches bool, added int, err error) {
-	if q.exists(id) != nil {
+	if q.checkShardExists(id) != nil {
 		return false, 0, nil
 	}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {

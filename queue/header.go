@@ -9,5 +9,5 @@ import (
 // would stop at the event, or send the message without the changes.
 func (q *Queue) MayEditHeader() error {
 	edited := &event.Accepted{Header: make([]mail.HeaderEdit, 1)}
-	return q.mayPropose(event.Group{Events: []event.Event{edited}})
+	return q.checkFormatVersion(event.Group{Events: []event.Event{edited}})
 }

@@ -45,7 +45,7 @@ func openOn(t *testing.T, fs vfs.FS, shards int, o Options) *house {
 		t.Fatal(err)
 	}
 	o.SpoolDir = t.TempDir()
-	w := &faults{way: node}
+	w := &faults{clusterTransport: node}
 	h := &house{Queue: newQueue(node, w, o), faults: w, t: t, offices: make(chan *Office, 16)}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)

@@ -22,8 +22,8 @@ type shard struct {
 	// recent caches the most recently written rows of the state.
 	recent recent.Rows
 	// applier is owned by the goroutine that applies the log.
-	folder state.Folder
-	teller teller
+	applier  state.Folder
+	notifier notifier
 	// timeline caches the timeline that the state holds. It is nil until it has been read.
 	timeline atomic.Pointer[state.Timeline]
 }
@@ -35,8 +35,8 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
 			"another member may be running a newer version", e.Index, s.id, err))
 	}
-	rows := s.recent.Entry(e.Index, view, batch, s.q.shards.office(s.id) != nil)
-	results := s.folder.Fold(rows, rows, e.Index, e.Term, entry)
+	rows := s.recent.Entry(e.Index, view, batch, s.q.shards.activeLeader(s.id) != nil)
+	results := s.applier.Fold(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)
 	records = s.loadTimeline(view).Records(records)
@@ -46,11 +46,11 @@ func (s *shard) Apply(view cluster.View, batch cluster.Batch, e cluster.Entry) [
 	if s.q.o.Folded != nil && len(records) > 0 {
 		s.q.o.Folded(s.id, e.Index, records)
 	}
-	return outcomes(results)
+	return clusterResults(results)
 }
 
 // clusterResults converts state results to the type that package cluster expects.
-func outcomes(results []state.Result) []cluster.Result {
+func clusterResults(results []state.Result) []cluster.Result {
 	out := make([]cluster.Result, len(results))
 	for i, r := range results {
 		out[i] = cluster.Result(r)
@@ -70,7 +70,7 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 		for _, ev := range g.Events {
 			s.updateTimeline(ev)
 			s.q.notes.Fold(s.id, g.At, ev)
-			if r, ok := record(g, term, ev); ok {
+			if r, ok := historyRecord(g, term, ev); ok {
 				records = append(records, r)
 			}
 		}
@@ -83,7 +83,7 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 
 // historyRecord returns the history record for an event, with the ID of the message that it concerns and
 // without content. It returns false for events that are not part of any history, such as those about uploads.
-func record(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
+func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
 	r := state.Record{ID: g.ID, At: g.At, Term: term, Event: ev}
 	switch ev := ev.(type) {
 	case *event.Accepted:
@@ -103,12 +103,12 @@ func record(g event.Group, term uint64, ev event.Event) (state.Record, bool) {
 
 // Lead makes this node the shard's active leader for the term. It implements cluster.Machine.
 func (s *shard) Lead(term uint64) {
-	s.takeOver(term)
-	s.q.shards.takeOffice(s, term)
+	s.adoptOrphans(term)
+	s.q.shards.startLeading(s, term)
 }
 
 // Unlead ends this node's leadership of the shard. It implements cluster.Machine.
-func (s *shard) Unlead() { s.q.shards.leaveOffice(s.id) }
+func (s *shard) Unlead() { s.q.shards.stopLeading(s.id) }
 
 // Skipped is called instead of Apply for an entry that operators have chosen to skip because applying it
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
@@ -124,7 +124,7 @@ func (s *shard) Skipped(view cluster.View, batch cluster.Batch, e cluster.Entry)
 		applied[i] = state.Applied
 	}
 	s.publish(e.Term, held, applied)
-	return outcomes(results)
+	return clusterResults(results)
 }
 
 // Restored drops all cached state after a snapshot has replaced the replica.

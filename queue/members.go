@@ -9,7 +9,7 @@ import (
 
 // clusterTransport is the part of *cluster.Node that the queue uses to reach Raft logs and other nodes. Tests
 // wrap it to inject faults. It is safe for concurrent use; cluster.Node documents the methods.
-type way interface {
+type clusterTransport interface {
 	Accepting(shard uint16) error
 	Leader(shard uint16) string
 	Propose(ctx context.Context, shard uint16, term uint64, data []byte) ([]cluster.Result, error)
@@ -19,7 +19,7 @@ type way interface {
 // members is this node's view of the cluster's membership and shard leaders. It implements call.Members and
 // call.Leaders.
 type members struct {
-	way
+	clusterTransport
 	node   *cluster.Node
 	shards *shards
 }
@@ -48,7 +48,7 @@ func (m *members) Alive(name string) bool {
 func (m *members) Shards() []uint16 { return m.node.Shards() }
 
 // Led reports whether this node is the shard's active leader. It implements call.Leaders.
-func (m *members) Led(shard uint16) bool { return m.shards.office(shard) != nil }
+func (m *members) Led(shard uint16) bool { return m.shards.activeLeader(shard) != nil }
 
 // Term returns the term in which this node leads the shard with a valid lease. It implements call.Leaders.
 func (m *members) Term(shard uint16) (uint64, bool) { return m.node.Term(shard) }

@@ -25,8 +25,8 @@ func (q *Queue) newNotes() *notes.Board {
 		Leaders:  q.members,
 		Shards:   &q.shards,
 		Replicas: &q.shards,
-		Draw:     q.draw,
-		Known:    q.mayPropose,
+		Draw:     q.newMessageID,
+		Known:    q.checkFormatVersion,
 		Clock:    q.clock,
 	})
 }

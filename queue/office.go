@@ -19,13 +19,13 @@ type Claim = office.Claim
 type Claiming = office.Claiming
 
 // newLeaderOptions returns the options that all of this node's active leaders share.
-func (q *Queue) newOffices() *office.Options {
+func (q *Queue) newLeaderOptions() *office.Options {
 	o := &office.Options{
 		Self:          q.self,
 		Shards:        &q.shards,
 		Members:       q.members,
 		Leaders:       q.members,
-		View:          q.shards.glance,
+		View:          q.shards.cachedView,
 		Spawn:         q.shards.spawn,
 		Unsettled:     q.unsettled,
 		Level:         q.o.Level,
@@ -34,7 +34,7 @@ func (q *Queue) newOffices() *office.Options {
 		Clock:         q.clock,
 		SubmitWait:    q.o.SubmitWait,
 		History:       q.o.History,
-		KeepContent:   q.keepsContent,
+		KeepContent:   q.contentRetention,
 		UploadTimeout: q.o.UploadTimeout,
 		HoldDoubts:    q.o.HoldDoubts,
 		Counters:      q.meters.offices,
@@ -47,8 +47,8 @@ func (q *Queue) newOffices() *office.Options {
 }
 
 // offerForDelivery passes messages that were withheld to the delivery scheduler, if this node leads the shard.
-func (q *Queue) offer(shard uint16, ids []mail.MessageID) {
-	if o := q.shards.office(shard); o != nil {
+func (q *Queue) offerForDelivery(shard uint16, ids []mail.MessageID) {
+	if o := q.shards.activeLeader(shard); o != nil {
 		o.Offer(ids)
 	}
 }

@@ -113,7 +113,7 @@ func TestOutOfOfficeNothingIsClaimedOrSent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.shards.leaveOffice(1)
+	h.shards.stopLeading(1)
 	if err := o.MaySend(c); !errors.Is(err, ErrNotInOffice) {
 		t.Errorf("MaySend: %v", err)
 	}
@@ -192,7 +192,7 @@ func (h *house) claimFor(o *Office, p event.Process, id mail.MessageID) {
 
 // settler is an office like o that does no chores but when it is told to.
 func (h *house) settler(o *Office) *Office {
-	s := office.New(h.Queue.offices, o.Shard(), o.Term())
+	s := office.New(h.Queue.leaderOptions, o.Shard(), o.Term())
 	h.t.Cleanup(s.End)
 	return s
 }
@@ -320,7 +320,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 	for _, parts := range []uint32{0, 1} {
 		h := open(t, 1, Options{})
 		o := h.office()
-		id, s := h.draw(1), h.submitter()
+		id, s := h.newMessageID(1), h.nextSubmitter()
 		a := &event.Accepted{ID: id, Submitter: s, Envelope: submission("a@b.example").Envelope, Size: 3, Parts: parts, Digest: event.Digest{Sum: [32]byte{1}}}
 		if parts == 0 {
 			a.Content = []byte("abc")
@@ -349,7 +349,7 @@ func TestDamagedContentIsHeld(t *testing.T) {
 func TestContentOfNoMessage(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.office()
-	if _, _, err := o.Content(h.draw(1)); !errors.Is(err, ErrNotFound) {
+	if _, _, err := o.Content(h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("err = %v", err)
 	}
 }

@@ -56,7 +56,7 @@ func (q *Queue) CountChosen(ctx context.Context, s Selection, by string) (Chosen
 // Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
 // neither exists.
 func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	if err := q.exists(id); err != nil {
+	if err := q.checkShardExists(id); err != nil {
 		return nil, nil, err
 	}
 	m, history, err := q.queries.Show(ctx, id)
@@ -67,7 +67,7 @@ func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []
 }
 
 // checkShardExists returns ErrNotFound if the ID belongs to a shard that the cluster does not have.
-func (q *Queue) exists(id mail.MessageID) error {
+func (q *Queue) checkShardExists(id mail.MessageID) error {
 	if !slices.Contains(q.members.Shards(), id.Shard()) {
 		return fmt.Errorf("%w: %s: the cluster has no shard %d", ErrNotFound, id, id.Shard())
 	}
@@ -132,9 +132,9 @@ const (
 
 const (
 	// operationTimeout limits how long an operation is retried.
-	actTime = 30 * time.Second
+	operationTimeout = 30 * time.Second
 	// operationPageSize is how many messages OperateAll handles at a time.
-	actPage = batch.MostGroups
+	operationPageSize = batch.MostGroups
 )
 
 // events returns the events that record the operation.
@@ -162,47 +162,47 @@ func (q *Queue) Operate(ctx context.Context, act Act, id mail.MessageID, by, why
 	if err != nil {
 		return err
 	}
-	if err := q.exists(id); err != nil {
+	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	return q.operate(ctx, event.Group{ID: id, Events: events}, false)
+	return q.commitOperation(ctx, event.Group{ID: id, Events: events}, false)
 }
 
 // Reroute sends a message to the given hosts instead of those that the routers choose. An empty list restores
 // normal routing. The errors are those of Operate.
 func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, why string) error {
-	if err := q.exists(id); err != nil {
+	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	return q.operate(ctx, event.Group{ID: id, Events: rerouted(hosts, by, why)}, false)
+	return q.commitOperation(ctx, event.Group{ID: id, Events: rerouteEvents(hosts, by, why)}, false)
 }
 
 // RerouteAll reroutes all selected messages and returns their number.
 func (q *Queue) RerouteAll(ctx context.Context, s Selection, hosts []string, by, why string) (int, error) {
-	return q.operateAll(ctx, s, rerouted(hosts, by, why))
+	return q.operateAll(ctx, s, rerouteEvents(hosts, by, why))
 }
 
 // rerouteEvents returns the events that record a reroute.
-func rerouted(hosts []string, by, why string) []event.Event {
+func rerouteEvents(hosts []string, by, why string) []event.Event {
 	return []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: why}}
 }
 
 // commitOperation proposes an operation, a group with one event, until its result is known. tried means that
 // an earlier proposal by the caller had an unknown outcome.
-func (q *Queue) operate(ctx context.Context, g event.Group, tried bool) error {
+func (q *Queue) commitOperation(ctx context.Context, g event.Group, tried bool) error {
 	began := q.clock.Now()
-	if err := q.mayPropose(g); err != nil {
+	if err := q.checkFormatVersion(g); err != nil {
 		return err
 	}
 	shard := g.ID.Shard()
-	result, unknown, err := q.persist(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
 	switch {
 	case err != nil:
 		return err
 	case result.OK(), result == state.Stale:
 		return nil
 	case result == state.Unknown && (unknown || tried):
-		return q.concluded(ctx, g.ID, g.Events[0], began)
+		return q.confirmFromHistory(ctx, g.ID, g.Events[0], began)
 	case result == state.Unknown:
 		return fmt.Errorf("%w in the queue: %s", ErrNotFound, g.ID)
 	}
@@ -211,8 +211,8 @@ func (q *Queue) operate(ctx context.Context, g event.Group, tried bool) error {
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result or operationTimeout
 // passes. unknown is true if an earlier try may also have been committed.
-func (q *Queue) persist(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, actTime)
+func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		v := propose(ctx)
@@ -237,13 +237,13 @@ func (q *Queue) OperateAll(ctx context.Context, act Act, s Selection, by, why st
 
 // operateAll proposes the events for every selected message, page by page, and returns how many succeeded.
 func (q *Queue) operateAll(ctx context.Context, s Selection, events []event.Event) (int, error) {
-	if err := q.mayPropose(event.Group{Events: events}); err != nil {
+	if err := q.checkFormatVersion(event.Group{Events: events}); err != nil {
 		return 0, err
 	}
 	done, cursor := 0, ""
 	failed := map[uint16]error{} // shards that do not respond; the others continue
 	for {
-		page, err := q.List(ctx, s, cursor, actPage)
+		page, err := q.List(ctx, s, cursor, operationPageSize)
 		if err != nil {
 			return done, errors.Join(err, errors.Join(slices.Collect(maps.Values(failed))...))
 		}
@@ -274,7 +274,7 @@ func (q *Queue) operatePage(ctx context.Context, shard uint16, groups []event.Gr
 	done := 0
 	for i, v := range q.shards.proposeAll(ctx, shard, groups) {
 		if !v.Definite() {
-			err := q.operate(ctx, groups[i], !v.NotProposed())
+			err := q.commitOperation(ctx, groups[i], !v.NotProposed())
 			if errors.Is(err, ErrNotFound) {
 				continue // it completed in the meantime
 			}

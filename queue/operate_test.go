@@ -81,7 +81,7 @@ func TestAnActIsNotDoneToWhatWasDelivered(t *testing.T) {
 					once.Do(func() {
 						delivered := event.Entry{Term: e.Term, Groups: []event.Group{{ID: id, At: e.Groups[0].At, Events: []event.Event{
 							&event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}}}}}
-						if _, err = h.faults.way.Propose(t.Context(), shard, e.Term, event.Encode(delivered)); err == nil {
+						if _, err = h.faults.clusterTransport.Propose(t.Context(), shard, e.Term, event.Encode(delivered)); err == nil {
 							err = cluster.ErrUnknownOutcome
 						}
 					})
@@ -116,7 +116,7 @@ func TestAnActWithAnUnknownOutcomeIsTriedAgain(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	h.shards.leaveOffice(1)
+	h.shards.stopLeading(1)
 	if err := h.Operate(ctx, ActRemove, id, "op", ""); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("without a leader: %v", err)
 	}
@@ -190,10 +190,10 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 func TestShowOfAnUnknownMessage(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.office()
-	if _, _, err := h.Show(t.Context(), h.draw(1)); !errors.Is(err, ErrNotFound) {
+	if _, _, err := h.Show(t.Context(), h.newMessageID(1)); !errors.Is(err, ErrNotFound) {
 		t.Errorf("err = %v", err)
 	}
-	if _, _, err := h.Show(t.Context(), h.draw(9)); err == nil {
+	if _, _, err := h.Show(t.Context(), h.newMessageID(9)); err == nil {
 		t.Error("a shard that does not exist is shown")
 	}
 }

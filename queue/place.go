@@ -9,13 +9,13 @@ import (
 // chooseShard selects a shard for a new message. It prefers shards that this node leads, then those led in
 // this node's zone, then any with a reachable leader. Shards in avoid are a last resort. It returns
 // ErrUnavailable or ErrDiskFull if no shard accepts mail.
-func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
+func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	shards := q.members.Shards()
 	first := int(q.turn.Add(1))
 	full, taking := 0, len(shards)
 	ranks := make([]int, len(shards))
 	for i, id := range shards {
-		ranks[i] = q.rank(id, avoid)
+		ranks[i] = q.shardRank(id, avoid)
 	}
 	for rank := range 6 {
 		for i := range shards {
@@ -52,9 +52,9 @@ func (q *Queue) place(avoid map[uint16]bool) (uint16, error) {
 const ledElsewhere = 1
 
 // shardRank returns the preference for a shard in chooseShard, ignoring zones. The best rank is 0.
-func (q *Queue) rank(id uint16, avoid map[uint16]bool) int {
+func (q *Queue) shardRank(id uint16, avoid map[uint16]bool) int {
 	rank := 0
-	if q.shards.office(id) == nil {
+	if q.shards.activeLeader(id) == nil {
 		rank = ledElsewhere
 	}
 	if avoid[id] {

@@ -18,11 +18,11 @@ import (
 const (
 	callPropose = "queue.propose"
 	// rpcTimeout is how long a request to a leader may take before the leader is looked up again.
-	tryTime = 3 * time.Second
+	rpcTimeout = 3 * time.Second
 )
 
 // classifyProposeError wraps an error of cluster.Node.Propose in batch.ErrNotProposed if nothing was proposed.
-func failed(err error) error {
+func classifyProposeError(err error) error {
 	switch {
 	case errors.Is(err, cluster.ErrUnknownOutcome): // regardless of its cause
 	case errors.Is(err, cluster.ErrNotLeader), errors.Is(err, cluster.ErrNoSuchShard), errors.Is(err, cluster.ErrDiskFull), errors.Is(err, cluster.ErrTooLarge):
@@ -34,7 +34,7 @@ func failed(err error) error {
 // Propose passes an event group to the shard's active leader, on this node or another, and returns its
 // verdict. It implements batch.Shards.
 func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
-	if o := all.office(shard); o != nil {
+	if o := all.activeLeader(shard); o != nil {
 		return o.ProposeOne(ctx, g)
 	}
 	return all.proposeAll(ctx, shard, []event.Group{g})[0]
@@ -42,14 +42,14 @@ func (all *shards) Propose(ctx context.Context, shard uint16, g event.Group) bat
 
 // proposeAll is Propose for several groups of one shard. It returns one verdict per group.
 func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.Group) []batch.Verdict {
-	if o := all.office(shard); o != nil {
+	if o := all.activeLeader(shard); o != nil {
 		return o.Propose(ctx, groups)
 	}
 	leader := all.node.Leader(shard)
 	if leader == "" || leader == all.q.self.Node {
-		return repeat(batch.Verdict{Err: batch.ErrNoOffice}, len(groups))
+		return repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(groups))
 	}
-	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	defer all.watchLeader(shard, leader, cancel)()
 	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
@@ -61,9 +61,9 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 	}
 	reply, err := all.node.Call(ctx, leader, callPropose, event.Encode(event.Entry{Groups: asked}))
 	if err != nil {
-		return repeat(batch.Verdict{Err: fmt.Errorf("forward the proposal to %s: %w", leader, err)}, len(groups))
+		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("forward the proposal to %s: %w", leader, err)}, len(groups))
 	}
-	return verdicts(reply, len(groups))
+	return decodeVerdicts(reply, len(groups))
 }
 
 // Commit appends an active leader's entry to the Raft log and returns one result per group. It implements
@@ -71,7 +71,7 @@ func (all *shards) proposeAll(ctx context.Context, shard uint16, groups []event.
 func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry []byte) ([]state.Result, error) {
 	results, err := all.node.Propose(ctx, shard, term, entry)
 	if err != nil {
-		return nil, failed(err)
+		return nil, classifyProposeError(err)
 	}
 	verdicts := make([]state.Result, len(results))
 	for i, r := range results {
@@ -84,7 +84,7 @@ func (all *shards) Commit(ctx context.Context, shard uint16, term uint64, entry 
 func (all *shards) RoundTrip(shard uint16) time.Duration { return all.q.node.RoundTrip(shard) }
 
 // leaderPollInterval is how often watchLeader checks the leader.
-const lookAgain = 50 * time.Millisecond
+const leaderPollInterval = 50 * time.Millisecond
 
 // watchLeader calls replaced if another node becomes the shard's leader before stop is called. This lets a
 // caller abandon a leader that hangs and turn to the new one.
@@ -98,16 +98,16 @@ func (all *shards) watchLeader(shard uint16, leader string, replaced func()) (st
 			replaced()
 			return
 		}
-		timer.Reset(lookAgain)
+		timer.Reset(leaderPollInterval)
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	timer = time.AfterFunc(lookAgain, look)
+	timer = time.AfterFunc(leaderPollInterval, look)
 	return func() { timer.Stop() }
 }
 
 // repeatVerdict returns a list of n copies of v.
-func repeat(v batch.Verdict, n int) []batch.Verdict {
+func repeatVerdict(v batch.Verdict, n int) []batch.Verdict {
 	all := make([]batch.Verdict, n)
 	for i := range all {
 		all[i] = v
@@ -133,8 +133,8 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 	if len(reply) == 0 {
 		return reply, nil
 	}
-	result := repeat(batch.Verdict{Err: batch.ErrNoOffice}, len(reply))
-	if o := all.office(entry.Groups[0].ID.Shard()); o != nil {
+	result := repeatVerdict(batch.Verdict{Err: batch.ErrNoOffice}, len(reply))
+	if o := all.activeLeader(entry.Groups[0].ID.Shard()); o != nil {
 		result = o.Propose(ctx, entry.Groups)
 	}
 	for i, v := range result {
@@ -155,9 +155,9 @@ func (all *shards) servePropose(ctx context.Context, from string, request []byte
 }
 
 // decodeVerdicts decodes the response of servePropose for n groups.
-func verdicts(reply []byte, n int) []batch.Verdict {
+func decodeVerdicts(reply []byte, n int) []batch.Verdict {
 	if len(reply) != n {
-		return repeat(batch.Verdict{Err: fmt.Errorf("got %d results for %d event groups", len(reply), n)}, n)
+		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("got %d results for %d event groups", len(reply), n)}, n)
 	}
 	all := make([]batch.Verdict, n)
 	for i, b := range reply {
@@ -165,7 +165,7 @@ func verdicts(reply []byte, n int) []batch.Verdict {
 		case answerNotProposed:
 			all[i].Err = batch.ErrNoOffice
 		case answerDiskFull:
-			all[i].Err = failed(cluster.ErrDiskFull)
+			all[i].Err = classifyProposeError(cluster.ErrDiskFull)
 		case answerRepeats:
 			all[i].Err = batch.ErrRepeats
 		case answerUnknown:

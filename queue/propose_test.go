@@ -15,7 +15,7 @@ import (
 
 // distant is a way to a shard that another node leads.
 type distant struct {
-	way
+	clusterTransport
 	asked event.Entry
 }
 
@@ -46,10 +46,10 @@ func TestALeaderIsAskedInWordsOfTheLevel(t *testing.T) {
 // An outcome that is not known stays so, whatever has led to it: here and at the node that has asked.
 func TestAnUnknownOutcomeIsNoRefusal(t *testing.T) {
 	for _, why := range []error{cluster.ErrDiskFull, cluster.ErrNotLeader} {
-		if v := (batch.Verdict{Err: failed(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, why))}); v.NotProposed() {
+		if v := (batch.Verdict{Err: classifyProposeError(fmt.Errorf("%w: %w", cluster.ErrUnknownOutcome, why))}); v.NotProposed() {
 			t.Errorf("%v", v.Err)
 		}
-		if v := (batch.Verdict{Err: failed(why)}); !v.NotProposed() {
+		if v := (batch.Verdict{Err: classifyProposeError(why)}); !v.NotProposed() {
 			t.Errorf("%v", v.Err)
 		}
 	}

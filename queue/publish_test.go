@@ -18,7 +18,7 @@ func TestFollowersAreToldTheTimeOnRecord(t *testing.T) {
 	defer follower.Close()
 	group := event.Group{ID: id, At: h.clock.Now().Add(-time.Hour), Events: []event.Event{&event.Held{By: "op"}}}
 	entry := event.Encode(event.Entry{Term: o.Term(), Groups: []event.Group{group}})
-	if _, err := h.members.way.Propose(t.Context(), 1, o.Term(), entry); err != nil {
+	if _, err := h.members.clusterTransport.Propose(t.Context(), 1, o.Term(), entry); err != nil {
 		t.Fatal(err)
 	}
 	told, err := follower.Next(t.Context())

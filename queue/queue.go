@@ -112,16 +112,16 @@ type Queue struct {
 	self event.Process
 
 	counters
-	members  *members
-	attempts *attempt.Table
-	digests  content.Digests
-	clock    *clock.Watch
-	meters   meters
-	shards   shards
-	offices  *office.Options // shared by all active leaders on this node
-	intake   *intake.Intake
-	queries  *query.Asker
-	shared   // cluster-wide state
+	members       *members
+	attempts      *attempt.Table
+	digests       content.Digests
+	clock         *clock.Watch
+	meters        meters
+	shards        shards
+	leaderOptions *office.Options // shared by all active leaders on this node
+	intake        *intake.Intake
+	queries       *query.Asker
+	shared        // cluster-wide state
 
 	unsettled *unsettled.List
 }
@@ -130,7 +130,7 @@ type Queue struct {
 type shared struct {
 	notes   *notes.Board
 	permits *permits.Node
-	homes   homes
+	homes   ownerShards
 }
 
 // counters are reset when the process starts.
@@ -144,7 +144,7 @@ type counters struct {
 func New(node *cluster.Node, o Options) *Queue { return newQueue(node, node, o) }
 
 // newQueue is New with a replaceable transport, for tests.
-func newQueue(node *cluster.Node, w way, o Options) *Queue {
+func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 	o = o.withDefaults()
 	q := &Queue{
 		node:     node,
@@ -152,27 +152,27 @@ func newQueue(node *cluster.Node, w way, o Options) *Queue {
 		self:     event.Process{Node: node.Name(), Boot: node.Boot()},
 		attempts: attempt.NewTable(),
 	}
-	q.members = &members{way: w, node: node, shards: &q.shards}
+	q.members = &members{clusterTransport: w, node: node, shards: &q.shards}
 	q.shards.open(q, w)
-	q.clock = q.newWatch()
+	q.clock = q.newClockWatch()
 	q.meters = newMeters(q) // metrics may be collected from here on
 	q.unsettled = q.newUnsettled()
-	q.offices = q.newOffices()
+	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.shared = shared{notes: q.newNotes(), permits: q.newPermits(), homes: homes{q: q}}
+	q.shared = shared{notes: q.newNotes(), permits: q.newPermits(), homes: ownerShards{q: q}}
 	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.host(id) })
-	q.handleCalls()
+	q.registerHandlers()
 	return q
 }
 
 // newIntake creates the component that accepts new messages.
 func (q *Queue) newIntake() *intake.Intake {
 	return intake.New(intake.Options{
-		Place:         q.place,
+		Place:         q.chooseShard,
 		Shards:        &q.shards,
-		Draw:          q.draw,
-		Submitter:     q.submitter,
+		Draw:          q.newMessageID,
+		Submitter:     q.nextSubmitter,
 		Spawn:         q.shards.spawnContext,
 		Clients:       q.unsettled,
 		Homes:         &q.homes,
@@ -193,9 +193,9 @@ func (q *Queue) newUnsettled() *unsettled.List {
 	return unsettled.New(unsettled.Options{
 		File:    q.o.Unsettled,
 		Shards:  &q.shards,
-		Gone:    func(id mail.MessageID) bool { return q.exists(id) != nil },
+		Gone:    func(id mail.MessageID) bool { return q.checkShardExists(id) != nil },
 		Members: q.members,
-		Freed:   q.offer,
+		Freed:   q.offerForDelivery,
 		Wait:    q.o.SubmitWait,
 		Spawn:   q.shards.spawnContext,
 		Log:     q.o.Log,
@@ -248,7 +248,7 @@ func (o Options) withDefaults() Options {
 
 // registerHandlers registers the queue's RPC handlers with the node. Other nodes may run older or newer
 // versions, so a method's name and encoding may change only with the cluster's format version.
-func (q *Queue) handleCalls() {
+func (q *Queue) registerHandlers() {
 	q.node.Handle(callPropose, q.shards.servePropose)
 	q.node.Handle(office.CallContent, q.serveContent)
 	q.node.Handle(attempt.Method, call.HandlerOf(q.serveAttempts))
@@ -256,8 +256,8 @@ func (q *Queue) handleCalls() {
 	q.node.Handle(unsettled.MethodAwaited, call.HandlerOf(q.unsettled.ServeAwaited))
 	q.node.Handle(callResume, call.HandlerOf(q.serveResume))
 	q.node.Handle(callClock, call.HandlerOf(q.serveClock))
-	q.node.Handle(callFirst, call.HandlerOf(q.homes.serve))
-	q.node.Handle(callLed, call.HandlerOf(q.serveTold))
+	q.node.Handle(callFirst, call.HandlerOf(q.homes.serveFirst))
+	q.node.Handle(callLed, call.HandlerOf(q.serveLedTerm))
 	for _, methods := range []map[string]call.Handler{q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers()} {
 		for method, h := range methods {
 			q.node.Handle(method, h)
@@ -282,7 +282,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	if q.shards.index != nil {
 		watch.Go(func() { q.shards.index.Run(ctx) })
 	}
-	err := q.shards.eachOffice(ctx, func(ctx context.Context, o *Office) { o.Run(ctx) })
+	err := q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Office) { o.Run(ctx) })
 	watch.Wait()
 	q.shards.close()
 	return err
@@ -294,7 +294,7 @@ func (q *Queue) Process() event.Process { return q.self }
 // Ready returns nil if a message could be accepted now, and otherwise ErrUnavailable or ErrDiskFull. It uses
 // local state only and does not block.
 func (q *Queue) Ready() error {
-	_, err := q.place(nil)
+	_, err := q.chooseShard(nil)
 	return err
 }
 
@@ -338,11 +338,11 @@ func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (
 // in an envelope.
 func (q *Queue) MayWish() bool {
 	wish := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
-	return q.mayPropose(event.Group{Events: []event.Event{wish}}) == nil
+	return q.checkFormatVersion(event.Group{Events: []event.Event{wish}}) == nil
 }
 
 // newMessageID generates an ID for a message of the shard.
-func (q *Queue) draw(shard uint16) mail.MessageID {
+func (q *Queue) newMessageID(shard uint16) mail.MessageID {
 	var random [5]byte
 	if _, err := io.ReadFull(q.o.Rand, random[:]); err != nil {
 		panic("queue: cannot read random bytes: " + err.Error())
@@ -351,6 +351,6 @@ func (q *Queue) draw(shard uint16) mail.MessageID {
 }
 
 // nextSubmitter returns a unique identity for the next submission of this process.
-func (q *Queue) submitter() event.Submitter {
+func (q *Queue) nextSubmitter() event.Submitter {
 	return event.Submitter{Process: q.self, Seq: q.seq.Add(1)}
 }

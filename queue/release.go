@@ -12,13 +12,13 @@ import (
 // Thaw releases a hold that the relay placed itself. Recipients held by a policy rule stay held until an
 // operator releases them. The errors are those of Operate.
 func (q *Queue) Thaw(ctx context.Context, id mail.MessageID, by string) error {
-	return q.operate(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}}, false)
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}}, false)
 }
 
 // ReleaseRecipients releases recipients that a policy rule holds and returns their number. It returns
 // ErrRefused if an address matches no held recipient; the other errors are those of Operate.
 func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by string) (int, error) {
-	if err := q.exists(id); err != nil {
+	if err := q.checkShardExists(id); err != nil {
 		return 0, err
 	}
 	m, _, err := q.Show(ctx, id)
@@ -40,5 +40,5 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 			return 0, fmt.Errorf("%w: <%s> is not held by a policy rule", ErrRefused, a)
 		}
 	}
-	return len(released.Recipients), q.operate(ctx, event.Group{ID: id, Events: []event.Event{released}}, false)
+	return len(released.Recipients), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{released}}, false)
 }

@@ -18,7 +18,7 @@ var ErrNotResent = errors.New("the message cannot be resent")
 
 // contentRetention returns how long a shard retains the content of completed messages. It is 0 while the disk
 // is full, because new mail has priority.
-func (q *Queue) keepsContent(shard uint16) time.Duration {
+func (q *Queue) contentRetention(shard uint16) time.Duration {
 	if errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull) {
 		return 0
 	}
@@ -78,7 +78,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 		s.Release = derived.Due
 	}
 	s.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline no longer applies
-	s.Envelope.Recipients, s.Treatments = readdressed(history, to)
+	s.Envelope.Recipients, s.Treatments = resendRecipients(history, to)
 	return upload.Commit(s)
 }
 
@@ -86,7 +86,7 @@ func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address
 func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) error {
 	hash := q.digests.New(a.Digest.By)
 	for n := range max(a.Parts, 1) {
-		part, err := q.part(ctx, a, n)
+		part, err := q.readPart(ctx, a, n)
 		if err != nil {
 			return fmt.Errorf("%w: no reachable node has the content of %s; retained content is deleted early when disks are full (%v)", ErrNotResent, a.ID, err)
 		}
@@ -103,7 +103,7 @@ func (q *Queue) copyContent(ctx context.Context, to *Upload, a *event.Accepted) 
 
 // resendRecipients returns the recipients of a resent message and their policy actions. A recipient that came
 // from an alias or an edit inherits the actions of the one that it replaced. Holds are dropped.
-func readdressed(history []state.Record, to []mail.Address) (list []mail.Recipient, said []event.Treatment) {
+func resendRecipients(history []state.Record, to []mail.Address) (list []mail.Recipient, treatments []event.Treatment) {
 	a := history[0].Event.(*event.Accepted)
 	known := slices.Clone(a.Envelope.Recipients)
 	origins := make([]uint32, len(known))
@@ -151,8 +151,8 @@ func readdressed(history []state.Record, to []mail.Address) (list []mail.Recipie
 			}
 		}
 		if len(t.Recipients) > 0 {
-			said = append(said, t)
+			treatments = append(treatments, t)
 		}
 	}
-	return list, said
+	return list, treatments
 }

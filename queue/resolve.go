@@ -16,7 +16,7 @@ import (
 )
 
 // untrustedClockDelay is the retry delay for a recipient that has expired according to an untrusted clock.
-const clockWait = 10 * time.Minute
+const untrustedClockDelay = 10 * time.Minute
 
 // Outcome is the result of a delivery attempt, or a decision about recipients that were not tried.
 type Outcome struct {
@@ -34,21 +34,21 @@ type Outcome struct {
 // completed; both return nil. It fails if ctx ends or the events are malformed, and with ErrTooNew if the
 // format version does not allow them. It is safe for concurrent use.
 func (q *Queue) Resolve(ctx context.Context, outcome Outcome) error {
-	g, err := q.outcome(outcome)
+	g, err := q.outcomeGroup(outcome)
 	if err != nil {
 		return err
 	}
-	return q.resolve(ctx, outcome, g)
+	return q.commitOutcome(ctx, outcome, g)
 }
 
 // Replace is Resolve for an outcome whose Report replaces the message. It reports whether the replacement was
 // committed, which is not the case if the message had already completed.
 func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
-	g, err := q.outcome(outcome)
+	g, err := q.outcomeGroup(outcome)
 	if err != nil {
 		return false, err
 	}
-	if err := q.resolve(ctx, outcome, g); err != nil {
+	if err := q.commitOutcome(ctx, outcome, g); err != nil {
 		return false, err
 	}
 	_, _, err = q.Show(ctx, g.Events[len(g.Events)-1].(*event.Accepted).ID)
@@ -60,41 +60,41 @@ func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 
 // commitOutcome proposes an outcome's group until the result is definite. If the DSN's ID is in use, it
 // generates another.
-func (q *Queue) resolve(ctx context.Context, outcome Outcome, g event.Group) error {
+func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Group) error {
 	if len(g.Events) == 0 {
 		return nil
 	}
-	if err := q.mayPropose(g); err != nil {
+	if err := q.checkFormatVersion(g); err != nil {
 		return fmt.Errorf("record the outcome of %s: %w", g.ID, err)
 	}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		v := q.shards.Propose(ctx, g.ID.Shard(), g)
 		switch {
 		case v.Definite() && v.Result == state.Conflict && outcome.Report != nil:
-			g.Events[len(g.Events)-1] = q.report(outcome) // with a new ID
+			g.Events[len(g.Events)-1] = q.completeDSN(outcome) // with a new ID
 			continue
 		case v.Definite() && v.Result == state.Malformed:
-			q.lose(g)
+			q.markAttemptsLost(g)
 			return fmt.Errorf("record the outcome of %s: the events are inconsistent with the message's state", g.ID)
 		case v.Definite():
-			q.resolved(g)
+			q.endAttempts(g)
 			return nil
-		case v.NotProposed() && q.exists(g.ID) != nil:
+		case v.NotProposed() && q.checkShardExists(g.ID) != nil:
 			// A shard is removed only when it is empty, so the message has completed.
-			q.resolved(g)
+			q.endAttempts(g)
 			return nil
 		}
 		if !clock.Pause(ctx, wait) {
-			q.lose(g)
+			q.markAttemptsLost(g)
 			return fmt.Errorf("record the outcome of %s: %w (last attempt: %v, result %d)", g.ID, ctx.Err(), v.Err, v.Result)
 		}
 	}
 }
 
 // outcomeGroup converts an outcome to the event group that records it.
-func (q *Queue) outcome(outcome Outcome) (event.Group, error) {
+func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
 	if !q.ClockTrusted() {
-		outcome = q.untimed(outcome)
+		outcome = q.withoutTimedEvents(outcome)
 	}
 	g := event.Group{ID: outcome.ID}
 	for _, ev := range outcome.Events {
@@ -110,17 +110,17 @@ func (q *Queue) outcome(outcome Outcome) (event.Group, error) {
 			return g, fmt.Errorf("record the outcome of %s: its DSN is too large (%d bytes); the limit is %d",
 				outcome.ID, len(outcome.Report.Content), event.MaxPart)
 		}
-		g.Events = append(g.Events, q.report(outcome))
+		g.Events = append(g.Events, q.completeDSN(outcome))
 	}
 	return g, nil
 }
 
 // completeDSN returns a copy of the outcome's DSN with an ID on the same shard, and with its submitter, size,
 // digest and cause set.
-func (q *Queue) report(outcome Outcome) *event.Accepted {
+func (q *Queue) completeDSN(outcome Outcome) *event.Accepted {
 	a := *outcome.Report
-	a.ID = q.draw(outcome.ID.Shard())
-	a.Submitter = q.submitter()
+	a.ID = q.newMessageID(outcome.ID.Shard())
+	a.Submitter = q.nextSubmitter()
 	a.Size = int64(len(a.Content))
 	a.Digest = event.Digest{Sum: sha256.Sum256(a.Content)}
 	a.Cause = outcome.ID
@@ -130,7 +130,7 @@ func (q *Queue) report(outcome Outcome) *event.Accepted {
 // withoutTimedEvents removes the decisions of an untrusted clock from an outcome (PROTOCOL 20). Expired
 // recipients are deferred instead, and delay warnings are dropped. The DSN is dropped too. It may also cover
 // failed recipients, so these are deferred as well: no recipient may fail without its DSN.
-func (q *Queue) untimed(outcome Outcome) Outcome {
+func (q *Queue) withoutTimedEvents(outcome Outcome) Outcome {
 	timed := slices.ContainsFunc(outcome.Events, func(ev event.Event) bool {
 		switch ev.(type) {
 		case *event.Expired, *event.Warned:
@@ -142,7 +142,7 @@ func (q *Queue) untimed(outcome Outcome) Outcome {
 		return outcome
 	}
 	wait := func(recipients []uint32, a event.Attempt, kind event.ErrorKind) event.Event {
-		return &event.Deferred{Recipients: recipients, Attempt: a, Error: kind, Due: q.clock.Now().Add(clockWait)}
+		return &event.Deferred{Recipients: recipients, Attempt: a, Error: kind, Due: q.clock.Now().Add(untrustedClockDelay)}
 	}
 	var events []event.Event
 	for _, ev := range outcome.Events {
@@ -165,9 +165,9 @@ func (q *Queue) untimed(outcome Outcome) Outcome {
 }
 
 // endAttempts removes the recipients of a recorded outcome from the attempt table and updates the metrics.
-func (q *Queue) resolved(g event.Group) {
+func (q *Queue) endAttempts(g event.Group) {
 	for _, ev := range g.Events {
-		number, recipients := subject(ev)
+		number, recipients := attemptOfEvent(ev)
 		if number > 0 {
 			q.attempts.End(attempt.Key{ID: g.ID, Number: number}, recipients)
 		}
@@ -177,9 +177,9 @@ func (q *Queue) resolved(g event.Group) {
 
 // markAttemptsLost records that this process will never report these outcomes, so that it can tell a new
 // leader.
-func (q *Queue) lose(g event.Group) {
+func (q *Queue) markAttemptsLost(g event.Group) {
 	for _, ev := range g.Events {
-		if number, _ := subject(ev); number > 0 {
+		if number, _ := attemptOfEvent(ev); number > 0 {
 			q.attempts.Lose(attempt.Key{ID: g.ID, Number: number})
 		}
 	}
@@ -187,7 +187,7 @@ func (q *Queue) lose(g event.Group) {
 
 // attemptOfEvent returns the attempt number and the recipients of an outcome event. The number is 0 if the
 // event belongs to no attempt.
-func subject(ev event.Event) (uint32, []uint32) {
+func attemptOfEvent(ev event.Event) (uint32, []uint32) {
 	switch ev := ev.(type) {
 	case *event.Delivered:
 		return ev.Attempt.Number, ev.Recipients

@@ -38,27 +38,27 @@ func Suspend(view cluster.View, batch cluster.Batch, index, term uint64, at, bac
 }
 
 // resumeRequest asks a leader to end the suspension of a shard.
-type resumption struct {
+type resumeRequest struct {
 	Shard uint16 `json:"shard"`
 	By    string `json:"by"`
 }
 
 // resumeResponse carries the result, or 0 if nothing was proposed.
-type resumed struct {
+type resumeResponse struct {
 	Result state.Result `json:"result"`
 }
 
 // Resume releases all messages that were suspended by a restore. Held messages stay held. If a shard does not
 // respond, Resume still resumes the others and returns ErrUnavailable.
 func (q *Queue) Resume(ctx context.Context, by string) error {
-	if err := q.mayPropose(event.Group{Events: []event.Event{&event.Resumed{By: by}}}); err != nil {
+	if err := q.checkFormatVersion(event.Group{Events: []event.Event{&event.Resumed{By: by}}}); err != nil {
 		return err
 	}
 	shards := q.members.Shards()
 	failed := make(chan error, len(shards))
 	for _, shard := range shards {
 		go func() {
-			_, _, err := q.persist(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resume(ctx, resumption{shard, by}) })
+			_, _, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
 			failed <- err
 		}()
 	}
@@ -70,14 +70,14 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 }
 
 // resumeShard asks the shard's leader, on this node or another, to end the suspension.
-func (q *Queue) resume(ctx context.Context, r resumption) batch.Verdict {
+func (q *Queue) resumeShard(ctx context.Context, r resumeRequest) batch.Verdict {
 	leader := q.members.Leader(r.Shard)
-	if q.shards.office(r.Shard) != nil || leader == "" || leader == q.self.Node {
-		return q.resumeHere(ctx, r)
+	if q.shards.activeLeader(r.Shard) != nil || leader == "" || leader == q.self.Node {
+		return q.resumeLocalShard(ctx, r)
 	}
-	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	a, err := call.Do[resumption, resumed](ctx, q.members.Call, leader, callResume, r)
+	a, err := call.Do[resumeRequest, resumeResponse](ctx, q.members.Call, leader, callResume, r)
 	if err == nil && a.Result == 0 {
 		err = batch.ErrNoOffice
 	}
@@ -85,8 +85,8 @@ func (q *Queue) resume(ctx context.Context, r resumption) batch.Verdict {
 }
 
 // resumeLocalShard proposes the end of the suspension if this node is the shard's active leader.
-func (q *Queue) resumeHere(ctx context.Context, r resumption) batch.Verdict {
-	o := q.shards.office(r.Shard)
+func (q *Queue) resumeLocalShard(ctx context.Context, r resumeRequest) batch.Verdict {
+	o := q.shards.activeLeader(r.Shard)
 	if o == nil {
 		return batch.Verdict{Err: batch.ErrNoOffice}
 	}
@@ -94,15 +94,15 @@ func (q *Queue) resumeHere(ctx context.Context, r resumption) batch.Verdict {
 }
 
 // serveResume handles another node's request to end a shard's suspension.
-func (q *Queue) serveResume(ctx context.Context, r resumption) (resumed, error) {
-	v := q.resumeHere(ctx, r)
+func (q *Queue) serveResume(ctx context.Context, r resumeRequest) (resumeResponse, error) {
+	v := q.resumeLocalShard(ctx, r)
 	if v.NotProposed() {
-		return resumed{}, nil
+		return resumeResponse{}, nil
 	}
-	return resumed{v.Result}, v.Err
+	return resumeResponse{v.Result}, v.Err
 }
 
 // checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.
-func (q *Queue) mayPropose(g event.Group) error {
+func (q *Queue) checkFormatVersion(g event.Group) error {
 	return office.Known(q.o.Level(), g)
 }

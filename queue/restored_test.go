@@ -103,10 +103,10 @@ func TestWhatNotAllMembersKnowIsNotProposed(t *testing.T) {
 // A node that does not lead asks the one that does.
 func TestResumingAtAnotherNode(t *testing.T) {
 	h, o, _ := restored(t, Options{}, 1)
-	if a, err := h.serveResume(t.Context(), resumption{Shard: 2}); err != nil || a.Result != 0 {
+	if a, err := h.serveResume(t.Context(), resumeRequest{Shard: 2}); err != nil || a.Result != 0 {
 		t.Errorf("without an office: %+v, %v", a, err)
 	}
-	if a, err := h.serveResume(t.Context(), resumption{Shard: 1, By: "op"}); err != nil || a.Result != state.Applied {
+	if a, err := h.serveResume(t.Context(), resumeRequest{Shard: 1, By: "op"}); err != nil || a.Result != state.Applied {
 		t.Errorf("%+v, %v", a, err)
 	}
 	waitDue(t, o, 1)

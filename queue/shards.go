@@ -14,11 +14,11 @@ import (
 // batch.Shards, through which all proposals reach a shard's log.
 type shards struct {
 	q    *Queue
-	node way
+	node clusterTransport
 
 	mu      sync.Mutex
 	byID    map[uint16]*shard
-	offices map[uint16]*Office
+	leaders map[uint16]*Office
 	changed chan struct{} // closed when this node becomes the active leader of a shard
 	closed  bool
 
@@ -31,10 +31,10 @@ type shards struct {
 }
 
 // open initializes the set of shards and creates the search index if one is configured.
-func (all *shards) open(q *Queue, node way) {
+func (all *shards) open(q *Queue, node clusterTransport) {
 	all.q, all.node = q, node
 	all.byID = map[uint16]*shard{}
-	all.offices = map[uint16]*Office{}
+	all.leaders = map[uint16]*Office{}
 	all.changed = make(chan struct{})
 	all.ctx, all.end = context.WithCancel(context.Background())
 	if q.o.IndexDir != "" {
@@ -46,8 +46,8 @@ func (all *shards) open(q *Queue, node way) {
 func (all *shards) close() {
 	all.mu.Lock()
 	all.closed = true
-	left := all.offices
-	all.offices = map[uint16]*Office{}
+	left := all.leaders
+	all.leaders = map[uint16]*Office{}
 	all.mu.Unlock()
 	all.end()
 	for _, o := range left {
@@ -111,19 +111,19 @@ func (all *shards) drop(s *shard) {
 }
 
 // activeLeader returns the shard's active leader if it is this node, and otherwise nil.
-func (all *shards) office(id uint16) *Office {
+func (all *shards) activeLeader(id uint16) *Office {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return all.offices[id]
+	return all.leaders[id]
 }
 
 // activeLeaders returns this node's active leaders in shard order, and a channel that is closed when another
 // is added.
-func (all *shards) heldOffices() ([]*Office, <-chan struct{}) {
+func (all *shards) activeLeaders() ([]*Office, <-chan struct{}) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	held := make([]*Office, 0, len(all.offices))
-	for _, o := range all.offices {
+	held := make([]*Office, 0, len(all.leaders))
+	for _, o := range all.leaders {
 		held = append(held, o)
 	}
 	slices.SortFunc(held, func(a, b *Office) int { return int(a.Shard()) - int(b.Shard()) })
@@ -131,22 +131,22 @@ func (all *shards) heldOffices() ([]*Office, <-chan struct{}) {
 }
 
 // startLeading makes this node the active leader of the shard for the term.
-func (all *shards) takeOffice(s *shard, term uint64) {
+func (all *shards) startLeading(s *shard, term uint64) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.closed {
 		return
 	}
-	all.offices[s.id] = office.New(all.q.offices, s.id, term)
+	all.leaders[s.id] = office.New(all.q.leaderOptions, s.id, term)
 	close(all.changed)
 	all.changed = make(chan struct{})
 }
 
 // stopLeading ends this node's active leadership of the shard, if any.
-func (all *shards) leaveOffice(id uint16) {
+func (all *shards) stopLeading(id uint16) {
 	all.mu.Lock()
-	o := all.offices[id]
-	delete(all.offices, id)
+	o := all.leaders[id]
+	delete(all.leaders, id)
 	all.mu.Unlock()
 	if o != nil {
 		o.End()
@@ -157,7 +157,7 @@ func (all *shards) leaveOffice(id uint16) {
 // shard's mail may be delivered. The context of f ends with the leadership, and f must then return promptly.
 // Offices returns when ctx has ended and every f has returned.
 func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) error {
-	return q.shards.eachOffice(ctx, func(ctx context.Context, o *Office) {
+	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *Office) {
 		q.unsettled.Recall(ctx, o.Shard())
 		var guard sync.WaitGroup
 		guard.Go(func() { q.unsettled.Guard(ctx, o.Shard()) })
@@ -167,12 +167,12 @@ func (q *Queue) Offices(ctx context.Context, f func(context.Context, *Office)) e
 }
 
 // runForEachLeader is Offices without first collecting the messages that must be withheld from delivery.
-func (all *shards) eachOffice(ctx context.Context, f func(context.Context, *Office)) error {
+func (all *shards) runForEachLeader(ctx context.Context, f func(context.Context, *Office)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	given := map[*Office]bool{}
 	for {
-		held, changed := all.heldOffices()
+		held, changed := all.activeLeaders()
 		for o := range given {
 			if !slices.Contains(held, o) {
 				delete(given, o)

@@ -79,7 +79,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		now := q.clock.Now()
 		var n state.Counts
 		var due, waited, age = uint64(0), time.Duration(0), time.Duration(0)
-		offices, _ := q.shards.heldOffices()
+		offices, _ := q.shards.activeLeaders()
 		for _, o := range offices {
 			_ = q.shards.View(o.Shard(), func(r state.Reader) {
 				c := state.Count(r)

@@ -110,16 +110,16 @@ func TestProposalsOfAnotherNode(t *testing.T) {
 	}
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	held := event.Encode(event.Entry{Groups: []event.Group{{ID: id, Events: []event.Event{&event.Held{By: "op"}}}}})
-	h.shards.leaveOffice(1)
+	h.shards.stopLeading(1)
 	reply, err := h.shards.servePropose(t.Context(), "n2", held)
-	if v := verdicts(reply, 1)[0]; err != nil || !v.NotProposed() {
+	if v := decodeVerdicts(reply, 1)[0]; err != nil || !v.NotProposed() {
 		t.Errorf("out of office: %+v, %v", v, err)
 	}
-	if v := verdicts(reply, 2)[1]; v.Definite() || v.NotProposed() {
+	if v := decodeVerdicts(reply, 2)[1]; v.Definite() || v.NotProposed() {
 		t.Errorf("an answer of the wrong length: %+v", v)
 	}
 	for _, b := range []byte{answerUnknown, answerDiskFull} {
-		if v := verdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == answerDiskFull) {
+		if v := decodeVerdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == answerDiskFull) {
 			t.Errorf("answer %x: %+v", b, v)
 		}
 	}

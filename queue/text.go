@@ -26,7 +26,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 	parts := max(a.Parts, 1)
 	n := uint32(0)
 	for ; n < parts && len(text) <= most; n++ {
-		part, err := q.part(ctx, a, n)
+		part, err := q.readPart(ctx, a, n)
 		if err != nil {
 			return nil, false, err
 		}
@@ -40,7 +40,7 @@ func (q *Queue) Text(ctx context.Context, id mail.MessageID, most int) (text []b
 }
 
 // readPart reads part n of a message's content from the local replica or, failing that, from another node.
-func (q *Queue) part(ctx context.Context, a *event.Accepted, n uint32) ([]byte, error) {
+func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) ([]byte, error) {
 	good := func(b []byte) bool { return len(b) > 0 && (a.Parts > 0 || q.digests.Match(b, a.Digest)) }
 	ask := office.AskContent(a.ID, n)
 	if b, err := office.ServeContent(q.shards.View, ask); err == nil && good(b) {

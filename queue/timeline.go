@@ -19,7 +19,7 @@ func (v timedView) Timeline() state.Timeline { return v.timeline }
 // timeline returns the timeline of a shard, or the identity if this node has no replica of it.
 func (all *shards) timeline(shard uint16) state.Timeline {
 	all.mu.Lock()
-	s, o := all.byID[shard], all.offices[shard]
+	s, o := all.byID[shard], all.leaders[shard]
 	all.mu.Unlock()
 	if o != nil {
 		if t := o.Timeline(); t != nil {

@@ -32,7 +32,7 @@ func (all *shards) Glance(shard uint16, f func(state.Reader)) error {
 	if !all.Here(shard) {
 		return cluster.ErrNoSuchShard
 	}
-	v := all.glance(shard)
+	v := all.cachedView(shard)
 	defer v.Close()
 	f(v)
 	return nil
@@ -65,7 +65,7 @@ func (all *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 // cachedView opens a view that serves recently written rows from memory, which suits the active leader's reads
 // of new messages. Cached rows may be newer than rows read from the store later, so only a single read is
 // consistent. The view is empty if this node has no replica.
-func (all *shards) glance(shard uint16) office.View {
+func (all *shards) cachedView(shard uint16) office.View {
 	r := &lazyView{node: all.q.node, shard: shard, timeline: all.timeline(shard)}
 	if s := all.shard(shard); s != nil {
 		r.Rows = &s.recent
@@ -104,7 +104,7 @@ func (r *lazyView) Timeline() state.Timeline { return r.timeline }
 
 // Get implements state.Reader.
 func (r *lazyView) Get(key []byte) ([]byte, bool) {
-	if !r.ready() {
+	if !r.ensureOpen() {
 		return nil, false
 	}
 	return r.view.Get(key)
@@ -112,13 +112,13 @@ func (r *lazyView) Get(key []byte) ([]byte, bool) {
 
 // Scan implements state.Reader.
 func (r *lazyView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
-	if r.ready() {
+	if r.ensureOpen() {
 		r.view.Scan(lo, hi, f)
 	}
 }
 
 // ensureOpen opens the snapshot on first use and reports whether it is available.
-func (r *lazyView) ready() bool {
+func (r *lazyView) ensureOpen() bool {
 	if r.view == nil && r.err == nil {
 		r.view, r.done, r.err = r.node.View(r.shard)
 	}

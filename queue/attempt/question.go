@@ -50,11 +50,11 @@ func AskProcess(ctx context.Context, f call.Func, p event.Process, ask Question)
 	if err != nil {
 		return nil, false
 	}
-	return a.of(ask), true
+	return a.statusesFor(ask), true
 }
 
 // statusesFor returns the attempt statuses for a request, or nil if the response came from another process.
-func (a Answer) of(ask Question) []Knowledge {
+func (a Answer) statusesFor(ask Question) []Knowledge {
 	if a.Boot != ask.Boot || len(a.Known) != len(ask.Attempts) {
 		return nil
 	}

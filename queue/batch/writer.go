@@ -23,21 +23,21 @@ import (
 const (
 	// MostGroups and maxEntryBytes limit a shared entry. maxEntryBytes fits three parts of large messages: the
 	// log allows 1 MiB per entry, and sizes other than content are estimates.
-	MostGroups = 200
-	mostBytes  = 3*event.MaxPart + 16<<10
+	MostGroups    = 200
+	maxEntryBytes = 3*event.MaxPart + 16<<10
 	// maxWaiting and maxWaitingBytes limit the groups that wait for an entry. New mail may use three quarters
 	// of each, which leaves capacity for the outcomes of queued mail.
-	mostWaiting      = 16384
-	mostWaitingBytes = 32 << 20
+	maxWaiting      = 16384
+	maxWaitingBytes = 32 << 20
 	// maxBatchDelay is how long claims and outcomes wait for other groups. They stop waiting when there are
 	// minBatchSize of them.
-	patience = 5 * time.Millisecond
-	enough   = 16
+	maxBatchDelay = 5 * time.Millisecond
+	minBatchSize  = 16
 	// Far is the round-trip time from which entries are pipelined: one starts every 1/entriesPerRoundTrip of a
 	// round trip, with at most maxPipelined in flight.
-	Far       = 2 * time.Millisecond
-	partOfWay = 8
-	mostFar   = 32
+	Far                 = 2 * time.Millisecond
+	entriesPerRoundTrip = 8
+	maxPipelined        = 32
 )
 
 // Errors for groups that were not proposed.
@@ -125,8 +125,8 @@ func (w *Writer) Enqueue(g Waiting) error {
 	if w.closed {
 		return ErrNoOffice
 	}
-	bytes := weight(g.Group)
-	groups, heavy := mostWaiting, mostWaitingBytes
+	bytes := estimateSize(g.Group)
+	groups, heavy := maxWaiting, maxWaitingBytes
 	if isNewMail(g.Group) {
 		groups, heavy = groups/4*3, heavy/4*3
 	}
@@ -150,16 +150,16 @@ func (w *Writer) Enqueue(g Waiting) error {
 func (w *Writer) startLocked() bool {
 	way, most := w.roundTrip(), w.atOnce
 	if way >= Far {
-		most = max(most, mostFar)
+		most = max(most, maxPipelined)
 	}
 	if w.writing > 0 && (w.writing >= most || way < Far && !w.fullLocked()) {
 		return true
 	}
-	if rest := w.restLocked(w.writing, way); rest > 0 {
-		w.timeLocked(rest)
+	if rest := w.delayLocked(w.writing, way); rest > 0 {
+		w.armTimerLocked(rest)
 		return true
 	}
-	if !w.spawn(w.write) {
+	if !w.spawn(w.writeLoop) {
 		return false
 	}
 	w.writing++
@@ -167,43 +167,43 @@ func (w *Writer) startLocked() bool {
 }
 
 // fullLocked reports whether enough groups are waiting to fill an entry.
-func (w *Writer) fullLocked() bool { return len(w.waiting) >= MostGroups || w.bytes >= mostBytes/2 }
+func (w *Writer) fullLocked() bool { return len(w.waiting) >= MostGroups || w.bytes >= maxEntryBytes/2 }
 
 // delayLocked returns how much longer the waiting groups should wait for others, given the number of other
 // entries in flight and the round-trip time.
-func (w *Writer) restLocked(others int, way time.Duration) time.Duration {
+func (w *Writer) delayLocked(others int, way time.Duration) time.Duration {
 	var rest time.Duration
 	if others > 0 && way >= Far && !w.fullLocked() {
-		rest = way/partOfWay - time.Since(w.begun)
+		rest = way/entriesPerRoundTrip - time.Since(w.begun)
 	}
 	if (others == 0 || way >= Far) && w.mayWaitLocked() {
-		rest = max(rest, patience-time.Since(w.since))
+		rest = max(rest, maxBatchDelay-time.Since(w.since))
 	}
 	return rest
 }
 
 // mayWaitLocked reports whether the batch is still small and recent, and contains no urgent group.
 func (w *Writer) mayWaitLocked() bool {
-	return len(w.waiting) < enough && time.Since(w.since) < patience &&
+	return len(w.waiting) < minBatchSize && time.Since(w.since) < maxBatchDelay &&
 		!slices.ContainsFunc(w.waiting, func(g Waiting) bool { return !mayWait(g.Group) })
 }
 
 // armTimerLocked schedules an entry to start after the delay, unless one is scheduled earlier.
-func (w *Writer) timeLocked(rest time.Duration) {
+func (w *Writer) armTimerLocked(rest time.Duration) {
 	due := time.Now().Add(rest)
 	if !w.due.IsZero() && !due.Before(w.due) {
 		return
 	}
 	w.due = due
 	if w.timer == nil {
-		w.timer = time.AfterFunc(rest, w.start)
+		w.timer = time.AfterFunc(rest, w.onTimer)
 		return
 	}
 	w.timer.Reset(rest)
 }
 
 // onTimer starts an entry when the batching delay has passed.
-func (w *Writer) start() {
+func (w *Writer) onTimer() {
 	w.mu.Lock()
 	w.due = time.Time{}
 	ok := w.closed || len(w.waiting) == 0 || w.startLocked()
@@ -214,9 +214,9 @@ func (w *Writer) start() {
 }
 
 // writeLoop commits entries until no group is ready.
-func (w *Writer) write() {
+func (w *Writer) writeLoop() {
 	for {
-		batch := w.take()
+		batch := w.nextBatch()
 		if len(batch) == 0 {
 			return
 		}
@@ -226,20 +226,20 @@ func (w *Writer) write() {
 
 // nextBatch removes and returns the groups for the next entry, in order. If none are ready it returns nil, and
 // the calling goroutine must exit.
-func (w *Writer) take() []Waiting {
+func (w *Writer) nextBatch() []Waiting {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.waiting) > 0 {
-		if rest := w.restLocked(w.writing-1, w.roundTrip()); rest > 0 {
-			w.timeLocked(rest)
+		if rest := w.delayLocked(w.writing-1, w.roundTrip()); rest > 0 {
+			w.armTimerLocked(rest)
 			w.writing--
 			return nil
 		}
 	}
 	n, bytes := 0, 0
 	for n < len(w.waiting) && n < MostGroups {
-		more := weight(w.waiting[n].Group)
-		if n > 0 && bytes+more > mostBytes {
+		more := estimateSize(w.waiting[n].Group)
+		if n > 0 && bytes+more > maxEntryBytes {
 			break
 		}
 		bytes += more
@@ -293,7 +293,7 @@ func isNewMail(g event.Group) bool {
 }
 
 // estimateSize returns a generous estimate of the group's encoded size in bytes.
-func weight(g event.Group) int {
+func estimateSize(g event.Group) int {
 	n := 256
 	for _, ev := range g.Events {
 		n += 1024

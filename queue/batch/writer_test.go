@@ -96,7 +96,7 @@ func TestAWriterThatIsFullOrClosedRefuses(t *testing.T) {
 	h.occupy(l)
 	var refused []Verdict
 	refuse := func(v Verdict) { refused = append(refused, v) }
-	for range mostWaiting + 2*MostGroups {
+	for range maxWaiting + 2*MostGroups {
 		if err := l.Enqueue(Waiting{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}); err != nil {
 			if !errors.Is(err, ErrBusy) {
 				t.Fatal(err)
@@ -148,7 +148,7 @@ func TestWhatWaitsIsBoundedInBytes(t *testing.T) {
 	for l.Enqueue(part) == nil {
 		taken++
 	}
-	if most := mostWaitingBytes/4*3/event.MaxPart + 1; taken < most-2 || taken > most {
+	if most := maxWaitingBytes/4*3/event.MaxPart + 1; taken < most-2 || taken > most {
 		t.Errorf("%d parts are taken, want about %d", taken, most)
 	}
 	if err := l.Enqueue(part); !errors.Is(err, ErrBusy) {
@@ -217,12 +217,12 @@ func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
 		after   time.Duration
 		groups  int
 	}{
-		{"one", []event.Event{claim}, patience, 1},
-		{"few", []event.Event{claim, outcome, claim}, patience, 3},
+		{"one", []event.Event{claim}, maxBatchDelay, 1},
+		{"few", []event.Event{claim, outcome, claim}, maxBatchDelay, 3},
 		{"mail", []event.Event{mail}, 0, 1},
 		{"few with mail", []event.Event{claim, outcome, mail}, 0, 3},
 		{"an operator", []event.Event{outcome, &event.Removed{}}, 0, 2},
-		{"many", slices.Repeat([]event.Event{claim}, enough), 0, enough},
+		{"many", slices.Repeat([]event.Event{claim}, minBatchSize), 0, minBatchSize},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -238,7 +238,7 @@ func TestClaimsAndOutcomesWaitForCompany(t *testing.T) {
 						}
 					})
 				}
-				time.Sleep(2 * patience)
+				time.Sleep(2 * maxBatchDelay)
 				synctest.Wait()
 				if settled != c.groups || len(h.entries) != 1 {
 					t.Errorf("%d of %d settled, by %d entries", settled, c.groups, len(h.entries))
@@ -268,7 +268,7 @@ func TestPatientOnesOutliveAnEntry(t *testing.T) {
 			t.Fatalf("%v, entries %v", first, h.entries)
 		}
 		close(h.gate)
-		time.Sleep(patience)
+		time.Sleep(maxBatchDelay)
 		synctest.Wait()
 		if len(h.entries) != 2 || outcome.Result != state.Applied {
 			t.Errorf("%v, %d entries", outcome, len(h.entries))
@@ -278,7 +278,7 @@ func TestPatientOnesOutliveAnEntry(t *testing.T) {
 		if !errors.Is(last.Err, ErrNoOffice) {
 			t.Errorf("refused with %v", last.Err)
 		}
-		time.Sleep(2 * patience)
+		time.Sleep(2 * maxBatchDelay)
 		synctest.Wait()
 		if len(h.entries) != 2 {
 			t.Error("a closed writer proposes")
@@ -300,7 +300,7 @@ func TestGroupsWeighWhatTheyTake(t *testing.T) {
 		for _, e := range []event.Event{a, note} {
 			g := event.Group{ID: "a", Events: []event.Event{e}}
 			takes := len(event.Encode(event.Entry{Groups: []event.Group{g}}))
-			if n := weight(g); n < takes || n > 2*takes {
+			if n := estimateSize(g); n < takes || n > 2*takes {
 				t.Errorf("%v weighs %d bytes and takes %d", e.Kind(), n, takes)
 			}
 		}
@@ -337,10 +337,10 @@ func TestEntriesFollowEachOtherOverADistance(t *testing.T) {
 		running.Wait()
 		time.Sleep(time.Second)
 		running.Wait()
-		if most := way + way/partOfWay + time.Millisecond; longest > most {
+		if most := way + way/entriesPerRoundTrip + time.Millisecond; longest > most {
 			t.Errorf("a message waits for up to %v, want %v", longest, most)
 		}
-		if most := 1000/int(way/partOfWay/time.Millisecond) + 10; entries > most {
+		if most := 1000/int(way/entriesPerRoundTrip/time.Millisecond) + 10; entries > most {
 			t.Errorf("%d entries, want %d at most", entries, most)
 		}
 	})

@@ -31,7 +31,7 @@ func Do[Q, A any](ctx context.Context, f Func, node, method string, request Q) (
 	if b, err = f(ctx, node, method, b); err != nil {
 		return a, err
 	}
-	if b, err = unpack(b); err == nil {
+	if b, err = decompress(b); err == nil {
 		err = json.Unmarshal(b, &a)
 	}
 	if err != nil {
@@ -53,10 +53,10 @@ func HandlerOf[Q, A any](f func(context.Context, Q) (A, error)) Handler {
 			return nil, err
 		}
 		b, err := json.Marshal(a)
-		if err != nil || len(b) <= mostPlain {
+		if err != nil || len(b) <= maxUncompressed {
 			return b, err
 		}
-		return pack(b)
+		return compress(b)
 	}
 }
 
@@ -64,16 +64,16 @@ const (
 	// maxUncompressed is the largest response that is sent uncompressed. The transport's limit is 16 MiB,
 	// which a message to a long list can exceed. Smaller responses are never compressed, because older
 	// versions cannot decompress them.
-	mostPlain = 15 << 20
+	maxUncompressed = 15 << 20
 	// maxDecompressed limits the size of a decompressed response.
-	mostPacked = 1 << 30
+	maxDecompressed = 1 << 30
 )
 
 // gzipMagic starts every compressed response (RFC 1952, section 2.3.1), and never starts JSON.
-const gzipped = "\x1f\x8b"
+const gzipMagic = "\x1f\x8b"
 
 // compress returns b compressed with gzip.
-func pack(b []byte) ([]byte, error) {
+func compress(b []byte) ([]byte, error) {
 	var out bytes.Buffer
 	w, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
 	if err != nil {
@@ -87,13 +87,13 @@ func pack(b []byte) ([]byte, error) {
 }
 
 // decompress returns b decompressed, or unchanged if it is not gzip data.
-func unpack(b []byte) ([]byte, error) {
-	if !bytes.HasPrefix(b, []byte(gzipped)) {
+func decompress(b []byte) ([]byte, error) {
+	if !bytes.HasPrefix(b, []byte(gzipMagic)) {
 		return b, nil
 	}
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return nil, err
 	}
-	return io.ReadAll(io.LimitReader(r, mostPacked))
+	return io.ReadAll(io.LimitReader(r, maxDecompressed))
 }

@@ -8,7 +8,7 @@ import (
 
 const (
 	// maxOffset is the largest clock error that is tolerated.
-	most = 60 * time.Second
+	maxOffset = 60 * time.Second
 	// probation is how long a clock is distrusted after a jump, unless a majority of clocks confirms it.
 	probation = 10 * time.Minute
 )
@@ -47,7 +47,7 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	jump := wall.Round(0).Sub(g.wall) - (steady - g.steady)
-	if !g.ticked || jump.Abs() <= most {
+	if !g.ticked || jump.Abs() <= maxOffset {
 		jump = 0
 	}
 	g.wall, g.steady, g.ticked = wall.Round(0), steady, true
@@ -60,7 +60,7 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 	g.distrust = steady + probation
 	g.offset -= jump
 	g.jumps++
-	if g.alone && g.offset.Abs() <= most { // the jump undid an earlier one
+	if g.alone && g.offset.Abs() <= maxOffset { // the jump undid an earlier one
 		g.distrust = 0
 	}
 	return jump
@@ -89,7 +89,7 @@ func (g *Guard) BeginCompare() {
 // changes nothing and returns the current offset.
 func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 	all := append(slices.Clone(ahead), 0)
-	median := middle(all)
+	median := medianOffset(all)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if 2*len(all) <= members || g.asked != g.jumps {
@@ -99,12 +99,12 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 		g.confidence, g.off = Confirmed, false
 		return 0
 	}
-	g.confidence, g.off = max(g.confidence, Disputed), median.Abs() > most
+	g.confidence, g.off = max(g.confidence, Disputed), median.Abs() > maxOffset
 	if !g.off {
 		g.distrust = 0
 	}
 	// One clock against another proves nothing, so the node does not adopt the other's time.
-	agreeing := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return (d - median).Abs() > most })
+	agreeing := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return (d - median).Abs() > maxOffset })
 	if !g.off || 2*len(agreeing) > len(all) {
 		g.confidence, g.offset = Confirmed, median
 	}
@@ -113,7 +113,7 @@ func (g *Guard) Compare(ahead []time.Duration, members int) time.Duration {
 
 // medianOffset sorts the offsets and returns their median. Of two middle values it returns the one farther
 // from zero, so that if two clocks disagree, neither is trusted.
-func middle(all []time.Duration) time.Duration {
+func medianOffset(all []time.Duration) time.Duration {
 	slices.Sort(all)
 	lower, upper := all[(len(all)-1)/2], all[len(all)/2]
 	if lower.Abs() > upper.Abs() {

@@ -9,8 +9,8 @@ import (
 
 const (
 	// compareInterval is how often clocks are compared. retryInterval applies until the time is confirmed.
-	every = 10 * time.Second
-	soon  = 250 * time.Millisecond
+	compareInterval = 10 * time.Second
+	retryInterval   = 250 * time.Millisecond
 )
 
 // Options configures a Watch. Every field is required.
@@ -36,7 +36,7 @@ type Watch struct {
 // NewWatch returns a Watch that detects clock jumps from now on.
 func NewWatch(o Options) *Watch {
 	w := &Watch{o: o, started: time.Now(), jumped: make(chan struct{}, 1)}
-	w.look()
+	w.checkForJump()
 	return w
 }
 
@@ -56,7 +56,7 @@ func (w *Watch) Read() (time.Time, Confidence) {
 // majority of the members agree.
 func (w *Watch) Right() time.Time {
 	w.reading.Lock()
-	wall, steady := w.o.Now(), w.steady()
+	wall, steady := w.o.Now(), w.monotonic()
 	jump := w.Guard.Tick(wall, steady)
 	offset := w.Guard.Offset(steady)
 	w.reading.Unlock()
@@ -74,23 +74,23 @@ func (w *Watch) Right() time.Time {
 // clock is untrusted until its first comparison, because a machine may boot with the wrong time. A shard's
 // leader can reach a majority, so it can always compare.
 func (w *Watch) Trusted() bool {
-	w.look()
-	return w.Guard.Trusted(w.steady()) && (w.Guard.Compared() || len(w.o.Others()) == 0)
+	w.checkForJump()
+	return w.Guard.Trusted(w.monotonic()) && (w.Guard.Compared() || len(w.o.Others()) == 0)
 }
 
 // checkForJump reads the clocks, so that a jump is detected.
-func (w *Watch) look() { w.Right() }
+func (w *Watch) checkForJump() { w.Right() }
 
 // monotonic returns the monotonic time since the Watch was created.
-func (w *Watch) steady() time.Duration { return time.Since(w.started) }
+func (w *Watch) monotonic() time.Duration { return time.Since(w.started) }
 
 // Run periodically compares the clock with those of the other members until ctx ends.
 func (w *Watch) Run(ctx context.Context) {
-	for trusted := true; ctx.Err() == nil; w.wait(ctx) {
-		w.look()
+	for trusted := true; ctx.Err() == nil; w.waitForNextRound(ctx) {
+		w.checkForJump()
 		w.Guard.BeginCompare()
-		ahead, members := w.compare(ctx)
-		w.look()
+		ahead, members := w.queryOffsets(ctx)
+		w.checkForJump()
 		if ctx.Err() != nil {
 			return
 		}
@@ -111,10 +111,10 @@ func (w *Watch) Run(ctx context.Context) {
 }
 
 // waitForNextRound blocks until the next comparison is due, the clock jumps or ctx ends.
-func (w *Watch) wait(ctx context.Context) {
-	interval := every
+func (w *Watch) waitForNextRound(ctx context.Context) {
+	interval := compareInterval
 	if w.Guard.Confidence() != Confirmed {
-		interval = soon
+		interval = retryInterval
 	}
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
@@ -127,14 +127,14 @@ func (w *Watch) wait(ctx context.Context) {
 
 // queryOffsets returns how far each responding member's clock is ahead, and the number of members including
 // this node. The first comparison is made as soon as a majority has responded.
-func (w *Watch) compare(ctx context.Context) (ahead []time.Duration, members int) {
+func (w *Watch) queryOffsets(ctx context.Context) (ahead []time.Duration, members int) {
 	others := w.o.Others()
 	members = len(others) + 1
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for _, node := range others {
 		asking.Go(func() {
-			offset, ok := w.askNode(ctx, node)
+			offset, ok := w.queryOffset(ctx, node)
 			if !ok {
 				return
 			}
@@ -151,7 +151,7 @@ func (w *Watch) compare(ctx context.Context) (ahead []time.Duration, members int
 }
 
 // queryOffset returns how far a node's clock is ahead, allowing for half the round trip.
-func (w *Watch) askNode(ctx context.Context, node string) (ahead time.Duration, ok bool) {
+func (w *Watch) queryOffset(ctx context.Context, node string) (ahead time.Duration, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	asked := time.Now()

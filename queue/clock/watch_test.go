@@ -36,7 +36,7 @@ func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 			trusted bool
 		}{{0, true}, {time.Hour, false}, {-time.Hour, false}, {time.Second, true}} {
 			off.Store(int64(c.off))
-			time.Sleep(every + time.Millisecond) // of virtual time
+			time.Sleep(compareInterval + time.Millisecond) // of virtual time
 			synctest.Wait()
 			if w.Trusted() != c.trusted || time.Duration(observed.Load()) != c.off {
 				t.Errorf("others ahead by %v: trusted %v, observed %v", c.off, w.Trusted(), time.Duration(observed.Load()))
@@ -80,7 +80,7 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 			t.Error("trusted without a comparison")
 		}
 		up.Store(true)
-		time.Sleep(soon) // of virtual time
+		time.Sleep(retryInterval) // of virtual time
 		synctest.Wait()
 		if !w.Trusted() {
 			t.Error("not trusted as soon as a majority has answered")
@@ -120,11 +120,11 @@ func TestAJumpAmongAnswersIsNoticed(t *testing.T) {
 		time.Sleep(time.Second)
 		for moment := range 40 { // of two rounds of questions
 			jumped.Store(0)
-			time.Sleep(3 * every)
+			time.Sleep(3 * compareInterval)
 			if !w.Trusted() {
 				t.Fatal("not trusted though all agree")
 			}
-			time.Sleep(every + time.Duration(moment)*5*time.Millisecond - 50*time.Millisecond)
+			time.Sleep(compareInterval + time.Duration(moment)*5*time.Millisecond - 50*time.Millisecond)
 			jumped.Store(int64(6 * 24 * time.Hour))
 			for range 400 {
 				if w.Trusted() {

@@ -18,7 +18,7 @@ type Sum = [32]byte
 
 // maxCached is the number of checksums in each of the cache's two generations, enough for a few seconds of
 // mail.
-const mostKnown = 4096
+const maxCached = 4096
 
 // Digests caches a fast XXH3 checksum for each digest that this process has computed recently. Most mail is
 // delivered moments after it arrives, and can then be verified by the checksum alone. It is safe for
@@ -32,10 +32,10 @@ type Digests struct {
 
 // Hash computes the digest of inbound content. It is not safe for concurrent use.
 type Hash struct {
-	to    *Digests
-	by    event.Hash
-	sum   hash.Hash
-	cheap *xxh3.Hasher
+	to       *Digests
+	by       event.Hash
+	sum      hash.Hash
+	checksum *xxh3.Hasher
 }
 
 // New returns a Hash that uses the given hash function.
@@ -45,11 +45,11 @@ func (d *Digests) New(with event.Hash) *Hash {
 			return h
 		}
 	}
-	return &Hash{to: d, by: with, sum: by(with), cheap: xxh3.New()}
+	return &Hash{to: d, by: with, sum: newHasher(with), checksum: xxh3.New()}
 }
 
 // newHasher returns a new instance of the hash function.
-func by(h event.Hash) hash.Hash {
+func newHasher(h event.Hash) hash.Hash {
 	if h == event.BLAKE3 {
 		return blake3.New(len(Sum{}), nil)
 	}
@@ -58,34 +58,34 @@ func by(h event.Hash) hash.Hash {
 
 // Write implements io.Writer. It never fails.
 func (h *Hash) Write(b []byte) (int, error) {
-	_, _ = h.cheap.Write(b)
+	_, _ = h.checksum.Write(b)
 	return h.sum.Write(b)
 }
 
 // Sum returns the digest and caches its checksum. The Hash must not be used afterward.
 func (h *Hash) Sum() event.Digest {
 	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), By: h.by}
-	h.to.note(digest, h.cheap.Sum64())
+	h.to.cacheChecksum(digest, h.checksum.Sum64())
 	if h.by == event.BLAKE3 {
 		h.sum.Reset()
-		h.cheap.Reset()
+		h.checksum.Reset()
 		h.to.hashes.Put(h)
 	}
 	return digest
 }
 
 // cacheChecksum stores the XXH3 checksum for a digest.
-func (d *Digests) note(digest event.Digest, cheap uint64) {
+func (d *Digests) cacheChecksum(digest event.Digest, cheap uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.newer == nil || len(d.newer) >= mostKnown {
+	if d.newer == nil || len(d.newer) >= maxCached {
 		d.newer, d.older = map[event.Digest]uint64{}, d.newer
 	}
 	d.newer[digest] = cheap
 }
 
 // cachedChecksum returns the XXH3 checksum for a digest, if it is cached.
-func (d *Digests) known(digest event.Digest) (cheap uint64, ok bool) {
+func (d *Digests) cachedChecksum(digest event.Digest) (cheap uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if cheap, ok = d.newer[digest]; !ok {
@@ -96,10 +96,10 @@ func (d *Digests) known(digest event.Digest) (cheap uint64, ok bool) {
 
 // Match reports whether content has the digest.
 func (d *Digests) Match(content []byte, digest event.Digest) bool {
-	if cheap, ok := d.known(digest); ok {
+	if cheap, ok := d.cachedChecksum(digest); ok {
 		return xxh3.Hash(content) == cheap
 	}
-	h := by(digest.By)
+	h := newHasher(digest.By)
 	_, _ = h.Write(content)
 	return Sum(h.Sum(nil)) == digest.Sum
 }
@@ -108,14 +108,14 @@ func (d *Digests) Match(content []byte, digest event.Digest) bool {
 // matches the digest. Otherwise it calls repair with the running digests of the parts already returned; repair
 // returns the correct last part, or the error for Read.
 func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), mend func(given []Sum) ([]byte, error)) io.ReadCloser {
-	r := &reader{want: digest.Sum, parts: parts, load: load, mend: mend}
-	if cheap, ok := d.known(digest); ok {
+	r := &reader{want: digest.Sum, parts: parts, load: load, repair: mend}
+	if cheap, ok := d.cachedChecksum(digest); ok {
 		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
 		// already returned, so the whole content must be read again.
 		r.sum, r.want = xxh3.New(), Sum{}
 		binary.BigEndian.PutUint64(r.want[:], cheap)
 		return r
 	}
-	r.sum = by(digest.By)
+	r.sum = newHasher(digest.By)
 	return r
 }

@@ -9,10 +9,10 @@ import (
 
 // reader implements Digests.Reader. It is not safe for concurrent use.
 type reader struct {
-	want  Sum
-	parts uint32
-	load  func(n uint32) ([]byte, error)
-	mend  func(given []Sum) ([]byte, error)
+	want   Sum
+	parts  uint32
+	load   func(n uint32) ([]byte, error)
+	repair func(given []Sum) ([]byte, error)
 
 	sum   hash.Hash
 	given []Sum // the running sum after each part returned
@@ -23,7 +23,7 @@ type reader struct {
 // Read implements io.Reader.
 func (r *reader) Read(b []byte) (int, error) {
 	for len(r.left) == 0 && r.err == nil {
-		r.left, r.err = r.advance()
+		r.left, r.err = r.nextPart()
 	}
 	if len(r.left) == 0 {
 		return 0, r.err
@@ -34,7 +34,7 @@ func (r *reader) Read(b []byte) (int, error) {
 }
 
 // nextPart loads the next part. Before it returns the last one, it verifies the whole content.
-func (r *reader) advance() ([]byte, error) {
+func (r *reader) nextPart() ([]byte, error) {
 	n := uint32(len(r.given))
 	if n == r.parts {
 		return nil, io.EOF
@@ -47,7 +47,7 @@ func (r *reader) advance() ([]byte, error) {
 	var sum Sum
 	r.sum.Sum(sum[:0])
 	if n+1 == r.parts && sum != r.want {
-		if b, err = r.mend(r.given); err != nil {
+		if b, err = r.repair(r.given); err != nil {
 			return nil, err
 		}
 		sum = r.want
@@ -65,7 +65,7 @@ func (r *reader) Close() error {
 // Verify loads all parts and reports whether they match the digest. It also returns the running digest after
 // each part, and the last part.
 func Verify(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error)) (sums []Sum, last []byte, ok bool) {
-	sum := by(digest.By)
+	sum := newHasher(digest.By)
 	for n := range parts {
 		b, err := load(n)
 		if err != nil {

@@ -129,13 +129,13 @@ func TestKnownDigests(t *testing.T) {
 
 func TestOldContentIsForgotten(t *testing.T) {
 	var d Digests
-	for n := range 2*mostKnown + 1 {
-		d.note(event.Digest{Sum: Sum{byte(n), byte(n >> 8)}}, uint64(n))
+	for n := range 2*maxCached + 1 {
+		d.cacheChecksum(event.Digest{Sum: Sum{byte(n), byte(n >> 8)}}, uint64(n))
 	}
-	if _, ok := d.known(event.Digest{}); ok {
+	if _, ok := d.cachedChecksum(event.Digest{}); ok {
 		t.Error("the oldest is known")
 	}
-	if n, ok := d.known(event.Digest{Sum: Sum{0, mostKnown >> 8}}); !ok || n != mostKnown {
+	if n, ok := d.cachedChecksum(event.Digest{Sum: Sum{0, maxCached >> 8}}); !ok || n != maxCached {
 		t.Error("a newer one is not known")
 	}
 	if !d.Match([]byte("x"), sha("x")) || d.Match([]byte("y"), sha("x")) {

@@ -35,7 +35,7 @@ func describeEntry(f *codec.Fields, e *Entry) {
 
 // describeGroup encodes or decodes the fields of a Group.
 func describeGroup(f *codec.Fields, g *Group) {
-	messageID(f, 1, &g.ID)
+	describeMessageID(f, 1, &g.ID)
 	f.Time(2, &g.At)
 	codec.List(f, 3, &g.Events, Describe)
 }
@@ -56,7 +56,7 @@ func Describe(f *codec.Fields, e *Event) {
 }
 
 // describeMessageID encodes or decodes a message ID. It rejects IDs that are not in canonical form.
-func messageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
+func describeMessageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 	codec.String(f, n, id)
 	if !f.Reading() || *id == "" {
 		return
@@ -67,7 +67,7 @@ func messageID(f *codec.Fields, n codec.Number, id *mail.MessageID) {
 }
 
 // describeMessageIDs is describeMessageID for a list.
-func messageIDs(f *codec.Fields, n codec.Number, ids *[]mail.MessageID) {
+func describeMessageIDs(f *codec.Fields, n codec.Number, ids *[]mail.MessageID) {
 	codec.Strings(f, n, ids)
 	if !f.Reading() {
 		return

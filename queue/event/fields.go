@@ -18,7 +18,7 @@ func (e *BodyPart) fields(f *codec.Fields) {
 
 // fields encodes or decodes the event.
 func (e *Accepted) fields(f *codec.Fields) {
-	messageID(f, 1, &e.ID)
+	describeMessageID(f, 1, &e.ID)
 	codec.Message(f, 2, &e.Submitter, DescribeSubmitter)
 	codec.Message(f, 3, &e.Client, describeClient)
 	codec.Message(f, 4, &e.Envelope, describeEnvelope)
@@ -29,7 +29,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	f.Uint32(9, &e.Parts)
 	codec.Message(f, 10, &e.Trace, describeTrace)
 	codec.Strings(f, 11, &e.Rules)
-	messageID(f, 12, &e.Cause)
+	describeMessageID(f, 12, &e.Cause)
 	f.Time(13, &e.Due)
 	f.Bytes(14, &e.Content)
 	codec.Enum(f, 15, &e.Digest.By, BLAKE3)
@@ -37,7 +37,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 	codec.List(f, 17, &e.Treatments, describeTreatment)
 	f.Array(18, e.Key[:])
 	codec.Message(f, 19, &e.Application, describeApplication)
-	messageID(f, 20, &e.JournalReport)
+	describeMessageID(f, 20, &e.JournalReport)
 	f.Bool(21, &e.Journal)
 	f.Bool(22, &e.Keep)
 	codec.Message(f, 23, &e.Resent, describeResent)
@@ -46,7 +46,7 @@ func (e *Accepted) fields(f *codec.Fields) {
 
 // describeResent encodes or decodes a Resent.
 func describeResent(f *codec.Fields, r *Resent) {
-	messageID(f, 1, &r.Of)
+	describeMessageID(f, 1, &r.Of)
 	codec.String(f, 2, &r.By)
 	codec.String(f, 3, &r.Why)
 }
@@ -173,7 +173,7 @@ func (e *Pruned) fields(f *codec.Fields) { f.Uint32(1, &e.Day) }
 func (e *Discarded) fields(f *codec.Fields) { f.Time(1, &e.Before) }
 
 // fields encodes or decodes the event.
-func (e *Swept) fields(f *codec.Fields) { messageIDs(f, 1, &e.IDs) }
+func (e *Swept) fields(f *codec.Fields) { describeMessageIDs(f, 1, &e.IDs) }
 
 // fields encodes or decodes the event.
 func (e *Renewed) fields(f *codec.Fields) {

@@ -64,12 +64,12 @@ const KeptContent = 9
 
 // journalLevel is the first format version that allows Accepted.JournalReport, Accepted.Journal,
 // BounceReceived and ComplaintReceived.
-const reportedMail = 8
+const journalLevel = 8
 
 // policyActionsLevel is the first format version that allows Accepted.Header, Accepted.Key,
 // Accepted.Application, Accepted.Treatments and Released.Recipients. An older member would stop at them, or
 // send the message unedited or despite a hold.
-const ruledMail = 7
+const policyActionsLevel = 7
 
 // Level returns the format version that introduced the kind.
 func (k Kind) Level() int {
@@ -77,7 +77,7 @@ func (k Kind) Level() int {
 	case k >= KindDiscarded:
 		return KeptContent
 	case k >= KindBounceReceived:
-		return reportedMail
+		return journalLevel
 	case k == KindExpanded:
 		return 3 // in its current form; earlier versions never proposed it
 	case k >= KindNoted:
@@ -95,12 +95,12 @@ func LevelOf(e Event) int {
 		case a.Keep, a.Resent != (Resent{}), a.Inputs != "":
 			return KeptContent
 		case a.JournalReport != "", a.Journal:
-			return reportedMail
+			return journalLevel
 		case len(a.Header)+len(a.Treatments) > 0, a.Key != (Key{}), a.Application.Name != "":
-			return ruledMail
+			return policyActionsLevel
 		case a.Digest.By != SHA256:
 			return hashLevel
-		case wishes(&a.Envelope):
+		case hasExtendedParameters(&a.Envelope):
 			return 3
 		}
 	}
@@ -108,14 +108,14 @@ func LevelOf(e Event) int {
 		return 3
 	}
 	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {
-		return ruledMail
+		return policyActionsLevel
 	}
 	return e.Kind().Level()
 }
 
 // hasExtendedParameters reports whether an envelope uses TLS requirements, a priority or DELIVERBY, which need
 // format version 3.
-func wishes(e *mail.Envelope) bool {
+func hasExtendedParameters(e *mail.Envelope) bool {
 	return e.RequireTLS || e.TLSOptional || e.Priority != 0 || !e.DeliverBy.IsZero()
 }
 

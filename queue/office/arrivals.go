@@ -9,12 +9,12 @@ import (
 
 // maxArrivals limits the new messages buffered for the delivery scheduler. It finds any others in the due
 // index.
-const mostArrivals = 4096
+const maxArrivals = 4096
 
 // arrivals buffers newly accepted messages, so that the delivery scheduler need not scan the due index for
 // them. It is safe for concurrent use.
 type arrivals struct {
-	bell chan struct{} // signaled by add
+	signal chan struct{} // signaled by add
 
 	mu   sync.Mutex
 	rows []state.DueRow
@@ -24,12 +24,12 @@ type arrivals struct {
 func (a *arrivals) add(row state.DueRow) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.rows) >= mostArrivals {
+	if len(a.rows) >= maxArrivals {
 		return false
 	}
 	a.rows = append(a.rows, row)
 	select {
-	case a.bell <- struct{}{}:
+	case a.signal <- struct{}{}:
 	default:
 	}
 	return true
@@ -46,7 +46,7 @@ func (a *arrivals) take(into []state.DueRow) []state.DueRow {
 
 // Arrived returns a channel that is signaled when Arrivals may have new messages. It must have only one
 // reader.
-func (o *Office) Arrived() <-chan struct{} { return o.arrivals.bell }
+func (o *Office) Arrived() <-chan struct{} { return o.arrivals.signal }
 
 // Arrivals returns the due index rows of the messages accepted since the last call. They are already
 // committed, and may have completed. Under heavy load some are omitted and must be found in the due index.

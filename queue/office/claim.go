@@ -48,10 +48,10 @@ func (o *Office) Claim(ctx context.Context, id mail.MessageID, recipients []uint
 // before the final dot. Begin returns ErrStale if a recipient is no longer pending or the message is held, and
 // ErrNotInOffice if this node no longer leads the shard.
 func (o *Office) Begin(id mail.MessageID, recipients []uint32) (*Claiming, error) {
-	if !o.inOffice() {
+	if !o.hasLease() {
 		return nil, ErrNotInOffice
 	}
-	if o.keptBack(id) {
+	if o.withheld(id) {
 		return nil, ErrStale
 	}
 	return o.startClaim(id, recipients)
@@ -76,7 +76,7 @@ type Claiming struct {
 // the same result.
 func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
 	if !c.known {
-		c.known, c.err = true, c.await(ctx, limit)
+		c.known, c.err = true, c.awaitVerdict(ctx, limit)
 	}
 	if c.err != nil {
 		return Claim{}, c.err
@@ -85,7 +85,7 @@ func (c *Claiming) Wait(ctx context.Context, limit time.Duration) (Claim, error)
 }
 
 // awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
-func (c *Claiming) await(ctx context.Context, limit time.Duration) error {
+func (c *Claiming) awaitVerdict(ctx context.Context, limit time.Duration) error {
 	select {
 	case v := <-c.settled:
 		return claimError(v)
@@ -137,7 +137,7 @@ func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: o.opt.Self}
 		return o.log.Enqueue(batch.Waiting{
 			Group:   event.Group{ID: id, Events: []event.Event{claimed}},
-			Settled: func(v batch.Verdict) { o.claimed(c, v) },
+			Settled: func(v batch.Verdict) { o.finishClaim(c, v) },
 		})
 	})
 	switch {
@@ -151,7 +151,7 @@ func (o *Office) startClaim(id mail.MessageID, recipients []uint32) (*Claiming, 
 
 // finishClaim handles the verdict on a claim: it registers the attempt, or returns the claim if the caller has
 // given up.
-func (o *Office) claimed(c *Claiming, v batch.Verdict) {
+func (o *Office) finishClaim(c *Claiming, v batch.Verdict) {
 	made := v.Err == nil && v.Result == state.Applied
 	wanted := made && c.decided.CompareAndSwap(false, true)
 	if wanted {
@@ -162,7 +162,7 @@ func (o *Office) claimed(c *Claiming, v batch.Verdict) {
 		o.opt.Counters.Claims.Add(o.ctx, 1)
 	}
 	if made && !wanted {
-		o.giveBack(c.claim, "its claimant went away")
+		o.returnClaim(c.claim, "its claimant went away")
 	}
 	if !made || c.more {
 		o.Wake() // the message is visible in the due index again
@@ -171,7 +171,7 @@ func (o *Office) claimed(c *Claiming, v batch.Verdict) {
 }
 
 // returnClaim proposes to make the recipients of an unused claim pending again.
-func (o *Office) giveBack(c Claim, why string) {
+func (o *Office) returnClaim(c Claim, why string) {
 	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: why}
 	o.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
 }
@@ -181,7 +181,7 @@ func (o *Office) giveBack(c Claim, why string) {
 // then on this process tells any new leader that the dot may have been sent. Otherwise it returns ErrStale or
 // ErrNotInOffice. If the server rejected some recipients, pass only the others.
 func (o *Office) MaySend(c Claim) error {
-	if o.opt.Unsettled.Has(c.ID) || !o.current(c) {
+	if o.opt.Unsettled.Has(c.ID) || !o.claimIsCurrent(c) {
 		return ErrStale
 	}
 	if !o.opt.Attempts.Send(c.Key()) {
@@ -189,7 +189,7 @@ func (o *Office) MaySend(c Claim) error {
 	}
 	// The lease is checked last. A new leader that asked this process before Send was told
 	// "not sent", and the attempt is revoked; one that asks later is told "sent".
-	if !o.inOffice() {
+	if !o.hasLease() {
 		o.opt.Attempts.Unsend(c.Key())
 		return ErrNotInOffice
 	}
@@ -198,7 +198,7 @@ func (o *Office) MaySend(c Claim) error {
 
 // claimIsCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
 // and the message is neither held nor suspended.
-func (o *Office) current(c Claim) bool {
+func (o *Office) claimIsCurrent(c Claim) bool {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return len(c.Recipients) > 0 && state.Current(v, c.ID, c.Number, c.Recipients)

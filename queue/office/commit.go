@@ -36,21 +36,21 @@ func (o *Office) Propose(ctx context.Context, groups []event.Group) []batch.Verd
 	all := make([]batch.Verdict, len(groups))
 	waiting := make([]<-chan batch.Verdict, len(groups))
 	for i, g := range groups {
-		waiting[i] = o.add(ctx, g)
+		waiting[i] = o.enqueue(ctx, g)
 	}
 	for i, settled := range waiting {
-		all[i] = await(ctx, settled)
+		all[i] = awaitVerdict(ctx, settled)
 	}
 	return all
 }
 
 // ProposeOne is Propose for one group.
 func (o *Office) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
-	return await(ctx, o.add(ctx, g))
+	return awaitVerdict(ctx, o.enqueue(ctx, g))
 }
 
 // enqueue passes a group to the log writer and returns the channel that will receive its verdict.
-func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
+func (o *Office) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
 	settled := make(chan batch.Verdict, 1)
 	level := o.opt.Level()
 	if err := Known(level, g); err != nil {
@@ -65,8 +65,8 @@ func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
 		Group: event.AtLevel(level, g), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
 	if o.opt.Zones != nil {
-		if first := o.first(w.Group); first != "" {
-			o.addRepeated(w, first)
+		if first := o.findOriginal(w.Group); first != "" {
+			o.enqueueResubmission(w, first)
 			return settled
 		}
 	}
@@ -77,7 +77,7 @@ func (o *Office) add(ctx context.Context, g event.Group) <-chan batch.Verdict {
 }
 
 // awaitVerdict returns the verdict from settled, or one with an error if ctx ends first.
-func await(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
+func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
 	select {
 	case v := <-settled:
 		return v
@@ -90,7 +90,7 @@ func await(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
 // The log writer calls it.
 func (o *Office) commit(groups []batch.Waiting) {
 	if o.opt.Zones != nil {
-		if groups = o.enterAfar(groups); len(groups) == 0 {
+		if groups = o.registerZoneWaits(groups); len(groups) == 0 {
 			return
 		}
 	}
@@ -99,31 +99,31 @@ func (o *Office) commit(groups []batch.Waiting) {
 	at := timeline.Wall(stamp)
 	for i, w := range groups {
 		entry.Groups[i] = timeline.Group(w.Group, stamp, o.releaseTime(w.Group, at, timeline))
-		o.retried.expect(w.Group, o.opt.Clock.Now())
+		o.retried.recordProposal(w.Group, o.opt.Clock.Now())
 	}
-	ctx, cancel := context.WithTimeout(traced(o.ctx, groups), o.opt.SubmitWait)
+	ctx, cancel := context.WithTimeout(withFirstSpan(o.ctx, groups), o.opt.SubmitWait)
 	results, err := o.opt.Shards.Commit(ctx, o.shard, o.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
 		err = fmt.Errorf("got %d results for %d event groups", len(results), len(groups))
 	}
 	due := err != nil
-	var far []awaited
+	var far []zoneWaiter
 	for i, w := range groups {
 		v := batch.Verdict{Err: err}
 		if err == nil {
 			v.Result = o.resultFor(w.Group, results[i])
-			o.note(entry.Groups[i], v.Result)
+			o.logApplied(entry.Groups[i], v.Result)
 		}
-		if o.opt.Zones != nil && isNew(w.Group) {
+		if o.opt.Zones != nil && isNewMessage(w.Group) {
 			if err == nil && (v.Result.OK() || v.Result == state.Repeated) {
-				far = append(far, awaited{w, v, at})
+				far = append(far, zoneWaiter{w, v, at})
 				continue
 			}
-			o.afar.leave(w.Group.ID)
+			o.zoneWaits.leave(w.Group.ID)
 		}
 		if err == nil {
-			due = o.announce(w.Group, at) || due
+			due = o.announceArrivals(w.Group, at) || due
 		}
 		w.Settled(v)
 	}
@@ -136,7 +136,7 @@ func (o *Office) commit(groups []batch.Waiting) {
 // resultFor returns the result to report to the submitter. A repeated proposal of a withdrawn message is
 // applied as Duplicate, but must be reported as Abandoned.
 func (o *Office) resultFor(g event.Group, r state.Result) state.Result {
-	if r == state.Duplicate && isNew(g) && o.recalled(g.ID) {
+	if r == state.Duplicate && isNewMessage(g) && o.wasWithdrawn(g.ID) {
 		return state.Abandoned
 	}
 	return r
@@ -144,7 +144,7 @@ func (o *Office) resultFor(g event.Group, r state.Result) state.Result {
 
 // withFirstSpan adds the first sampled span among the groups to ctx. It is marked as remote, because the
 // shared proposal has no span of its own. Parts of large messages are not traced, since there can be hundreds.
-func traced(ctx context.Context, groups []batch.Waiting) context.Context {
+func withFirstSpan(ctx context.Context, groups []batch.Waiting) context.Context {
 	for _, w := range groups {
 		if !w.Span.IsSampled() || len(w.Group.Events) == 0 || w.Group.Events[0].Kind() == event.KindBodyPart {
 			continue
@@ -156,7 +156,7 @@ func traced(ctx context.Context, groups []batch.Waiting) context.Context {
 
 // announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
 // the group may have added other rows to the due index.
-func (o *Office) announce(g event.Group, at time.Time) (others bool) {
+func (o *Office) announceArrivals(g event.Group, at time.Time) (others bool) {
 	for _, ev := range g.Events {
 		switch ev := ev.(type) {
 		case *event.BodyPart, *event.Renewed, *event.Claimed, *event.Delivered,
@@ -181,17 +181,17 @@ func (o *Office) announce(g event.Group, at time.Time) (others bool) {
 
 // logApplied logs and counts the events of an applied group that matter to operators, and signals operator
 // actions to the delivery scheduler.
-func (o *Office) note(g event.Group, r state.Result) {
+func (o *Office) logApplied(g event.Group, r state.Result) {
 	if r != state.Applied {
 		return
 	}
 	// Most groups log nothing, so create the logger lazily.
 	log := func() *slog.Logger { return o.opt.Log.With("id", g.ID, "shard", o.shard) }
 	for _, ev := range g.Events {
-		o.noteOperation(ev)
+		o.signalOperation(ev)
 		switch ev := ev.(type) {
 		case *event.Doubted:
-			recipients := o.doubted(g.ID, ev)
+			recipients := o.recipientsInDoubt(g.ID, ev)
 			o.opt.Counters.Doubted.Add(o.ctx, int64(len(recipients)))
 			log().Warn("in doubt", "recipients", recipients, "attempt", ev.Number, "claimed_by", ev.By.Node, "term", ev.Term, "held", ev.Hold)
 		case *event.Held:
@@ -225,7 +225,7 @@ func (o *Office) note(g event.Group, r state.Result) {
 
 // recipientsInDoubt returns the recipients of an applied Doubted event. With Recalled they are determined when
 // the event is applied, so they are read from the history.
-func (o *Office) doubted(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
+func (o *Office) recipientsInDoubt(id mail.MessageID, e *event.Doubted) (recipients []uint32) {
 	if !e.Recalled {
 		return e.Recipients
 	}

@@ -32,11 +32,11 @@ const (
 	// CallContent is the RPC method that ServeContent serves.
 	CallContent = "queue.content"
 	// fetchTimeout limits a request to one replica for one part.
-	fetchTime = 2 * time.Second
+	fetchTimeout = 2 * time.Second
 )
 
 // partRef identifies one part of a message's content.
-type piece struct {
+type partRef struct {
 	ID mail.MessageID `json:"id"`
 	N  uint32         `json:"n"`
 }
@@ -60,83 +60,83 @@ func (o *Office) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 // intact copy.
 func (o *Office) Open(a *event.Accepted) (io.ReadCloser, error) {
 	if a.Parts > 0 {
-		mend := func(given []content.Sum) ([]byte, error) { return o.mend(a, given) }
-		return o.opt.Digests.Reader(a.Parts, a.Digest, o.loader(a), mend), nil
+		mend := func(given []content.Sum) ([]byte, error) { return o.repairLastPart(a, given) }
+		return o.opt.Digests.Reader(a.Parts, a.Digest, o.partLoader(a), mend), nil
 	}
 	whole := func(b []byte) bool { return o.opt.Digests.Match(b, a.Digest) }
-	b, ok := o.piece(piece{a.ID, 0}, whole)
+	b, ok := o.readPart(partRef{a.ID, 0}, whole)
 	if !ok {
-		return nil, o.damaged(a)
+		return nil, o.holdDamaged(a)
 	}
 	return io.NopCloser(bytes.NewReader(b)), nil
 }
 
 // partLoader returns a function that loads one part of the message at a time, so that no store snapshot stays
 // open while a slow host receives it.
-func (o *Office) loader(a *event.Accepted) func(uint32) ([]byte, error) {
-	there := o.mended.where(a.ID)
+func (o *Office) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
+	there := o.intact.nodeFor(a.ID)
 	return func(n uint32) ([]byte, error) {
-		p := piece{a.ID, n}
+		p := partRef{a.ID, n}
 		if there != "" {
-			if b, err := o.fetch(there, p); err == nil && len(b) > 0 {
+			if b, err := o.fetchPart(there, p); err == nil && len(b) > 0 {
 				return b, nil
 			}
 		}
-		if b, ok := o.piece(p, func(b []byte) bool { return len(b) > 0 }); ok {
+		if b, ok := o.readPart(p, func(b []byte) bool { return len(b) > 0 }); ok {
 			return b, nil
 		}
-		return nil, o.damaged(a)
+		return nil, o.holdDamaged(a)
 	}
 }
 
 // repairLastPart finds a node with an intact copy of the content. It returns that node's last part if the
 // parts already returned were correct, and otherwise ErrElsewhere.
-func (o *Office) mend(a *event.Accepted, given []content.Sum) ([]byte, error) {
+func (o *Office) repairLastPart(a *event.Accepted, given []content.Sum) ([]byte, error) {
 	o.opt.Log.Error("message content is corrupt on this node; fetching it from another replica", "id", a.ID)
 	for _, node := range o.opt.Members.Others() {
-		load := func(n uint32) ([]byte, error) { return o.fetch(node, piece{a.ID, n}) }
+		load := func(n uint32) ([]byte, error) { return o.fetchPart(node, partRef{a.ID, n}) }
 		sums, last, ok := content.Verify(a.Parts, a.Digest, load)
 		if !ok {
 			continue
 		}
-		o.mended.note(a.ID, node)
+		o.intact.set(a.ID, node)
 		if slices.Equal(sums[:len(given)], given) {
 			return last, nil
 		}
 		return nil, fmt.Errorf("%w: message %s is intact on %s", ErrElsewhere, a.ID, node)
 	}
-	return nil, o.damaged(a)
+	return nil, o.holdDamaged(a)
 }
 
 // maxIntactCopies limits the size of intactCopies.
-const mostMended = 1024
+const maxIntactCopies = 1024
 
 // intactCopies maps locally corrupt messages to a node with an intact copy. It is safe for concurrent use.
-type mended struct {
+type intactCopies struct {
 	mu    sync.Mutex
 	nodes map[mail.MessageID]string
 }
 
 // set records that the node has an intact copy of the message.
-func (m *mended) note(id mail.MessageID, node string) {
+func (m *intactCopies) set(id mail.MessageID, node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.nodes == nil || len(m.nodes) >= mostMended {
+	if m.nodes == nil || len(m.nodes) >= maxIntactCopies {
 		m.nodes = map[mail.MessageID]string{} // evicted entries can be found again
 	}
 	m.nodes[id] = node
 }
 
 // nodeFor returns the node with an intact copy of the message, or "".
-func (m *mended) where(id mail.MessageID) string {
+func (m *intactCopies) nodeFor(id mail.MessageID) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.nodes[id]
 }
 
 // readPart returns a copy of the part that satisfies good, from the local replica or another one.
-func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
-	b, found := o.stored(p)
+func (o *Office) readPart(p partRef, good func([]byte) bool) ([]byte, bool) {
+	b, found := o.readLocalPart(p)
 	if found && good(b) {
 		return b, true
 	}
@@ -145,7 +145,7 @@ func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
 	}
 	o.opt.Log.Error("message content is missing or corrupt on this node; fetching it from another replica", "id", p.ID, "part", p.N, "found", found)
 	for _, node := range o.opt.Members.Others() {
-		if b, err := o.fetch(node, p); err == nil && good(b) {
+		if b, err := o.fetchPart(node, p); err == nil && good(b) {
 			return b, true
 		}
 	}
@@ -153,7 +153,7 @@ func (o *Office) piece(p piece, good func([]byte) bool) ([]byte, bool) {
 }
 
 // readLocalPart reads a part from this node's replica.
-func (o *Office) stored(p piece) ([]byte, bool) {
+func (o *Office) readLocalPart(p partRef) ([]byte, bool) {
 	v := o.opt.View(o.shard)
 	defer v.Close()
 	return state.Content(v, p.ID, p.N)
@@ -161,20 +161,20 @@ func (o *Office) stored(p piece) ([]byte, bool) {
 
 // AskContent encodes a request to ServeContent for part n of a message.
 func AskContent(id mail.MessageID, n uint32) []byte {
-	request, _ := json.Marshal(piece{id, n}) // cannot fail for a string and a number
+	request, _ := json.Marshal(partRef{id, n}) // cannot fail for a string and a number
 	return request
 }
 
 // fetchPart reads a part from another node's replica.
-func (o *Office) fetch(node string, p piece) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(o.ctx, fetchTime)
+func (o *Office) fetchPart(node string, p partRef) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(o.ctx, fetchTimeout)
 	defer cancel()
 	return o.opt.Members.Call(ctx, node, CallContent, AskContent(p.ID, p.N))
 }
 
 // ServeContent returns the part of a message's content that the request names.
 func ServeContent(view func(shard uint16, f func(state.Reader)) error, request []byte) ([]byte, error) {
-	var p piece
+	var p partRef
 	if err := json.Unmarshal(request, &p); err != nil {
 		return nil, fmt.Errorf("decode the request: %w", err)
 	}
@@ -191,7 +191,7 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 
 // holdDamaged holds a message whose content is unreadable and returns ErrDamaged, or returns ErrNotFound if it
 // has completed.
-func (o *Office) damaged(a *event.Accepted) error {
+func (o *Office) holdDamaged(a *event.Accepted) error {
 	if _, open := o.Message(a.ID); !open {
 		return fmt.Errorf("%w: %s has already completed", ErrNotFound, a.ID)
 	}

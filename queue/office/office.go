@@ -71,11 +71,11 @@ type Counters struct {
 // Office is the shard's active leader: this node's leadership of one shard in one term. The shard's mail is
 // claimed and delivered only through it. Its methods are safe for concurrent use unless documented otherwise.
 type Office struct {
-	opt   *Options
-	shard uint16
-	term  uint64
-	ctx   context.Context // canceled when the leadership ends
-	leave context.CancelFunc
+	opt    *Options
+	shard  uint16
+	term   uint64
+	ctx    context.Context // canceled when the leadership ends
+	cancel context.CancelFunc
 
 	// log is the only path into the Raft log. Mail, claims and outcomes share it, which costs 20% less CPU
 	// time per message than separate writers.
@@ -86,27 +86,27 @@ type Office struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed by Wake
 
-	arrivals arrivals
-	retried  retried
-	afar     afar
-	overlay  overlay
-	settling settling
-	mended   mended
+	arrivals  arrivals
+	retried   retried
+	zoneWaits zoneWaitList
+	overlay   overlay
+	settling  settling
+	intact    intactCopies
 }
 
 // New returns the active leader for a shard that this node has started to lead.
 func New(opt *Options, shard uint16, term uint64) *Office {
 	o := &Office{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
-	o.arrivals.bell, o.retried.bell = make(chan struct{}, 1), make(chan struct{}, 1)
+	o.arrivals.signal, o.retried.signal = make(chan struct{}, 1), make(chan struct{}, 1)
 	o.retried.operated = make(chan struct{}, 1)
-	o.ctx, o.leave = context.WithCancel(context.Background())
+	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.log = batch.New(8, func() time.Duration { return opt.Shards.RoundTrip(shard) }, opt.Spawn, o.commit)
 	return o
 }
 
 // End ends the leadership and rejects the groups that are waiting for an entry.
 func (o *Office) End() {
-	o.leave()
+	o.cancel()
 	o.log.Close()
 }
 
@@ -131,7 +131,7 @@ func (o *Office) Far() bool { return o.opt.Shards.RoundTrip(o.shard) >= batch.Fa
 func (o *Office) Term() uint64 { return o.term }
 
 // hasLease reports whether this node still leads the shard in the same term, with a valid lease (PROTOCOL 25).
-func (o *Office) inOffice() bool {
+func (o *Office) hasLease() bool {
 	term, ok := o.opt.Leaders.Term(o.shard)
 	return ok && term == o.term && o.ctx.Err() == nil
 }
@@ -161,7 +161,7 @@ func (o *Office) Due(after state.DueRow, until time.Time, limit int) []state.Due
 	for len(free) < limit {
 		rows := state.Due(v, after, until, limit)
 		for _, row := range rows {
-			if len(free) < limit && !o.withheld(row.ID) {
+			if len(free) < limit && !o.unclaimable(row.ID) {
 				free = append(free, row)
 			}
 		}
@@ -207,18 +207,18 @@ func (o *Office) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
 }
 
 // unclaimable reports whether the message is being claimed or is withheld from delivery.
-func (o *Office) withheld(id mail.MessageID) bool {
-	return o.overlay.has(id) || o.keptBack(id)
+func (o *Office) unclaimable(id mail.MessageID) bool {
+	return o.overlay.has(id) || o.withheld(id)
 }
 
 // withheld reports whether the message must not be sent, because its client has received or may still receive
 // a temporary failure.
-func (o *Office) keptBack(id mail.MessageID) bool {
-	return o.opt.Unsettled.Has(id) || o.opt.Zones != nil && o.afar.has(id)
+func (o *Office) withheld(id mail.MessageID) bool {
+	return o.opt.Unsettled.Has(id) || o.opt.Zones != nil && o.zoneWaits.has(id)
 }
 
 // WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn
 // (PROTOCOL 53).
 func (o *Office) WaitsForCause(m *state.Message) bool {
-	return m.Accepted.Journal && o.keptBack(m.Accepted.Cause)
+	return m.Accepted.Journal && o.withheld(m.Accepted.Cause)
 }

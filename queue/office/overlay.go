@@ -11,12 +11,12 @@ import (
 // overlay tracks claims that are proposed but not yet applied. The state does not show them, and recipients
 // must not be claimed twice (PROTOCOL 18). It is safe for concurrent use.
 type overlay struct {
-	mu    sync.Mutex
-	ahead map[mail.MessageID]*ahead
+	mu      sync.Mutex
+	pending map[mail.MessageID]*pendingClaims
 }
 
 // pendingClaims holds the proposed claims of one message.
-type ahead struct {
+type pendingClaims struct {
 	claims     int
 	number     uint32 // the newest attempt number
 	recipients []uint32
@@ -26,7 +26,7 @@ type ahead struct {
 func (v *overlay) has(id mail.MessageID) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.ahead[id] != nil
+	return v.pending[id] != nil
 }
 
 // enter numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
@@ -39,7 +39,7 @@ func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (sta
 	if !ok {
 		return false, nil
 	}
-	a := v.ahead[id]
+	a := v.pending[id]
 	number := f.Attempts + 1
 	if a != nil {
 		if slices.ContainsFunc(recipients, func(n uint32) bool { return slices.Contains(a.recipients, n) }) {
@@ -50,19 +50,19 @@ func (v *overlay) enter(id mail.MessageID, recipients []uint32, free func() (sta
 	if err := propose(f, number); err != nil {
 		return false, err
 	}
-	v.note(id, number, recipients)
+	v.addLocked(id, number, recipients)
 	return true, nil
 }
 
 // addLocked records a proposed claim.
-func (v *overlay) note(id mail.MessageID, number uint32, recipients []uint32) {
-	if v.ahead == nil {
-		v.ahead = map[mail.MessageID]*ahead{}
+func (v *overlay) addLocked(id mail.MessageID, number uint32, recipients []uint32) {
+	if v.pending == nil {
+		v.pending = map[mail.MessageID]*pendingClaims{}
 	}
-	a := v.ahead[id]
+	a := v.pending[id]
 	if a == nil {
-		a = &ahead{}
-		v.ahead[id] = a
+		a = &pendingClaims{}
+		v.pending[id] = a
 	}
 	a.claims++
 	a.number = number
@@ -73,12 +73,12 @@ func (v *overlay) note(id mail.MessageID, number uint32, recipients []uint32) {
 func (v *overlay) leave(id mail.MessageID, recipients []uint32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	a := v.ahead[id]
+	a := v.pending[id]
 	if a == nil {
 		return
 	}
 	if a.claims--; a.claims == 0 {
-		delete(v.ahead, id)
+		delete(v.pending, id)
 		return
 	}
 	a.recipients = slices.DeleteFunc(a.recipients, func(n uint32) bool { return slices.Contains(recipients, n) })

@@ -12,7 +12,7 @@ import (
 const (
 	// maxRetried limits the tracked operator retries. Other mail waiting for the same host is retried along
 	// with them.
-	mostRetried = 50_000
+	maxRetried = 50_000
 	// retriedFor is how long they are tracked, which is long enough to route each one.
 	retriedFor = 10 * time.Second
 )
@@ -20,7 +20,7 @@ const (
 // retried tracks the messages that an operator has retried, for the delivery scheduler. It is safe for
 // concurrent use.
 type retried struct {
-	bell chan struct{} // signaled by add
+	signal chan struct{} // signaled by add
 	// operated is signaled for other operator actions.
 	operated chan struct{}
 
@@ -30,19 +30,19 @@ type retried struct {
 }
 
 // recordProposal records the time of an operator's retry before it is committed. It ignores other groups.
-func (r *retried) expect(g event.Group, now time.Time) {
+func (r *retried) recordProposal(g event.Group, now time.Time) {
 	if len(g.Events) == 0 || g.Events[0].Kind() != event.KindRetried {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.times) >= mostRetried {
+	if len(r.times) >= maxRetried {
 		maps.DeleteFunc(r.times, func(_ mail.MessageID, at time.Time) bool { return now.Sub(at) >= retriedFor })
 	}
 	if r.times == nil {
 		r.times = map[mail.MessageID]time.Time{}
 	}
-	if len(r.times) < mostRetried {
+	if len(r.times) < maxRetried {
 		r.times[g.ID] = now
 	}
 }
@@ -51,18 +51,18 @@ func (r *retried) expect(g event.Group, now time.Time) {
 func (r *retried) add(id mail.MessageID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.ids) < mostRetried {
+	if len(r.ids) < maxRetried {
 		r.ids = append(r.ids, id)
 	}
 	select {
-	case r.bell <- struct{}{}:
+	case r.signal <- struct{}{}:
 	default:
 	}
 }
 
 // Retrying returns a channel that is signaled when Retried may have new messages. It must have only one
 // reader.
-func (o *Office) Retrying() <-chan struct{} { return o.retried.bell }
+func (o *Office) Retrying() <-chan struct{} { return o.retried.signal }
 
 // Retried returns the messages that an operator has retried since the last call. They are already due.
 func (o *Office) Retried() []mail.MessageID {
@@ -87,7 +87,7 @@ func (o *Office) WasRetried(id mail.MessageID) bool {
 func (o *Office) Operated() <-chan struct{} { return o.retried.operated }
 
 // signalOperation signals the Operated channel if the event is one of those actions.
-func (o *Office) noteOperation(ev event.Event) {
+func (o *Office) signalOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:
 		select {

@@ -15,24 +15,24 @@ import (
 
 const (
 	// maxSilence is how long a process may fail to respond before its claims are marked in doubt.
-	patience = time.Second
+	maxSilence = time.Second
 	// queryTimeout limits one query to a process, and retryInterval is the delay after a failed one.
-	askTime   = 450 * time.Millisecond
-	retryTime = 100 * time.Millisecond
+	queryTimeout  = 450 * time.Millisecond
+	retryInterval = 100 * time.Millisecond
 	// pollInterval is how often to query a process that has sent a final dot and will report the outcome.
 	// idleInterval is how often a leader checks for orphaned claims.
-	waitTime = time.Second
-	idleTime = 5 * time.Second
+	pollInterval = time.Second
+	idleInterval = 5 * time.Second
 )
 
 // settling is the state kept between calls of Settle. The goroutine that calls Settle owns it.
 type settling struct {
 	// silentSince records when each process first failed to respond.
-	silent map[event.Process]time.Time
+	silentSince map[event.Process]time.Time
 }
 
 // settleLoop calls Settle until ctx ends.
-func (o *Office) settle(ctx context.Context) {
+func (o *Office) settleLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !clock.Pause(ctx, o.Settle(ctx)) {
 			return
@@ -45,8 +45,8 @@ func (o *Office) settle(ctx context.Context) {
 // the next call. New claims can proceed meanwhile, because recipients in flight cannot be claimed. It must be
 // called from one goroutine, as Run does.
 func (o *Office) Settle(ctx context.Context) time.Duration {
-	wait := idleTime
-	for p, claims := range o.oldClaims() {
+	wait := idleInterval
+	for p, claims := range o.orphanedClaims() {
 		wait = min(wait, o.settleProcess(ctx, p, claims))
 	}
 	return wait
@@ -54,7 +54,7 @@ func (o *Office) Settle(ctx context.Context) time.Duration {
 
 // orphanedClaims returns, by process, the claims of earlier terms and those of this term that this process is
 // not working on.
-func (o *Office) oldClaims() map[event.Process][]state.Claim {
+func (o *Office) orphanedClaims() map[event.Process][]state.Claim {
 	old := map[event.Process][]state.Claim{}
 	o.view(func(r state.Reader) {
 		state.Claims(r, func(c state.Claim) bool {
@@ -76,13 +76,13 @@ func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []st
 	if ctx.Err() != nil {
 		return 0
 	}
-	if !answered && o.settling.silence(p) < patience {
-		return retryTime
+	if !answered && o.settling.silentFor(p) < maxSilence {
+		return retryInterval
 	}
 	if answered {
-		delete(o.settling.silent, p)
+		delete(o.settling.silentSince, p)
 	}
-	wait := idleTime
+	wait := idleInterval
 	var groups []event.Group
 	for i, c := range claims {
 		k := attempt.Lost
@@ -90,15 +90,15 @@ func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []st
 			k = known[i]
 		}
 		if k == attempt.Waiting {
-			wait = waitTime
+			wait = pollInterval
 			continue
 		}
-		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{o.verdict(c, k)}})
+		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{o.resolutionEvent(c, k)}})
 	}
 	for some := range slices.Chunk(groups, batch.MostGroups) {
 		for _, v := range o.Propose(ctx, some) {
 			if !v.Definite() {
-				wait = min(wait, retryTime)
+				wait = min(wait, retryInterval)
 			}
 		}
 	}
@@ -106,21 +106,21 @@ func (o *Office) settleProcess(ctx context.Context, p event.Process, claims []st
 }
 
 // silentFor returns how long a process has failed to respond. The first call starts the timer.
-func (s *settling) silence(p event.Process) time.Duration {
-	since, before := s.silent[p]
+func (s *settling) silentFor(p event.Process) time.Duration {
+	since, before := s.silentSince[p]
 	if before {
 		return time.Since(since)
 	}
-	if s.silent == nil {
-		s.silent = map[event.Process]time.Time{}
+	if s.silentSince == nil {
+		s.silentSince = map[event.Process]time.Time{}
 	}
-	s.silent[p] = time.Now()
+	s.silentSince[p] = time.Now()
 	return 0
 }
 
 // resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
 // otherwise Doubted.
-func (o *Office) verdict(c state.Claim, k attempt.Knowledge) event.Event {
+func (o *Office) resolutionEvent(c state.Claim, k attempt.Knowledge) event.Event {
 	if k == attempt.Unsent {
 		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
 	}
@@ -139,7 +139,7 @@ func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []sta
 	if p.Node == o.opt.Self.Node {
 		return o.opt.Attempts.Reply(o.opt.Self.Boot, ask).Known, true
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	return attempt.AskProcess(ctx, o.opt.Members.Call, p, ask)
 }
@@ -148,8 +148,8 @@ func (o *Office) queryProcess(ctx context.Context, p event.Process, claims []sta
 func (o *Office) Run(ctx context.Context) {
 	o.opt.Log.Info("became the active leader of the shard", "shard", o.shard, "term", o.term)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { o.settle(ctx) })
-	tasks.Go(func() { o.sweep(ctx) })
+	tasks.Go(func() { o.settleLoop(ctx) })
+	tasks.Go(func() { o.sweepLoop(ctx) })
 	tasks.Go(func() { o.saveTimeline(ctx) })
 	tasks.Wait()
 	o.opt.Log.Info("no longer the active leader of the shard", "shard", o.shard, "term", o.term)

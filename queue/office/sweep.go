@@ -13,23 +13,23 @@ import (
 
 const (
 	// maxSwept limits the uploads that one sweep deletes.
-	mostSwept = 500
-	day       = 24 * time.Hour
+	maxSwept = 500
+	day      = 24 * time.Hour
 	// sweepInterval is part of the documented time in which expired content is erased.
 	sweepInterval = 5 * time.Second
 )
 
 // sweepLoop periodically deletes expired uploads, retained content and history until ctx ends. It deletes
 // nothing while the clock is untrusted.
-func (o *Office) sweep(ctx context.Context) {
+func (o *Office) sweepLoop(ctx context.Context) {
 	every := min(o.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// Read the time first, so that Trusted detects any jump that affected it.
-		if now := o.Now(); o.opt.Clock.Trusted() && o.inOffice() {
+		if now := o.Now(); o.opt.Clock.Trusted() && o.hasLease() {
 			for _, ev := range o.Outdated(now) {
 				o.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
-			o.discard(ctx, now)
+			o.discardExpiredContent(ctx, now)
 		}
 		if !clock.Pause(ctx, every) {
 			return
@@ -39,7 +39,7 @@ func (o *Office) sweep(ctx context.Context) {
 
 // discardExpiredContent deletes the retained content that has expired at now. It commits one batch at a time,
 // so that mail can flow in between.
-func (o *Office) discard(ctx context.Context, now time.Time) {
+func (o *Office) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
 		o.view(func(r state.Reader) {
@@ -74,7 +74,7 @@ func (o *Office) Outdated(now time.Time) []event.Event {
 			if now.Sub(u.Renewed) > o.opt.UploadTimeout {
 				ids = append(ids, u.ID)
 			}
-			return len(ids) < mostSwept
+			return len(ids) < maxSwept
 		})
 		// Use one event per upload. In a shared event, one upload that has finished meanwhile would cause all
 		// to be rejected.

@@ -16,24 +16,24 @@ import (
 func Dump(r Reader) string {
 	var b bytes.Buffer
 	c := Count(r)
-	fmt.Fprintf(&b, "time %s\n", stamp(LastTime(r)))
+	fmt.Fprintf(&b, "time %s\n", formatTime(LastTime(r)))
 	fmt.Fprintf(&b, "messages %d, held %d, in flight %d, content %d, uploads %d\n",
 		c.Messages, c.Held, c.InFlight, c.Content, c.Uploads)
 	if why, ok := Suspended(r); ok {
 		fmt.Fprintf(&b, "suspended at %s by %q, backup of %s, free %d, held %d\n",
-			stamp(why.At), why.By, stamp(why.Backup), c.Free, c.FreeHeld)
+			formatTime(why.At), why.By, formatTime(why.Backup), c.Free, c.FreeHeld)
 	}
 	for _, row := range Due(r, DueRow{}, time.UnixMilli(1<<48-1), 1<<31-1) {
-		fmt.Fprintf(&b, "due %s %s\n", stamp(row.Due), row.ID)
+		fmt.Fprintf(&b, "due %s %s\n", formatTime(row.Due), row.ID)
 	}
 	Claims(r, func(c Claim) bool {
 		fmt.Fprintf(&b, "claim %s #%d %v by %s/%d term %d at %s\n",
-			c.ID, c.Number, c.Recipients, c.By.Node, c.By.Boot, c.Term, stamp(c.At))
+			c.ID, c.Number, c.Recipients, c.By.Node, c.By.Boot, c.Term, formatTime(c.At))
 		return true
 	})
 	Uploads(r, func(u Upload) bool {
 		fmt.Fprintf(&b, "upload %s by %s/%d/%d renewed %s\n",
-			u.ID, u.Submitter.Node, u.Submitter.Boot, u.Submitter.Seq, stamp(u.Renewed))
+			u.ID, u.Submitter.Node, u.Submitter.Boot, u.Submitter.Seq, formatTime(u.Renewed))
 		return true
 	})
 	r.Scan([]byte{keys.Content}, []byte{keys.Content + 1}, func(k, v []byte) bool {
@@ -41,16 +41,16 @@ func Dump(r Reader) string {
 		return true
 	})
 	EachKept(r, time.Time{}, func(k Kept) bool {
-		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, stamp(k.Ended), k.Parts)
+		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
 		return true
 	})
 	EachNote(r, "", func(n Note) bool {
-		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, stamp(n.At), stamp(n.Until), n.By, n.Why)
+		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Why)
 		return true
 	})
 	r.Scan([]byte{keys.Again}, []byte{keys.Again + 1}, func(k, row []byte) bool {
-		s := parse(k, row, describeSubmitted)
-		fmt.Fprintf(&b, "key %s of %s at %s, told %v, generation %d\n", bytes.TrimRight(k[2:], "\x00"), s.id, stamp(s.at), s.told, k[1])
+		s := decodeRow(k, row, describeDedupRow)
+		fmt.Fprintf(&b, "key %s of %s at %s, told %v, generation %d\n", bytes.TrimRight(k[2:], "\x00"), s.id, formatTime(s.at), s.acknowledged, k[1])
 		return true
 	})
 	r.Scan([]byte{keys.Told}, []byte{keys.Told + 1}, func(k, row []byte) bool {
@@ -72,7 +72,7 @@ func Dump(r Reader) string {
 // dumpMessage prints a queued message with its recipients and history.
 func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	m, _ := Load(r, id)
-	fmt.Fprintf(b, "message %s at %s, size %d, attempts %d", id, stamp(m.At), m.Accepted.Size, m.Attempts)
+	fmt.Fprintf(b, "message %s at %s, size %d, attempts %d", id, formatTime(m.At), m.Accepted.Size, m.Attempts)
 	if m.Held {
 		fmt.Fprintf(b, ", held by %q: %q", m.HeldBy, m.HeldWhy)
 	}
@@ -96,10 +96,10 @@ func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 		fmt.Fprintf(b, " #%d", r.Attempt)
 	}
 	if !r.Due.IsZero() {
-		fmt.Fprintf(b, ", due %s", stamp(r.Due))
+		fmt.Fprintf(b, ", due %s", formatTime(r.Due))
 	}
 	if r.Tries > 0 {
-		fmt.Fprintf(b, ", tries %d since %s", r.Tries, stamp(r.FirstFailed))
+		fmt.Fprintf(b, ", tries %d since %s", r.Tries, formatTime(r.FirstFailed))
 	}
 	if r.Error != event.ErrorNone || r.Reply.Code != 0 {
 		fmt.Fprintf(b, ", error %d from %q: %s", r.Error, r.Host, r.Reply)
@@ -117,9 +117,9 @@ func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 func dumpHistory(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	history, _ := History(r, id)
 	for _, record := range history {
-		fmt.Fprintf(b, "  - %s term %d: %s\n", stamp(record.At), record.Term, record.Event.Kind())
+		fmt.Fprintf(b, "  - %s term %d: %s\n", formatTime(record.At), record.Term, record.Event.Kind())
 	}
 }
 
 // formatTime formats t in UTC with milliseconds.
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }

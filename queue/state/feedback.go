@@ -38,7 +38,7 @@ func FeedbackOf(history []Record) *Feedback {
 		events[i] = r.Event
 		b.add(feedbackKeys(r.Event))
 	}
-	b.Reached = reached(events)
+	b.Reached = reachedRecipients(events)
 	return b
 }
 
@@ -96,28 +96,28 @@ func malformedFeedback(e event.Event) bool {
 
 // applyFeedback atomically adds a group of bounces and complaints to the history of a queued or completed
 // message.
-func (f *folding) feedback(g event.Group, at time.Time) Result {
+func (f *applier) applyFeedback(g event.Group, at time.Time) Result {
 	if g.ID == "" || slices.ContainsFunc(g.Events, malformedFeedback) {
 		return Malformed
 	}
-	d, open := f.draft(g.ID, at)
+	d, open := f.loadDraft(g.ID, at)
 	var day uint32
 	var rows [][]byte
 	if open {
-		rows = f.openRows(d)
-	} else if ended, closed, ok := f.ended(g.ID); ok {
+		rows = f.openRecordRows(d)
+	} else if ended, closed, ok := f.findClosedHistory(g.ID); ok {
 		day, rows = ended, closed.rows
 	}
 	history := make([]Record, len(rows))
 	for i, row := range rows {
-		history[i] = parse([]byte(g.ID), row, describeRecord)
+		history[i] = decodeRow([]byte(g.ID), row, describeRecord)
 	}
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
 		return Unknown
 	}
 	b := FeedbackOf(history)
 	if !open {
-		d = f.empty(g.ID, at)
+		d = f.newDraft(g.ID, at)
 		d.st.records = uint32(len(rows))
 		d.st.application = applicationNumber(history[0].Event.(*event.Accepted).Application.Name)
 	}
@@ -125,18 +125,18 @@ func (f *folding) feedback(g event.Group, at time.Time) Result {
 		if !b.Take(e) {
 			return Stale
 		}
-		d.records = append(d.records, f.record(at, e))
+		d.records = append(d.records, f.encodeRecord(at, e))
 	}
 	if open {
 		f.commit(d)
 	} else {
-		f.amend(d, day, rows)
+		f.appendClosedHistory(d, day, rows)
 	}
 	return Applied
 }
 
 // openRecordRows returns the encoded history records of a queued message.
-func (f *folding) openRows(d *draft) [][]byte {
+func (f *applier) openRecordRows(d *draft) [][]byte {
 	rows := make([][]byte, d.st.records)
 	for n := range d.st.records {
 		rows[n] = f.recordRow(d.id, n)
@@ -145,7 +145,7 @@ func (f *folding) openRows(d *draft) [][]byte {
 }
 
 // recordRow returns encoded history record n of a queued message. It panics if the row is missing.
-func (f *folding) recordRow(id mail.MessageID, n uint32) []byte {
+func (f *applier) recordRow(id mail.MessageID, n uint32) []byte {
 	row, ok := f.r.Get(f.key.Record(id, n))
 	if !ok {
 		panic("state: a record of " + string(id) + " is missing")
@@ -155,13 +155,13 @@ func (f *folding) recordRow(id mail.MessageID, n uint32) []byte {
 
 // appendClosedHistory adds the draft's records to a closed history that is stored under day. The history moves
 // to the current day, so that applications have the full retention period to read the new events.
-func (f *folding) amend(d *draft, day uint32, rows [][]byte) {
+func (f *applier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
 	if d.st.application != 0 {
 		f.indexRecords(d)
 	}
 	f.closed.rows = append(append(f.closed.rows[:0], rows...), d.records...)
-	if day != burialDay(d.id, d.at) {
+	if day != closedDay(d.id, d.at) {
 		f.w.Delete(f.key.Closed(day, d.id))
 	}
-	f.bury(d.id, d.at)
+	f.storeClosedHistory(d.id, d.at)
 }

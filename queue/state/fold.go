@@ -17,40 +17,42 @@ import (
 // A group's time is raised in place to the shard's newest timestamp (PROTOCOL 20). A group touches only the
 // rows of its own message.
 func Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
-	return new(Folder).Fold(r, keeping{w}, index, term, e)
+	return new(Folder).Fold(r, copyingWriter{w}, index, term, e)
 }
 
 // copyingWriter copies keys and values, so that the underlying Writer may retain them.
-type keeping struct{ Writer }
+type copyingWriter struct{ Writer }
 
 // Set implements Writer.
-func (k keeping) Set(key, value []byte) { k.Writer.Set(bytes.Clone(key), bytes.Clone(value)) }
+func (k copyingWriter) Set(key, value []byte) { k.Writer.Set(bytes.Clone(key), bytes.Clone(value)) }
 
 // Insert implements Writer.
-func (k keeping) Insert(key, value []byte) { k.Writer.Insert(bytes.Clone(key), bytes.Clone(value)) }
+func (k copyingWriter) Insert(key, value []byte) {
+	k.Writer.Insert(bytes.Clone(key), bytes.Clone(value))
+}
 
 // Delete implements Writer.
-func (k keeping) Delete(key []byte) { k.Writer.Delete(bytes.Clone(key)) }
+func (k copyingWriter) Delete(key []byte) { k.Writer.Delete(bytes.Clone(key)) }
 
 // Folder applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
 // use. The zero value is ready.
-type Folder struct{ f folding }
+type Folder struct{ f applier }
 
 // Ended returns the messages that the last entry completed. The slice is valid until the next Fold.
-func (o *Folder) Ended() []mail.MessageID { return o.f.over }
+func (o *Folder) Ended() []mail.MessageID { return o.f.completed }
 
 // Fold applies an entry like the function Fold, except that the Writer must not retain keys or values.
 func (o *Folder) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
 	f := &o.f
 	f.r, f.w, f.decided, f.term, f.shard = r, w, e.Term, term, shard{}
-	f.telling, f.over = telling{index: index}, f.over[:0]
+	f.appEventPosition, f.completed = appEventPosition{index: index}, f.completed[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
 		mustRead(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
 	}
 	results := make([]Result, len(e.Groups))
 	for i := range e.Groups {
 		f.out.Clear()
-		results[i] = f.group(&e.Groups[i])
+		results[i] = f.applyGroup(&e.Groups[i])
 	}
 	if slices.Contains(results, Applied) {
 		w.Set(f.key.Shard(), codec.Put(&f.out, &f.shard, describeShard))
@@ -61,12 +63,12 @@ func (o *Folder) Fold(r Reader, w Writer, index, term uint64, e event.Entry) []R
 }
 
 // applier holds the state for applying one entry.
-type folding struct {
+type applier struct {
 	r Reader
 	w Writer
 	// decided is the term in which the entry was proposed, and term the one in which it was committed.
 	decided, term uint64
-	telling
+	appEventPosition
 	// shard is written back once, after the last group.
 	shard shard
 	// The remaining fields are reusable scratch space for keys, encoding and decoding.
@@ -76,18 +78,18 @@ type folding struct {
 	bare    event.Accepted
 	claim   Claim
 	closed  records
-	gathered
+	scratchLists
 }
 
 // scratchLists holds reusable lists.
-type gathered struct {
+type scratchLists struct {
 	flights []uint32
 	// completed lists the messages that the entry has completed.
-	over []mail.MessageID
+	completed []mail.MessageID
 }
 
 // applyGroup checks a group's term and timestamp, applies it, and returns the result.
-func (f *folding) group(g *event.Group) Result {
+func (f *applier) applyGroup(g *event.Group) Result {
 	if g.At.IsZero() || len(g.Events) == 0 {
 		return Malformed
 	}
@@ -118,20 +120,20 @@ func bindsTerm(e event.Event) bool {
 
 // dispatch applies a group according to its first event. An event about the shard, an upload or a shared entry
 // must be alone in its group.
-func (f *folding) dispatch(g event.Group, at time.Time) Result {
+func (f *applier) dispatch(g event.Group, at time.Time) Result {
 	alone := len(g.Events) == 1
 	switch e := g.Events[0].(type) {
 	case *event.Pruned:
 		if alone && g.ID == "" {
-			return f.prune(e, at)
+			return f.pruneHistory(e, at)
 		}
 	case *event.Discarded:
 		if alone && g.ID == "" && !e.Before.IsZero() {
-			return f.discardKept(e)
+			return f.discardRetained(e)
 		}
 	case *event.Swept:
 		if alone && g.ID == "" {
-			return f.sweep(e)
+			return f.sweepUploads(e)
 		}
 	case *event.Suspended:
 		if alone && g.ID == "" {
@@ -139,39 +141,39 @@ func (f *folding) dispatch(g event.Group, at time.Time) Result {
 		}
 	case *event.Resumed:
 		if g.ID != "" {
-			return f.message(g, at)
+			return f.applyMessageGroup(g, at)
 		}
 		if alone {
 			return f.resume()
 		}
 	case *event.BodyPart:
 		if alone && g.ID != "" {
-			return f.part(g.ID, e, at)
+			return f.storePart(g.ID, e, at)
 		}
 	case *event.Noted, *event.Unnoted:
 		if alone && g.ID != "" {
-			return f.note(g.ID, e, at)
+			return f.applyNote(g.ID, e, at)
 		}
 	case *event.Renewed:
 		if alone && g.ID != "" {
-			return f.renew(g.ID, e, at)
+			return f.renewUpload(g.ID, e, at)
 		}
 	case *event.Abandoned:
 		if alone && g.ID != "" {
 			return f.abandon(g.ID, e, at)
 		}
 	case *event.BounceReceived, *event.ComplaintReceived:
-		return f.feedback(g, at)
+		return f.applyFeedback(g, at)
 	case *event.Doubted:
 		if alone && e.Recalled {
-			return f.recalled(g.ID, e, at)
+			return f.applyRecalledDoubt(g.ID, e, at)
 		}
 		if g.ID != "" {
-			return f.message(g, at)
+			return f.applyMessageGroup(g, at)
 		}
 	default:
 		if g.ID != "" {
-			return f.message(g, at)
+			return f.applyMessageGroup(g, at)
 		}
 	}
 	return Malformed
@@ -183,10 +185,10 @@ func (f *folding) dispatch(g event.Group, at time.Time) Result {
 // An outcome affects only the recipients for which it is still current, possibly none. The group is Stale only
 // if no event has any effect. A recipient that a late Delivered has completed therefore does not block the
 // outcome of the others.
-func (f *folding) message(g event.Group, at time.Time) Result {
+func (f *applier) applyMessageGroup(g event.Group, at time.Time) Result {
 	var reports []*event.Accepted
-	var told verdicts
-	d, events, result := f.begin(g, at)
+	var told groupEffects
+	d, events, result := f.draftForGroup(g, at)
 	if result != Applied {
 		return result
 	}
@@ -198,57 +200,57 @@ func (f *folding) message(g event.Group, at time.Time) Result {
 		result := d.apply(e)
 		switch {
 		case result == Applied:
-			d.records = append(d.records, f.record(at, e))
+			d.records = append(d.records, f.encodeRecord(at, e))
 		case result != Stale || !isOutcome(e):
 			return result
 		}
 		told.add(e, result == Applied)
 	}
-	if !d.born() && !told.anything {
+	if !d.isNew() && !told.anyApplied {
 		return Stale
 	}
-	drafts, result := f.reports(g.ID, reports, told, at)
+	drafts, result := f.acceptReports(g.ID, reports, told, at)
 	if result != Applied {
 		return result
 	}
-	if d.born() && !journaled(d.accepted, drafts) {
+	if d.isNew() && !hasJournalReport(d.accepted, drafts) {
 		return Malformed
 	}
 	for _, report := range drafts {
 		f.commit(report)
 	}
 	f.commit(d)
-	f.withdraw(d.withdrawn, at)
+	f.withdrawJournalReport(d.withdrawn, at)
 	return Applied
 }
 
 // hasJournalReport reports whether the group contains the journal report that a new message names. It is true
 // if the message names none (PROTOCOL 53).
-func journaled(a *event.Accepted, reports []*draft) bool {
+func hasJournalReport(a *event.Accepted, reports []*draft) bool {
 	return a.JournalReport == "" || slices.ContainsFunc(reports, func(d *draft) bool {
 		return d.id == a.JournalReport && d.accepted.Journal
 	})
 }
 
 // withdrawJournalReport removes the journal report of a message that was withdrawn before any attempt.
-func (f *folding) withdraw(report mail.MessageID, at time.Time) {
+func (f *applier) withdrawJournalReport(report mail.MessageID, at time.Time) {
 	if report == "" {
 		return
 	}
-	if d, open := f.draft(report, at); open && d.discard(Removed) == Applied {
-		d.records = append(d.records, f.record(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
+	if d, open := f.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
+		d.records = append(d.records, f.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
 		f.commit(d)
 	}
 }
 
 // draftForGroup returns the draft of the group's new or queued message, and the events that remain to be
 // applied.
-func (f *folding) begin(g event.Group, at time.Time) (*draft, []event.Event, Result) {
+func (f *applier) draftForGroup(g event.Group, at time.Time) (*draft, []event.Event, Result) {
 	if a, ok := g.Events[0].(*event.Accepted); ok && a.ID == g.ID {
 		d, result := f.accept(a, at)
 		return d, g.Events[1:], result
 	}
-	d, ok := f.draft(g.ID, at)
+	d, ok := f.loadDraft(g.ID, at)
 	if !ok {
 		return nil, nil, Unknown
 	}
@@ -267,26 +269,26 @@ func isOutcome(e event.Event) bool {
 }
 
 // groupEffects summarizes which events of a group took effect.
-type verdicts struct {
+type groupEffects struct {
 	// anyApplied means that an event took effect. hasFailure means that an event calls for a bounce or delay
 	// warning, and failureApplied that such an event took effect.
-	anything, bad, badNews bool
+	anyApplied, hasFailure, failureApplied bool
 }
 
 // add records an event and whether it took effect.
-func (v *verdicts) add(e event.Event, applied bool) {
-	v.anything = v.anything || applied
+func (v *groupEffects) add(e event.Event, applied bool) {
+	v.anyApplied = v.anyApplied || applied
 	switch e.Kind() {
 	case event.KindFailed, event.KindExpired, event.KindWarned, event.KindBounced:
-		v.bad = true
-		v.badNews = v.badNews || applied
+		v.hasFailure = true
+		v.failureApplied = v.failureApplied || applied
 	}
 }
 
 // acceptReports returns the drafts of the DSNs and journal reports in a group. It drops them if all of the
 // group's failures were stale.
-func (f *folding) reports(cause mail.MessageID, reports []*event.Accepted, told verdicts, at time.Time) ([]*draft, Result) {
-	if told.bad && !told.badNews {
+func (f *applier) acceptReports(cause mail.MessageID, reports []*event.Accepted, told groupEffects, at time.Time) ([]*draft, Result) {
+	if told.hasFailure && !told.failureApplied {
 		return nil, Applied
 	}
 	var drafts []*draft

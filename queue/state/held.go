@@ -12,7 +12,7 @@ import (
 // held.
 
 // validTreatments reports whether every treatment's recipient indexes are sorted and in range.
-func orderly(a *event.Accepted) bool {
+func validTreatments(a *event.Accepted) bool {
 	for i := range a.Treatments {
 		list := a.Treatments[i].Recipients
 		if !slices.IsSorted(list) || len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients) {
@@ -23,7 +23,7 @@ func orderly(a *event.Accepted) bool {
 }
 
 // applyPolicyHolds holds the recipients of a new message that policy rules have put on hold.
-func (d *draft) treat(list []event.Treatment) {
+func (d *draft) applyPolicyHolds(list []event.Treatment) {
 	for i := range list {
 		t := &list[i]
 		if !t.Hold {
@@ -44,7 +44,7 @@ func (d *draft) release(e *event.Released) Result {
 	held := func(r *Recipient) bool { return r.Phase == Held }
 	free := func(r *Recipient) { r.Phase = Pending }
 	if len(e.Recipients) > 0 {
-		return d.each(e.Recipients, held, free)
+		return d.updateRecipients(e.Recipients, held, free)
 	}
 	result := Stale
 	if d.st.held {
@@ -63,7 +63,7 @@ func (d *draft) release(e *event.Released) Result {
 }
 
 // matchesHeld reports whether the status still agrees with an earlier value of Message.Held.
-func (s *status) waits(held bool) bool {
+func (s *status) matchesHeld(held bool) bool {
 	if held && !s.held {
 		return allHeld(s.roster.Summarize())
 	}
@@ -74,7 +74,7 @@ func (s *status) waits(held bool) bool {
 func allHeld(sum roster.Summary) bool { return sum.Held > 0 && sum.Held == sum.Open }
 
 // markHeldIfAllHeld marks the message as held if policy rules hold all of its queued recipients.
-func (m *Message) holdWhole(sum roster.Summary) {
+func (m *Message) markHeldIfAllHeld(sum roster.Summary) {
 	if m.Held || !allHeld(sum) {
 		return
 	}

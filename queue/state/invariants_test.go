@@ -46,7 +46,7 @@ func checkInvariants(t failer, s mapStore) {
 			}
 		}
 		c.InFlight += flying
-		st, _ := read(s, keys.IDKey(keys.Status, id), describeStatus)
+		st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
 		if free := readShard(s).era; free > 0 && st.free == free {
 			c.Free++
 			if some {
@@ -136,7 +136,7 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 	if m.Accepted.Content != nil {
 		t.Fatalf("the Accepted of %s carries its content", id)
 	}
-	st, _ := read(s, keys.IDKey(keys.Status, id), describeStatus)
+	st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
 	if h, ok := History(s, id); !ok || len(h) != int(st.records) {
 		t.Fatalf("%s has %d records, not %d", id, len(h), st.records)
 	}

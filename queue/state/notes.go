@@ -58,20 +58,20 @@ func (n *Note) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.B
 
 // applyNote applies a Noted or Unnoted event. An operator's change is also recorded as a closed history under
 // id.
-func (f *folding) note(id mail.MessageID, e event.Event, at time.Time) Result {
-	if _, known := f.known(id); known {
+func (f *applier) applyNote(id mail.MessageID, e event.Event, at time.Time) Result {
+	if _, known := f.lookupID(id); known {
 		return Conflict
 	}
-	result, ordered := foldNote(f.r, f.w, e, at)
+	result, ordered := applyNoteEvent(f.r, f.w, e, at)
 	if ordered && result == Applied {
-		f.closed.rows = append(f.closed.rows[:0], f.record(at, e))
-		f.bury(id, at)
+		f.closed.rows = append(f.closed.rows[:0], f.encodeRecord(at, e))
+		f.storeClosedHistory(id, at)
 	}
 	return result
 }
 
 // applyNoteEvent writes or deletes a shared entry. ordered is true if an operator made the change.
-func foldNote(r Reader, w Writer, e event.Event, at time.Time) (result Result, ordered bool) {
+func applyNoteEvent(r Reader, w Writer, e event.Event, at time.Time) (result Result, ordered bool) {
 	switch e := e.(type) {
 	case *event.Noted:
 		return putNote(r, w, Note{Key: e.Key, Value: e.Value, At: at, Until: e.Until, By: e.By, Why: e.Why}), e.By != ""

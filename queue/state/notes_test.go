@@ -16,7 +16,7 @@ func TestNotesAreLimited(t *testing.T) {
 	var rows memory.Rows
 	at := time.UnixMilli(1_700_000_000_000).UTC()
 	fold := func(e event.Event) Result {
-		r, _ := foldNote(&rows, &rows, e, at)
+		r, _ := applyNoteEvent(&rows, &rows, e, at)
 		return r
 	}
 	large := strings.Repeat("x", event.MaxNoteValue)
@@ -62,7 +62,7 @@ func TestNotesAreLimited(t *testing.T) {
 func TestEachNoteByPrefix(t *testing.T) {
 	var rows memory.Rows
 	for _, key := range []string{"a", "a/1", "a/2", "a0", "b", "\xff"} {
-		foldNote(&rows, &rows, &event.Noted{Key: key}, time.UnixMilli(1000))
+		applyNoteEvent(&rows, &rows, &event.Noted{Key: key}, time.UnixMilli(1000))
 	}
 	for prefix, want := range map[string]string{"": "a a/1 a/2 a0 b \xff", "a/": "a/1 a/2", "a": "a a/1 a/2 a0", "c": "", "\xff": "\xff"} {
 		var got []string

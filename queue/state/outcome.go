@@ -13,17 +13,17 @@ func (d *draft) apply(e event.Event) Result {
 	case *event.Claimed:
 		return d.claim(e)
 	case *event.Returned:
-		return d.returned(e)
+		return d.returnToPending(e)
 	case *event.Doubted:
-		return d.doubt(e)
+		return d.markInDoubt(e)
 	case *event.Delivered:
 		return d.deliver(e)
 	case *event.Deferred:
 		return d.postpone(e)
 	case *event.Failed:
-		return d.settle(e.Recipients, Failed, e.Attempt, e.Error)
+		return d.failRecipients(e.Recipients, Failed, e.Attempt, e.Error)
 	case *event.Expired:
-		return d.settle(e.Recipients, Expired, e.Attempt, e.Error)
+		return d.failRecipients(e.Recipients, Expired, e.Attempt, e.Error)
 	case *event.Warned:
 		return d.warn(e)
 	case *event.Expanded:
@@ -36,11 +36,11 @@ func (d *draft) apply(e event.Event) Result {
 		return d.retry(e)
 	case *event.Removed:
 		if e.Recalled {
-			return d.recall()
+			return d.withdraw()
 		}
-		return d.discard(Removed)
+		return d.closeAll(Removed)
 	case *event.Bounced:
-		return d.discard(Bounced)
+		return d.closeAll(Bounced)
 	case *event.Resumed:
 		return d.resume()
 	case *event.Edited:
@@ -54,7 +54,7 @@ func (d *draft) apply(e event.Event) Result {
 
 // updateRecipients calls change for each listed recipient that satisfies concerns. It returns Stale if none
 // does.
-func (d *draft) each(list []uint32, concerns func(*Recipient) bool, change func(*Recipient)) Result {
+func (d *draft) updateRecipients(list []uint32, concerns func(*Recipient) bool, change func(*Recipient)) Result {
 	if len(list) == 0 {
 		return Malformed
 	}
@@ -74,7 +74,7 @@ func (d *draft) each(list []uint32, concerns func(*Recipient) bool, change func(
 
 // inAttempt returns a predicate for the recipients in flight in an attempt or, if number is 0, the pending
 // ones.
-func current(number uint32) func(*Recipient) bool {
+func inAttempt(number uint32) func(*Recipient) bool {
 	return func(r *Recipient) bool {
 		if number == 0 {
 			return r.Phase == Pending
@@ -107,23 +107,23 @@ func (d *draft) claim(e *event.Claimed) Result {
 }
 
 // returnToPending applies a Returned event: the attempt's recipients become pending again.
-func (d *draft) returned(e *event.Returned) Result {
+func (d *draft) returnToPending(e *event.Returned) Result {
 	if e.Number == 0 {
 		return Malformed
 	}
-	return d.each(e.Recipients, current(e.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, orAt(e.Due, d.at)
+	return d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
+		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
 	})
 }
 
 // markInDoubt applies a Doubted event: the attempt's recipients become pending again, and the message is held
 // if the event says so.
-func (d *draft) doubt(e *event.Doubted) Result {
+func (d *draft) markInDoubt(e *event.Doubted) Result {
 	if e.Number == 0 {
 		return Malformed
 	}
-	result := d.each(e.Recipients, current(e.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, orAt(e.Due, d.at)
+	result := d.updateRecipients(e.Recipients, inAttempt(e.Number), func(r *Recipient) {
+		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
 		r.Doubts++
 	})
 	if result == Applied && e.Hold && !d.st.held {
@@ -140,7 +140,7 @@ func (d *draft) deliver(e *event.Delivered) Result {
 		return Malformed
 	}
 	claimed := func(r *Recipient) bool { return r.Phase.Open() && number <= r.Attempt }
-	return d.each(e.Recipients, claimed, func(r *Recipient) {
+	return d.updateRecipients(e.Recipients, claimed, func(r *Recipient) {
 		r.Close(Delivered)
 		r.Note(e.Attempt, event.ErrorNone)
 	})
@@ -148,20 +148,20 @@ func (d *draft) deliver(e *event.Delivered) Result {
 
 // postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
 func (d *draft) postpone(e *event.Deferred) Result {
-	return d.each(e.Recipients, current(e.Attempt.Number), func(r *Recipient) {
-		r.Phase, r.Due = Pending, orAt(e.Due, d.at)
+	return d.updateRecipients(e.Recipients, inAttempt(e.Attempt.Number), func(r *Recipient) {
+		r.Phase, r.Due = Pending, timeOrDefault(e.Due, d.at)
 		if e.Error == event.ErrorNone {
 			return
 		}
 		r.Tries++
-		r.FirstFailed, r.LastFailed = orAt(r.FirstFailed, d.at), d.at
+		r.FirstFailed, r.LastFailed = timeOrDefault(r.FirstFailed, d.at), d.at
 		r.Note(e.Attempt, e.Error)
 	})
 }
 
 // failRecipients completes an attempt's recipients as Failed or Expired.
-func (d *draft) settle(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
-	return d.each(list, current(a.Number), func(r *Recipient) {
+func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind event.ErrorKind) Result {
+	return d.updateRecipients(list, inAttempt(a.Number), func(r *Recipient) {
 		r.Close(phase)
 		r.Note(a, kind)
 	})
@@ -170,7 +170,7 @@ func (d *draft) settle(list []uint32, phase Phase, a event.Attempt, kind event.E
 // warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
 	next := func(r *Recipient) bool { return r.Phase.Open() && r.Warned+1 == e.Step }
-	return d.each(e.Recipients, next, func(r *Recipient) { r.Warned = e.Step })
+	return d.updateRecipients(e.Recipients, next, func(r *Recipient) { r.Warned = e.Step })
 }
 
 // expand adds the recipients that a pending recipient expands to, and completes it unless more follow.
@@ -258,7 +258,7 @@ func (d *draft) retry(e *event.Retried) Result {
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {
 		if r.Phase == Pending {
-			r.Due = orAt(e.Due, d.at)
+			r.Due = timeOrDefault(e.Due, d.at)
 			result = Applied
 		}
 	})
@@ -266,7 +266,7 @@ func (d *draft) retry(e *event.Retried) Result {
 }
 
 // closeAll completes all queued recipients as Removed or Bounced.
-func (d *draft) discard(phase Phase) Result {
+func (d *draft) closeAll(phase Phase) Result {
 	d.st.keep = d.st.keep && phase != Removed // the content of a removed message is never retained
 	result := Stale
 	d.st.roster.All(func(_ uint32, r *Recipient) {

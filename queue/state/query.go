@@ -24,7 +24,7 @@ type Recaller interface {
 }
 
 // readRows returns the rows for the keys, from the cache if possible. Missing rows are nil.
-func recall(r Reader, keys ...[]byte) [][]byte {
+func readRows(r Reader, keys ...[]byte) [][]byte {
 	if c, ok := r.(Recaller); ok {
 		if rows, ok := c.Recall(keys...); ok {
 			return rows
@@ -53,11 +53,11 @@ func Load(r Reader, id mail.MessageID) (*Message, bool) {
 // load is Load without the conversion of timestamps.
 func load(r Reader, id mail.MessageID) (*Message, bool) {
 	key := keys.IDKey(keys.Status, id)
-	rows := recall(r, key, keys.IDKey(keys.Message, id), keys.ShardKey())
+	rows := readRows(r, key, keys.IDKey(keys.Message, id), keys.ShardKey())
 	if rows[0] == nil {
 		return nil, false
 	}
-	s := parse(keys.ShardKey(), rows[2], describeShard)
+	s := decodeRow(keys.ShardKey(), rows[2], describeShard)
 	memory, ok := r.(Recaller)
 	if !ok {
 		return assemble(r, id, rows).message(&s), true
@@ -65,7 +65,7 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 	if known, ok := memory.Noted(key, rows[0]).(*loaded); ok {
 		return known.message(&s), true
 	}
-	if st := parse(key, rows[0], describeStatus); st.roster.Chunked() { // the other rows must come from the same snapshot
+	if st := decodeRow(key, rows[0], describeStatus); st.roster.Chunked() { // the other rows must come from the same snapshot
 		return load(struct{ Reader }{r}, id)
 	}
 	l := assemble(r, id, rows)
@@ -89,11 +89,11 @@ func (l *loaded) message(s *shard) *Message {
 
 // assemble decodes a message from its status row and its Accepted record.
 func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
-	st := parse(keys.IDKey(keys.Status, id), rows[0], describeStatus)
+	st := decodeRow(keys.IDKey(keys.Status, id), rows[0], describeStatus)
 	if rows[1] == nil {
 		panic("state: the birth of " + string(id) + " is missing")
 	}
-	birth := parse(keys.IDKey(keys.Message, id), rows[1], describeRecord)
+	birth := decodeRow(keys.IDKey(keys.Message, id), rows[1], describeRecord)
 	l := &loaded{free: st.free, Message: Message{
 		Accepted: *birth.Event.(*event.Accepted), At: birth.At, Recipients: make([]Recipient, st.roster.Count()),
 		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldWhy, Hosts: st.hosts,
@@ -103,7 +103,7 @@ func assemble(r Reader, id mail.MessageID, rows [][]byte) *loaded {
 	for i, enveloped := range l.Accepted.Envelope.Recipients {
 		l.Recipients[i].Recipient = enveloped
 	}
-	l.holdWhole(st.roster.Summarize())
+	l.markHeldIfAllHeld(st.roster.Summarize())
 	return l
 }
 
@@ -133,7 +133,7 @@ func (m *Message) DueAt(now time.Time) []uint32 {
 // Current reports whether all of the recipients are in flight in the given attempt, and the message is neither
 // held nor suspended. It is the fencing check before the final dot, and reads only these recipients' rows.
 func Current(r Reader, id mail.MessageID, number uint32, recipients []uint32) bool {
-	st, s, ok := few(r, id)
+	st, s, ok := loadStatus(r, id)
 	if !ok || st.held || s.suspends(st.free) {
 		return false
 	}
@@ -153,7 +153,7 @@ func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 		return nil
 	}
 	s := readShard(r)
-	indexes, timeline := s.indexes(), TimelineOf(r)
+	indexes, timeline := s.activeEras(), TimelineOf(r)
 	for _, era := range indexes {
 		left := limit
 		scanDue(r, era, after, until, func(k []byte) bool {
@@ -175,7 +175,7 @@ func Due(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 func CountDue(r Reader, until time.Time) uint64 {
 	var n uint64
 	s := readShard(r)
-	for _, era := range s.indexes() {
+	for _, era := range s.activeEras() {
 		scanDue(r, era, DueRow{}, until, func([]byte) bool { n++; return true })
 	}
 	return n
@@ -200,14 +200,14 @@ func scheduledAfter(r Reader, key []byte, until time.Time) bool {
 	if !due.After(until) {
 		return false
 	}
-	birth, ok := read(r, keys.IDKey(keys.Message, id), describeRecord)
+	birth, ok := readRow(r, keys.IDKey(keys.Message, id), describeRecord)
 	return ok && isRelease(due, birth.Event.(*event.Accepted))
 }
 
 // Claims calls f for each attempt in progress, ordered by message ID and attempt number.
 func Claims(r Reader, f func(Claim) bool) {
 	r.Scan([]byte{keys.Claim}, []byte{keys.Claim + 1}, func(k, row []byte) bool {
-		c := parse(k, row, describeClaim)
+		c := decodeRow(k, row, describeClaim)
 		c.ID = mail.MessageID(k[1 : 1+keys.IDLength])
 		c.Number = binary.BigEndian.Uint32(k[1+keys.IDLength:])
 		return f(c)
@@ -217,7 +217,7 @@ func Claims(r Reader, f func(Claim) bool) {
 // Content returns part n of a queued message, an upload or retained content. A message without parts is stored
 // as part 0.
 func Content(r Reader, id mail.MessageID, n uint32) ([]byte, bool) {
-	b := recall(r, keys.NumberedKey(keys.Content, id, n))[0]
+	b := readRows(r, keys.NumberedKey(keys.Content, id, n))[0]
 	return b, b != nil
 }
 
@@ -227,7 +227,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	var history []Record
 	timeline := TimelineOf(r)
 	add := func(k, row []byte) bool {
-		record := timeline.Record(parse(k, row, describeRecord))
+		record := timeline.Record(decodeRow(k, row, describeRecord))
 		record.ID = id
 		history = append(history, record)
 		return true
@@ -244,7 +244,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	}
 	for _, day := range days {
 		key := keys.ClosedKey(day, id)
-		if closed, ok := read(r, key, describeRecords); ok {
+		if closed, ok := readRow(r, key, describeRecords); ok {
 			for _, row := range closed.rows {
 				add(key, row)
 			}
@@ -295,10 +295,10 @@ func Ended(r Reader, day uint32, lo, hi mail.MessageID, f func(Past) bool) {
 
 // History decodes the message's history records.
 func (p Past) History() []Record {
-	closed := parse(p.key, p.row, describeRecords)
+	closed := decodeRow(p.key, p.row, describeRecords)
 	history := make([]Record, len(closed.rows))
 	for i, row := range closed.rows {
-		history[i] = p.timeline.Record(parse(p.key, row, describeRecord))
+		history[i] = p.timeline.Record(decodeRow(p.key, row, describeRecord))
 		history[i].ID = p.ID
 	}
 	return history
@@ -306,17 +306,17 @@ func (p Past) History() []Record {
 
 // Last returns the time of the message's last history record.
 func (p Past) Last() time.Time {
-	closed := parse(p.key, p.row, describeRecords)
-	return p.timeline.Wall(parse(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
+	closed := decodeRow(p.key, p.row, describeRecords)
+	return p.timeline.Wall(decodeRow(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
 }
 
 // Count returns the shard's counters.
 func Count(r Reader) Counts {
-	row := recall(r, keys.ShardKey())[0]
+	row := readRows(r, keys.ShardKey())[0]
 	if row == nil {
 		return Counts{}
 	}
-	s := parse(keys.ShardKey(), row, describeShard)
+	s := decodeRow(keys.ShardKey(), row, describeShard)
 	return s.counts
 }
 
@@ -336,7 +336,7 @@ func Days(r Reader) []uint32 { return readShard(r).days }
 
 // readShard returns the shard's row, or the zero value for a new shard.
 func readShard(r Reader) shard {
-	if s, ok := read(r, keys.ShardKey(), describeShard); ok {
+	if s, ok := readRow(r, keys.ShardKey(), describeShard); ok {
 		return *s
 	}
 	return shard{}
@@ -346,7 +346,7 @@ func readShard(r Reader) shard {
 func Uploads(r Reader, f func(Upload) bool) {
 	timeline := TimelineOf(r)
 	r.Scan([]byte{keys.Upload}, []byte{keys.Upload + 1}, func(k, row []byte) bool {
-		u := parse(k, row, describeUpload)
+		u := decodeRow(k, row, describeUpload)
 		return f(Upload{ID: mail.MessageID(k[1:]), Renewed: timeline.Wall(u.renewed), Submitter: u.submitter})
 	})
 }

@@ -13,23 +13,23 @@ import (
 // applyRecalledDoubt records which recipients may get a duplicate, because a message completed although its
 // client received a temporary failure and will resubmit it. It returns Stale if a resubmission has already
 // been deduplicated.
-func (f *folding) recalled(id mail.MessageID, e *event.Doubted, at time.Time) Result {
-	day, closed, ok := f.ended(id)
+func (f *applier) applyRecalledDoubt(id mail.MessageID, e *event.Doubted, at time.Time) Result {
+	day, closed, ok := f.findClosedHistory(id)
 	if !ok {
 		return Unknown
 	}
 	history := make([]event.Event, len(closed.rows))
 	for i, row := range closed.rows {
-		history[i] = parse([]byte(id), row, describeRecord).Event
+		history[i] = decodeRow([]byte(id), row, describeRecord).Event
 	}
 	a, born := history[0].(*event.Accepted)
-	if !born || f.heardOf(id, a) || slices.ContainsFunc(history, isRecalledDoubt) {
+	if !born || f.wasAcknowledged(id, a) || slices.ContainsFunc(history, isRecalledDoubt) {
 		return Stale
 	}
-	if e.Recipients = reached(history); len(e.Recipients) == 0 {
+	if e.Recipients = reachedRecipients(history); len(e.Recipients) == 0 {
 		return Stale
 	}
-	closed.rows = append(closed.rows, f.record(at, e))
+	closed.rows = append(closed.rows, f.encodeRecord(at, e))
 	f.w.Set(f.key.Closed(day, id), codec.Put(&f.out, closed, describeRecords))
 	return Applied
 }
@@ -41,14 +41,14 @@ func isRecalledDoubt(e event.Event) bool {
 }
 
 // wasAcknowledged reports whether a resubmission of the message was answered with its ID.
-func (f *folding) heardOf(id mail.MessageID, a *event.Accepted) bool {
-	s, _, ok := f.shard.book(a).find(f.r, &f.key, a.Key)
-	return ok && s.id == id && s.told
+func (f *applier) wasAcknowledged(id mail.MessageID, a *event.Accepted) bool {
+	s, _, ok := f.shard.dedupTable(a).find(f.r, &f.key, a.Key)
+	return ok && s.id == id && s.acknowledged
 }
 
 // reachedRecipients returns the sorted recipients who may have received a message: those that were delivered
 // or in doubt, or have an attempt without an outcome.
-func reached(history []event.Event) []uint32 {
+func reachedRecipients(history []event.Event) []uint32 {
 	const flying, has = 1, 2
 	fate := map[uint32]int{}
 	land := func(list []uint32) {

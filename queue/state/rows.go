@@ -22,10 +22,10 @@ type shard struct {
 	suspension Suspension
 	era        uint32
 	// fingerprints is the state of the deduplication keys derived from content.
-	again generations
+	fingerprints generations
 	// named is the same for idempotency keys. appEvents describes the index of application events.
-	named generations
-	told  listed
+	named     generations
+	appEvents appEventRange
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
@@ -45,9 +45,9 @@ func describeShard(f *codec.Fields, s *shard) {
 	f.Uint32(9, &s.era)
 	f.Uint64(10, &s.counts.Free)
 	f.Uint64(11, &s.counts.FreeHeld)
-	codec.Message(f, 12, &s.again, describeGenerations) // format version 7; absent until the first key
+	codec.Message(f, 12, &s.fingerprints, describeGenerations) // format version 7; absent until the first key
 	codec.Message(f, 13, &s.named, describeGenerations)
-	codec.Message(f, 14, &s.told, describeListed)
+	codec.Message(f, 14, &s.appEvents, describeAppEventRange)
 }
 
 // describeSuspension encodes or decodes a Suspension.
@@ -149,17 +149,17 @@ func (u *upload) complete(count uint32, size int64) bool {
 
 // readRow reads and decodes a row, or returns false if it does not exist. It panics if the row is corrupt or
 // of another version, because continuing would be unsafe.
-func read[T any](r Reader, key []byte, describe func(*codec.Fields, *T)) (*T, bool) {
+func readRow[T any](r Reader, key []byte, describe func(*codec.Fields, *T)) (*T, bool) {
 	row, ok := r.Get(key)
 	if !ok {
 		return nil, false
 	}
-	v := parse(key, row, describe)
+	v := decodeRow(key, row, describe)
 	return &v, true
 }
 
 // decodeRow decodes a row. It panics if the row is corrupt.
-func parse[T any](key, row []byte, describe func(*codec.Fields, *T)) T {
+func decodeRow[T any](key, row []byte, describe func(*codec.Fields, *T)) T {
 	var v T
 	mustRead(key, codec.Decode(row, &v, describe))
 	return v

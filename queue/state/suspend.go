@@ -8,7 +8,7 @@ import (
 
 // suspend suspends all queued messages by starting a new era. It writes only the shard's row, because each era
 // has its own due index.
-func (f *folding) suspend(e *event.Suspended, at time.Time) Result {
+func (f *applier) suspend(e *event.Suspended, at time.Time) Result {
 	f.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	f.shard.era++
 	f.shard.counts.Free, f.shard.counts.FreeHeld = 0, 0
@@ -16,7 +16,7 @@ func (f *folding) suspend(e *event.Suspended, at time.Time) Result {
 }
 
 // resume ends the suspension of the shard.
-func (f *folding) resume() Result {
+func (f *applier) resume() Result {
 	if !f.shard.suspends(0) {
 		return Stale
 	}
@@ -42,7 +42,7 @@ func HeldBack(r Reader) (held, suspended uint64) {
 }
 
 // activeEras returns the eras whose due indexes are currently eligible for delivery.
-func (s *shard) indexes() []uint32 {
+func (s *shard) activeEras() []uint32 {
 	if s.suspends(0) {
 		return []uint32{s.era}
 	}

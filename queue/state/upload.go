@@ -15,14 +15,14 @@ const maxParts = 1 << 16
 
 // storePart applies a BodyPart event. A part for a message that the same submitter has already completed is a
 // Duplicate.
-func (f *folding) part(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
+func (f *applier) storePart(id mail.MessageID, p *event.BodyPart, at time.Time) Result {
 	if p.N >= maxParts || len(p.Content) == 0 || len(p.Content) > event.MaxPart {
 		return Malformed
 	}
-	u, ok := read(f.r, f.key.ID(keys.Upload, id), describeUpload)
+	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
 	if !ok {
-		if who, known := f.known(id); known {
-			return who.meets(p.Submitter, Duplicate)
+		if who, known := f.lookupID(id); known {
+			return who.resultFor(p.Submitter, Duplicate)
 		}
 		u = &upload{submitter: p.Submitter}
 		f.shard.counts.Uploads++
@@ -45,8 +45,8 @@ func (f *folding) part(id mail.MessageID, p *event.BodyPart, at time.Time) Resul
 }
 
 // renewUpload applies a Renewed event, which postpones the upload's expiry.
-func (f *folding) renew(id mail.MessageID, e *event.Renewed, at time.Time) Result {
-	u, ok := read(f.r, f.key.ID(keys.Upload, id), describeUpload)
+func (f *applier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
+	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
 	switch {
 	case !ok:
 		return Unknown
@@ -60,27 +60,27 @@ func (f *folding) renew(id mail.MessageID, e *event.Renewed, at time.Time) Resul
 
 // abandon cancels an ID before it becomes a message, and deletes its upload. The ID is recorded in the closed
 // history, so that a later Accepted is rejected.
-func (f *folding) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
-	if who, known := f.known(id); known {
+func (f *applier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
+	if who, known := f.lookupID(id); known {
 		if who.abandoned && who.submitter == e.Submitter {
 			return Duplicate
 		}
-		return who.meets(e.Submitter, Stale)
+		return who.resultFor(e.Submitter, Stale)
 	}
-	u, ok := read(f.r, f.key.ID(keys.Upload, id), describeUpload)
+	u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
 	if ok && u.submitter != e.Submitter {
 		return Conflict
 	}
 	if ok {
 		f.dropUpload(id, u)
 	}
-	f.closed.rows = append(f.closed.rows[:0], f.record(at, e))
-	f.bury(id, at)
+	f.closed.rows = append(f.closed.rows[:0], f.encodeRecord(at, e))
+	f.storeClosedHistory(id, at)
 	return Applied
 }
 
 // sweepUploads deletes unfinished uploads. It returns Stale, and deletes none, if one no longer exists.
-func (f *folding) sweep(e *event.Swept) Result {
+func (f *applier) sweepUploads(e *event.Swept) Result {
 	if len(e.IDs) == 0 {
 		return Malformed
 	}
@@ -89,7 +89,7 @@ func (f *folding) sweep(e *event.Swept) Result {
 		if slices.Contains(e.IDs[:i], id) {
 			return Malformed
 		}
-		u, ok := read(f.r, f.key.ID(keys.Upload, id), describeUpload)
+		u, ok := readRow(f.r, f.key.ID(keys.Upload, id), describeUpload)
 		if !ok {
 			return Stale
 		}
@@ -102,7 +102,7 @@ func (f *folding) sweep(e *event.Swept) Result {
 }
 
 // dropUpload deletes an upload and its parts.
-func (f *folding) dropUpload(id mail.MessageID, u *upload) {
+func (f *applier) dropUpload(id mail.MessageID, u *upload) {
 	u.have.each(func(n uint32) { f.w.Delete(f.key.Numbered(keys.Content, id, n)) })
 	f.w.Delete(f.key.ID(keys.Upload, id))
 	f.shard.counts.Uploads--
@@ -110,7 +110,7 @@ func (f *folding) dropUpload(id mail.MessageID, u *upload) {
 
 // pruneHistory deletes one day's closed history. IDs remain known for at least an hour after completion,
 // regardless of the retention (PROTOCOL 17).
-func (f *folding) prune(e *event.Pruned, at time.Time) Result {
+func (f *applier) pruneHistory(e *event.Pruned, at time.Time) Result {
 	if at.Before(keys.DayEnd(e.Day).Add(time.Hour)) {
 		return Malformed
 	}
@@ -120,7 +120,7 @@ func (f *folding) prune(e *event.Pruned, at time.Time) Result {
 	}
 	f.w.DeleteRange(keys.ClosedKey(e.Day, ""), keys.ClosedKey(e.Day+1, ""))
 	f.shard.days = slices.Delete(f.shard.days, i, i+1)
-	f.untell(e.Day)
+	f.pruneAppEvents(e.Day)
 	return Applied
 }
 
@@ -133,7 +133,7 @@ type identity struct {
 
 // resultFor returns the result of a submitter's event about an ID that is in use: Conflict for another
 // submitter, Abandoned for an abandoned ID, and otherwise own.
-func (i identity) meets(s event.Submitter, own Result) Result {
+func (i identity) resultFor(s event.Submitter, own Result) Result {
 	switch {
 	case i.submitter != s:
 		return Conflict
@@ -145,16 +145,16 @@ func (i identity) meets(s event.Submitter, own Result) Result {
 
 // lookupID returns the identity behind an ID that is queued, completed or abandoned, and false for an unused
 // ID.
-func (f *folding) known(id mail.MessageID) (identity, bool) {
+func (f *applier) lookupID(id mail.MessageID) (identity, bool) {
 	row, ok := f.r.Get(f.key.ID(keys.Message, id))
 	if !ok {
-		_, closed, ended := f.ended(id)
+		_, closed, ended := f.findClosedHistory(id)
 		if !ended {
 			return identity{}, false
 		}
 		row = closed.rows[0]
 	}
-	record := parse([]byte(id), row, describeRecord)
+	record := decodeRow([]byte(id), row, describeRecord)
 	switch e := record.Event.(type) {
 	case *event.Accepted:
 		return identity{submitter: e.Submitter, digest: e.Digest}, true
@@ -168,10 +168,10 @@ func (f *folding) known(id mail.MessageID) (identity, bool) {
 
 // findClosedHistory returns a completed message's records and the day that they are stored under. That day is
 // never earlier than the one in the ID, so earlier days are skipped.
-func (f *folding) ended(id mail.MessageID) (day uint32, closed *records, ok bool) {
+func (f *applier) findClosedHistory(id mail.MessageID) (day uint32, closed *records, ok bool) {
 	i, _ := slices.BinarySearch(f.shard.days, keys.DayOf(id.Time()))
 	for _, day := range f.shard.days[i:] {
-		if closed, ok := read(f.r, f.key.Closed(day, id), describeRecords); ok {
+		if closed, ok := readRow(f.r, f.key.Closed(day, id), describeRecords); ok {
 			return day, closed, true
 		}
 	}

@@ -38,13 +38,13 @@ type piece struct {
 }
 
 // stringChunkBytes is how much input is converted to a string at a time: about the size of an envelope.
-const textRoom = 512
+const stringChunkBytes = 512
 
 // longBytes is the size from which Encode stores a value as a separate piece.
 const longBytes = 1 << 10
 
 // maxRetainedBytes is the largest buffer that Clear keeps for reuse.
-const putRoom = 64 << 10
+const maxRetainedBytes = 64 << 10
 
 // Append appends the encoding of v to b.
 func Append[T any](b []byte, v *T, describe func(*Fields, *T)) []byte {
@@ -55,8 +55,8 @@ func Append[T any](b []byte, v *T, describe func(*Fields, *T)) []byte {
 
 // Encode returns the encoding of v in an exactly sized slice, copying large Bytes fields only once. sizeHint
 // estimates the size of everything else.
-func Encode[T any](v *T, room int, describe func(*Fields, *T)) []byte {
-	f := Fields{b: make([]byte, 0, room), long: []piece{}}
+func Encode[T any](v *T, sizeHint int, describe func(*Fields, *T)) []byte {
+	f := Fields{b: make([]byte, 0, sizeHint), long: []piece{}}
 	describe(&f, v)
 	all, from := make([][]byte, 0, 2*len(f.long)+1), 0
 	for _, p := range f.long {
@@ -71,7 +71,7 @@ func Encode[T any](v *T, room int, describe func(*Fields, *T)) []byte {
 func Decode[T any](b []byte, v *T, describe func(*Fields, *T)) error {
 	f := Fields{b: b, all: b, reading: true}
 	describe(&f, v)
-	f.end()
+	f.checkEnd()
 	return f.err
 }
 
@@ -85,7 +85,7 @@ func Put[T any](f *Fields, v *T, describe func(*Fields, *T)) []byte {
 
 // Clear resets the buffer of Put for reuse, or releases it if it is large.
 func (f *Fields) Clear() {
-	if cap(f.b) > putRoom {
+	if cap(f.b) > maxRetainedBytes {
 		f.b = nil
 	}
 	f.b = f.b[:0]
@@ -95,7 +95,7 @@ func (f *Fields) Clear() {
 func Get[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
 	*f = Fields{b: b, all: b, reading: true}
 	describe(f, v)
-	f.end()
+	f.checkEnd()
 	return f.err
 }
 
@@ -122,24 +122,24 @@ func (f *Fields) Refuse(err error) {
 }
 
 // failMalformed stops decoding with an ErrMalformed about field n.
-func (f *Fields) malformed(n Number, what string) {
+func (f *Fields) failMalformed(n Number, what string) {
 	f.Refuse(fmt.Errorf("field %d: %s: %w", n, what, ErrMalformed))
 }
 
 // checkEnd fails decoding if any input is left.
-func (f *Fields) end() {
+func (f *Fields) checkEnd() {
 	if f.err != nil || len(f.b) == 0 {
 		return
 	}
 	if n := f.Next(); n != 0 {
-		f.malformed(n, "unknown, repeated or out of order")
+		f.failMalformed(n, "unknown, repeated or out of order")
 		return
 	}
 	f.Refuse(fmt.Errorf("corrupt field tag: %w", ErrMalformed))
 }
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.
-func (f *Fields) tag(n Number, want protowire.Type) bool {
+func (f *Fields) consumeTag(n Number, want protowire.Type) bool {
 	if f.err != nil || len(f.b) == 0 {
 		return false
 	}
@@ -148,7 +148,7 @@ func (f *Fields) tag(n Number, want protowire.Type) bool {
 		return false
 	}
 	if size != protowire.SizeTag(n) || kind != want {
-		f.malformed(n, "wrong type")
+		f.failMalformed(n, "wrong type")
 		return false
 	}
 	f.b = f.b[size:]
@@ -164,12 +164,12 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 		}
 		return v
 	}
-	if !f.tag(n, protowire.VarintType) {
+	if !f.consumeTag(n, protowire.VarintType) {
 		return 0
 	}
 	v = f.readVarint(n)
 	if v == 0 {
-		f.malformed(n, "zero")
+		f.failMalformed(n, "zero")
 	}
 	return v
 }
@@ -178,7 +178,7 @@ func (f *Fields) varint(n Number, v uint64) uint64 {
 func (f *Fields) readVarint(n Number) uint64 {
 	v, size := protowire.ConsumeVarint(f.b)
 	if size < 0 || size != protowire.SizeVarint(v) {
-		f.malformed(n, "invalid varint")
+		f.failMalformed(n, "invalid varint")
 		return 0
 	}
 	f.b = f.b[size:]
@@ -187,13 +187,13 @@ func (f *Fields) readVarint(n Number) uint64 {
 
 // readLengthPrefixed consumes the length and bytes of a field whose tag has been consumed. It checks the
 // length against the input and does not allocate.
-func (f *Fields) take(n Number) []byte {
+func (f *Fields) readLengthPrefixed(n Number) []byte {
 	size := f.readVarint(n)
 	if f.err != nil {
 		return nil
 	}
 	if size > uint64(len(f.b)) {
-		f.malformed(n, "truncated")
+		f.failMalformed(n, "truncated")
 		return nil
 	}
 	v := f.b[:size]
@@ -202,23 +202,23 @@ func (f *Fields) take(n Number) []byte {
 }
 
 // sharedString converts a slice of the input to a string that shares one allocation with its neighbors.
-func (f *Fields) keep(part []byte) string {
+func (f *Fields) sharedString(part []byte) string {
 	at := cap(f.all) - cap(part)
 	end := at + len(part)
 	if at < f.from || end > f.from+len(f.text) {
-		f.from, f.text = at, string(f.all[at:max(end, min(at+textRoom, len(f.all)))])
+		f.from, f.text = at, string(f.all[at:max(end, min(at+stringChunkBytes, len(f.all)))])
 	}
 	return f.text[at-f.from : end-f.from]
 }
 
 // beginField starts a field of unknown length and returns its offset for endField.
-func (f *Fields) open(n Number) int {
+func (f *Fields) beginField(n Number) int {
 	f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 	return len(f.b)
 }
 
 // endField inserts the length before the bytes written since start.
-func (f *Fields) shut(start int) {
+func (f *Fields) endField(start int) {
 	var length [10]byte
 	size, long, inside := len(f.b)-start, 0, len(f.long)
 	for ; inside > 0 && f.long[inside-1].at > start; inside-- {

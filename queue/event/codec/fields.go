@@ -22,7 +22,7 @@ func (f *Fields) Uint64(n Number, v *uint64) {
 func (f *Fields) Uint32(n Number, v *uint32) {
 	x := f.varint(n, uint64(*v))
 	if x > math.MaxUint32 {
-		f.malformed(n, "more than 32 bits")
+		f.failMalformed(n, "more than 32 bits")
 		return
 	}
 	*v = uint32(x)
@@ -56,12 +56,12 @@ func (f *Fields) Fixed64(n Number, v *uint64) {
 		}
 		return
 	}
-	if !f.tag(n, protowire.Fixed64Type) {
+	if !f.consumeTag(n, protowire.Fixed64Type) {
 		return
 	}
 	x, size := protowire.ConsumeFixed64(f.b)
 	if size < 0 || x == 0 {
-		f.malformed(n, "zero or truncated")
+		f.failMalformed(n, "zero or truncated")
 		return
 	}
 	*v, f.b = x, f.b[size:]
@@ -75,7 +75,7 @@ func (f *Fields) Time(n Number, v *time.Time) {
 	switch {
 	case !f.reading || ms == 0:
 	case ms > maxMillis:
-		f.malformed(n, "time out of range")
+		f.failMalformed(n, "time out of range")
 	default:
 		*v = time.UnixMilli(int64(ms)).UTC()
 	}
@@ -101,19 +101,19 @@ func (f *Fields) Bytes(n Number, v *[]byte) {
 		f.b = append(f.b, *v...)
 		return
 	}
-	if b := f.bytes(n); b != nil {
+	if b := f.readBytes(n); b != nil {
 		*v = b[:len(b):len(b)]
 	}
 }
 
 // readBytes decodes a byte field, which must not be empty. It returns nil if the field is absent.
-func (f *Fields) bytes(n Number) []byte {
-	if !f.tag(n, protowire.BytesType) {
+func (f *Fields) readBytes(n Number) []byte {
+	if !f.consumeTag(n, protowire.BytesType) {
 		return nil
 	}
-	b := f.take(n)
+	b := f.readLengthPrefixed(n)
 	if len(b) == 0 {
-		f.malformed(n, "empty")
+		f.failMalformed(n, "empty")
 		return nil
 	}
 	return b
@@ -128,12 +128,12 @@ func (f *Fields) Array(n Number, array []byte) {
 		}
 		return
 	}
-	v := f.bytes(n)
+	v := f.readBytes(n)
 	if v == nil {
 		return
 	}
 	if len(v) != len(array) || allZero(v) {
-		f.malformed(n, fmt.Sprintf("not %d bytes long, or all zeros", len(array)))
+		f.failMalformed(n, fmt.Sprintf("not %d bytes long, or all zeros", len(array)))
 		return
 	}
 	copy(array, v)
@@ -154,24 +154,24 @@ func (f *Fields) Uint32s(n Number, v *[]uint32) {
 		if len(*v) == 0 {
 			return
 		}
-		start := f.open(n)
+		start := f.beginField(n)
 		for _, x := range *v {
 			f.b = protowire.AppendVarint(f.b, uint64(x))
 		}
-		f.shut(start)
+		f.endField(start)
 		return
 	}
-	packed := f.bytes(n)
+	packed := f.readBytes(n)
 	if packed == nil {
 		return
 	}
-	*v = make([]uint32, 0, numbers(packed))
+	*v = make([]uint32, 0, countVarints(packed))
 	rest := f.b
 	f.b = packed
 	for len(f.b) > 0 && f.err == nil {
 		x := f.readVarint(n)
 		if x > math.MaxUint32 {
-			f.malformed(n, "more than 32 bits")
+			f.failMalformed(n, "more than 32 bits")
 		}
 		*v = append(*v, uint32(x))
 	}
@@ -179,7 +179,7 @@ func (f *Fields) Uint32s(n Number, v *[]uint32) {
 }
 
 // countVarints counts packed varints. Each one ends with a byte whose high bit is clear.
-func numbers(packed []byte) int {
+func countVarints(packed []byte) int {
 	n := 0
 	for _, c := range packed {
 		if c < 0x80 {
@@ -198,8 +198,8 @@ func String[T ~string](f *Fields, n Number, v *T) {
 		}
 		return
 	}
-	if b := f.bytes(n); b != nil {
-		*v = T(f.keep(b))
+	if b := f.readBytes(n); b != nil {
+		*v = T(f.sharedString(b))
 	}
 }
 
@@ -213,11 +213,11 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 		}
 		return
 	}
-	if ahead := f.ahead(n); ahead > 0 {
+	if ahead := f.countRepeated(n); ahead > 0 {
 		*v = make([]T, 0, ahead)
 	}
-	for f.tag(n, protowire.BytesType) {
-		if s := f.take(n); f.err == nil {
+	for f.consumeTag(n, protowire.BytesType) {
+		if s := f.readLengthPrefixed(n); f.err == nil {
 			*v = append(*v, T(string(s)))
 		}
 	}
@@ -227,7 +227,7 @@ func Strings[T ~string | ~[]byte](f *Fields, n Number, v *[]T) {
 func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 	x := f.varint(n, uint64(*v))
 	if f.reading && x > uint64(limit) {
-		f.malformed(n, "unknown value")
+		f.failMalformed(n, "unknown value")
 		return
 	}
 	*v = T(x)
@@ -236,66 +236,66 @@ func Enum[T ~uint8](f *Fields, n Number, v *T, limit T) {
 // Message encodes or decodes a nested struct. An empty struct is omitted.
 func Message[T any](f *Fields, n Number, v *T, describe func(*Fields, *T)) {
 	if f.reading {
-		if !f.tag(n, protowire.BytesType) {
+		if !f.consumeTag(n, protowire.BytesType) {
 			return
 		}
-		body := f.take(n)
+		body := f.readLengthPrefixed(n)
 		if f.err == nil && len(body) == 0 {
-			f.malformed(n, "empty")
+			f.failMalformed(n, "empty")
 		}
-		f.inside(n, body, func(sub *Fields) { describe(sub, v) })
+		f.decodeNested(n, body, func(sub *Fields) { describe(sub, v) })
 		return
 	}
 	before := len(f.b)
-	start := f.open(n)
+	start := f.beginField(n)
 	describe(f, v)
 	if len(f.b) == start {
 		f.b = f.b[:before]
 		return
 	}
-	f.shut(start)
+	f.endField(start)
 }
 
 // Always is like Message, but also writes an empty struct, for fields whose presence has meaning. It reports
 // whether the field was present.
 func (f *Fields) Always(n Number, describe func(*Fields)) bool {
 	if f.reading {
-		if !f.tag(n, protowire.BytesType) {
+		if !f.consumeTag(n, protowire.BytesType) {
 			return false
 		}
-		f.inside(n, f.take(n), describe)
+		f.decodeNested(n, f.readLengthPrefixed(n), describe)
 		return true
 	}
-	start := f.open(n)
+	start := f.beginField(n)
 	describe(f)
-	f.shut(start)
+	f.endField(start)
 	return true
 }
 
 // List encodes or decodes a list of structs, including empty ones.
 func List[T any](f *Fields, n Number, v *[]T, describe func(*Fields, *T)) {
 	if f.reading {
-		if ahead := f.ahead(n); ahead > 0 {
+		if ahead := f.countRepeated(n); ahead > 0 {
 			*v = make([]T, 0, ahead)
 		}
-		for f.tag(n, protowire.BytesType) {
-			body := f.take(n)
+		for f.consumeTag(n, protowire.BytesType) {
+			body := f.readLengthPrefixed(n)
 			var zero T
 			*v = append(*v, zero)
 			one := &(*v)[len(*v)-1]
-			f.inside(n, body, func(sub *Fields) { describe(sub, one) })
+			f.decodeNested(n, body, func(sub *Fields) { describe(sub, one) })
 		}
 		return
 	}
 	for i := range *v {
-		start := f.open(n)
+		start := f.beginField(n)
 		describe(f, &(*v)[i])
-		f.shut(start)
+		f.endField(start)
 	}
 }
 
 // countRepeated counts the complete length-delimited fields with number n that come next in the input.
-func (f *Fields) ahead(n Number) int {
+func (f *Fields) countRepeated(n Number) int {
 	if f.err != nil {
 		return 0
 	}
@@ -315,14 +315,14 @@ func (f *Fields) ahead(n Number) int {
 }
 
 // decodeNested decodes the struct in body, the value of field n.
-func (f *Fields) inside(n Number, body []byte, describe func(*Fields)) {
+func (f *Fields) decodeNested(n Number, body []byte, describe func(*Fields)) {
 	if f.err != nil {
 		return
 	}
 	rest := f.b
 	f.b = body
 	describe(f)
-	f.end()
+	f.checkEnd()
 	f.b = rest
 	if f.err != nil {
 		f.err = fmt.Errorf("field %d: %w", n, f.err)

@@ -19,12 +19,12 @@ type (
 const (
 	// maxRowBytes is the largest row to cache. maxContentBytes applies instead when content will be read for
 	// delivery.
-	row     = 2 << 10
-	content = 64 << 10
+	maxRowBytes     = 2 << 10
+	maxContentBytes = 64 << 10
 	// floorSearchInterval is the number of store misses between searches for a floor. maxKeysAboveFloor limits
 	// such a search.
-	patience = 16
-	crowd    = 256
+	floorSearchInterval = 16
+	maxKeysAboveFloor   = 256
 )
 
 // Entry reads and writes the state through the cache while one log entry is applied, and sees its own writes.
@@ -40,7 +40,7 @@ type Entry struct {
 	written map[string]change
 	floors  []string
 	// bypass is set after a range deletion, when only the store is reliable.
-	blind bool
+	bypass bool
 	// misses counts reads of keys that the store did not have.
 	misses int
 }
@@ -55,7 +55,7 @@ type change struct {
 
 // Get implements state.Reader. The value must not be changed.
 func (e *Entry) Get(key []byte) ([]byte, bool) {
-	if e.blind {
+	if e.bypass {
 		return e.r.Get(key)
 	}
 	if c, ok := e.written[string(key)]; ok {
@@ -69,23 +69,23 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 	}
 	row, ok := e.r.Get(key)
 	if !ok {
-		e.missed(key)
+		e.recordMiss(key)
 	}
 	return row, ok
 }
 
 // recordMiss counts a store miss, and occasionally checks whether the key can be the floor of its prefix: a
 // key above which all rows are cached.
-func (e *Entry) missed(key []byte) {
+func (e *Entry) recordMiss(key []byte) {
 	e.misses++
 	p := prefix(key)
-	if len(p) == 0 || e.misses%patience != 1 {
+	if len(p) == 0 || e.misses%floorSearchInterval != 1 {
 		return
 	}
 	seen, found := 0, true
-	e.r.Scan(key, above(p), func(k, _ []byte) bool {
+	e.r.Scan(key, prefixEnd(p), func(k, _ []byte) bool {
 		seen++
-		found = seen <= crowd && e.remembers(k)
+		found = seen <= maxKeysAboveFloor && e.willBeCached(k)
 		return found
 	})
 	if found {
@@ -94,7 +94,7 @@ func (e *Entry) missed(key []byte) {
 }
 
 // willBeCached reports whether an existing row will be in the cache after this entry.
-func (e *Entry) remembers(key []byte) bool {
+func (e *Entry) willBeCached(key []byte) bool {
 	if c, ok := e.written[string(key)]; ok {
 		return c.row != nil
 	}
@@ -103,7 +103,7 @@ func (e *Entry) remembers(key []byte) bool {
 }
 
 // prefixEnd returns the smallest key greater than all keys with prefix p, or nil if there is none.
-func above(p []byte) []byte {
+func prefixEnd(p []byte) []byte {
 	hi := bytes.Clone(p)
 	for i := len(hi) - 1; i >= 0; i-- {
 		if hi[i]++; hi[i] != 0 {
@@ -119,17 +119,17 @@ func (e *Entry) Scan(lo, hi []byte, f func(key, value []byte) bool) { e.r.Scan(l
 // Set implements state.Writer.
 func (e *Entry) Set(key, value []byte) {
 	e.w.Set(key, value)
-	e.wrote(key, value)
+	e.recordWrite(key, value)
 }
 
 // Insert implements state.Writer.
 func (e *Entry) Insert(key, value []byte) {
 	e.w.Insert(key, value)
-	e.wrote(key, value)
+	e.recordWrite(key, value)
 }
 
 // recordWrite schedules a written row for caching, or for invalidation if it is empty or too large.
-func (e *Entry) wrote(key, value []byte) {
+func (e *Entry) recordWrite(key, value []byte) {
 	if len(value) > 0 && len(value) <= e.longest {
 		e.written[string(key)] = change{row: bytes.Clone(value)}
 		return
@@ -152,29 +152,29 @@ func (e *Entry) Delete(key []byte) {
 // DeleteRange implements state.Writer. It is rare, so it invalidates the whole cache.
 func (e *Entry) DeleteRange(lo, hi []byte) {
 	e.w.DeleteRange(lo, hi)
-	e.blind = true
+	e.bypass = true
 }
 
 // End publishes the entry's changes to the cache.
 func (e *Entry) End() {
 	s := e.rows
-	if e.blind {
+	if e.bypass {
 		s.Forget()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last = e.index
-	if e.blind {
+	if e.bypass {
 		return
 	}
 	for _, floor := range e.floors {
 		s.floors[floor[:len(floor)-idLength]] = floor
 	}
 	for key, c := range e.written {
-		s.keepLocked(key, c.row)
+		s.putLocked(key, c.row)
 		if c.row == nil && !c.deleted {
-			s.raiseLocked(key)
+			s.raiseFloorLocked(key)
 		}
 	}
-	s.ageLocked()
+	s.rotateLocked()
 }

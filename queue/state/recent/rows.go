@@ -4,7 +4,7 @@ import "sync"
 
 const (
 	// defaultGenerationBytes is the default for Rows.Most.
-	usual = 2 << 20
+	defaultGenerationBytes = 2 << 20
 	// overhead is the approximate memory per row in addition to its key and value.
 	overhead = 64
 )
@@ -25,13 +25,13 @@ type Rows struct {
 	young, old map[string][]byte
 	size       int // of young
 	floors     map[string]string
-	notes      map[string]note
+	decoded    map[string]decodedRow
 }
 
 // decodedRow is the decoded form of the row whose first byte is at first.
-type note struct {
+type decodedRow struct {
 	first *byte
-	says  any
+	value any
 }
 
 // Entry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
@@ -42,9 +42,9 @@ func (s *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 	}
 	e := &s.entry
 	clear(e.written)
-	*e = Entry{rows: s, index: index, r: r, w: w, written: e.written, misses: e.misses, longest: row}
+	*e = Entry{rows: s, index: index, r: r, w: w, written: e.written, misses: e.misses, longest: maxRowBytes}
 	if contents {
-		e.longest = content
+		e.longest = maxContentBytes
 	}
 	if e.written == nil {
 		e.written = map[string]change{}
@@ -58,7 +58,7 @@ func (s *Rows) Forget() {
 	defer s.mu.Unlock()
 	s.last, s.size = 0, 0
 	s.young, s.old, s.floors = map[string][]byte{}, nil, map[string]string{}
-	s.notes = map[string]note{}
+	s.decoded = map[string]decodedRow{}
 }
 
 // Recall returns a consistent set of cached rows, with nil for those known not to exist. ok is false on any
@@ -80,7 +80,7 @@ func (s *Rows) Note(key, row []byte, says any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now, _ := s.lookUp(key); len(row) > 0 && len(now) > 0 && &now[0] == &row[0] {
-		s.notes[string(key)] = note{&row[0], says}
+		s.decoded[string(key)] = decodedRow{&row[0], says}
 	}
 }
 
@@ -88,8 +88,8 @@ func (s *Rows) Note(key, row []byte, says any) {
 func (s *Rows) Noted(key, row []byte) any {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if n, ok := s.notes[string(key)]; ok && len(row) > 0 && n.first == &row[0] {
-		return n.says
+	if n, ok := s.decoded[string(key)]; ok && len(row) > 0 && n.first == &row[0] {
+		return n.value
 	}
 	return nil
 }
@@ -114,11 +114,11 @@ const idLength = 20
 func prefix(key []byte) []byte { return key[:max(len(key)-idLength, 0)] }
 
 // putLocked caches a row, or evicts it if row is nil.
-func (s *Rows) keepLocked(key string, row []byte) {
+func (s *Rows) putLocked(key string, row []byte) {
 	if before, ok := s.young[key]; ok {
 		s.size -= len(key) + len(before) + overhead
 	}
-	delete(s.notes, key)
+	delete(s.decoded, key)
 	if row == nil {
 		delete(s.young, key)
 		delete(s.old, key)
@@ -129,21 +129,21 @@ func (s *Rows) keepLocked(key string, row []byte) {
 }
 
 // rotateLocked drops the older generation if the younger one is full.
-func (s *Rows) ageLocked() {
-	if s.size < s.Most || s.Most == 0 && s.size < usual {
+func (s *Rows) rotateLocked() {
+	if s.size < s.Most || s.Most == 0 && s.size < defaultGenerationBytes {
 		return
 	}
 	for key := range s.old { // the order is irrelevant, because floors only rise
 		if _, ok := s.young[key]; !ok {
-			s.raiseLocked(key)
-			delete(s.notes, key)
+			s.raiseFloorLocked(key)
+			delete(s.decoded, key)
 		}
 	}
 	s.young, s.old, s.size = map[string][]byte{}, s.young, 0
 }
 
 // raiseFloorLocked moves the floor of the key's prefix, if any, above a key that may exist but is not cached.
-func (s *Rows) raiseLocked(key string) {
+func (s *Rows) raiseFloorLocked(key string) {
 	p := key[:max(len(key)-idLength, 0)]
 	if floor, ok := s.floors[p]; ok && key >= floor {
 		s.floors[p] = key + "\x00"

@@ -47,7 +47,7 @@ func TestReadsAreThoseOfTheStore(t *testing.T) {
 
 // fold does something to a row, and reads one.
 func fold(t *rapid.T, e *Entry, store *memory.Rows, key []byte) {
-	size := rapid.SampledFrom([]int{0, 1, 200, row, row + 1}).Draw(t, "size")
+	size := rapid.SampledFrom([]int{0, 1, 200, maxRowBytes, maxRowBytes + 1}).Draw(t, "size")
 	switch rapid.IntRange(0, 12).Draw(t, "what") {
 	case 0:
 		e.DeleteRange(keyOf("x1", 0), keyOf("x2", 0))
@@ -109,7 +109,7 @@ func TestWhatIsNewIsNotAskedFor(t *testing.T) {
 	if store.gets > 0 {
 		t.Errorf("the store was asked %d times", store.gets)
 	}
-	if size := rows.size; size > 2*usual {
+	if size := rows.size; size > 2*defaultGenerationBytes {
 		t.Errorf("%d bytes are remembered", size)
 	}
 }
@@ -136,14 +136,14 @@ func TestNotesGoWithTheirRows(t *testing.T) {
 		t.Error("a note outlives its row")
 	}
 	rows.Note(keyOf("s", 1), known[0], "late")
-	if len(rows.notes) != 0 {
+	if len(rows.decoded) != 0 {
 		t.Error("a row that has changed is noted")
 	}
 	rows.Note(keyOf("s", 1), again[0], "said")
 	for n := range 100 {
 		set(n+2, string(make([]byte, 200)))
 	}
-	if len(rows.notes) != 0 {
+	if len(rows.decoded) != 0 {
 		t.Error("a note outlives the generation of its row")
 	}
 }

@@ -25,7 +25,7 @@ type Roster struct {
 	id    mail.MessageID
 	count uint32
 	// inline holds all recipients if they fit into one chunk. Otherwise sections is used.
-	few      []seat
+	inline   []slot
 	sections []section
 }
 
@@ -44,7 +44,7 @@ type Source struct {
 func (l *Roster) Of(id mail.MessageID, from Source) { l.id, l.rows = id, from }
 
 // Expect resets an empty roster with capacity for n recipients, up to one chunk.
-func (l *Roster) Expect(n int) { l.few = make([]seat, 0, min(n, ChunkSize)) }
+func (l *Roster) Expect(n int) { l.inline = make([]slot, 0, min(n, ChunkSize)) }
 
 // Count returns the number of recipients.
 func (l *Roster) Count() uint32 { return l.count }
@@ -54,7 +54,7 @@ func (l *Roster) Chunked() bool { return len(l.sections) > 0 }
 
 // slot is a recipient in a roster. The address of an envelope recipient is omitted, because the Accepted
 // record has it.
-type seat struct {
+type slot struct {
 	Recipient
 	// flight is the attempt that the recipient was in when it was loaded, or 0.
 	flight uint32
@@ -69,7 +69,7 @@ type section struct {
 // chunk is a row of recipients. Until it is loaded, slots is nil and Summary stands in for it.
 type chunk struct {
 	Summary
-	seats []seat
+	slots []slot
 }
 
 // Summary aggregates the status of a set of recipients.
@@ -91,7 +91,7 @@ func describeSummary(f *codec.Fields, s *Summary) {
 // DescribeHead encodes or decodes fields 9 and 10 of the status row: the count and the inline recipients.
 func (l *Roster) DescribeHead(f *codec.Fields) {
 	f.Uint32(9, &l.count)
-	codec.List(f, 10, &l.few, describeSeat)
+	codec.List(f, 10, &l.inline, describeSlot)
 }
 
 // DescribeTail encodes or decodes field 13 of the status row: the section summaries.
@@ -105,11 +105,11 @@ func describeSection(f *codec.Fields, list *[]chunk) {
 }
 
 // describeChunk encodes or decodes a chunk row.
-func describeChunk(f *codec.Fields, list *[]seat) { codec.List(f, 1, list, describeSeat) }
+func describeChunk(f *codec.Fields, list *[]slot) { codec.List(f, 1, list, describeSlot) }
 
 // describeSlot encodes or decodes a recipient. When decoding, it also notes the attempt that the recipient is
 // in.
-func describeSeat(f *codec.Fields, s *seat) {
+func describeSlot(f *codec.Fields, s *slot) {
 	describeProgress(f, &s.Recipient)
 	if f.Reading() {
 		s.flight = s.InFlightIn()
@@ -160,10 +160,10 @@ func (r *Recipient) InFlightIn() uint32 {
 }
 
 // loadSection returns the section of recipient n, reading it if necessary.
-func (l *Roster) section(n uint32) *section {
+func (l *Roster) loadSection(n uint32) *section {
 	s := &l.sections[n/SectionSize]
 	if s.chunks == nil {
-		l.read(keys.Section, n/SectionSize, func(row []byte) error {
+		l.readRow(keys.Section, n/SectionSize, func(row []byte) error {
 			return codec.Get(l.rows.In, row, &s.chunks, describeSection)
 		})
 	}
@@ -171,18 +171,18 @@ func (l *Roster) section(n uint32) *section {
 }
 
 // loadChunk returns the chunk of recipient n, reading it if necessary.
-func (l *Roster) chunk(n uint32) *chunk {
-	c := &l.section(n).chunks[n%SectionSize/ChunkSize]
-	if c.seats == nil {
-		l.read(keys.Chunk, n/ChunkSize, func(row []byte) error {
-			return codec.Get(l.rows.In, row, &c.seats, describeChunk)
+func (l *Roster) loadChunk(n uint32) *chunk {
+	c := &l.loadSection(n).chunks[n%SectionSize/ChunkSize]
+	if c.slots == nil {
+		l.readRow(keys.Chunk, n/ChunkSize, func(row []byte) error {
+			return codec.Get(l.rows.In, row, &c.slots, describeChunk)
 		})
 	}
 	return c
 }
 
 // readRow reads a section or chunk row and passes it to get. It panics if the row is missing or corrupt.
-func (l *Roster) read(prefix byte, n uint32, get func(row []byte) error) {
+func (l *Roster) readRow(prefix byte, n uint32, get func(row []byte) error) {
 	key := keys.NumberedKey(prefix, l.id, n)
 	row, ok := l.rows.Rows.Get(key)
 	if !ok {
@@ -199,22 +199,22 @@ func (l *Roster) At(n uint32) (*Recipient, bool) {
 	case n >= l.count:
 		return nil, false
 	case l.sections == nil:
-		return &l.few[n].Recipient, true
+		return &l.inline[n].Recipient, true
 	}
-	return &l.chunk(n).seats[n%ChunkSize].Recipient, true
+	return &l.loadChunk(n).slots[n%ChunkSize].Recipient, true
 }
 
 // Left reports whether recipient n is no longer in flight in the attempt. A recipient whose row has not been
 // loaded cannot have left it.
 func (l *Roster) Left(n, number uint32) bool {
 	if l.sections == nil {
-		return l.few[n].InFlightIn() != number
+		return l.inline[n].InFlightIn() != number
 	}
 	s := &l.sections[n/SectionSize]
 	if s.chunks == nil {
 		return false
 	}
-	seats := s.chunks[n%SectionSize/ChunkSize].seats
+	seats := s.chunks[n%SectionSize/ChunkSize].slots
 	return seats != nil && seats[n%ChunkSize].InFlightIn() != number
 }
 
@@ -231,25 +231,25 @@ func (l *Roster) Add(r Recipient) {
 	n := l.count
 	l.count++
 	if n < ChunkSize {
-		l.few = append(l.few, seat{Recipient: r})
+		l.inline = append(l.inline, slot{Recipient: r})
 		return
 	}
 	if n == ChunkSize {
-		l.sections, l.few = []section{{chunks: []chunk{{seats: l.few}}}}, nil
+		l.sections, l.inline = []section{{chunks: []chunk{{slots: l.inline}}}}, nil
 	}
 	if n%SectionSize == 0 {
 		l.sections = append(l.sections, section{chunks: []chunk{}})
 	}
-	if s := l.section(n); n%ChunkSize == 0 {
-		s.chunks = append(s.chunks, chunk{seats: make([]seat, 0, ChunkSize)})
+	if s := l.loadSection(n); n%ChunkSize == 0 {
+		s.chunks = append(s.chunks, chunk{slots: make([]slot, 0, ChunkSize)})
 	}
-	c := l.chunk(n)
-	c.seats = append(c.seats, seat{Recipient: r})
+	c := l.loadChunk(n)
+	c.slots = append(c.slots, slot{Recipient: r})
 }
 
 // Summarize recomputes the summaries of the loaded rows and returns the total for all recipients.
 func (l *Roster) Summarize() Summary {
-	total := summarize(l.few)
+	total := summarize(l.inline)
 	for i := range l.sections {
 		s := &l.sections[i]
 		if s.chunks != nil {
@@ -257,8 +257,8 @@ func (l *Roster) Summarize() Summary {
 		}
 		for j := range s.chunks {
 			c := &s.chunks[j]
-			if c.seats != nil {
-				c.Summary = summarize(c.seats)
+			if c.slots != nil {
+				c.Summary = summarize(c.slots)
 			}
 			s.add(c.Summary)
 		}
@@ -268,7 +268,7 @@ func (l *Roster) Summarize() Summary {
 }
 
 // summarize returns the summary of a list of recipients.
-func summarize(list []seat) Summary {
+func summarize(list []slot) Summary {
 	var s Summary
 	for i := range list {
 		switch r := &list[i]; r.Phase {
@@ -296,17 +296,17 @@ func (s *Summary) add(o Summary) {
 // Landed calls f with the attempt number of each recipient that has left its attempt since it was loaded.
 // Numbers may repeat.
 func (l *Roster) Landed(f func(number uint32)) {
-	landed := func(seats []seat) {
+	landed := func(seats []slot) {
 		for i := range seats {
 			if s := &seats[i]; s.flight != 0 && s.flight != s.InFlightIn() {
 				f(s.flight)
 			}
 		}
 	}
-	landed(l.few)
+	landed(l.inline)
 	for i := range l.sections {
 		for _, c := range l.sections[i].chunks {
-			landed(c.seats)
+			landed(c.slots)
 		}
 	}
 }
@@ -326,9 +326,9 @@ func (l *Roster) Write(w Writer, key *keys.Buffer, out *codec.Fields) {
 			continue
 		}
 		for j := range s.chunks {
-			if c := &s.chunks[j]; c.seats != nil {
+			if c := &s.chunks[j]; c.slots != nil {
 				at := key.Numbered(keys.Chunk, l.id, uint32(i*SectionSize/ChunkSize+j))
-				w.Set(at, codec.Put(out, &c.seats, describeChunk))
+				w.Set(at, codec.Put(out, &c.slots, describeChunk))
 			}
 		}
 		at := key.Numbered(keys.Section, l.id, uint32(i))

@@ -23,7 +23,7 @@ func TestKeysAreBounded(t *testing.T) {
 	}
 	fill := func() {
 		row := readShard(s)
-		row.again.keys = mostKeys
+		row.fingerprints.keys = maxKeys
 		s.Set(keys.ShardKey(), codec.Append(nil, &row, describeShard))
 	}
 	for generation := range 4 {

@@ -15,8 +15,8 @@ import (
 // therefore proposed only after another zone has the first message.
 
 // findOriginal returns the committed message that the group resubmits, or "".
-func (o *Office) first(g event.Group) (first mail.MessageID) {
-	key := keyOf(g)
+func (o *Office) findOriginal(g event.Group) (first mail.MessageID) {
+	key := dedupKey(g)
 	if key == (event.Key{}) {
 		return ""
 	}
@@ -28,8 +28,8 @@ func (o *Office) first(g event.Group) (first mail.MessageID) {
 }
 
 // dedupKey returns the deduplication key of the group's new message, or zero.
-func keyOf(g event.Group) event.Key {
-	if !isNew(g) {
+func dedupKey(g event.Group) event.Key {
+	if !isNewMessage(g) {
 		return event.Key{}
 	}
 	return g.Events[0].(*event.Accepted).Key
@@ -37,12 +37,12 @@ func keyOf(g event.Group) event.Key {
 
 // enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
 // message.
-func (o *Office) addRepeated(w batch.Waiting, first mail.MessageID) {
+func (o *Office) enqueueResubmission(w batch.Waiting, first mail.MessageID) {
 	wait := func() {
-		ctx, cancel := context.WithTimeout(o.ctx, zonesTime)
+		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
 		defer cancel()
 		has, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
-		if err != nil || !has || o.afar.has(first) {
+		if err != nil || !has || o.zoneWaits.has(first) {
 			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
 			return
 		}
@@ -57,9 +57,9 @@ func (o *Office) addRepeated(w batch.Waiting, first mail.MessageID) {
 
 // registerZoneWaits adds the new messages among the groups to the zone wait list. It rejects resubmissions of
 // messages that are still waiting, and returns the other groups.
-func (o *Office) enterAfar(groups []batch.Waiting) []batch.Waiting {
+func (o *Office) registerZoneWaits(groups []batch.Waiting) []batch.Waiting {
 	return slices.DeleteFunc(groups, func(w batch.Waiting) bool {
-		repeats := isNew(w.Group) && !o.afar.enter(w.Group.ID, keyOf(w.Group))
+		repeats := isNewMessage(w.Group) && !o.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
 		if repeats {
 			w.Settled(batch.Verdict{Err: batch.ErrRepeats})
 		}

@@ -11,20 +11,20 @@ import (
 )
 
 // maxLeaderSkew is how far the clocks of two leaders may differ.
-const recordSlack = time.Minute
+const maxLeaderSkew = time.Minute
 
 // confirmFromHistory determines whether an operation with an unknown outcome took effect on a message that has
 // since completed. It returns nil if the history has recorded the operation since began, and ErrNotFound if
 // the message completed in another way, such as by delivery. A hold cannot complete a message, so it always
 // gives ErrNotFound.
-func (q *Queue) concluded(ctx context.Context, id mail.MessageID, act event.Event, began time.Time) error {
+func (q *Queue) confirmFromHistory(ctx context.Context, id mail.MessageID, act event.Event, began time.Time) error {
 	if _, hold := act.(*event.Held); !hold {
 		_, history, err := q.Show(ctx, id)
 		if err != nil {
 			return err
 		}
 		for _, r := range history {
-			if r.Event.Kind() == act.Kind() && !r.At.Before(began.Add(-recordSlack)) && same(r.Event, act) {
+			if r.Event.Kind() == act.Kind() && !r.At.Before(began.Add(-maxLeaderSkew)) && equalEvents(r.Event, act) {
 				return nil
 			}
 		}
@@ -33,7 +33,7 @@ func (q *Queue) concluded(ctx context.Context, id mail.MessageID, act event.Even
 }
 
 // equalEvents reports whether two events have the same encoding.
-func same(a, b event.Event) bool {
+func equalEvents(a, b event.Event) bool {
 	text := func(e event.Event) []byte {
 		return event.Encode(event.Entry{Groups: []event.Group{{Events: []event.Event{e}}}})
 	}

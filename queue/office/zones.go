@@ -17,12 +17,12 @@ import (
 
 const (
 	// zoneTimeout limits how long new mail waits for a responsive second zone to store it.
-	zonesTime = 5 * time.Second
+	zoneTimeout = 5 * time.Second
 	// withdrawPause is the delay between attempts to withdraw a message that no other zone has.
 	withdrawPause = 20 * time.Millisecond
 	// withdrawnReason is recorded for such a message. Format version 6 has no Recalled field, so this text
 	// identifies the withdrawal.
-	withdrawn = "no other zone had it, and its client was told to send it again"
+	withdrawnReason = "no other zone had it, and its client was told to send it again"
 )
 
 // Zones reports whether new mail has been replicated to a second zone (PROTOCOL 49).
@@ -35,15 +35,15 @@ type Zones interface {
 
 // zoneWaitList tracks new messages that are waiting for a second zone. They cannot be claimed meanwhile: if no
 // other zone stores them, they are withdrawn and their clients receive 451. It is safe for concurrent use.
-type afar struct {
+type zoneWaitList struct {
 	mu   sync.Mutex
-	ids  map[mail.MessageID]*fate
+	ids  map[mail.MessageID]*zoneDecision
 	keys map[event.Key]mail.MessageID // the waiting messages that have a deduplication key
 }
 
 // zoneDecision is the decision to accept or withdraw a waiting message. The message may be proposed several
 // times, and the first decision applies to all proposals.
-type fate struct {
+type zoneDecision struct {
 	key                event.Key
 	waiting            int // log entries that contain the message
 	taken, withdrawing bool
@@ -51,11 +51,11 @@ type fate struct {
 
 // enter registers a new message before it is proposed. It returns false for a resubmission of a message that
 // is still waiting.
-func (a *afar) enter(id mail.MessageID, key event.Key) bool {
+func (a *zoneWaitList) enter(id mail.MessageID, key event.Key) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.ids == nil {
-		a.ids, a.keys = map[mail.MessageID]*fate{}, map[event.Key]mail.MessageID{}
+		a.ids, a.keys = map[mail.MessageID]*zoneDecision{}, map[event.Key]mail.MessageID{}
 	}
 	if first, known := a.keys[key]; known && first != id {
 		if !a.ids[first].taken {
@@ -65,7 +65,7 @@ func (a *afar) enter(id mail.MessageID, key event.Key) bool {
 	}
 	f := a.ids[id]
 	if f == nil {
-		f = &fate{key: key}
+		f = &zoneDecision{key: key}
 		a.ids[id] = f
 		if key != (event.Key{}) {
 			a.keys[key] = id
@@ -76,7 +76,7 @@ func (a *afar) enter(id mail.MessageID, key event.Key) bool {
 }
 
 // leave undoes one successful call of enter.
-func (a *afar) leave(id mail.MessageID) {
+func (a *zoneWaitList) leave(id mail.MessageID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if f := a.ids[id]; f != nil {
@@ -90,7 +90,7 @@ func (a *afar) leave(id mail.MessageID) {
 }
 
 // has reports whether the message is waiting and has not been accepted.
-func (a *afar) has(id mail.MessageID) bool {
+func (a *zoneWaitList) has(id mail.MessageID) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f := a.ids[id]
@@ -98,7 +98,7 @@ func (a *afar) has(id mail.MessageID) bool {
 }
 
 // decide accepts or withdraws the message, unless that is already decided, and reports whether it is accepted.
-func (a *afar) decide(id mail.MessageID, take bool) (taken bool) {
+func (a *zoneWaitList) decide(id mail.MessageID, take bool) (taken bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f := a.ids[id]
@@ -112,12 +112,12 @@ func (a *afar) decide(id mail.MessageID, take bool) (taken bool) {
 }
 
 // isNewMessage reports whether the group submits a new message, for which a client is waiting.
-func isNew(g event.Group) bool {
+func isNewMessage(g event.Group) bool {
 	return len(g.Events) > 0 && g.Events[0].Kind() == event.KindAccepted
 }
 
 // zoneWaiter is a committed group that is waiting for a second zone.
-type awaited struct {
+type zoneWaiter struct {
 	batch.Waiting
 	verdict batch.Verdict
 	at      time.Time // the time of its entry
@@ -125,19 +125,19 @@ type awaited struct {
 
 // awaitZones waits in the background for a second zone to store the groups of one entry. It then acknowledges
 // them, or withdraws them if no zone did.
-func (o *Office) awaitZones(groups []awaited) {
+func (o *Office) awaitZones(groups []zoneWaiter) {
 	wait := func() {
-		ctx, cancel := context.WithTimeout(o.ctx, zonesTime)
+		ctx, cancel := context.WithTimeout(o.ctx, zoneTimeout)
 		defer cancel()
 		taken, err := o.opt.Zones.AwaitZones(ctx, o.shard, o.term)
 		if err = errors.Join(err, o.ctx.Err()); err != nil {
-			o.tellAll(groups, unknown("wait for replication to a second zone", err))
+			o.notifySubmitters(groups, unknownVerdict("wait for replication to a second zone", err))
 			return
 		}
-		var left []awaited
+		var left []zoneWaiter
 		for _, w := range groups {
 			switch {
-			case o.afar.decide(w.Group.ID, taken || o.wentOut(w)):
+			case o.zoneWaits.decide(w.Group.ID, taken || o.alreadyAttempted(w)):
 				o.notifySubmitter(w, w.verdict)
 			case w.verdict.Result == state.Repeated: // this submission was not stored
 				o.notifySubmitter(w, batch.Verdict{Err: batch.ErrRepeats})
@@ -148,35 +148,35 @@ func (o *Office) awaitZones(groups []awaited) {
 		o.withdraw(left)
 	}
 	if len(groups) > 0 && !o.opt.Spawn(wait) {
-		o.tellAll(groups, batch.Verdict{Err: errors.New("the queue is closed")})
+		o.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue is closed")})
 	}
 }
 
 // alreadyAttempted reports whether a repeated proposal is for a message that has been tried or has completed.
 // A waiting message cannot be claimed, so it must have been accepted earlier without its submitter learning
 // that.
-func (o *Office) wentOut(w awaited) (did bool) {
+func (o *Office) alreadyAttempted(w zoneWaiter) (did bool) {
 	if w.verdict.Result != state.Duplicate {
 		return false
 	}
 	o.view(func(r state.Reader) {
 		m, open := state.Load(r, w.Group.ID)
-		did = open && m.Attempts > 0 || !open && !recalled(r, w.Group.ID)
+		did = open && m.Attempts > 0 || !open && !wasWithdrawn(r, w.Group.ID)
 	})
 	return did
 }
 
 // notifySubmitters passes the same verdict to the submitters of all groups.
-func (o *Office) tellAll(groups []awaited, v batch.Verdict) {
+func (o *Office) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
 	for _, w := range groups {
 		o.notifySubmitter(w, v)
 	}
 }
 
 // notifySubmitter passes the verdict to the group's submitter and wakes the delivery scheduler.
-func (o *Office) notifySubmitter(w awaited, v batch.Verdict) {
-	o.afar.leave(w.Group.ID)
-	if o.announce(w.Group, w.at) || v.Err != nil {
+func (o *Office) notifySubmitter(w zoneWaiter, v batch.Verdict) {
+	o.zoneWaits.leave(w.Group.ID)
+	if o.announceArrivals(w.Group, w.at) || v.Err != nil {
 		o.Wake()
 	}
 	w.Settled(v)
@@ -184,21 +184,21 @@ func (o *Office) notifySubmitter(w awaited, v batch.Verdict) {
 
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
-func (o *Office) withdraw(groups []awaited) {
+func (o *Office) withdraw(groups []zoneWaiter) {
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
 			removals[i] = event.Group{ID: w.Group.ID, Events: []event.Event{&event.Removed{
-				By: "quorumta", Why: withdrawn, Recalled: true,
+				By: "quorumta", Why: withdrawnReason, Recalled: true,
 			}}}
 		}
-		var left []awaited
+		var left []zoneWaiter
 		for i, v := range o.Propose(o.ctx, removals) {
 			switch {
-			case v.Definite() && o.recalled(groups[i].Group.ID):
+			case v.Definite() && o.wasWithdrawn(groups[i].Group.ID):
 				o.notifySubmitter(groups[i], batch.Verdict{Result: state.Abandoned})
 			case v.Definite() || o.ctx.Err() != nil:
-				o.notifySubmitter(groups[i], unknown("the message did not reach a second zone and could not be withdrawn", v.Error()))
+				o.notifySubmitter(groups[i], unknownVerdict("the message did not reach a second zone and could not be withdrawn", v.Error()))
 			default:
 				left = append(left, groups[i])
 			}
@@ -210,21 +210,21 @@ func (o *Office) withdraw(groups []awaited) {
 
 // unknownVerdict returns the verdict for a committed group whose fate is unknown. It does not wrap err, which
 // may be an ErrNotProposed about something else, such as the withdrawal.
-func unknown(what string, err error) batch.Verdict {
+func unknownVerdict(what string, err error) batch.Verdict {
 	return batch.Verdict{Err: fmt.Errorf("%s: %v", what, err)}
 }
 
 // wasWithdrawn reports whether the history shows that the message was withdrawn and its client told to retry.
-func (o *Office) recalled(id mail.MessageID) (is bool) {
-	o.view(func(r state.Reader) { is = recalled(r, id) })
+func (o *Office) wasWithdrawn(id mail.MessageID) (is bool) {
+	o.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
 	return is
 }
 
 // wasWithdrawn reports whether the message's history in r contains a withdrawal.
-func recalled(r state.Reader, id mail.MessageID) bool {
+func wasWithdrawn(r state.Reader, id mail.MessageID) bool {
 	records, _ := state.History(r, id)
 	return slices.ContainsFunc(records, func(record state.Record) bool {
 		e, removed := record.Event.(*event.Removed)
-		return removed && (e.Recalled || e.By == "quorumta" && e.Why == withdrawn)
+		return removed && (e.Recalled || e.By == "quorumta" && e.Why == withdrawnReason)
 	})
 }

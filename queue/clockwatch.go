@@ -11,23 +11,23 @@ import (
 const callClock = "queue.clock"
 
 // clockReading is a node's wall-clock time, in milliseconds since 1970.
-type reading struct {
+type clockReading struct {
 	Milliseconds int64 `json:"ms"`
 }
 
 // serveClock returns this node's wall-clock time to another node.
-func (q *Queue) serveClock(context.Context, struct{}) (reading, error) {
-	return reading{q.o.Now().UnixMilli()}, nil
+func (q *Queue) serveClock(context.Context, struct{}) (clockReading, error) {
+	return clockReading{q.o.Now().UnixMilli()}, nil
 }
 
 // newClockWatch creates the monitor that compares this node's clock with those of the other members (PROTOCOL
 // 20).
-func (q *Queue) newWatch() *clock.Watch {
+func (q *Queue) newClockWatch() *clock.Watch {
 	return clock.NewWatch(clock.Options{
 		Now:    q.o.Now,
 		Others: q.members.Others,
 		Ask: func(ctx context.Context, node string) (time.Time, error) {
-			there, err := call.Do[struct{}, reading](ctx, q.members.Call, node, callClock, struct{}{})
+			there, err := call.Do[struct{}, clockReading](ctx, q.members.Call, node, callClock, struct{}{})
 			return time.UnixMilli(there.Milliseconds), err
 		},
 		Observe: func(offset time.Duration) { q.meters.clock.Record(context.Background(), offset.Seconds()) },

@@ -19,7 +19,7 @@ import (
 func TestWhoDecidesFirstDecidesForAll(t *testing.T) {
 	id := mail.MessageID("a")
 	for _, first := range []bool{true, false} {
-		var a afar
+		var a zoneWaitList
 		a.enter(id, event.Key{})
 		a.enter(id, event.Key{})
 		if !a.has(id) || a.has("b") {
@@ -138,7 +138,7 @@ func TestWhatNobodyWasToldOfIsWithdrawn(t *testing.T) {
 		if together {
 			known := make(lateZone)
 			s.office.opt.Zones = known
-			one, two := s.office.add(t.Context(), first), s.office.add(t.Context(), second)
+			one, two := s.office.enqueue(t.Context(), first), s.office.enqueue(t.Context(), second)
 			close(known)
 			v := []batch.Verdict{<-one, <-two}
 			if v[0].Result != state.Abandoned || !errors.Is(v[1].Err, batch.ErrRepeats) {
@@ -170,8 +170,8 @@ func TestWhatIsInTwoZonesIsRepeated(t *testing.T) {
 			t.Errorf("%+v, not %v", v, want)
 		}
 	}
-	if len(s.office.afar.ids)+len(s.office.afar.keys) > 0 {
-		t.Errorf("kept for ever: %+v", &s.office.afar)
+	if len(s.office.zoneWaits.ids)+len(s.office.zoneWaits.keys) > 0 {
+		t.Errorf("kept for ever: %+v", &s.office.zoneWaits)
 	}
 }
 

@@ -24,7 +24,7 @@ type Place struct {
 }
 
 // appEventRange describes the extent of the application event index, in the shard's row.
-type listed struct {
+type appEventRange struct {
 	// first is the first indexed day, or 0 if nothing has been indexed.
 	first uint32
 	// newest is the place of the last event. Cursors before forgotten have missed deleted events.
@@ -32,7 +32,7 @@ type listed struct {
 }
 
 // describeAppEventRange encodes or decodes an appEventRange.
-func describeListed(f *codec.Fields, l *listed) {
+func describeAppEventRange(f *codec.Fields, l *appEventRange) {
 	f.Uint32(1, &l.first)
 	codec.Message(f, 2, &l.newest, describePlace)
 	codec.Message(f, 3, &l.forgotten, describePlace)
@@ -56,29 +56,29 @@ func applicationNumber(name string) uint64 {
 
 // appEventPosition is the position of the next application event: the entry's log index, and the number of
 // such events in the entry so far.
-type telling struct {
-	index uint64
-	told  uint32
+type appEventPosition struct {
+	index         uint64
+	appEventCount uint32
 }
 
 // indexRecords adds the draft's new records to the application event index. It must be called before they are
 // written.
-func (f *folding) indexRecords(d *draft) {
+func (f *applier) indexRecords(d *draft) {
 	day := keys.DayOf(d.at)
-	if f.shard.told.first == 0 {
-		f.shard.told.first = day
+	if f.shard.appEvents.first == 0 {
+		f.shard.appEvents.first = day
 	}
 	for i := range d.records {
 		row := binary.BigEndian.AppendUint32([]byte(d.id), d.st.records+uint32(i))
-		f.w.Insert(f.key.ApplicationEvent(day, d.st.application, f.index, f.told), row)
-		f.shard.told.newest = Place{Day: day, Index: f.index, N: f.told}
-		f.told++
+		f.w.Insert(f.key.ApplicationEvent(day, d.st.application, f.index, f.appEventCount), row)
+		f.shard.appEvents.newest = Place{Day: day, Index: f.index, N: f.appEventCount}
+		f.appEventCount++
 	}
 }
 
 // pruneAppEvents deletes the application event index up to and including a day.
-func (f *folding) untell(day uint32) {
-	l := &f.shard.told
+func (f *applier) pruneAppEvents(day uint32) {
+	l := &f.shard.appEvents
 	if l.first == 0 || l.first > day {
 		return
 	}
@@ -90,12 +90,12 @@ func (f *folding) untell(day uint32) {
 }
 
 // ToldSince returns the first day in the application event index, or 0 if nothing has been indexed.
-func ToldSince(r Reader) uint32 { return readShard(r).told.first }
+func ToldSince(r Reader) uint32 { return readShard(r).appEvents.first }
 
 // Forgotten reports whether application events after a cursor have been deleted with their history, or the
 // cursor predates the index.
 func Forgotten(r Reader, after Place) bool {
-	l := readShard(r).told
+	l := readShard(r).appEvents
 	if l.forgotten == (Place{}) {
 		return after != Place{} && after.Day < l.first
 	}
@@ -106,15 +106,15 @@ func Forgotten(r Reader, after Place) bool {
 // serves from memory.
 func Untold(r Reader, after Place) bool {
 	key := keys.ShardKey()
-	row := recall(r, key)[0]
-	return row != nil && after.Before(parse(key, row, describeShard).told.newest)
+	row := readRows(r, key)[0]
+	return row != nil && after.Before(decodeRow(key, row, describeShard).appEvents.newest)
 }
 
 // ApplicationEvents calls f, in log order, for each of an application's events after a cursor, with its place,
 // its message and its index in that message's History. It skips days before from. It returns the cursor from
 // which to continue.
 func ApplicationEvents(r Reader, application string, after Place, from uint32, f func(at Place, id mail.MessageID, record uint32) bool) Place {
-	l := readShard(r).told
+	l := readShard(r).appEvents
 	if !after.Before(l.newest) {
 		return after
 	}

@@ -20,7 +20,7 @@ type Free struct {
 // ToClaim reports whether the recipients can be claimed: all of them are pending, and the message is neither
 // held nor suspended. It reads only their rows, because a message can have very many recipients.
 func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
-	st, s, ok := few(r, id)
+	st, s, ok := loadStatus(r, id)
 	if !ok || st.held || len(recipients) == 0 || s.suspends(st.free) {
 		return Free{}, false
 	}
@@ -36,8 +36,8 @@ func ToClaim(r Reader, id mail.MessageID, recipients []uint32) (Free, bool) {
 // Same reports whether a message that was loaded earlier is still up to date for delivery to the given
 // recipients. It reads only their rows.
 func Same(r Reader, m *Message, recipients []uint32) bool {
-	st, s, ok := few(r, m.Accepted.ID)
-	if !ok || !st.waits(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.free) != m.Suspended {
+	st, s, ok := loadStatus(r, m.Accepted.ID)
+	if !ok || !st.matchesHeld(m.Held) || !slices.Equal(st.hosts, m.Hosts) || s.suspends(st.free) != m.Suspended {
 		return false
 	}
 	timeline := TimelineOf(r)
@@ -58,13 +58,13 @@ func Same(r Reader, m *Message, recipients []uint32) bool {
 // Goes reports whether a message that was loaded earlier is still deliverable: it is queued, not held or
 // suspended, and has not been rerouted since.
 func Goes(r Reader, m *Message) bool {
-	st, s, ok := few(r, m.Accepted.ID)
+	st, s, ok := loadStatus(r, m.Accepted.ID)
 	return ok && !st.held && !s.suspends(st.free) && slices.Equal(st.hosts, m.Hosts)
 }
 
 // PhaseOf returns the phase of recipient n of a queued message.
 func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
-	st, _, ok := few(r, id)
+	st, _, ok := loadStatus(r, id)
 	if !ok {
 		return 0, false
 	}
@@ -76,17 +76,17 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 }
 
 // loadStatus returns a queued message's status and the shard's row. Recipient rows are read on demand.
-func few(r Reader, id mail.MessageID) (*status, *shard, bool) {
+func loadStatus(r Reader, id mail.MessageID) (*status, *shard, bool) {
 	key := keys.IDKey(keys.Status, id)
-	rows := recall(r, key, keys.ShardKey())
+	rows := readRows(r, key, keys.ShardKey())
 	if rows[0] == nil {
 		return nil, nil, false
 	}
-	st := parse(key, rows[0], describeStatus)
+	st := decodeRow(key, rows[0], describeStatus)
 	if _, ok := r.(Recaller); ok && st.roster.Chunked() { // the other rows must come from the same snapshot
-		return few(struct{ Reader }{r}, id)
+		return loadStatus(struct{ Reader }{r}, id)
 	}
 	st.roster.Of(id, roster.Source{Rows: r, In: new(codec.Fields)})
-	s := parse(keys.ShardKey(), rows[1], describeShard)
+	s := decodeRow(keys.ShardKey(), rows[1], describeShard)
 	return &st, &s, true
 }

@@ -21,7 +21,7 @@ const (
 	// maxOwnerWait is how long messages wait for their owner shard to get a leader, or a second zone if they
 	// need one. After that another shard accepts them: a duplicate does less harm than mail that cannot be
 	// submitted.
-	leaderless = 10 * time.Second
+	maxOwnerWait = 10 * time.Second
 )
 
 // Fingerprint identifies a submission, so that a resubmitted message can be deduplicated.
@@ -49,12 +49,12 @@ func (q *Queue) Find(ctx context.Context, f *Fingerprint) (mail.MessageID, error
 }
 
 // ownerShards finds the shard that deduplicates a fingerprint. It implements intake.Homes.
-type homes struct {
+type ownerShards struct {
 	q *Queue
 
 	mu sync.Mutex
 	// outages lists the shards that have no reachable leader, or no second zone. mu guards it.
-	without map[uint16]outage
+	outages map[uint16]outage
 }
 
 // outage records when a shard was first and last found unavailable.
@@ -62,15 +62,15 @@ type outage struct{ since, last time.Time }
 
 // Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.Homes.
-func (h *homes) Home(f *Fingerprint) (shard uint16, ready bool) {
+func (h *ownerShards) Home(f *Fingerprint) (shard uint16, ready bool) {
 	for _, id := range f.Homes(h.q.members.Shards()) {
 		err := h.q.members.Accepting(id)
 		switch {
 		case err == nil:
-			h.found(id)
+			h.clearOutage(id)
 			return id, true
 		case errors.Is(err, cluster.ErrRetires), errors.Is(err, cluster.ErrNoSuchShard): // skipped permanently
-		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.waits(id)): // or it has only one zone
+		case errors.Is(err, cluster.ErrNotLeader) && (f.Named() || h.shouldWait(id)): // or it has only one zone
 			return id, false
 		case f.Named():
 			return 0, false // temporarily out of disk space; a retry would not look for the message elsewhere
@@ -82,7 +82,7 @@ func (h *homes) Home(f *Fingerprint) (shard uint16, ready bool) {
 // Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
 // the time. A retiring shard is no longer an owner but still knows its keys. Earlier implements intake.Homes.
-func (h *homes) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.MessageID, error) {
+func (h *ownerShards) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.MessageID, error) {
 	newest := uint16(math.MaxUint16)
 	for _, id := range f.Homes(h.q.members.Shards()) {
 		if id >= newest {
@@ -100,34 +100,34 @@ func (h *homes) Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.
 }
 
 // clearOutage records that the shard is available again.
-func (h *homes) found(shard uint16) {
+func (h *ownerShards) clearOutage(shard uint16) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	delete(h.without, shard)
+	delete(h.outages, shard)
 }
 
 // shouldWait reports whether to keep waiting for an unavailable shard. While no shard accepts mail the timeout
 // does not run: all of them get a leader at about the same time, and another may be slightly earlier.
-func (h *homes) waits(shard uint16) bool {
+func (h *ownerShards) shouldWait(shard uint16) bool {
 	others := h.q.Ready() == nil
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !others {
-		delete(h.without, shard)
+		delete(h.outages, shard)
 		return true
 	}
 	now := time.Now()
-	o, known := h.without[shard]
-	if !known || now.Sub(o.last) > leaderless { // a new outage
+	o, known := h.outages[shard]
+	if !known || now.Sub(o.last) > maxOwnerWait { // a new outage
 		o.since = now
 	}
-	before := o.last.Sub(o.since) <= leaderless
+	before := o.last.Sub(o.since) <= maxOwnerWait
 	o.last = now
-	if h.without == nil {
-		h.without = map[uint16]outage{}
+	if h.outages == nil {
+		h.outages = map[uint16]outage{}
 	}
-	h.without[shard] = o
-	waits := now.Sub(o.since) <= leaderless
+	h.outages[shard] = o
+	waits := now.Sub(o.since) <= maxOwnerWait
 	if before && !waits {
 		h.q.o.Log.Warn("deduplication is suspended for a shard that has no leader or no second zone; resubmitted messages may be delivered twice", "shard", shard)
 	}
@@ -135,27 +135,27 @@ func (h *homes) waits(shard uint16) bool {
 }
 
 // dedupRequest asks a shard's leader for the message with a deduplication key.
-type firstQuestion struct {
+type dedupRequest struct {
 	Shard uint16 `json:"shard"`
 	Key   []byte `json:"key"`
 }
 
 // First asks the shard's leader for the message with a deduplication key. It implements intake.Homes.
-func (h *homes) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
-	ask := firstQuestion{shard, key[:]}
+func (h *ownerShards) First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error) {
+	ask := dedupRequest{shard, key[:]}
 	leader := h.q.members.Leader(shard)
-	if h.q.shards.office(shard) != nil || leader == "" || leader == h.q.self.Node {
-		return h.serve(ctx, ask)
+	if h.q.shards.activeLeader(shard) != nil || leader == "" || leader == h.q.self.Node {
+		return h.serveFirst(ctx, ask)
 	}
-	ctx, cancel := context.WithTimeout(ctx, tryTime)
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	return call.Do[firstQuestion, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
+	return call.Do[dedupRequest, mail.MessageID](ctx, h.q.members.Call, leader, callFirst, ask)
 }
 
 // serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower
 // may not have applied every entry.
-func (h *homes) serve(_ context.Context, ask firstQuestion) (first mail.MessageID, err error) {
-	if h.q.shards.office(ask.Shard) == nil || len(ask.Key) != len(event.Key{}) {
+func (h *ownerShards) serveFirst(_ context.Context, ask dedupRequest) (first mail.MessageID, err error) {
+	if h.q.shards.activeLeader(ask.Shard) == nil || len(ask.Key) != len(event.Key{}) {
 		return "", batch.ErrNoOffice
 	}
 	err = h.q.shards.View(ask.Shard, func(r state.Reader) { first = state.First(r, event.Key(ask.Key)) })

@@ -18,14 +18,14 @@ const (
 	// maxOrphanAge is the greatest age of an entry that a new leader reports for its predecessor; entries
 	// replayed after a restart were reported long ago. formerLeaderTimeout limits the RPC to the former
 	// leader.
-	orphanAge = 30 * time.Second
-	askBound  = 2 * time.Second
+	maxOrphanAge        = 30 * time.Second
+	formerLeaderTimeout = 2 * time.Second
 )
 
 // notifier decides which node passes a shard's entries to Options.Tell. The leader of a term reports that
 // term's entries, even after the term has ended. If it crashes before applying the last ones, the next leader
 // reports those that it commits. The crashed leader may have reported them too, so duplicates are possible.
-type teller struct {
+type notifier struct {
 	// led is the latest term in which this node was the active leader.
 	led atomic.Uint64
 	// former is the last leader other than this node. The goroutine that applies the log owns it.
@@ -46,9 +46,9 @@ type orphan struct {
 // notify passes an entry's records to Options.Tell if this node led its term, or saves them as an orphan if
 // this node is taking over. The goroutine that applies the log calls it.
 func (s *shard) notify(term uint64, records []state.Record) {
-	t := &s.teller
+	t := &s.notifier
 	if t.led.Load() == term {
-		s.q.o.Tell(records, s.folder.Ended())
+		s.q.o.Tell(records, s.applier.Ended())
 		return
 	}
 	leader := s.q.members.Leader(s.id)
@@ -60,15 +60,15 @@ func (s *shard) notify(term uint64, records []state.Record) {
 			t.former = leader
 		}
 		t.orphans = nil
-	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < orphanAge:
-		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.folder.Ended())})
+	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < maxOrphanAge:
+		t.orphans = append(t.orphans, orphan{t.former, term, records, slices.Clone(s.applier.Ended())})
 	}
 }
 
 // adoptOrphans records that this node leads the term, and reports in the background the entries that the
 // former leader can no longer report.
-func (s *shard) takeOver(term uint64) {
-	t := &s.teller
+func (s *shard) adoptOrphans(term uint64) {
+	t := &s.notifier
 	t.led.Store(term)
 	t.mu.Lock()
 	all := t.orphans
@@ -81,7 +81,7 @@ func (s *shard) takeOver(term uint64) {
 		told := map[uint64]bool{}
 		for _, o := range all {
 			if _, asked := told[o.term]; !asked {
-				told[o.term] = s.toldBy(ctx, o.leader, o.term)
+				told[o.term] = s.notifiedBy(ctx, o.leader, o.term)
 			}
 			if !told[o.term] {
 				s.q.o.Tell(o.records, o.ended)
@@ -91,23 +91,23 @@ func (s *shard) takeOver(term uint64) {
 }
 
 // shardTerm identifies one term of a shard.
-type termOf struct {
+type shardTerm struct {
 	Shard uint16 `json:"shard"`
 	Term  uint64 `json:"term"`
 }
 
 // notifiedBy reports whether a node reports a term's entries itself, because the process that led the term is
 // still running. A node of an older version is assumed to do so.
-func (s *shard) toldBy(ctx context.Context, node string, term uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, askBound)
+func (s *shard) notifiedBy(ctx context.Context, node string, term uint64) bool {
+	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
-	led, err := call.Do[termOf, bool](ctx, s.q.members.Call, node, callLed, termOf{s.id, term})
+	led, err := call.Do[shardTerm, bool](ctx, s.q.members.Call, node, callLed, shardTerm{s.id, term})
 	return led || errors.Is(err, call.ErrNoMethod)
 }
 
 // serveLedTerm reports whether the given term is the latest in which this process led the shard. notifiedBy
 // calls it.
-func (q *Queue) serveTold(_ context.Context, t termOf) (bool, error) {
+func (q *Queue) serveLedTerm(_ context.Context, t shardTerm) (bool, error) {
 	s := q.shards.shard(t.Shard)
-	return s != nil && s.teller.led.Load() == t.Term, nil
+	return s != nil && s.notifier.led.Load() == t.Term, nil
 }

@@ -7,17 +7,17 @@ import (
 )
 
 // detailedErrorsLevel is the format version that added the error kinds after ErrorInternal.
-const lateKinds = 3
+const detailedErrorsLevel = 3
 
 // taintMarkersLevel is the first format version that allows taint markers in mail.Handling.Data, and
 // mail.Handling.Vars.
-const markedData = 7
+const taintMarkersLevel = 7
 
 // NewestError is the highest ErrorKind.
 const NewestError = ErrorQuota
 
 // legacyKind returns the error kind that older format versions use in place of k.
-func (k ErrorKind) older() ErrorKind {
+func (k ErrorKind) legacyKind() ErrorKind {
 	switch k {
 	case ErrorRefused, ErrorConnectTimeout:
 		return ErrorConnect
@@ -35,7 +35,7 @@ func (k ErrorKind) older() ErrorKind {
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
 func AtLevel(level int, g Group) Group {
-	if level >= markedData {
+	if level >= taintMarkersLevel {
 		return g
 	}
 	events := slices.Clone(g.Events)
@@ -54,8 +54,8 @@ func AtLevel(level int, g Group) Group {
 			plain.Recalled = false
 			events[i] = &plain
 		}
-		if level < lateKinds {
-			events[i] = withOlderKind(events[i])
+		if level < detailedErrorsLevel {
+			events[i] = withLegacyErrorKind(events[i])
 		}
 	}
 	g.Events = events
@@ -64,14 +64,14 @@ func AtLevel(level int, g Group) Group {
 
 // withLegacyErrorKind returns a copy of a failure event with its legacy error kind. Other events are returned
 // unchanged.
-func withOlderKind(ev Event) Event {
+func withLegacyErrorKind(ev Event) Event {
 	switch e := ev.(type) {
 	case *Deferred:
-		return &Deferred{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.older(), Due: e.Due}
+		return &Deferred{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.legacyKind(), Due: e.Due}
 	case *Failed:
-		return &Failed{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.older()}
+		return &Failed{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.legacyKind()}
 	case *Expired:
-		return &Expired{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.older()}
+		return &Expired{Recipients: e.Recipients, Attempt: e.Attempt, Error: e.Error.legacyKind()}
 	}
 	return ev
 }

@@ -10,19 +10,19 @@ import (
 )
 
 // retainContent adds a completed message to the index of retained content, where Discarded finds it.
-func (f *folding) keepContent(d *draft) {
+func (f *applier) retainContent(d *draft) {
 	f.w.Insert(f.key.Kept(d.at, d.id), binary.BigEndian.AppendUint32(nil, d.st.parts))
 }
 
 // deleteContent deletes all parts of a message's content.
-func (f *folding) deleteContent(id mail.MessageID, parts uint32) {
+func (f *applier) deleteContent(id mail.MessageID, parts uint32) {
 	for n := range parts {
 		f.w.Delete(f.key.Numbered(keys.Content, id, n))
 	}
 }
 
 // discardRetained applies a Discarded event: it deletes the oldest retained content.
-func (f *folding) discardKept(e *event.Discarded) Result {
+func (f *applier) discardRetained(e *event.Discarded) Result {
 	var list []Kept
 	EachKept(f.r, e.Before, func(k Kept) bool {
 		list = append(list, k)

@@ -61,7 +61,7 @@ func (q *Queue) Sent(ctx context.Context, h *History, size int64) (io.Reader, er
 	a := h.Accepted()
 	var content []byte
 	for n := range max(a.Parts, 1) {
-		part, err := q.part(ctx, a, n)
+		part, err := q.readPart(ctx, a, n)
 		if err != nil {
 			return nil, err
 		}

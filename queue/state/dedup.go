@@ -16,29 +16,29 @@ const (
 	KeyTime = 2 * time.Hour
 	// maxKeys limits each of the two generations of keys. Under a higher load the older generation is dropped
 	// early.
-	mostKeys = 1 << 20
+	maxKeys = 1 << 20
 	// Idempotency keys are retained as long as the application specifies, up to maxNamedKeyTime. Their limit,
 	// maxNamedKeys, is higher because they take less space than the history of their messages.
-	longestKnown = 400 * 24 * time.Hour
-	mostNamed    = 1 << 26
+	maxNamedKeyTime = 400 * 24 * time.Hour
+	maxNamedKeys    = 1 << 26
 	// firstNamed is the lower of the two generation numbers for idempotency keys.
 	firstNamed = 2
 )
 
 // dedupTable describes where one class of deduplication keys is stored, and for how long.
-type book struct {
+type dedupTable struct {
 	*generations
-	first byte // the generations are numbered first and first+1
-	life  time.Duration
-	most  uint32
+	first     byte // the generations are numbered first and first+1
+	retention time.Duration
+	maxKeys   uint32
 }
 
 // dedupTable returns the table that holds the message's deduplication key.
-func (s *shard) book(a *event.Accepted) book {
+func (s *shard) dedupTable(a *event.Accepted) dedupTable {
 	if a.Application.Name == "" {
-		return book{&s.again, 0, KeyTime, mostKeys}
+		return dedupTable{&s.fingerprints, 0, KeyTime, maxKeys}
 	}
-	return book{&s.named, firstNamed, min(max(a.Application.Known, KeyTime), longestKnown), mostNamed}
+	return dedupTable{&s.named, firstNamed, min(max(a.Application.Known, KeyTime), maxNamedKeyTime), maxNamedKeys}
 }
 
 // generations is the state of a dedupTable, stored in the shard's row. Keys expire in bulk: the older
@@ -57,29 +57,29 @@ func describeGenerations(f *codec.Fields, g *generations) {
 }
 
 // dedupRow is the row stored under a deduplication key.
-type submitted struct {
+type dedupRow struct {
 	id mail.MessageID
 	at time.Time
 	// acknowledged is set once a resubmission has been answered with this message's ID.
-	told bool
+	acknowledged bool
 }
 
 // describeDedupRow encodes or decodes a dedupRow.
-func describeSubmitted(f *codec.Fields, s *submitted) {
+func describeDedupRow(f *codec.Fields, s *dedupRow) {
 	codec.String(f, 1, &s.id)
 	f.Time(2, &s.at)
-	f.Bool(3, &s.told)
+	f.Bool(3, &s.acknowledged)
 }
 
 // find returns the newest row for a key, and its generation.
-func (g book) find(r Reader, b *keys.Buffer, key event.Key) (s submitted, in byte, ok bool) {
+func (g dedupTable) find(r Reader, b *keys.Buffer, key event.Key) (s dedupRow, in byte, ok bool) {
 	if key == (event.Key{}) || g.since.IsZero() {
 		return s, 0, false
 	}
 	for _, in := range [2]byte{g.first + g.young, g.first + 1 - g.young} {
 		k := b.Again(in, key)
 		if row, ok := r.Get(k); ok {
-			return parse(k, row, describeSubmitted), in, true
+			return decodeRow(k, row, describeDedupRow), in, true
 		}
 	}
 	return s, 0, false
@@ -87,60 +87,60 @@ func (g book) find(r Reader, b *keys.Buffer, key event.Key) (s submitted, in byt
 
 // checkResubmission reports whether the shard already has a message with the same key. If so, it marks that
 // message as acknowledged, because the client will receive its ID.
-func (f *folding) again(a *event.Accepted, at time.Time) bool {
-	g := f.shard.book(a)
+func (f *applier) checkResubmission(a *event.Accepted, at time.Time) bool {
+	g := f.shard.dedupTable(a)
 	s, in, ok := g.find(f.r, &f.key, a.Key)
-	if !ok || at.Sub(s.at) >= g.life {
+	if !ok || at.Sub(s.at) >= g.retention {
 		return false
 	}
-	if !s.told {
-		s.told = true
-		f.w.Set(f.key.Again(in, a.Key), codec.Put(&f.out, &s, describeSubmitted))
+	if !s.acknowledged {
+		s.acknowledged = true
+		f.w.Set(f.key.Again(in, a.Key), codec.Put(&f.out, &s, describeDedupRow))
 	}
 	return true
 }
 
 // storeDedupKey stores the key of a new message, and starts a new generation if necessary.
-func (f *folding) remember(d *draft) {
-	g := f.shard.book(d.accepted)
+func (f *applier) storeDedupKey(d *draft) {
+	g := f.shard.dedupTable(d.accepted)
 	if g.since.IsZero() {
 		g.since = d.at
 	}
-	if g.keys >= g.most || d.at.Sub(g.since) >= g.life {
+	if g.keys >= g.maxKeys || d.at.Sub(g.since) >= g.retention {
 		*g.generations = generations{young: 1 - g.young, since: d.at}
 		f.w.DeleteRange([]byte{keys.Again, g.first + g.young}, []byte{keys.Again, g.first + g.young + 1})
 	}
 	g.keys++
-	f.w.Set(f.key.Again(g.first+g.young, d.accepted.Key), codec.Put(&f.out, &submitted{id: d.id, at: d.at}, describeSubmitted))
+	f.w.Set(f.key.Again(g.first+g.young, d.accepted.Key), codec.Put(&f.out, &dedupRow{id: d.id, at: d.at}, describeDedupRow))
 }
 
 // withdraw removes a message whose client received a temporary failure, and deletes its key so that a
 // resubmission counts as new. It returns Stale if a resubmission has been acknowledged, or if the key has
 // expired and that can no longer be ruled out: a duplicate does less harm than lost mail.
-func (d *draft) recall() Result {
+func (d *draft) withdraw() Result {
 	a := d.accepted
 	if a == nil {
 		key := keys.IDKey(keys.Message, d.id)
 		row, _ := d.f.r.Get(key)
-		a = parse(key, row, describeRecord).Event.(*event.Accepted)
+		a = decodeRow(key, row, describeRecord).Event.(*event.Accepted)
 	}
-	s, in, ok := d.f.shard.book(a).find(d.f.r, &d.f.key, a.Key)
+	s, in, ok := d.f.shard.dedupTable(a).find(d.f.r, &d.f.key, a.Key)
 	switch own := ok && s.id == d.id; {
-	case own && !s.told:
-		d.forgotten = keys.AgainKey(in, a.Key)
+	case own && !s.acknowledged:
+		d.staleDedupKey = keys.AgainKey(in, a.Key)
 	case a.Key != event.Key{}:
 		return Stale
 	}
 	if d.st.attempts == 0 { // otherwise it may have been delivered, and the archive needs the report
 		d.withdrawn = a.JournalReport
 	}
-	return d.discard(Removed)
+	return d.closeAll(Removed)
 }
 
 // First returns the message that was submitted with a deduplication key, or "".
 func First(r Reader, key event.Key) mail.MessageID {
 	s := readShard(r)
-	for _, g := range [2]book{{generations: &s.again}, {generations: &s.named, first: firstNamed}} {
+	for _, g := range [2]dedupTable{{generations: &s.fingerprints}, {generations: &s.named, first: firstNamed}} {
 		if first, _, ok := g.find(r, new(keys.Buffer), key); ok {
 			return first.id
 		}
