@@ -1,3 +1,3 @@
-// Package edit turns an operator's wish about the recipients of a message into
-// the fact to put on record. It has no clock and asks nobody.
+// Package edit converts an operator's requested changes to a message's recipients into an Edited event. It is
+// pure.
 package edit

@@ -10,36 +10,34 @@ import (
 )
 
 const (
-	// most is how many recipients one edit may name.
+	// maxChanges is how many recipients one edit may name.
 	most = 1000
-	// mostRecipients is how many a message may come to.
+	// maxRecipients limits a message's total recipients.
 	mostRecipients = 250_000
 )
 
-// ErrRefused: the message is not such that the wish can be done. The text says
-// why.
+// ErrRefused means that the edit does not apply to the message. The wrapping error gives the reason.
 var ErrRefused = errors.New("the recipients were not changed")
 
-// Wish is what an operator wants.
+// Wish is an operator's requested change to the recipients.
 type Wish struct {
-	// Drop are open recipients that get nothing any more, and nobody is told.
+	// Drop lists queued recipients to remove without a DSN.
 	Drop []mail.Address
-	// Add are those that get the message as well.
+	// Add lists additional recipients.
 	Add []mail.Address
-	// Replace are those whose mail goes to others.
+	// Replace lists recipients whose mail goes to another address.
 	Replace []Replacement
 }
 
 // Replacement is an address in the place of another.
 type Replacement struct{ Old, New mail.Address }
 
-// Size is how many recipients the wish names.
+// Size returns the number of requested changes.
 func (w *Wish) Size() int { return len(w.Drop) + len(w.Add) + len(w.Replace) }
 
-// Plan is the fact that does the wish to a message as it is; nil where nothing is
-// left to do. since is how many recipients the message had when it was first
-// tried, 0 for the first time: what was done since then is not done again. It
-// fails with ErrRefused.
+// Plan returns the event that applies the changes to m, or nil if nothing remains to be done. On a retry,
+// since is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
+// wrap ErrRefused.
 func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 	switch n := w.Size(); {
 	case n == 0:
@@ -77,19 +75,17 @@ func Plan(m *state.Message, w *Wish, since int) (*event.Edited, error) {
 	return &p.fact, nil
 }
 
-// plan is one being made.
+// plan builds an Edited event.
 type plan struct {
 	m     *state.Message
 	since int
-	// open are the recipients that may be named, by address; one that an alias has
-	// brought may be there twice. used are those that were named.
+	// open indexes the queued recipients by address, which aliases can repeat. used marks those already named.
 	open map[string][]uint32
 	used map[uint32]bool
 	fact event.Edited
 }
 
-// find is the open recipients of an address, none where an earlier try may have
-// ended them.
+// find returns the queued recipients with an address. Finding none is an error, except on a retry.
 func (p *plan) find(a mail.Address) ([]uint32, error) {
 	found := p.open[a.Key()]
 	if len(found) == 0 && p.since == 0 {
@@ -104,14 +100,15 @@ func (p *plan) find(a mail.Address) ([]uint32, error) {
 	return found, nil
 }
 
+// drop removes the queued recipients with an address.
 func (p *plan) drop(a mail.Address) error {
 	found, err := p.find(a)
 	p.fact.Drop = append(p.fact.Drop, found...)
 	return err
 }
 
-// replace keeps what the sender wished of reports, and whom he wrote to (RFC
-// 3461, section 5.2.1).
+// replace substitutes an address, keeping the DSN parameters and the original recipient (RFC 3461, section
+// 5.2.1).
 func (p *plan) replace(r Replacement) error {
 	found, err := p.find(r.Old)
 	if err != nil {
@@ -131,8 +128,7 @@ func (p *plan) replace(r Replacement) error {
 	return nil
 }
 
-// add names one that comes, unless it is there: an address has the mail once. Who
-// has got it already gets it once more, for that is what was asked for.
+// add adds a recipient unless it is already queued. A completed recipient gets another copy, as requested.
 func (p *plan) add(a mail.Address) {
 	for _, n := range p.open[a.Key()] {
 		if !p.used[n] {
@@ -149,6 +145,6 @@ func (p *plan) add(a mail.Address) {
 			return
 		}
 	}
-	// The sender knows nothing of this one, and is told nothing.
+	// The sender did not name this recipient and gets no DSN about it.
 	p.fact.Add = append(p.fact.Add, event.Addition{Recipient: mail.Recipient{Address: a, Notify: mail.NotifyNever}})
 }

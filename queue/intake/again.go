@@ -11,28 +11,24 @@ import (
 	"quorumta/queue/event"
 )
 
-// homeTime is moveTime for a message that may go to one shard alone.
+// ownerTimeout replaces moveTimeout for a message that only its owner shard may accept.
 const homeTime = 10 * time.Second
 
-// Homes know which shard knows a message when it comes again, and by what id. Any number of
-// goroutines may call the methods.
+// Homes locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
 type Homes interface {
-	// Home is the shard where a message has to go. It is not ready while it has no leader,
-	// and is going to get one; 0: no shard can tell whether the message was here before. It
-	// waits for nothing.
+	// Home returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
+	// awaits a leader. It does not block.
 	Home(f *Fingerprint) (shard uint16, ready bool)
-	// First asks the leader of the shard for the message that has the key; "": there is
-	// none any more.
+	// First asks the shard's leader for the message with the key, or "" if there is none.
 	First(ctx context.Context, shard uint16, key event.Key) (mail.MessageID, error)
-	// Earlier asks the shards that were the message's home before this one, if there are
-	// any; "": they do not know it.
+	// Earlier looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
 	Earlier(ctx context.Context, f *Fingerprint, home uint16) (mail.MessageID, error)
 }
 
-// errRepeated: the shard has the message by an earlier submission.
+// errRepeated means that the shard has an earlier submission of the message.
 var errRepeated = errors.New("the message is already queued")
 
-// home is Homes.Home for an upload; 0 where its message may go anywhere.
+// ownerShard returns the fingerprint's owner shard, or 0 if the message may go to any shard.
 func (n *Intake) home(f *Fingerprint) (shard uint16, ready bool) {
 	if f == nil || !n.knowFingerprints() {
 		return 0, false
@@ -40,12 +36,12 @@ func (n *Intake) home(f *Fingerprint) (shard uint16, ready bool) {
 	return n.o.Homes.Home(f)
 }
 
-// knowFingerprints reports whether all members know what is recorded of them.
+// canDeduplicate reports whether the cluster's format version allows deduplication keys.
 func (n *Intake) knowFingerprints() bool {
 	return event.LevelOf(&event.Accepted{Key: event.Key{1}}) <= n.o.Level()
 }
 
-// next chooses the shard where the message begins again. One with a home waits for that.
+// nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
 func (u *Upload) next() (uint16, error) {
 	began := time.Now()
 	defer func() { u.waited += time.Since(began) }()
@@ -61,7 +57,7 @@ func (u *Upload) next() (uint16, error) {
 			break
 		}
 		if _, err := u.n.o.Place(nil); err != nil {
-			return 0, err // nobody takes mail
+			return 0, err // no shard accepts mail
 		}
 		if !clock.Pause(u.ctx, turnPause) {
 			return 0, u.ctx.Err()
@@ -69,15 +65,13 @@ func (u *Upload) next() (uint16, error) {
 	}
 	shard, err := u.n.o.Place(u.avoid)
 	if u.avoid[shard] && !u.mute[u.at.shard] {
-		// All have been tried: those that refuse at once may have a leader by
-		// now.
+		// All have been tried. Those that rejected it quickly may have a leader by now.
 		shard, err = u.n.o.Place(u.mute)
 	}
 	return shard, err
 }
 
-// patience is how long it goes on where the shards that are chosen do not take it. A home whose
-// leader is silent gets another one.
+// moveLimit returns how long to keep looking for a shard. It allows an owner shard time for a failover.
 func (u *Upload) patience() time.Duration {
 	if _, ready := u.n.home(u.fingerprint); ready {
 		return homeTime
@@ -85,8 +79,8 @@ func (u *Upload) patience() time.Duration {
 	return moveTime
 }
 
-// earlier ends the upload of a message with a key of its client's own if another shard has it,
-// which was its home before shards came or went. It reports whether one has.
+// findInFormerOwners reports whether a former owner shard has a message with the same idempotency key, and if
+// so discards the upload.
 func (u *Upload) earlier() (bool, error) {
 	if !u.fingerprint.Named() {
 		return false, nil
@@ -108,7 +102,7 @@ func (u *Upload) earlier() (bool, error) {
 	return first != "", nil
 }
 
-// find ends an upload whose message is here already, by finding out under what id.
+// resolveDuplicate looks up the original ID of a resubmitted message and discards the upload.
 func (u *Upload) find(key event.Key) error {
 	ctx, cancel := context.WithTimeout(u.ctx, u.n.o.SubmitWait)
 	defer cancel()

@@ -6,11 +6,11 @@ import (
 	"quorumta/queue/event"
 )
 
-// blocks keeps the memory of parts for later ones. Without it, each large message would have a
-// mebibyte allocated, cleared and collected. It may be used from any goroutine.
+// bufferPool reuses the buffers of parts, which saves allocating a mebibyte per large message. It is safe for
+// concurrent use.
 type blocks struct{ free sync.Pool }
 
-// take returns memory for a part.
+// get returns an empty buffer for one part.
 func (b *blocks) take() []byte {
 	if block, ok := b.free.Get().(*[event.MaxPart]byte); ok {
 		return block[:0]
@@ -18,10 +18,10 @@ func (b *blocks) take() []byte {
 	return make([]byte, 0, event.MaxPart)
 }
 
-// give takes back memory from take. Nobody may refer to it any more.
+// put returns unreferenced buffers to the pool.
 func (b *blocks) give(parts [][]byte) {
 	for _, p := range parts {
-		if cap(p) == event.MaxPart { // as only take makes them
+		if cap(p) == event.MaxPart { // only buffers from get
 			b.free.Put((*[event.MaxPart]byte)(p[:event.MaxPart]))
 		}
 	}

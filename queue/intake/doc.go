@@ -1,8 +1,7 @@
-// Package intake takes messages into the queue. It streams their content to a shard while it
-// arrives, and has the shard accept them in the end. Where a shard does not take a message, and
-// nothing of it counts there, it tries another one.
+// Package intake accepts messages into the queue. It streams content to a shard as it arrives, and then
+// commits the message. If a shard certainly has not accepted the message, it tries another.
 //
-// Words: a placement is an upload's place on one shard, with its id there. A part is a piece
-// of content that is too large for one entry of the log. The spool keeps what was written until
-// the message is acknowledged, so that it can be sent to another shard.
+// A placement is an upload's ID and state on one shard. A part is a piece of content that is too large for one
+// log entry. The spool holds the content until it is acknowledged, so that it can be sent to another shard. An
+// Intake is safe for concurrent use; an Upload is not.
 package intake

@@ -13,25 +13,23 @@ import (
 	"quorumta/queue/event"
 )
 
-// Fingerprint tells what a client submits again from what is new (PROTOCOL 36). It is made
-// before the content comes, grows with it, and belongs to one goroutine. nil is that of mail
-// of which nobody asks whether it was here before.
+// Fingerprint identifies a submission for deduplication (PROTOCOL 36). It is created before the content
+// arrives and is not safe for concurrent use. A nil Fingerprint disables deduplication.
 type Fingerprint struct {
-	// home leads all tries to the same shard. It is known before the content.
+	// home selects the owner shard. It does not depend on the content.
 	home uint64
-	sum  hash.Hash // nil: the key is whole
+	sum  hash.Hash // nil if key is already complete
 	key  event.Key
-	// named: the key is the client's own. No other shard takes its message than the one that
-	// knows it then, for a second copy is what the client has the key against.
+	// named marks an idempotency key. Only the owner shard may accept such a message, because the client
+	// relies on deduplication.
 	named bool
-	// repeated: the message was here before.
+	// repeated is set if the message turned out to be a resubmission.
 	repeated bool
 }
 
-// NewFingerprint begins that of a message. who is the login, or the client; id is the
-// Message-ID, without which two messages may be alike and still be two: then it is nil.
-// Recipients that were refused have no part in it: who submits again for others wants them
-// served.
+// NewFingerprint starts the fingerprint of a message from who (a user or client) with the Message-ID id. It
+// returns nil if id is "", because identical messages may then be distinct. Rejected recipients are excluded,
+// so that a resubmission for them counts as new.
 func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
 	if id == "" {
 		return nil
@@ -49,8 +47,7 @@ func NewFingerprint(who string, e *mail.Envelope, id string) *Fingerprint {
 	return f
 }
 
-// NamedFingerprint is for a client that says itself what is the same, by a key of its own. What
-// is written to it does not count.
+// NamedFingerprint returns the fingerprint for a client's idempotency key. It ignores the content.
 func NamedFingerprint(who, key string) *Fingerprint {
 	f := &Fingerprint{sum: sha256.New(), named: true}
 	f.add("key", who, key)
@@ -58,7 +55,7 @@ func NamedFingerprint(who, key string) *Fingerprint {
 	return f
 }
 
-// add adds texts and where they end.
+// add hashes the strings, each prefixed with its length.
 func (f *Fingerprint) add(texts ...string) {
 	var length [8]byte
 	for _, t := range texts {
@@ -68,15 +65,16 @@ func (f *Fingerprint) add(texts ...string) {
 	}
 }
 
-// Repeated reports, once the message was committed, whether it was here before.
+// Repeated reports, after Commit, whether the message was a resubmission.
 func (f *Fingerprint) Repeated() bool { return f != nil && f.repeated }
 
-// Named reports whether the client has said the key itself.
+// Named reports whether the fingerprint is an idempotency key.
 func (f *Fingerprint) Named() bool { return f != nil && f.named }
 
+// hashPrefix returns the first 64 bits of the current hash.
 func number(h hash.Hash) uint64 { return binary.BigEndian.Uint64(h.Sum(nil)) }
 
-// Write adds content as the client sends it, without what is put before it. It never fails.
+// Write hashes content as the client sends it, without our prefix. It never fails.
 func (f *Fingerprint) Write(content []byte) (int, error) {
 	if f != nil && f.sum != nil {
 		_, _ = f.sum.Write(content)
@@ -84,7 +82,7 @@ func (f *Fingerprint) Write(content []byte) (int, error) {
 	return len(content), nil
 }
 
-// Key is what the message is known by, once all content was written.
+// Key returns the deduplication key. Call it after all content has been written.
 func (f *Fingerprint) Key() event.Key {
 	switch {
 	case f == nil:
@@ -95,13 +93,13 @@ func (f *Fingerprint) Key() event.Key {
 	return f.key
 }
 
-// Homes puts the shards into the order in which they are to know the message: each node has the
-// same, and most messages keep their first when a shard comes or goes.
+// Homes sorts the shards by their preference as the fingerprint's owner (rendezvous hashing). All nodes get
+// the same order, and few owners change when shards are added or removed.
 func (f *Fingerprint) Homes(shards []uint16) []uint16 {
 	return slices.SortedFunc(slices.Values(shards), func(a, b uint16) int { return cmp.Compare(f.rank(a), f.rank(b)) })
 }
 
-// rank is a hash of the fingerprint and a shard: SplitMix64's last steps.
+// rank hashes the fingerprint with a shard ID, using the SplitMix64 finalizer.
 func (f *Fingerprint) rank(shard uint16) uint64 {
 	x := f.home ^ uint64(shard)*0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

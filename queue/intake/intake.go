@@ -17,7 +17,7 @@ import (
 	"quorumta/queue/spool"
 )
 
-// Refusal is why a message is not taken. All of them are the sender's 4yz.
+// Refusal is a reason why a message is not accepted. All of them produce a 4xx reply.
 type Refusal string
 
 // Error implements error.
@@ -25,77 +25,70 @@ func (r Refusal) Error() string { return string(r) }
 
 // The refusals.
 const (
-	// ErrUnavailable: no shard takes mail; nothing was proposed (451 4.3.0).
+	// ErrUnavailable means that no shard accepts mail; nothing was proposed (451 4.3.0).
 	ErrUnavailable Refusal = "no shard is accepting mail"
-	// ErrDiskFull: no shard takes mail for want of disk (452 4.3.1).
+	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
 	ErrDiskFull Refusal = "no shard has enough free disk space to accept mail"
-	// ErrUnsettled: the message may or may not have been committed, or was
-	// abandoned on record (451 4.3.0).
+	// ErrUnsettled means that the commit outcome is unknown, or the message was recorded as abandoned (451
+	// 4.3.0).
 	ErrUnsettled Refusal = "it is unknown whether the message was committed"
-	// ErrTreatments: what rules say of its recipients cannot be kept (451 4.3.0).
+	// ErrTreatments means that the per-recipient policy actions cannot be stored (451 4.3.0).
 	ErrTreatments Refusal = "cannot store the policy actions for the recipients"
-	// ErrJournal: the message needs a journal report, and none can be made (451 4.3.0).
+	// ErrJournal means that a required journal report cannot be created (451 4.3.0).
 	ErrJournal Refusal = "cannot store the journal report"
 )
 
-// Options says how messages are taken in. Every field is needed. The functions are called from
-// many goroutines.
+// Options configures an Intake. Every field is required, and the functions must be safe for concurrent use.
 type Options struct {
-	// Place chooses a shard that takes mail, and one of those to be avoided only if there
-	// is no other. It fails with ErrUnavailable or ErrDiskFull.
+	// Place chooses a shard that accepts mail, using those in avoid only as a last resort. It fails with
+	// ErrUnavailable or ErrDiskFull.
 	Place func(avoid map[uint16]bool) (uint16, error)
-	// Shards have what comes in put on record.
+	// Shards commits the events.
 	Shards batch.Shards
-	// Draw makes a new id for a message of the shard, and Submitter a new number for a
-	// submission.
+	// Draw generates a message ID for the shard, and Submitter a unique submission identity.
 	Draw      func(shard uint16) mail.MessageID
 	Submitter func() event.Submitter
-	// Spawn runs a goroutine that may outlive the upload, or reports false if none may be
-	// run any more. Its context ends with the queue.
+	// Spawn starts a goroutine whose context ends with the queue, or returns false during shutdown.
 	Spawn   func(func(context.Context)) bool
 	Clients Clients
 	Homes   Homes
-	// Digests remember content that has come in here. Level is the level of the format of
-	// events that may be used.
+	// Digests caches checksums of received content. Level returns the permitted format version.
 	Digests *content.Digests
 	Level   func() int
 
 	SubmitWait    time.Duration
 	UploadTimeout time.Duration
-	// SpoolDir is where large messages are kept meanwhile; "": the system's.
+	// SpoolDir buffers large messages; "" means the system's temporary directory.
 	SpoolDir string
-	// KeepContent has the content of messages stay when they have ended, once all members know that.
+	// KeepContent retains the content of completed messages, if the format version allows it.
 	KeepContent bool
 	Log         *slog.Logger
 	Tracer      trace.Tracer
 	Meter       metric.Meter
 }
 
-// Clients are told how the clients of this node are answered, so that no message goes out that
-// its client sends again: unsettled.List. Any number of goroutines may call the methods;
-// none waits.
+// Clients tracks the replies to this node's clients, so that a message is not sent while its client may
+// resubmit it. unsettled.List implements it. It is safe for concurrent use.
 type Clients interface {
-	// Await is told of a message before it is proposed. The function that it returns is
-	// called once the client can be answered.
+	// Await is called before a message is proposed. Call decided once the reply is known.
 	Await(id mail.MessageID) (decided func())
-	// Keep is told, before that, of a message whose client is told 451 though nobody knows
-	// what becomes of the message.
+	// Keep is called, before decided, if the client gets 451 while the commit outcome is unknown.
 	Keep(a *event.Accepted)
 }
 
-// Intake takes messages in.
+// Intake accepts new messages into the queue.
 type Intake struct {
 	o      Options
 	meters meters
 	rooms  rooms // for parts
-	whole  rooms // for messages that come whole: they do not wait behind the parts of large ones
+	whole  rooms // for single-part messages, so that they do not wait behind large ones
 	spool  *spool.Room
 	blocks blocks
 	strain strain
 	outage outage
 }
 
-// New makes an intake.
+// New returns an Intake with the given options.
 func New(o Options) *Intake {
 	return &Intake{o: o, meters: newMeters(o), spool: spool.NewRoom(o.SpoolDir)}
 }
@@ -106,8 +99,7 @@ type meters struct {
 	duration                             metric.Float64Histogram
 }
 
-// newMeters makes the instruments. One that the exporter refuses counts
-// nothing; mail goes on.
+// newMeters creates the metric instruments. A failure is logged and does not stop mail.
 func newMeters(o Options) meters {
 	var x meters
 	var errs [5]error
@@ -126,12 +118,12 @@ func newMeters(o Options) meters {
 		return x
 	}
 	for _, c := range []metric.Int64Counter{x.accepted, x.repeated, x.moved, x.unsettled} {
-		c.Add(context.Background(), 0) // the first event must be seen to be one
+		c.Add(context.Background(), 0) // export 0, so that the first event shows as an increase
 	}
 	return x
 }
 
-// submitted counts the verdict on an upload.
+// observeSubmission records the duration and result of an upload.
 func (x *meters) submitted(ctx context.Context, took time.Duration, err error) {
 	verdict := "failed"
 	switch {

@@ -11,13 +11,13 @@ import (
 	"quorumta/queue/event"
 )
 
-// Journal is the report on a message to archives. It is a message of its own, with the first one
-// in it, and is accepted in the same group (PROTOCOL 53).
+// Journal is a journal report for an archive: a separate message that contains the original and is accepted in
+// the same group (PROTOCOL 53).
 type Journal struct {
 	Envelope mail.Envelope
 	Subject  string
-	// Frame makes what stands around the message. It is called again if the message has to
-	// turn to another shard, where both get other ids.
+	// Frame builds the text around the original. It is called again if both move to another shard and get new
+	// IDs.
 	Frame func(report, message mail.MessageID) Frame
 }
 
@@ -28,7 +28,7 @@ type Frame struct {
 	Before, After []byte
 }
 
-// mayJournal fails with ErrJournal as long as a member may not know journal reports.
+// mayJournal returns ErrJournal until the cluster's format version allows journal reports.
 func (n *Intake) mayJournal() error {
 	if event.LevelOf(&event.Accepted{Journal: true}) > n.o.Level() {
 		return fmt.Errorf("%w: not all members support this yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
@@ -36,14 +36,14 @@ func (n *Intake) mayJournal() error {
 	return nil
 }
 
-// propose has the present shard accept the message, whose parts are on record, together with
-// its journal report if it has one. It fails as admit does.
+// propose commits the message, and its journal report if any, on the current shard. Its parts must be
+// committed. The errors are those of commitAccepted.
 func (u *Upload) propose(s Submission) error {
 	a := u.accepted(s)
 	if s.Journal == nil {
 		return u.n.admit(u.ctx, a)
 	}
-	// The report has no spool: on another shard it is written anew.
+	// The report needs no spool, because it is regenerated on another shard.
 	r := &Upload{n: u.n, ctx: u.ctx}
 	report, err := u.writeJournal(r, a, s.Journal)
 	if err == nil {
@@ -51,16 +51,16 @@ func (u *Upload) propose(s Submission) error {
 		err = u.n.admit(u.ctx, a, report)
 	}
 	if err != nil {
-		// Where the outcome is unknown, this decides nothing by itself: if it comes before the
-		// group, the message is refused with its report.
+		// This is safe if the outcome is unknown: if it commits first, both the message and its report are
+		// rejected.
 		r.discard()
 	}
 	r.at.cancel()
 	return err
 }
 
-// writeJournal writes the report on a into r, and returns when its parts are on record. r has a
-// placement afterwards, whatever the error.
+// writeJournal writes the journal report for a into r and waits until its parts are committed. r has a
+// placement afterward, even on error.
 func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.Accepted, error) {
 	var frame Frame
 	r.prefix = func(id mail.MessageID) []byte {
@@ -75,7 +75,7 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 		message := header.Edited(io.MultiReader(bytes.NewReader(u.prefix(a.ID)), written), a.Header)
 		_, err = io.Copy(feeder{r}, io.MultiReader(message, bytes.NewReader(frame.After)))
 	}
-	// The group has no more content than that of a message alone may have (PROTOCOL 12).
+	// The group may hold no more content than a single message (PROTOCOL 12).
 	if err == nil && r.at.parts == 0 && len(a.Content)+len(r.at.part) > event.MaxPart {
 		err = r.flush()
 	}

@@ -6,17 +6,15 @@ import (
 	"quorumta/mail"
 )
 
-// named is what makes two recipients of a client the same.
+// recipientKey identifies duplicate recipients.
 type named struct {
 	mail.Address
 	notify mail.Notify
 }
 
-// once removes recipients from an envelope that are named twice, as clients do that name one
-// for To and again for Cc. Postfix and Exim remove them as well. Domains may be spelt
-// differently; the case of a local-part counts (RFC 5321, section 2.4). A recipient stays
-// twice if different reports are wanted for it. gone are the indexes of those removed,
-// ascending.
+// dedupRecipients removes repeated recipients from an envelope, as Postfix and Exim do. Domains are
+// normalized, but local parts are case-sensitive (RFC 5321, section 2.4). Recipients with different NOTIFY
+// values are distinct. gone lists the removed indexes in ascending order.
 func once(e mail.Envelope) (left mail.Envelope, gone []uint32) {
 	if len(e.Recipients) < 2 {
 		return e, nil

@@ -9,17 +9,17 @@ import (
 	"quorumta/queue/clock"
 )
 
-// outage is a time in which no shard took mail. Any number of goroutines may use it.
+// outage tracks a period in which no shard accepts mail. It is safe for concurrent use.
 type outage struct {
 	noted atomic.Pointer[span] // nil: there is none
 }
 
 type span struct{ since, last time.Time }
 
-// forgotten is after how long without a message an outage counts as another one.
+// outageGap is the time without a submission after which a new outage starts.
 const forgotten = 10 * time.Second
 
-// lasts notes that no shard takes mail at now, and returns for how long that has been so.
+// extend records that no shard accepts mail at now, and returns the outage's duration.
 func (o *outage) lasts(now time.Time) time.Duration {
 	s := span{since: now, last: now}
 	if known := o.noted.Load(); known != nil && now.Sub(known.last) < forgotten {
@@ -29,16 +29,15 @@ func (o *outage) lasts(now time.Time) time.Duration {
 	return now.Sub(s.since)
 }
 
-// over notes that a shard takes mail.
+// end records that a shard accepts mail again.
 func (o *outage) over() {
 	if o.noted.Load() != nil {
 		o.noted.Store(nil)
 	}
 }
 
-// Ready returns a shard that takes mail. Where there is none it waits: a leader is usually found
-// within a second or so, also by a node that was paused. Once an outage has lasted for moveTime
-// it fails at once, so that clients can turn to another node. It fails with ErrUnavailable or
+// Ready returns a shard that accepts mail, waiting briefly for an election if necessary. Once an outage has
+// lasted moveTimeout it fails immediately, so that clients can try another node. It returns ErrUnavailable or
 // ErrDiskFull.
 func (n *Intake) Ready(ctx context.Context) (shard uint16, err error) {
 	for {

@@ -9,23 +9,21 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// mostFlying bounds the bytes of content that are under way from this node to a shard (PROTOCOL
-// 12): those of parts, and those of whole messages. An upload that finds no room waits, and its
-// client with it. Without the bound the shard would refuse parts when it has too many, and their
-// messages would have to begin again. And over a thin line messages would come to the shard after
-// their clients have given up.
+// maxInFlightBytes limits the content in flight from this node to one shard (PROTOCOL 12), separately for
+// parts and for whole messages. Uploads wait for capacity. Otherwise the shard would reject parts, and on a
+// slow link messages would arrive after their clients had given up.
 const mostFlying = 4 << 20
 
 // errNoRoom is an errElsewhere: nothing was proposed, and the shard's leader may hang.
 var errNoRoom = fmt.Errorf("%w: too much data is waiting to be committed to the shard", errElsewhere)
 
-// rooms counts the bytes that are under way to each shard.
+// inFlightLimiter limits the bytes in flight to each shard.
 type rooms struct {
 	mu     sync.Mutex
 	shards map[uint16]*semaphore.Weighted
 }
 
-// enter waits for room; what it returns is called when the part has arrived.
+// acquire waits for capacity to send bytes to the shard, and returns the function that releases it.
 func (r *rooms) enter(ctx context.Context, shard uint16, bytes int) (leave func(), err error) {
 	r.mu.Lock()
 	if r.shards == nil {
@@ -43,11 +41,10 @@ func (r *rooms) enter(ctx context.Context, shard uint16, bytes int) (leave func(
 	return func() { room.Release(int64(bytes)) }, nil
 }
 
-// await waits for room for a message that brings its content, for patience at most. Nothing of it
-// was proposed when that fails.
+// acquireWithin is acquire with a timeout, for a single-part message. On failure nothing has been proposed.
 func (r *rooms) await(ctx context.Context, shard uint16, bytes int, patience time.Duration) (leave func(), err error) {
 	if bytes == 0 {
-		return func() {}, nil // its parts have had room
+		return func() {}, nil // its parts were already accounted for
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -5,23 +5,20 @@ import (
 	"time"
 )
 
-// silence is how long a shard may take to refuse. If it takes longer, it counts as silent: its
-// leader may hang.
+// slowRejection is the response time from which a shard counts as unresponsive.
 const silence = 100 * time.Millisecond
 
-// search limits for how long a complete upload looks for a shard that takes it. It is used by one
-// goroutine.
+// shardSearch limits how long a complete upload looks for a shard that accepts it.
 type search struct {
 	began      time.Time
 	submitWait time.Duration
-	silent     time.Duration // the time that silent shards have taken
-	abandoned  bool          // one shard has on record that it does not take the message
+	silent     time.Duration // time spent on unresponsive shards
+	abandoned  bool          // one shard has recorded the message as abandoned
 }
 
-// goesOn reports whether to ask another shard, after one has not taken the message and it is
-// certain that nothing counts there. The time that silent shards take does not count, so that
-// a leader that hangs leaves enough of it for the others. But a client waits for two silent
-// shards at most.
+// shouldContinue reports whether to try another shard after a definite rejection. Time spent on unresponsive
+// shards is excluded, so that a hung leader leaves time for the others, but a client waits for at most two of
+// them.
 func (s *search) goesOn(why error, took time.Duration) bool {
 	if errors.Is(why, errAbandoned) {
 		again := !s.abandoned

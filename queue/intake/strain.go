@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// strain is how long clients wait at present until the queue has their messages,
-// once it has read them. Its methods are safe for concurrent use.
+// commitLatency is a moving average of how long clients wait for a commit. It is safe for concurrent use.
 type strain struct {
 	mu   sync.Mutex
 	mean time.Duration
@@ -14,13 +13,13 @@ type strain struct {
 }
 
 const (
-	// memory is over how many messages the mean is taken, about. recent is how long it holds
-	// when no more come.
+	// averageWindow is the approximate number of messages averaged. The average resets after idleReset without
+	// mail.
 	memory = 32
 	recent = time.Second
 )
 
-// note adds a message to the mean.
+// observe adds one message's latency to the average.
 func (s *strain) note(now time.Time, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -31,7 +30,7 @@ func (s *strain) note(now time.Time, took time.Duration) {
 	s.at = now
 }
 
-// now is the mean; 0 where no messages come.
+// current returns the average, or 0 if no mail has arrived recently.
 func (s *strain) now(now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -41,6 +40,5 @@ func (s *strain) now(now time.Time) time.Duration {
 	return s.mean
 }
 
-// Strain is how long clients wait at present until the queue has their messages,
-// once it has read them; 0 where none come.
+// Strain returns the average commit latency of inbound mail, or 0 if none has arrived recently.
 func (n *Intake) Strain() time.Duration { return n.strain.now(time.Now()) }

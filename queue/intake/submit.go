@@ -15,11 +15,10 @@ import (
 	"quorumta/queue/state"
 )
 
-// abandonTime is how long a submitter tries to have its own message abandoned
-// before it calls it unsettled.
+// abandonTimeout is how long a submitter tries to commit Abandoned before it reports an unknown outcome.
 const abandonTime = 3 * time.Second
 
-// Submission is what smtp knows of a message beside its content.
+// Submission is the envelope and metadata of a new message.
 type Submission struct {
 	Envelope mail.Envelope
 	Client   event.Client
@@ -27,32 +26,28 @@ type Submission struct {
 	Subject  string
 	Trace    event.Trace
 	Rules    []string
-	// Cause is the message that a report is about; "" for all others.
+	// Cause is the message that a DSN is about, and otherwise "".
 	Cause mail.MessageID
-	// Release is when it is first tried; zero: at once.
+	// Release is the time of the first attempt; zero means immediately.
 	Release time.Time
-	// Header changes the header of what was written, at offsets in that; nil where
-	// the queue's MayEditHeader fails.
+	// Header lists edits at offsets in the written content. It must be nil if Queue.MayEditHeader fails.
 	Header []mail.HeaderEdit
-	// Above are whole fields that go before all that is stored, which is before our own
-	// Received; "" where Header has to be nil.
+	// Above holds complete fields to insert before our Received header. It has the same restriction as Header.
 	Above string
-	// Treatments are what rules have said of recipients, by their indexes in
-	// Envelope. Those that say nothing cost nothing.
+	// Treatments are the per-recipient policy actions, by envelope index. Empty ones are not stored.
 	Treatments []event.Treatment
-	// Application is who has handed it in by the API. Its messages are taken only where the
-	// queue's MayEditHeader does not fail.
+	// Application identifies the API client. It has the same restriction as Header.
 	Application event.Application
-	// Journal is its report to archives; nil for none.
+	// Journal is the message's journal report, or nil.
 	Journal *Journal
-	// Resent says of which message an operator has made this one; only where all members know that.
+	// Resent identifies the original of a resent message, if the format version allows it.
 	Resent event.Resent
-	// Inputs go on record where all members know them.
+	// Inputs are the policy variables, recorded if the format version allows it.
 	Inputs string
 }
 
-// accepted makes the event that is proposed. It has no due time unless the message is to be
-// released later: then it is due when the leader stamps the entry.
+// buildAccepted returns the Accepted event for the upload. Without a release time, the message is due at the
+// entry's timestamp.
 func (u *Upload) accepted(s Submission) *event.Accepted {
 	p := u.at
 	a := &event.Accepted{
@@ -86,10 +81,9 @@ func (u *Upload) accepted(s Submission) *event.Accepted {
 	return a
 }
 
-// admit has the shard accept the message, and with it its reports. If the outcome is not known, it proposes the same
-// Accepted again on the same shard, which knows it by submitter and digest (PROTOCOL 19). It
-// fails with errElsewhere if the message is certainly not accepted there, so that another
-// shard may take it. It fails with ErrUnsettled if nobody knows.
+// commitAccepted commits a message and its reports. While the outcome is unknown it repeats the proposal,
+// which the shard recognizes by submitter and digest (PROTOCOL 19). It returns errElsewhere if the shard
+// certainly did not accept it, and ErrUnsettled if that stays unknown.
 func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event.Accepted) error {
 	g, size := event.Group{ID: a.ID, Events: []event.Event{a}}, len(a.Content)
 	for _, r := range reports {
@@ -125,16 +119,15 @@ func (n *Intake) admit(ctx context.Context, a *event.Accepted, reports ...*event
 		if unknown {
 			err = n.abandon(ctx, g)
 		}
-		if repeats && errors.Is(err, errElsewhere) { // another shard would make a second message of it
+		if repeats && errors.Is(err, errElsewhere) { // another shard would create a duplicate
 			err = fmt.Errorf("%w: %w", ErrUnavailable, v.Err)
 		}
 		return err
 	}
 }
 
-// admitted says what a definite result on an Accepted means. unknown says that an earlier try
-// had an unknown outcome, and may still be committed late. Then the message must be abandoned
-// on this shard before it goes to another one.
+// handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
+// try may still commit, so the message must be abandoned before it moves.
 func (n *Intake) admitted(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
 	switch r {
 	case state.Applied, state.Duplicate:
@@ -154,13 +147,12 @@ func (n *Intake) admitted(ctx context.Context, g event.Group, r state.Result, un
 	return fmt.Errorf("%w: result %d", ErrUnavailable, r)
 }
 
-// errAbandoned is an errElsewhere: it is on record that this shard does not take the message,
-// even if an earlier proposal is committed late.
+// errAbandoned is an errElsewhere: the shard has recorded that it rejects the message, even if an earlier
+// proposal commits late.
 var errAbandoned = fmt.Errorf("%w: the submission was aborted", errElsewhere)
 
-// abandon ends the doubt about a message whose Accepted may or may not be committed. It proposes
-// Abandoned: whichever of the two is committed first wins. It returns nil if the message was
-// accepted, errAbandoned if it was not, and ErrUnsettled if it cannot tell in time.
+// abandon resolves an unknown commit outcome by proposing Abandoned; whichever event commits first wins. It
+// returns nil if the message was accepted, errAbandoned if not, and ErrUnsettled on timeout.
 func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 	a := g.Events[0].(*event.Accepted)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTime, n.o.SubmitWait))
@@ -177,7 +169,7 @@ func (n *Intake) abandon(ctx context.Context, g event.Group) error {
 			switch {
 			case v.Definite() && v.Result.OK():
 				return nil
-			case v.Definite() && v.Result == state.Abandoned: // it was withdrawn for want of a second zone
+			case v.Definite() && v.Result == state.Abandoned: // withdrawn because no second zone stored it
 				return errAbandoned
 			}
 		}

@@ -9,31 +9,28 @@ import (
 	"quorumta/queue/event"
 )
 
-// The limits of what rules say of a message's recipients, in octets. It is in the event of
-// the message, and in each answer about it.
+// Size limits of a message's policy actions, in bytes. They are part of its event and of every response about
+// it.
 const (
 	mostVarName = 64
 	mostVarText = 4 << 10
 	mostSaid    = 64 << 10
-	// aTreatment is what one costs beside its texts, and anIndex what a recipient of it does.
+	// treatmentOverhead is the size of a treatment without its strings, and indexBytes that of one recipient.
 	aTreatment, anIndex = 16, 2
 )
 
-// book puts together what rules have said: each recipient is decided alone, so that the same
-// is said of one after the other.
+// treatmentMerger merges identical policy actions, which rules produce separately for each recipient.
 type book struct {
 	list []event.Treatment
-	// same has the newest treatment that says something, by what it says. last has one more
-	// than the index of the newest treatment of a recipient, and all that of the newest one
-	// of all recipients.
+	// same maps an action to its newest treatment. last holds 1 + the index of each recipient's newest
+	// treatment, and all the same for treatments of all recipients.
 	same map[string]int
 	last []int
 	all  int
 }
 
-// treated is what goes on record of what rules have said, about an envelope of some
-// recipients from which those of the indexes in gone were taken out before. Nothing is left
-// of what says nothing. It fails with ErrTreatments.
+// compactTreatments merges the policy actions, drops empty ones and renumbers them for an envelope without the
+// recipients in gone. It returns ErrTreatments if they are invalid or too large.
 func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Treatment, error) {
 	b := book{same: map[string]int{}, last: make([]int, recipients)}
 	for i := range said {
@@ -70,7 +67,7 @@ func treated(said []event.Treatment, gone []uint32, recipients int) ([]event.Tre
 	return b.list, nil
 }
 
-// left are indexes in order, each once, as they are without those that are gone.
+// renumber returns the sorted, unique indexes as they are after removing those in gone.
 func left(list, gone []uint32) []uint32 {
 	list = slices.Compact(slices.Sorted(slices.Values(list)))
 	kept := list[:0]
@@ -82,8 +79,8 @@ func left(list, gone []uint32) []uint32 {
 	return kept
 }
 
-// add notes a treatment: with an earlier one that says the same, unless something was said
-// of its recipients since, for the order counts.
+// add merges a treatment into an identical earlier one, unless that would change the order of a recipient's
+// actions.
 func (b *book) add(t event.Treatment) {
 	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
 	at, known := b.same[key]
@@ -103,11 +100,11 @@ func (b *book) add(t event.Treatment) {
 	}
 }
 
-// measure is what a treatment costs.
+// treatmentSize returns a treatment's approximate stored size, or an error if a variable is too large.
 func measure(t *event.Treatment) (int, error) {
 	size := aTreatment + len(t.Rule) + len(t.Handling.Data) + anIndex*len(t.Recipients)
 	for _, v := range t.Handling.Vars {
-		text := len(mail.Unmarked(v.Text)) // as people count it
+		text := len(mail.Unmarked(v.Text)) // without taint markers
 		switch {
 		case len(v.Name) > mostVarName:
 			return 0, fmt.Errorf("%w: rule %s sets a variable whose name is %d bytes long, but the limit is %d", ErrTreatments, t.Rule, len(v.Name), mostVarName)
@@ -124,9 +121,8 @@ func measure(t *event.Treatment) (int, error) {
 	return size, nil
 }
 
-// recorded is a submission as it goes on record: nobody is named twice, and what rules have
-// said is in its shortest form. It fails with ErrTreatments, also where a member of the
-// cluster would stop at it, or send what is held; and with ErrJournal.
+// normalize removes duplicate recipients from a submission and compacts its policy actions. It returns
+// ErrTreatments or ErrJournal if they cannot be stored at the cluster's format version.
 func (n *Intake) recorded(s Submission) (Submission, error) {
 	if s.Journal != nil {
 		if err := n.mayJournal(); err != nil {

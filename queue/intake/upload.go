@@ -22,29 +22,26 @@ import (
 )
 
 const (
-	// window is how many parts of an upload may be under way: with the part
-	// that is being filled they bound its memory to a mebibyte.
+	// window is the number of parts in flight per upload. With the part being filled, that limits its memory
+	// to 1 MiB.
 	window = 3
-	// largeFrom is from how many bytes on content gets the memory of a whole part: to
-	// grow there step by step copies it three times.
+	// largeFrom is the size at which content gets a full part buffer, to avoid repeated copying.
 	largeFrom = 64 << 10
-	// moveTime is how long an upload looks for a shard that takes it: a new leader may be
-	// found meanwhile. The time that silent shards take does not count. A leader that has
-	// just stepped down refuses at once, so after quickTurns the upload waits for
-	// turnPause between two tries.
+	// moveTimeout is how long an upload looks for a shard, excluding time spent on unresponsive ones. A leader
+	// that has just stepped down rejects immediately, so after quickTurns tries the upload pauses for
+	// turnPause between them.
 	moveTime   = 1500 * time.Millisecond
 	quickTurns = 2
 	turnPause  = 20 * time.Millisecond
 )
 
-// errElsewhere: this shard does not take the message, and nothing of it counts
-// here; another one may.
+// errElsewhere means that this shard certainly has not accepted the message, so another may.
 var errElsewhere = errors.New("the message must be retried on another shard")
 
 // errOver: the upload was committed or aborted.
 var errOver = errors.New("the upload has already finished")
 
-// Upload is a message on its way in. It is used by one goroutine.
+// Upload is a message that is being received. It is not safe for concurrent use.
 type Upload struct {
 	n      *Intake
 	ctx    context.Context
@@ -55,21 +52,21 @@ type Upload struct {
 
 	at    *placement
 	avoid map[uint16]bool // shards that did not take it
-	mute  map[uint16]bool // those of them that were silent for long
-	// spool keeps what was proposed, so that it can be sent to another shard: the first
-	// spooled bytes of what was written. It is nil if they cannot be kept.
+	mute  map[uint16]bool // those of them that were unresponsive
+	// spool holds the first spooled bytes of the content, for a retry on another shard. It is nil if spooling
+	// failed.
 	spool   *spool.File
 	spooled int64
 	err     error // what Write failed with, or errOver
 
 	fingerprint *Fingerprint
-	// waited is how long it has looked for its next shard.
+	// waited is the time spent in nextShard.
 	waited time.Duration
-	// first is the message's id if it was here before.
+	// first is the original ID if the message is a resubmission.
 	first mail.MessageID
 }
 
-// placement is an upload's place on one shard.
+// placement is an upload's state on one shard.
 type placement struct {
 	shard     uint16
 	id        mail.MessageID
@@ -85,27 +82,25 @@ type placement struct {
 	flights
 }
 
-// flights are the parts under way.
+// flights tracks the parts in flight.
 type flights struct {
 	ctx     context.Context // ends with the placement
 	cancel  context.CancelFunc
 	slots   chan struct{} // has one element for each part under way
 	running sync.WaitGroup
 	mu      sync.Mutex
-	lost    error    // why a part is not on record
-	landed  [][]byte // memory of parts that are, and that only the spool uses any more
+	lost    error    // why a part was not committed
+	landed  [][]byte // buffers of committed parts that the spool still uses
 }
 
-// Begin starts a message. prefix makes the header that goes before what is
-// written, from the message's id; it is called again if the message has to
-// turn to another shard, where it gets another id.
+// Begin starts a message. prefix builds the header fields stored before the content, given the message's ID.
+// It is called again if the message moves to another shard.
 func (n *Intake) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	return n.BeginOnce(ctx, nil, prefix)
 }
 
-// BeginOnce is Begin for a message that its client may submit again. What that sends is written
-// to the fingerprint before Commit. Of several messages with the same one the first is kept: so
-// where a transaction makes several, one of them has it.
+// BeginOnce is Begin with deduplication. The caller writes the content to f before Commit. If a transaction
+// produces several messages, only one may use the fingerprint.
 func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail.MessageID) []byte) (*Upload, error) {
 	shard, err := n.Ready(ctx)
 	if err != nil {
@@ -124,7 +119,7 @@ func (n *Intake) BeginOnce(ctx context.Context, f *Fingerprint, prefix func(mail
 	return u, nil
 }
 
-// settle begins the message on a shard.
+// startOnShard starts a new placement, with a new ID, on the shard.
 func (u *Upload) settle(shard uint16) error {
 	p := &placement{
 		shard:     shard,
@@ -141,9 +136,8 @@ func (u *Upload) settle(shard uint16) error {
 	return u.feed(head)
 }
 
-// Write appends content. Small messages stay in memory until Commit; of larger
-// ones a part at a time is proposed, and Write waits while too many are under
-// way. It fails as Commit does.
+// Write appends content. Small messages stay in memory until Commit. Larger ones are proposed part by part,
+// and Write blocks while too many are in flight. The errors are those of Commit.
 func (u *Upload) Write(content []byte) (int, error) {
 	if u.err != nil {
 		return 0, u.err
@@ -151,7 +145,7 @@ func (u *Upload) Write(content []byte) (int, error) {
 	before := u.written()
 	err := u.feed(content)
 	if errors.Is(err, errElsewhere) {
-		u.keep(u.at.part) // before what it did not take
+		u.keep(u.at.part) // spool this before the content that was not fed
 		u.add(bytes.Clone(content[u.written()-before:]))
 		err = u.move(err)
 	}
@@ -162,12 +156,11 @@ func (u *Upload) Write(content []byte) (int, error) {
 	return len(content), nil
 }
 
-// written is how many bytes the placement has of what was written.
+// written returns the number of content bytes in the placement, excluding the prefix.
 func (u *Upload) written() int64 { return u.at.size - u.at.head }
 
-// keep adds to the spool what it does not have yet of the content. part is the end of the
-// content. It reports whether the spool uses the memory of the part from then on, which must
-// not be changed then.
+// spoolTail spools the content that is not spooled yet, from part, the last part. It reports whether the spool
+// references part, which must then not be modified.
 func (u *Upload) keep(part []byte) (refers bool) {
 	more := u.written() - u.spooled
 	if more <= 0 {
@@ -177,7 +170,7 @@ func (u *Upload) keep(part []byte) (refers bool) {
 	return u.spool != nil && !u.spool.OnDisk()
 }
 
-// add appends to the spool.
+// appendToSpool appends content to the spool, and gives up spooling on error.
 func (u *Upload) add(content []byte) {
 	u.spooled += int64(len(content))
 	if u.spool == nil || len(content) == 0 {
@@ -191,8 +184,8 @@ func (u *Upload) add(content []byte) {
 	}
 }
 
-// feed appends content to the placement. When a part is full and more follows, it proposes the
-// part. It fails with errElsewhere if the shard does not take one.
+// feed appends content to the placement and proposes each full part. It returns errElsewhere if the shard
+// rejects one.
 func (u *Upload) feed(content []byte) error {
 	p := u.at
 	p.digest.Write(content)
@@ -216,8 +209,7 @@ func (u *Upload) feed(content []byte) error {
 	return nil
 }
 
-// flush proposes the part. It waits before that if too many parts are under way, of this
-// message or to this shard.
+// flush proposes the current part, after waiting for capacity.
 func (u *Upload) flush() error {
 	p := u.at
 	select {
@@ -259,9 +251,8 @@ func (u *Upload) renew() {
 	})
 }
 
-// decided notes the verdict on a part. It reports whether the memory of the part is free: the
-// part is on record, and the spool does not use it. After an error it is not, for the log may
-// still read it.
+// finishPart records a part's verdict and reports whether its buffer can be reused. After an error it cannot,
+// because the log may still read it.
 func (p *flights) decided(part []byte, v batch.Verdict, kept bool) (free bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -275,13 +266,14 @@ func (p *flights) decided(part []byte, v batch.Verdict, kept bool) (free bool) {
 	return false
 }
 
+// failure returns the error of a part that was not committed, or nil.
 func (p *flights) failure() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lost
 }
 
-// land proposes the last part, and returns when all are on record.
+// commitParts proposes the last part and waits until all parts are committed.
 func (u *Upload) land() error {
 	p := u.at
 	if p.parts > 0 && len(p.part) > 0 {
@@ -293,8 +285,8 @@ func (u *Upload) land() error {
 	return p.failure()
 }
 
-// move begins the message again on another shard. Nothing that was proposed
-// counts any more: parts bind nothing (PROTOCOL 11).
+// move restarts the message on another shard. This is safe because parts alone do not create a message
+// (PROTOCOL 11).
 func (u *Upload) move(why error) error {
 	u.keep(u.at.part)
 	began := time.Now().Add(-u.waited)
@@ -343,11 +335,9 @@ func (f feeder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Commit has the queue accept the message, and returns its id. When it returns no error, a
-// majority has the message on stable storage. One with a fingerprint that was here before gets
-// its first id, and nothing more of it is kept. After ErrUnavailable, ErrDiskFull, ErrJournal and
-// ErrTreatments the queue has nothing of it. After ErrUnsettled nobody knows, or it was
-// abandoned. The upload is over in any case.
+// Commit accepts the message and returns its ID. On success a quorum has it on stable storage. A resubmission
+// is discarded and gets the original ID. After ErrUnavailable, ErrDiskFull, ErrJournal and ErrTreatments
+// nothing is queued; after ErrUnsettled the message may be. The upload ends in every case.
 func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 	err := u.err
 	if err == nil {
@@ -364,6 +354,7 @@ func (u *Upload) Commit(s Submission) (mail.MessageID, error) {
 	return u.at.id, nil
 }
 
+// commit proposes the message, moving it between shards until one accepts it or time runs out.
 func (u *Upload) commit(s Submission) error {
 	s, err := u.n.recorded(s)
 	if err != nil {
@@ -405,7 +396,7 @@ func (u *Upload) commit(s Submission) error {
 	}
 }
 
-// refusal is why no shard takes the message.
+// finalError returns the error for a message that no shard accepted.
 func (u *Upload) refusal(err error) error {
 	if errors.Is(err, errAbandoned) {
 		return fmt.Errorf("%w: the submission was aborted", ErrUnsettled)
@@ -416,10 +407,10 @@ func (u *Upload) refusal(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
-// Abort gives the message up.
+// Abort cancels the upload.
 func (u *Upload) Abort() { u.end(context.Canceled) }
 
-// end ends the upload and all that runs for it. Later calls do nothing.
+// end finishes the upload and releases its resources. Later calls do nothing.
 func (u *Upload) end(err error) {
 	if errors.Is(u.err, errOver) {
 		return
@@ -444,8 +435,8 @@ func (u *Upload) end(err error) {
 	u.n.meters.submitted(u.ctx, time.Since(u.began), err)
 }
 
-// discard gives up the placement. It has the shard delete the parts at once: the sweep that
-// finds unfinished uploads comes much later, and they would fill the disk until then.
+// discard abandons the placement and has its parts deleted now, since they would fill the disk until the next
+// sweep.
 func (u *Upload) discard() {
 	p := u.at
 	p.cancel()
@@ -458,7 +449,7 @@ func (u *Upload) discard() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(u.ctx), abandonTime)
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
-		// It may share an entry with a part, and what goes wrong with that.
+		// It may share an entry with a part, and fail with it.
 		for wait := 20 * time.Millisecond; !u.n.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
 			if ctx.Err() != nil || !clock.Pause(closing, wait) {
 				return

@@ -17,73 +17,70 @@ import (
 	"quorumta/queue/state"
 )
 
-// Note is a note.
+// Note is a shared key-value entry.
 type Note = state.Note
 
-// Options says what a board works with; every field is needed. The functions
-// are called from many goroutines.
+// Options configures a Board. Every field is required, and the functions must be safe for concurrent use.
 type Options struct {
 	Members  call.Members
 	Leaders  call.Leaders
 	Replicas Replicas
-	// Shards have notes put on record. Draw draws an id of a shard.
+	// Shards commits entries, and Draw generates an ID for a shard.
 	Shards batch.Shards
 	Draw   func(shard uint16) mail.MessageID
-	// Known fails where not all members know the events of a group.
+	// Known fails if the format version does not allow a group's events.
 	Known func(event.Group) error
-	// Clock ends notes while it can be trusted.
+	// Clock supplies the time. Expired entries are deleted only while it is trusted.
 	Clock *clock.Watch
 }
 
-// Replicas are those that this node has of the shards. The board calls the methods from
-// many goroutines.
+// Replicas gives access to this node's replicas. It must be safe for concurrent use.
 type Replicas interface {
-	// Here reports whether there is one of the shard.
+	// Here reports whether this node has a replica of the shard.
 	Here(shard uint16) bool
-	// View calls f with the state as it is now, and fails where there is none here.
+	// View calls f with a snapshot of the local replica, or fails if there is none.
 	View(shard uint16, f func(state.Reader)) error
 }
 
-// Board has all notes of the cluster, as far as this node knows them. Its methods are safe for
-// concurrent use. Only Put, Remove and Run wait.
+// Board is this node's view of all shared entries. It is safe for concurrent use, and only Put, Remove and Run
+// block.
 type Board struct {
 	o    Options
-	stir chan struct{} // sent to when something is to be read
+	stir chan struct{} // signaled when a shard must be reloaded
 
 	mu sync.Mutex // not held while o's functions are called
-	// sheets are the notes by the shard that keeps them. own are notes that this node has
-	// written and not yet seen on record, by key; they count before the others.
+	// shards caches the committed entries. own holds local writes that have not been seen applied, and takes
+	// precedence.
 	sheets  map[uint16]*sheet
 	own     map[string]*own
 	changed chan struct{} // closed by each change
 }
 
-// sheet has the notes that one shard keeps.
+// shardCache holds the entries of one shard.
 type sheet struct {
 	// notes are as the shard stores them. timeline, which is one of them, converts their times.
 	notes    map[string]Note
 	timeline state.Timeline
-	// read says that the notes were read as a whole, from the replica here or from another
-	// node. watched counts such reads that are under way. Until they are over, touched has
-	// the keys of notes that are folded meanwhile: what is read may be older.
+	// read is set once all entries have been loaded. watched counts the loads in progress, and touched lists
+	// the keys applied meanwhile, which may be newer than the load.
 	read    bool
 	watched int
 	touched map[string]bool
-	// sure says that these were the leader's notes at some time since this node started.
+	// sure is set once the cache has matched the leader's state.
 	sure bool
 }
 
-// own is a note that this node has written, or ended.
+// localWrite is a write or deletion made on this node.
 type own struct {
 	Note
 	ends bool
-	// busy says that it is being recorded. recorded is when that was done; the note stays
-	// here until this node sees it folded.
+	// busy is set while it is being proposed, and recorded is when it was committed. It stays until this node
+	// sees it applied.
 	busy     bool
 	recorded time.Time
 }
 
-// New makes an empty board.
+// New returns an empty Board.
 func New(o Options) *Board {
 	return &Board{
 		o: o, stir: make(chan struct{}, 1), sheets: map[uint16]*sheet{}, own: map[string]*own{},
@@ -91,8 +88,7 @@ func New(o Options) *Board {
 	}
 }
 
-// List lists the notes whose keys begin with the prefix and that have not
-// ended, by key.
+// List returns the unexpired entries with the key prefix, sorted by key.
 func (b *Board) List(prefix string) []Note {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
@@ -119,7 +115,7 @@ func (b *Board) List(prefix string) []Note {
 	return slices.SortedFunc(maps.Values(found), func(a, b Note) int { return cmp.Compare(a.Key, b.Key) })
 }
 
-// Get is the note under the key, if it has not ended.
+// Get returns the entry with the key, unless it has expired.
 func (b *Board) Get(key string) (Note, bool) {
 	now := b.o.Clock.Now()
 	b.mu.Lock()
@@ -131,8 +127,8 @@ func (b *Board) Get(key string) (Note, bool) {
 	return n, ok && !n.Ended(now)
 }
 
-// recordedLocked returns the newest note on record under the key. There can be two for a
-// while, when the key has got another home.
+// newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
+// owner shard changes.
 func (b *Board) recordedLocked(key string) (newest Note, ok bool) {
 	for _, s := range b.sheets {
 		n, here := s.notes[key]
@@ -143,20 +139,20 @@ func (b *Board) recordedLocked(key string) (newest Note, ok bool) {
 	return newest, ok
 }
 
-// Changed returns a channel that is closed when notes have changed since the call. It is not
-// closed because a note has reached its end.
+// Changed returns a channel that is closed at the next change. Expiry does not count.
 func (b *Board) Changed() <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.changed
 }
 
+// signalChangeLocked closes and replaces the channel that Changed returns.
 func (b *Board) changeLocked() {
 	close(b.changed)
 	b.changed = make(chan struct{})
 }
 
-// Known reports whether this node knows all notes that were on record when it started.
+// Known reports whether this node has loaded all entries that were committed when it started.
 func (b *Board) Known() bool {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
@@ -169,8 +165,8 @@ func (b *Board) Known() bool {
 	return len(shards) > 0
 }
 
-// Fold is called with each event that this node's replica of a shard has folded, in their order.
-// Events that are about no note are ignored.
+// Fold updates the cache with an event applied to a local replica. It must be called in log order, and ignores
+// unrelated events.
 func (b *Board) Fold(shard uint16, at time.Time, e event.Event) {
 	var n Note
 	ends := false
@@ -205,11 +201,12 @@ func timelineIn(notes map[string]Note, shard uint16) state.Timeline {
 	return state.ParseTimeline(notes[state.TimelineKey(shard)].Value)
 }
 
-// confirms reports whether n, or the end of it, is what this node wanted to have on record.
+// isConfirmedBy reports whether an applied write or deletion matches this local one.
 func (o *own) confirms(n *Note, ends bool) bool {
 	return o.ends == ends && o.Value == n.Value && (ends || o.Until.Equal(n.Until))
 }
 
+// cacheLocked returns the shard's cache, creating it if necessary.
 func (b *Board) sheetLocked(shard uint16) *sheet {
 	s := b.sheets[shard]
 	if s == nil {
@@ -219,8 +216,7 @@ func (b *Board) sheetLocked(shard uint16) *sheet {
 	return s
 }
 
-// Forget says that a shard's notes have to be read again: a snapshot has
-// replaced them, or this node has no replica any more.
+// Forget schedules a reload of a shard's entries, after a snapshot restore or a change of replicas.
 func (b *Board) Forget(shard uint16) {
 	b.mu.Lock()
 	if s := b.sheets[shard]; s != nil {
@@ -233,8 +229,8 @@ func (b *Board) Forget(shard uint16) {
 	}
 }
 
-// watch is called before a shard's notes are read as a whole. Until end is called, the keys of
-// notes that are folded are remembered, for what was read may be older than these notes.
+// beginLoad tracks the keys that are applied until end is called, because a concurrent load may return older
+// values.
 func (b *Board) watch(shard uint16) (end func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -248,13 +244,14 @@ func (b *Board) watch(shard uint16) (end func()) {
 	}
 }
 
+// clearTouchedLocked clears the tracked keys if no load needs them.
 func (s *sheet) tidyLocked() {
 	if s.read && s.watched == 0 {
 		clear(s.touched)
 	}
 }
 
-// take replaces a shard's notes by what was read. Those that were folded meanwhile stay.
+// replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
 func (b *Board) take(shard uint16, read map[string]Note) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -273,8 +270,8 @@ func (b *Board) take(shard uint16, read map[string]Note) {
 	}
 }
 
-// home returns the shard that keeps a key: the one whose number, hashed together with the key,
-// gives the highest value. So few keys move when shards come or go.
+// ownerShard returns the shard that stores a key. It uses rendezvous hashing, so few keys move when shards
+// change.
 func home(shards []uint16, key string) (shard uint16, ok bool) {
 	var most uint64
 	for _, id := range shards {

@@ -16,32 +16,31 @@ import (
 
 const (
 	callNotes = "queue.notes"
-	// every is how often this node asks for the notes of shards that it has no replica of,
-	// and tries again to record its own. tidyEvery is how often the leader of a shard
-	// looks for notes that have ended, or that another shard has to keep by now.
+	// pollInterval is how often this node polls other shards and retries its own writes. tidyEvery is how
+	// often a leader looks for expired or misplaced entries.
 	every     = time.Second
-	soon      = 100 * time.Millisecond // while not all is known
+	soon      = 100 * time.Millisecond // until all shards are loaded
 	tidyEvery = 10 * time.Second
-	// tryTime bounds one question to other nodes, and each later try to record notes.
+	// tryTime limits one poll, and each retry of local writes.
 	tryTime = 3 * time.Second
-	// mostTidied is how many notes of a shard are ended or moved at a time.
+	// maxTidied is how many entries of a shard are deleted or moved at a time.
 	mostTidied = 200
 )
 
-// question asks for the notes of a shard. Sum is the checksum of those that the asking node has.
+// listRequest asks for a shard's entries. Sum is the checksum of the caller's copy.
 type question struct {
 	Shard uint16 `json:"shard"`
 	Sum   uint64 `json:"sum"`
 }
 
-// answer has all notes of the shard, or says that the checksums are the same.
+// listResponse has all of the shard's entries, unless the checksums match.
 type answer struct {
 	Same  bool      `json:"same,omitempty"`
 	Notes []carried `json:"notes,omitempty"`
 }
 
-// carried is a note in an answer. Its strings may hold any bytes, which JSON strings may not.
-// Times are milliseconds since 1970, 0 for none.
+// wireNote is an entry in a response. It uses bytes because JSON strings must be UTF-8. Times are milliseconds
+// since 1970, or 0.
 type carried struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -51,11 +50,12 @@ type carried struct {
 	Until int64  `json:"until,omitempty"`
 }
 
-// Handlers are the methods that other nodes call, by name.
+// Handlers returns the RPC handlers, by method name.
 func (b *Board) Handlers() map[string]call.Handler {
 	return map[string]call.Handler{callNotes: call.HandlerOf(b.serve)}
 }
 
+// serveList returns a shard's entries to another node, unless its copy is current.
 func (b *Board) serve(_ context.Context, q question) (answer, error) {
 	here, err := b.read(q.Shard)
 	if err != nil {
@@ -75,7 +75,7 @@ func (b *Board) serve(_ context.Context, q question) (answer, error) {
 	return a, nil
 }
 
-// read reads this node's replica.
+// readReplica returns all entries in the local replica of a shard.
 func (b *Board) read(shard uint16) (map[string]Note, error) {
 	here := map[string]Note{}
 	err := b.o.Replicas.View(shard, func(r state.Reader) {
@@ -87,7 +87,7 @@ func (b *Board) read(shard uint16) (map[string]Note, error) {
 	return here, err
 }
 
-// sum is a checksum of notes that does not depend on their order.
+// checksum returns an order-independent checksum of the entries.
 func sum(all map[string]Note) uint64 {
 	total := uint64(1)
 	for key, n := range all {
@@ -122,9 +122,8 @@ func (b *Board) Run(ctx context.Context) {
 	}
 }
 
-// refresh reads the notes of shards that have a replica here and were not read yet, asks other
-// nodes for those of all other shards, and drops the notes of shards that do not exist any
-// more.
+// refresh loads unread local replicas, polls other nodes for the remaining shards, and drops shards that no
+// longer exist.
 func (b *Board) refresh(ctx context.Context) {
 	shards := b.o.Leaders.Shards()
 	known := map[uint16]bool{}
@@ -160,7 +159,7 @@ func (b *Board) refresh(ctx context.Context) {
 	}
 }
 
-// fetch asks other nodes for the notes of a shard: its leader first, then any that has a replica.
+// fetch loads a shard's entries from its leader or, failing that, from any replica.
 func (b *Board) fetch(ctx context.Context, shard uint16) {
 	defer b.watch(shard)()
 	b.mu.Lock()
@@ -188,7 +187,7 @@ func (b *Board) fetch(ctx context.Context, shard uint16) {
 	}
 }
 
-// trust notes that the notes of a shard are what its leader knew, if sure says so.
+// markCurrent records, if sure is true, that the cache has matched the leader's state.
 func (b *Board) trust(shard uint16, sure bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -196,8 +195,7 @@ func (b *Board) trust(shard uint16, sure bool) {
 	s.sure = s.sure || sure
 }
 
-// seen forgets own notes that were on record before the leader of the shard was asked: its answer
-// has them.
+// dropConfirmedWrites drops local writes that were committed before the shard's leader was polled.
 func (b *Board) seen(shard uint16, asked time.Time) {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
@@ -210,6 +208,7 @@ func (b *Board) seen(shard uint16, asked time.Time) {
 	}
 }
 
+// decodeNotes converts the entries of a response to a map by key.
 func received(list []carried) map[string]Note {
 	all := map[string]Note{}
 	for _, c := range list {
@@ -222,8 +221,8 @@ func received(list []carried) map[string]Note {
 	return all
 }
 
-// again tries to record own notes that are not on record. It forgets those that have ended,
-// and those for which another node has a newer one on record.
+// retryLocalWrites proposes uncommitted local writes again, and drops those that have expired or been
+// superseded.
 func (b *Board) again(ctx context.Context) {
 	now := b.o.Clock.Now()
 	var waiting []*own
@@ -245,7 +244,7 @@ func (b *Board) again(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tryTime)
 	defer cancel()
 	for _, o := range waiting {
-		_ = b.record(ctx, o) // or later
+		_ = b.record(ctx, o) // retried in the next round
 	}
 }
 
@@ -263,8 +262,8 @@ func (o *own) followClock(now time.Time) {
 	}
 }
 
-// tidy looks after the notes of the shards that this node leads. It ends those whose time is
-// over, and moves those that another shard has to keep since shards have come or gone.
+// tidy deletes expired entries from the shards that this node leads, and moves entries whose owner shard has
+// changed.
 func (b *Board) tidy(ctx context.Context) {
 	now, shards := b.o.Clock.Now(), b.o.Leaders.Shards()
 	ctx, cancel := context.WithTimeout(ctx, tidyEvery)
@@ -301,7 +300,7 @@ func (b *Board) tidy(ctx context.Context) {
 	}
 }
 
-// bringHome moves a note to the shard that has to keep it, unless a newer one is there.
+// moveToOwner moves an entry to its owner shard, unless a newer one exists.
 func (b *Board) bringHome(ctx context.Context, shard uint16, n Note) {
 	b.mu.Lock()
 	newest, _ := b.recordedLocked(n.Key)
@@ -315,7 +314,7 @@ func (b *Board) bringHome(ctx context.Context, shard uint16, n Note) {
 	}
 }
 
-// end tries once to record the end of a note. If that fails, tidy finds the note again.
+// proposeDelete tries once to delete an entry. On failure, tidy finds it again.
 func (b *Board) end(ctx context.Context, shard uint16, e *event.Unnoted) {
 	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
 	if b.o.Known(g) == nil {

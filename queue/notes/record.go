@@ -11,29 +11,27 @@ import (
 	"quorumta/queue/state"
 )
 
-// Why a note is not on record.
+// Reasons why an entry was not committed.
 var (
-	// ErrHere: the shard that keeps the note does not answer. Until it does, the note counts
-	// on this node alone.
+	// ErrHere means that the owner shard is unavailable. Until it responds, the entry is in effect on this
+	// node only.
 	ErrHere = errors.New("in effect only on this node until the shard that stores it is available")
-	// ErrNoRoom: the shard that keeps the note has too many, or too many of this node are not
-	// on record yet. The note does not count.
+	// ErrNoRoom means that the shard is full, or too many local writes are pending. The entry has no effect.
 	ErrNoRoom = errors.New("the cluster's key-value store is full")
-	// ErrTooLong: key or value is too long. The note does not count.
+	// ErrTooLong means that the key or value is too long. The entry has no effect.
 	ErrTooLong = errors.New("the key or value is too long to be stored")
 )
 
 const (
-	// recordTime bounds how long a caller waits for a note to be recorded.
+	// recordTime limits how long a caller waits for the commit.
 	recordTime = 10 * time.Second
-	// mostOwn bounds the notes that wait to be recorded.
+	// maxLocalWrites limits the pending local writes.
 	mostOwn = 1000
 )
 
-// Put writes a note, and replaces any other under its key. The queue fills in At. Put waits
-// for ten seconds at most, and returns nil when the note is on record. Otherwise it fails with
-// one of the errors above. It can also fail with the queue's error for events that not all
-// members know; then the note counts as after ErrHere.
+// Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
+// commit. It returns one of the errors above, or the error of Options.Known, which has the same effect as
+// ErrHere.
 func (b *Board) Put(ctx context.Context, n Note) error {
 	if n.Key == "" || len(n.Key) > event.MaxNoteKey || len(n.Value) > event.MaxNoteValue || len(n.By)+len(n.Why) > event.MaxNoteValue {
 		return ErrTooLong
@@ -42,8 +40,7 @@ func (b *Board) Put(ctx context.Context, n Note) error {
 	return b.write(ctx, &own{Note: n})
 }
 
-// Remove ends the note under a key, and waits and fails as Put does. It returns nil if there
-// is none.
+// Remove deletes the entry with the key, if any. It waits and fails as Put does.
 func (b *Board) Remove(ctx context.Context, key, by, why string) error {
 	if key == "" || len(key) > event.MaxNoteKey || len(by)+len(why) > event.MaxNoteValue {
 		return ErrTooLong
@@ -51,7 +48,7 @@ func (b *Board) Remove(ctx context.Context, key, by, why string) error {
 	return b.write(ctx, &own{Note: Note{Key: key, By: by, Why: why}, ends: true})
 }
 
-// write has a note count on this node at once, and records it.
+// write makes a change effective on this node immediately, and then commits it.
 func (b *Board) write(ctx context.Context, o *own) error {
 	o.At, o.busy = b.o.Clock.Now(), true
 	b.mu.Lock()
@@ -67,14 +64,14 @@ func (b *Board) write(ctx context.Context, o *own) error {
 	return b.record(ctx, o)
 }
 
-// record records a note of this node once. A note for which there is no room is forgotten.
+// commitWrite proposes a local write and records the result. If the shard is full, the write is dropped.
 func (b *Board) record(ctx context.Context, o *own) error {
 	err := b.propose(ctx, o)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	o.busy = false
 	switch {
-	case b.own[o.Key] != o: // seen folded, or another was written since
+	case b.own[o.Key] != o: // already applied, or superseded
 	case err == nil:
 		o.recorded = b.o.Clock.Now()
 	case errors.Is(err, ErrNoRoom):
@@ -84,6 +81,7 @@ func (b *Board) record(ctx context.Context, o *own) error {
 	return err
 }
 
+// event returns the Noted or Unnoted event for the write.
 func (o *own) event() event.Event {
 	if o.ends {
 		return &event.Unnoted{Key: o.Key, By: o.By, Why: o.Why}
@@ -91,7 +89,7 @@ func (o *own) event() event.Event {
 	return &event.Noted{Key: o.Key, Value: o.Value, Until: o.Until, By: o.By, Why: o.Why}
 }
 
-// propose tries until the shard that keeps the note gives a definite answer, or ctx ends.
+// propose retries a write until the owner shard gives a definite result or ctx ends.
 func (b *Board) propose(ctx context.Context, o *own) error {
 	g := event.Group{Events: []event.Event{o.event()}}
 	if err := b.o.Known(g); err != nil {

@@ -15,8 +15,8 @@ import (
 // File is the name of the file in the data directory.
 const File = "unsettled"
 
-// line is a message in the file, in JSON. Those that were settled stay until all are: to settle one
-// again changes nothing.
+// line is one JSON record in the file. Resolved records stay until all are resolved, since resolving is
+// idempotent.
 type line struct {
 	ID   string `json:"id"`
 	Node string `json:"node"`
@@ -24,7 +24,8 @@ type line struct {
 	Seq  uint64 `json:"seq"`
 }
 
-// Resume goes on with what earlier processes of this node have told 451. It is called once.
+// Resume reloads the unconfirmed messages of this node's earlier processes and continues to resolve them. Call
+// it once.
 func (l *List) Resume() error {
 	if l.o.File == "" {
 		return nil
@@ -42,11 +43,11 @@ func (l *List) Resume() error {
 		return fmt.Errorf("sync the list of messages that got a 451 reply: %w", err)
 	}
 	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, 1<<30) // what is damaged may have no line ends
+	lines.Buffer(nil, 1<<30) // a corrupt file may have no newlines
 	for lines.Scan() {
 		var m line
 		if json.Unmarshal(lines.Bytes(), &m) != nil {
-			continue // a process ended while it wrote, and has told nobody
+			continue // a crash during the write, before any reply was sent
 		}
 		if id, err := mail.ParseMessageID(m.ID); err == nil {
 			l.keep(id, event.Submitter{Process: event.Process{Node: m.Node, Boot: m.Boot}, Seq: m.Seq})
@@ -55,7 +56,7 @@ func (l *List) Resume() error {
 	return lines.Err()
 }
 
-// write adds a message to the file, and returns when that is on disk.
+// appendToFile durably appends a message to the file.
 func (l *List) write(id mail.MessageID, s event.Submitter) error {
 	if l.o.File == "" {
 		return nil
@@ -74,7 +75,7 @@ func (l *List) write(id mail.MessageID, s event.Submitter) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// some reports whether something in the file may not be settled.
+// hasUnresolved reports whether the file may list an unresolved message.
 func (l *List) some() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,13 +7,12 @@ import (
 	"quorumta/queue/clock"
 )
 
-// guardTime is how often Guard looks whether this process has stood still.
+// guardTime is how often Guard checks for a process pause.
 const guardTime = 100 * time.Millisecond
 
-// Guard calls Recall again whenever this process has stood still for long, until ctx ends. A
-// process that has stood still can still be the leader, if a majority was stopped together
-// with it. Clients of other nodes have given up meanwhile. Until these nodes were asked,
-// nothing of the shard goes out.
+// Guard repeats Recall after each long pause of this process, until ctx ends. A paused process can remain
+// leader if a quorum was paused with it, while clients of other nodes have timed out. The shard's mail is
+// withheld until Recall returns.
 func (l *List) Guard(ctx context.Context, shard uint16) {
 	for last := l.pace(); clock.Pause(ctx, guardTime); last = l.pace() {
 		if l.pace().Sub(last) < max(l.o.Wait/2, time.Second) {
@@ -27,7 +26,7 @@ func (l *List) Guard(ctx context.Context, shard uint16) {
 	}
 }
 
-// doubt keeps back all messages of a shard, or lets them go.
+// withholdShard starts or stops withholding all messages of a shard.
 func (l *List) doubt(shard uint16, on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

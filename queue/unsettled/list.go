@@ -1,14 +1,11 @@
-// Package unsettled keeps back messages whose clients were told 451 although nobody knew what had
-// become of them. Such a message may be on record after all, and its client sends it again: both
-// would go out.
+// Package unsettled withholds unconfirmed messages: those whose clients received 451 while the commit outcome
+// was unknown. Such a message may be committed after all, and the client's retry would then be a duplicate.
 //
-// The process that has said 451 does not claim the message. It goes on until the message is
-// abandoned on record or, if it had been accepted first, removed. Recipients who have it by then
-// are put on record as in doubt. When another node becomes the shard's leader, it asks all nodes
-// for such messages before it delivers anything, and removes them. It also asks for messages whose
-// clients are still waiting, and keeps them back until the clients have an answer.
+// The process that replied 451 does not claim the message, and keeps trying to abandon or remove it.
+// Recipients who already have it are recorded as in doubt. A new leader asks all nodes for such messages
+// before it delivers anything, and also withholds messages whose clients are still waiting.
 //
-// What this node has told 451 is also in a file, so that it goes on after a restart.
+// The list is stored in a file and survives a restart. A List is safe for concurrent use.
 package unsettled
 
 import (
@@ -26,30 +23,28 @@ import (
 )
 
 const (
-	// Method asks a node for its messages of a shard.
+	// Method is the RPC that lists a node's unconfirmed messages of a shard.
 	Method = "queue.unsettled"
-	// most bounds the messages that are remembered.
+	// maxMessages limits each in-memory set.
 	most = 65536
-	// recallTime is how long a new leader waits for the answers of nodes that may be
-	// dead, and aliveTime for those that have answered lately.
+	// recallTime is how long a new leader waits for nodes that may be down, and aliveTime for responsive ones.
 	recallTime = 300 * time.Millisecond
 	aliveTime  = 2 * time.Second
 )
 
-// Options says what a list works with. Every field but File is needed. The functions are called from
-// many goroutines.
+// Options configures a List. Every field except File is required, and the functions must be safe for
+// concurrent use.
 type Options struct {
-	// File has the messages whose clients were told 451; "": they are in memory alone.
+	// File stores the list; "" keeps it in memory only.
 	File string
-	// Shards have messages abandoned or removed.
+	// Shards commits the events that abandon or remove messages.
 	Shards batch.Shards
-	// Gone reports whether the cluster has the message's shard no more.
+	// Gone reports whether the message's shard no longer exists.
 	Gone    func(mail.MessageID) bool
 	Members call.Members
-	// Freed is called when messages of a shard are not kept back any more. Without ids,
-	// that may be any of the shard.
+	// Freed is called when messages are no longer withheld. Without ids, that may be any of the shard.
 	Freed func(shard uint16, ids []mail.MessageID)
-	// Wait is how long a client waits for a verdict that does not come.
+	// Wait is the longest that a client waits for a verdict.
 	Wait time.Duration
 	// Spawn runs f in a goroutine with a context that ends with the queue, or
 	// reports false if none may be run any more.
@@ -57,22 +52,20 @@ type Options struct {
 	Log   *slog.Logger
 }
 
-// List has the messages that this process keeps back. Its methods are safe for concurrent use;
-// only Recall and Guard wait.
+// List holds the messages that this process withholds. It is safe for concurrent use.
 type List struct {
 	o Options
 
 	mu sync.Mutex
-	// ids are the messages whose clients were told 451. awaited are those whose clients are
-	// connected to this node and have no answer yet. pending are messages of shards that this
-	// node leads, and whose clients wait on any node.
+	// ids are the messages whose clients received 451. awaited are those whose clients are waiting on this
+	// node. pending are those of locally led shards whose clients are waiting on any node.
 	ids, awaited, pending map[mail.MessageID]struct{}
-	// watched are messages that go out though their clients were told 451.
+	// watched are messages that are delivered despite a 451.
 	watched map[mail.MessageID]struct{}
-	doubted map[uint16]struct{} // shards of which nothing goes out
-	beyond  bool                // some are in the file alone
+	doubted map[uint16]struct{} // shards that are withheld entirely
+	beyond  bool                // some messages are only in the file
 
-	// file is locked while the file is emptied. mu is not: claims wait for it, and the disk may hang.
+	// file is locked while the file is emptied. mu is not, because claims need it and the disk may hang.
 	file sync.RWMutex
 
 	pace func() time.Time // time.Now, but for tests
@@ -101,16 +94,15 @@ func (l *List) Has(id mail.MessageID) bool {
 	return told || pending || doubted
 }
 
-// Len is how many messages are not settled.
+// Len returns the number of unconfirmed messages.
 func (l *List) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.ids)
 }
 
-// Keep keeps a message back, and tries in the background until it is certainly not in the
-// queue, or the queue is closed. If there are too many, the next process does that. It is called
-// before the client hears 451, and returns when the file has the message.
+// Keep withholds a message, writes it to the file, and resolves it in the background. If the list is full,
+// that is left to the next process. Call it before replying 451.
 func (l *List) Keep(a *event.Accepted) {
 	l.keep(a.ID, a.Submitter)
 	if err := l.write(a.ID, a.Submitter); err != nil {
@@ -118,7 +110,7 @@ func (l *List) Keep(a *event.Accepted) {
 	}
 }
 
-// keep is Keep without the file.
+// startResolving withholds a message and tries every second to get it out of the queue.
 func (l *List) keep(id mail.MessageID, submitter event.Submitter) {
 	l.hold(id, func(ctx context.Context) {
 		for clock.Pause(ctx, time.Second) && !l.settle(ctx, id, submitter) {
@@ -126,8 +118,8 @@ func (l *List) keep(id mail.MessageID, submitter event.Submitter) {
 	})
 }
 
-// hold keeps a message back while settle runs, and then closes the channel. The channel is nil
-// if the message is kept back already, or if there are too many.
+// withholdWhile withholds a message while settle runs, and then closes the channel. It returns nil if the
+// message is already withheld or the list is full.
 func (l *List) hold(id mail.MessageID, settle func(context.Context)) <-chan struct{} {
 	if !l.add(id) {
 		return nil
@@ -140,7 +132,7 @@ func (l *List) hold(id mail.MessageID, settle func(context.Context)) <-chan stru
 			return // the next process finds it in the file
 		}
 		l.remove(id)
-		l.o.Freed(id.Shard(), []mail.MessageID{id}) // another client may have heard that we have it
+		l.o.Freed(id.Shard(), []mail.MessageID{id}) // a resubmission may have been acknowledged
 		l.emptyFile()
 	})
 	if !running {
@@ -150,6 +142,7 @@ func (l *List) hold(id mail.MessageID, settle func(context.Context)) <-chan stru
 	return settled
 }
 
+// add adds a message to the list. It returns false if it is already there or the list is full.
 func (l *List) add(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -164,13 +157,14 @@ func (l *List) add(id mail.MessageID) bool {
 	return true
 }
 
+// remove deletes a message from the list.
 func (l *List) remove(id mail.MessageID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.ids, id)
 }
 
-// settle tries once to make certain that the message is not in the queue.
+// tryResolve tries once to abandon or remove the message, and reports whether it is resolved.
 func (l *List) settle(ctx context.Context, id mail.MessageID, submitter event.Submitter) bool {
 	abandoned := event.Group{ID: id, Events: []event.Event{&event.Abandoned{Submitter: submitter}}}
 	v := l.o.Shards.Propose(ctx, id.Shard(), abandoned)
@@ -179,15 +173,14 @@ func (l *List) settle(ctx context.Context, id mail.MessageID, submitter event.Su
 		l.o.Log.Info("settled: the message that got a 451 reply was never committed", "id", id)
 		return true
 	case v.NotProposed() && l.o.Gone(id):
-		return true // with nothing in it
+		return true // a shard is removed only when empty
 	case !v.Definite():
 		return false
 	}
 	return l.withdraw(ctx, id)
 }
 
-// withdraw tries once to take a message out of the queue that was accepted after all.
-// It reports whether there is nothing left to do.
+// withdraw tries once to remove a message that was accepted after all, and reports whether it is resolved.
 func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
 	v := l.recall(ctx, id)
 	switch {
@@ -200,7 +193,7 @@ func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
 	return l.noteReached(ctx, id)
 }
 
-// recall proposes to remove a message. It is stale where the message is open and has to go out.
+// proposeRemoval proposes to remove a message. The result is Stale if it must be delivered.
 func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{
 		&event.Removed{By: "quorumta", Why: "its client was told to send it again", Recalled: true}}})
@@ -210,8 +203,8 @@ func (l *List) recall(ctx context.Context, id mail.MessageID) batch.Verdict {
 	return v
 }
 
-// noteReached tries once to put on record who has got a message before it was withdrawn, or may
-// have. It reports whether there is nothing left to do.
+// recordDoubt tries once to record which recipients may already have the message, and reports whether that is
+// done.
 func (l *List) noteReached(ctx context.Context, id mail.MessageID) bool {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.Doubted{Recalled: true}}})
 	if v.Definite() && v.Result.OK() {

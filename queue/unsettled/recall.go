@@ -14,23 +14,21 @@ import (
 )
 
 const (
-	// MethodAwaited asks a node for the messages of a shard whose clients it has not
-	// answered yet. Programs that do not know it are taken to have none.
+	// MethodAwaited is the RPC that lists a shard's messages whose clients await a reply. Older versions count
+	// as having none.
 	MethodAwaited = "queue.awaited"
-	// followTime is how often a node is asked for them again, and answerTime how long it
-	// may take to answer then.
+	// followTime is the polling interval for them, and answerTime the timeout of one poll.
 	followTime = 100 * time.Millisecond
 	answerTime = time.Second
-	// lastTries is how long a submitter goes on beyond Options.Wait.
+	// lastTries is how long a submitter continues beyond Options.Wait.
 	lastTries = 5 * time.Second
 )
 
-// here stands for this node among those that are asked.
+// localNode stands for this node in the list of nodes to query.
 const here = ""
 
-// Await notes that a client waits here for the verdict on a message, from before it is
-// proposed until decided is called. A message that is told 451 although nobody knows is
-// given to Keep before that, so that it is always on one of the two lists.
+// Await records that a client is waiting for a message's verdict, until decided is called. Any call of Keep
+// must come first, so that the message is always on one of the two lists.
 func (l *List) Await(id mail.MessageID) (decided func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -42,16 +40,17 @@ func (l *List) Await(id mail.MessageID) (decided func()) {
 	}
 }
 
-// Serve answers with the messages of the shard that were told 451.
+// Serve returns the shard's messages whose clients received 451.
 func (l *List) Serve(_ context.Context, shard uint16) ([]mail.MessageID, error) {
 	return l.of(l.ids, shard), nil
 }
 
-// ServeAwaited answers with the messages of the shard whose clients wait here.
+// ServeAwaited returns the shard's messages whose clients are waiting on this node.
 func (l *List) ServeAwaited(_ context.Context, shard uint16) ([]mail.MessageID, error) {
 	return l.of(l.awaited, shard), nil
 }
 
+// idsInShard returns the sorted IDs in the set that belong to the shard.
 func (l *List) of(list map[mail.MessageID]struct{}, shard uint16) []mail.MessageID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,10 +64,9 @@ func (l *List) of(list map[mail.MessageID]struct{}, shard uint16) []mail.Message
 	return ids
 }
 
-// Recall removes what nodes have told 451 of a shard that this node leads from now on,
-// and keeps back what their clients still wait for. A node that does not answer in time is
-// not waited for: a takeover must not wait for the dead. What cannot be removed in time is
-// kept back until it is.
+// Recall asks all nodes for a shard's unconfirmed messages and removes them, and withholds those whose clients
+// are still waiting. Unresponsive nodes are skipped, so that they do not delay a failover. Messages not
+// removed in time stay withheld.
 func (l *List) Recall(ctx context.Context, shard uint16) {
 	var asking sync.WaitGroup
 	for _, node := range append(l.o.Members.Others(), here) {
@@ -90,14 +88,14 @@ func (l *List) Recall(ctx context.Context, shard uint16) {
 	asking.Wait()
 }
 
-// query asks a node what it has told 451, and whose clients wait there. What is on neither
-// list has been answered 250, or was not proposed before the call.
+// queryNode returns a node's unconfirmed and awaited messages. Any other message was acknowledged, or not yet
+// proposed.
 func (l *List) query(ctx context.Context, node string, shard uint16) (told, awaited []mail.MessageID, err error) {
 	if node == here {
 		awaited = l.of(l.awaited, shard)
 		return l.of(l.ids, shard), awaited, nil
 	}
-	// In this order: a message goes from the second list to the first.
+	// The order matters, because a message moves from awaited to unconfirmed.
 	awaited, err = call.Do[uint16, []mail.MessageID](ctx, l.o.Members.Call, node, MethodAwaited, shard)
 	if err != nil && !errors.Is(err, call.ErrNoMethod) {
 		return nil, nil, err
@@ -106,7 +104,7 @@ func (l *List) query(ctx context.Context, node string, shard uint16) (told, awai
 	return told, awaited, err
 }
 
-// withdrawAll has messages removed, and returns when they are, or with ctx.
+// withdrawAll withholds and removes the messages, and waits until that is done or ctx ends.
 func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 	var all []<-chan struct{}
 	for _, id := range ids {
@@ -126,8 +124,8 @@ func (l *List) withdrawAll(ctx context.Context, ids []mail.MessageID) {
 	}
 }
 
-// follow keeps messages back until the node has answered their clients: what it tells 451
-// is removed, the rest goes out.
+// followAwaited withholds messages until the node has replied to their clients. Those that get 451 are
+// removed, and the others released.
 func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
 	ids = slices.DeleteFunc(ids, func(id mail.MessageID) bool { return !l.pend(id) })
 	if len(ids) == 0 {
@@ -143,7 +141,7 @@ func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
 			case err == nil:
 				heard = time.Now()
 			case errors.Is(err, syscall.ECONNREFUSED), time.Since(heard) > l.o.Wait+lastTries:
-				// Its process has gone, or no client waits so long.
+				// The process has exited, or its clients have timed out.
 			default:
 				continue
 			}
@@ -159,8 +157,8 @@ func (l *List) follow(node string, shard uint16, ids []mail.MessageID) {
 	}
 }
 
-// decide deals with those of the messages whose clients have their answer: done. The others
-// still wait.
+// releaseAnswered withdraws or releases the messages whose clients have a reply (done), and returns the others
+// in still.
 func (l *List) decide(ctx context.Context, ids, told, awaited []mail.MessageID) (still, done []mail.MessageID) {
 	var refused []mail.MessageID
 	for _, id := range ids {
@@ -175,12 +173,12 @@ func (l *List) decide(ctx context.Context, ids, told, awaited []mail.MessageID) 
 	}
 	over, cancel := context.WithCancel(ctx)
 	cancel()
-	l.withdrawAll(over, refused) // kept back as such before they are freed
+	l.withdrawAll(over, refused) // withhold them as unconfirmed before they leave pending
 	l.free(done)
 	return still, done
 }
 
-// pend keeps a message back; false where it is already.
+// addPending withholds a message. It returns false if it is already pending or the set is full.
 func (l *List) pend(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -191,6 +189,7 @@ func (l *List) pend(id mail.MessageID) bool {
 	return true
 }
 
+// removePending removes messages from the pending set.
 func (l *List) free(ids []mail.MessageID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

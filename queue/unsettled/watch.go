@@ -9,13 +9,12 @@ import (
 	"quorumta/queue/state"
 )
 
-// watchTime is the longest time between two looks whether a message has ended: its history is kept
-// for an hour at least.
+// watchTime is the longest interval between checks for completion. History is kept for at least an hour.
 const watchTime = 10 * time.Minute
 
-// watch is for a message that was told 451 so long ago that nobody knows what its client has heard
-// since. It goes out, for a second copy does less harm than none. When it has ended, those who have it
-// are put on record as in doubt.
+// watchUntilCompleted handles a message whose 451 is so old that a resubmission can no longer be ruled out.
+// The message is delivered, because a duplicate does less harm than a loss, and its recipients are then
+// recorded as in doubt.
 func (l *List) watch(id mail.MessageID) {
 	l.mu.Lock()
 	_, known := l.watched[id]
